@@ -258,12 +258,13 @@ impl Runs<'_> {
         &self,
         states: Vec<TaskState>,
         node: Option<&str>,
+        owner: Option<String>,
         cursor: Option<query::Cursor>,
         limit: usize,
     ) -> Result<query::FoundElements, Refused> {
         let view = self.state.view().await?;
         let node = node.map(|node| crate::nodes::find(query::nodes(&view), node)).transpose()?;
-        let filter = query::ElementFilter { states, node: node.map(|node| node.id) };
+        let filter = query::ElementFilter { states, owner, node: node.map(|node| node.id) };
         if filter.needs_history() {
             self.history.require_complete()?;
         }

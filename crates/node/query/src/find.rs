@@ -29,6 +29,8 @@ pub struct ElementFilter {
     pub states: Vec<TaskState>,
     /// Those that are placed on this node, or have ended there.
     pub node: Option<NodeId>,
+    /// Those of the runs of this owner.
+    pub owner: Option<String>,
 }
 
 /// Where a page begins: in this run, after a position or with its first element.
@@ -92,7 +94,10 @@ fn on_nodes(
         (Reverse(at.run), Some(ElementPosition { task: at.task, ordinal: at.ordinal }))
     };
     let matches = |at: &Assigned| {
-        let run = view.state.run(at.run)?;
+        let run = view
+            .state
+            .run(at.run)
+            .filter(|run| filter.owner.as_ref().is_none_or(|owner| *owner == run.spec.owner))?;
         let live = run.tasks[at.task as usize].live.get(&at.ordinal)?;
         Some(filter.states.contains(&shown_state(view, live.node, live.state())))
     };
@@ -131,7 +136,8 @@ fn in_runs(
     limit: usize,
 ) -> Result<FoundElements, Refused> {
     let (all, before) = (filter.needs_history(), RunId(cursor.run.0 + 1));
-    let runs = list::runs(view, history, &RunFilter::default(), all, before, RUNS_MAX);
+    let of_owner = RunFilter { owner: filter.owner.clone(), ..RunFilter::default() };
+    let runs = list::runs(view, history, &of_owner, all, before, RUNS_MAX);
     let node = filter.node.map(|node| view.node_name(node));
     let is_on_node = |status: &ElementStatus| {
         node.is_none() || status.attempts.last().map(|last| &last.node) == node.as_ref()

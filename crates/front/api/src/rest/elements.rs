@@ -81,6 +81,8 @@ pub(super) struct FindElements {
     all: Option<bool>,
     /// Only elements that are placed on the node with this name or id, or have ended there.
     node: Option<String>,
+    /// Only elements of the runs of this owner.
+    owner: Option<String>,
     /// The maximum number of elements.
     #[param(minimum = 1, maximum = 1000, default = 100)]
     limit: Option<u32>,
@@ -103,6 +105,7 @@ pub(super) async fn find(
         states: states(&params.state)?.iter().map(TaskState::to_string).collect(),
         all: params.all.unwrap_or_default(),
         node: params.node.unwrap_or_default(),
+        owner: params.owner.unwrap_or_default(),
         limit: limit(params.limit)?,
         after: params.cursor.unwrap_or_default(),
     };

@@ -1,8 +1,10 @@
 //! Flags that select runs, shared by `ps`, `history` and `purge`.
 
+use client::Client;
 use proto::api::RunFilter;
 use proto::job::Variable;
 
+use crate::failure::Failure;
 use crate::show::time;
 
 #[derive(clap::Args, Debug, Default)]
@@ -20,6 +22,9 @@ pub(crate) struct FilterArgs {
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::owners))]
     owner: String,
+    /// Only your own runs
+    #[arg(long, conflicts_with = "owner")]
+    me: bool,
     /// Only runs with this label (repeat to require several)
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::labels))]
@@ -40,7 +45,15 @@ pub(crate) struct FilterArgs {
 impl FilterArgs {
     /// Whether the filter matches every run.
     pub(crate) fn is_empty(&self) -> bool {
-        self.filter() == RunFilter::default()
+        !self.me && self.filter() == RunFilter::default()
+    }
+
+    /// Asks the node for the owner that `--me` means.
+    pub(crate) async fn resolve(&mut self, client: &Client) -> Result<(), Failure> {
+        if self.me {
+            self.owner = super::whoami::owner_if(true, client).await?;
+        }
+        Ok(())
     }
 
     /// Whether the filter can match runs that have ended.

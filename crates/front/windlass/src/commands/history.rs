@@ -46,8 +46,9 @@ pub(crate) struct Args {
     json: bool,
 }
 
-pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
+    args.filter.resolve(&client).await?;
     let found = list(&mut client, &args).await?;
     let (mut sums, mut shown) = (Vec::new(), Vec::new());
     for run in &found.runs {

@@ -54,6 +54,7 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
         args.filter.name = job;
     }
     let mut client = Client::connect(&target).await?;
+    args.filter.resolve(&client).await?;
     let answer = list(&mut client, &args).await?;
     if args.json {
         out::json(&json::RunPage::new(&answer.runs, answer.next_before))?;
@@ -133,6 +134,7 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
         cells.push(command(run));
         table.row(cells);
     }
+    table.insert_owners(3, runs.iter().map(|run| &run.owner));
     table.render()
 }
 

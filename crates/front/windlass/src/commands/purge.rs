@@ -47,7 +47,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failure> {
     if let Some(id) = args.ids.first() {
         return Err(Failure::usage(format!("`purge` does not take ids such as `{id}`")).hint(
             "select finished runs by `--name NAME`, `--state failed`, `--label KEY=VALUE` or `--older-than 30d`",
@@ -66,10 +66,11 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Err(Failure::usage("cannot ask for confirmation without a terminal")
             .hint("use `-y` to purge, or `--dry-run` to count"));
     }
+    let mut client = Client::connect(&target).await?;
+    args.filter.resolve(&client).await?;
     let mut filter = args.filter.filter();
     filter.ended_before_ms =
         args.older_than.map_or(0, |age| system::now_ms().saturating_sub(age).max(1));
-    let mut client = Client::connect(&target).await?;
     let preview = match asks || args.dry_run {
         true => Some(purge(&mut client, &filter, &args.reason, true).await?),
         false => None,

@@ -31,6 +31,9 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NODE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::nodes))]
     on: Option<String>,
+    /// Only elements of your own runs
+    #[arg(long)]
+    me: bool,
     /// Show at most N elements
     #[arg(short = 'n', long, value_name = "N", default_value_t = 50)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
@@ -55,7 +58,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     out::data(table(&found.elements, system::now_ms()))?;
     if !found.next.is_empty() {
         out::note(format!("there may be more: add `--cursor {}`", found.next));
-    } else if found.elements.is_empty() && !args.all && args.states.is_empty() {
+    } else if found.elements.is_empty() && !args.all && !args.me && args.states.is_empty() {
         out::note("nothing is queued or running; `--all` shows what has ended");
     }
     Ok(0)
@@ -63,6 +66,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 /// Fetches up to `limit` elements. Pages may be short or empty and followed by others.
 async fn find(client: &mut Client, args: &Args) -> Result<ListElementsResponse, Failure> {
+    let owner = super::whoami::owner_if(args.me, client).await?;
     let next = args.cursor.clone().unwrap_or_default();
     let mut found = ListElementsResponse { elements: Vec::new(), next };
     loop {
@@ -72,6 +76,7 @@ async fn find(client: &mut Client, args: &Args) -> Result<ListElementsResponse, 
             node: args.on.clone().unwrap_or_default(),
             limit: args.limit - found.elements.len() as u32,
             after: found.next,
+            owner: owner.clone(),
         };
         let page = client.rpc.find_elements(request).await;
         let page = page.map_err(|status| client.failure("list tasks", &status))?.into_inner();
@@ -115,6 +120,7 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
         ];
         table.row(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())).to_vec());
     }
+    table.insert_owners(2, elements.iter().map(|element| &element.owner));
     table.insert_column(2, "ITEM", elements.iter().map(item::cell).collect());
     table.render()
 }

@@ -35,6 +35,11 @@ pub(crate) async fn ask(client: &Client) -> Result<WhoAmIResponse, Failure> {
     Ok(me.map_err(|status| client.failure("tell who you are", &status))?.into_inner())
 }
 
+/// The caller's owner if `--me` is given, and otherwise the empty text that means all.
+pub(crate) async fn owner_if(me: bool, client: &Client) -> Result<String, Failure> {
+    if me { Ok(ask(client).await?.owner) } else { Ok(String::new()) }
+}
+
 fn lines(me: &WhoAmIResponse) -> Vec<String> {
     let (known_by, runs_as) = match me.known_by.as_str() {
         "data-directory" => ("the token of the node's data directory", "any user"),

@@ -59,6 +59,17 @@ impl Table {
         }
     }
 
+    /// Adds the owner of each row, if there is more than one.
+    pub(crate) fn insert_owners<'a>(
+        &mut self,
+        at: usize,
+        owners: impl Iterator<Item = &'a String> + Clone,
+    ) {
+        if are_several(owners.clone()) {
+            self.insert_column(at, "OWNER", owners.cloned().map(Some).collect());
+        }
+    }
+
     pub(crate) fn row(&mut self, cells: Vec<String>) {
         debug_assert_eq!(cells.len(), self.columns.len());
         self.rows.push(cells);
@@ -195,6 +206,12 @@ pub(crate) fn screen_width() -> usize {
 pub(crate) fn screen_height() -> Option<usize> {
     let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
     Some(usize::from(size.ws_row)).filter(|lines| *lines > 0)
+}
+
+/// Whether a list has more than one owner.
+pub(crate) fn are_several<'a>(mut owners: impl Iterator<Item = &'a String>) -> bool {
+    let first = owners.next();
+    owners.any(|owner| Some(owner) != first)
 }
 
 #[cfg(test)]

@@ -71,7 +71,7 @@ impl Service {
         caller: &Caller,
         request: api::FindElementsRequest,
     ) -> Result<api::ListElementsResponse, Refused> {
-        let api::FindElementsRequest { states, all, node, limit, after } = request;
+        let api::FindElementsRequest { states, all, node, limit, after, owner } = request;
         caller.require_role(Role::Viewer, "list elements")?;
         let mut states = filter::states(&states)?;
         if states.is_empty() {
@@ -85,7 +85,17 @@ impl Service {
         })?;
         let limit = if limit == 0 { ELEMENTS_DEFAULT } else { limit.min(ELEMENTS_MAX) };
         let node = Some(node.as_str()).filter(|node| !node.is_empty());
-        let page = self.handle.runs().find_elements(states, node, cursor, limit as usize).await?;
+        let page = self
+            .handle
+            .runs()
+            .find_elements(
+                states,
+                node,
+                Some(owner).filter(|owner| !owner.is_empty()),
+                cursor,
+                limit as usize,
+            )
+            .await?;
         Ok(api::ListElementsResponse {
             elements: converted::elements_of_runs(caller, page.elements),
             next: page.next.map(|cursor| cursor.to_string()).unwrap_or_default(),

@@ -16,6 +16,9 @@ pub(super) struct Args {
     /// Name or id of the node (default: the one that answers)
     #[arg(value_name = "NAME", add = clap_complete::ArgValueCandidates::new(crate::complete::nodes))]
     name: Option<String>,
+    /// List only elements of your own runs
+    #[arg(long)]
+    me: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -33,7 +36,9 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let answer = client.rpc.get_node(GetNodeRequest { id }).await;
     let node = answer.map_err(|status| client.failure("show a node", &status))?;
-    let node = node.into_inner();
+    let (mut node, owner) =
+        (node.into_inner(), crate::commands::whoami::owner_if(args.me, &client).await?);
+    node.elements.retain(|element| !args.me || element.owner == owner);
     if args.json {
         out::json(&json::NodeDetail::from(&node))?;
         return Ok(0);
@@ -72,6 +77,7 @@ fn page(node: &NodeStatus, now_ms: u64) -> String {
             last.map_or("-".to_owned(), |attempt| attempt_took(attempt, now_ms)),
         ]);
     }
+    table.insert_owners(2, node.elements.iter().map(|element| &element.owner));
     page.push('\n');
     page.push_str(&table.render());
     page

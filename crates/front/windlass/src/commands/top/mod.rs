@@ -40,9 +40,13 @@ that `top` can be used over a slow connection.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = KEYS)]
-pub(crate) struct Args {}
+pub(crate) struct Args {
+    /// Only your own runs
+    #[arg(long)]
+    me: bool,
+}
 
-pub(crate) async fn execute(_: Args, target: Target) -> Result<u8, Failure> {
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if !std::io::stdin().is_terminal() || !std::io::stdout().is_terminal() {
         return Err(Failure::usage("`top` needs a terminal")
             .hint("`windlass ps --all` and `windlass node ls` show the same once"));
@@ -52,9 +56,10 @@ pub(crate) async fn execute(_: Args, target: Target) -> Result<u8, Failure> {
             .hint("set TERM to its type, such as `xterm`; `windlass ps --all` and `windlass node ls` show the same once"));
     }
     let client = Client::connect(&target).await?;
+    let owner = super::whoami::owner_if(args.me, &client).await?;
     let signals = Signals::watch()?;
     let screen = Screen::open()?;
-    let result = Top::new(client, screen).run(signals).await;
+    let result = Top::new(client, owner, screen).run(signals).await;
     // The error is returned after the terminal has been restored.
     result.map_err(|error| Failure::new(format!("cannot draw on the terminal: {error}")))
 }
@@ -78,11 +83,11 @@ struct Top {
 }
 
 impl Top {
-    fn new(client: Client, screen: Screen) -> Top {
+    fn new(client: Client, owner: String, screen: Screen) -> Top {
         let (sender, inputs) = mpsc::channel(INPUTS_MAX);
         keys::read(sender.clone());
         let state = State::new(client.addr.clone());
-        Top { state, screen, poller: NodePoller::new(client, sender), inputs }
+        Top { state, screen, poller: NodePoller::new(client, owner, sender), inputs }
     }
 
     /// Runs until the user quits; returns the exit code.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use client::Client;
 use proto::api::{
     CancelRequest, GetRunRequest, GetServerRequest, ListNodesRequest, ListRunsRequest, LogsRequest,
+    RunFilter,
 };
 use tokio::sync::mpsc::Sender;
 use tokio::task::JoinHandle;
@@ -20,14 +21,16 @@ const ELEMENTS_MAX: u32 = 200;
 /// Background tasks, aborted on drop.
 pub(super) struct NodePoller {
     client: Client,
+    /// Whose runs are shown; empty for all.
+    owner: String,
     sender: Sender<Input>,
     poll: Option<JoinHandle<()>>,
     follow: Option<JoinHandle<()>>,
 }
 
 impl NodePoller {
-    pub(super) fn new(client: Client, sender: Sender<Input>) -> NodePoller {
-        NodePoller { client, sender, poll: None, follow: None }
+    pub(super) fn new(client: Client, owner: String, sender: Sender<Input>) -> NodePoller {
+        NodePoller { client, owner, sender, poll: None, follow: None }
     }
 
     pub(super) fn perform(&mut self, effect: Effect) {
@@ -50,8 +53,9 @@ impl NodePoller {
             return;
         }
         let (mut client, sender) = (self.client.clone(), self.sender.clone());
+        let filter = RunFilter { owner: self.owner.clone(), ..RunFilter::default() };
         self.poll = Some(tokio::spawn(async move {
-            let input = match poll(&mut client, run).await {
+            let input = match poll(&mut client, filter, run).await {
                 Ok(poll) => Input::Polled(Box::new(poll)),
                 Err(status) => Input::Lost(client.failure("look", &status).message),
             };
@@ -120,13 +124,18 @@ fn end(task: Option<JoinHandle<()>>) {
     }
 }
 
-async fn poll(client: &mut Client, run: Option<u64>) -> Result<Snapshot, Status> {
+async fn poll(
+    client: &mut Client,
+    filter: RunFilter,
+    run: Option<u64>,
+) -> Result<Snapshot, Status> {
     let server = client.rpc.get_server(GetServerRequest {}).await?.into_inner();
     let nodes = client.rpc.list_nodes(ListNodesRequest {}).await?.into_inner().nodes;
     // Active runs may be older than the latest runs.
     let mut runs = BTreeMap::new();
     for all in [true, false] {
-        let request = ListRunsRequest { all, limit: RUNS_MAX, ..Default::default() };
+        let request =
+            ListRunsRequest { all, limit: RUNS_MAX, before: 0, filter: Some(filter.clone()) };
         let page = client.rpc.list_runs(request).await?.into_inner();
         runs.extend(page.runs.into_iter().map(|run| (run.run, run)));
     }

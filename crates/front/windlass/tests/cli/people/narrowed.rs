@@ -134,3 +134,22 @@ fn all_variables_are_passed_on_sealed_or_with_a_warning() {
     assert!(!admin(&node, "status 1 --json", "").contains("made-up"));
     assert!(said(run("run --env-all")).contains("every viewer can see"));
 }
+
+#[test]
+fn lists_show_owners_if_there_are_several_and_me_selects_ones_own() {
+    let node = Home::new().up();
+    for (name, run) in [("ann", "1"), ("bob", "2")] {
+        token(&node, name, "--role submitter");
+        done(with(&node, name, "run -d --cpus 0.1", "echo up; sleep 600"));
+        testkit::until("it runs", || admin(&node, &format!("logs {run}"), "") == "up");
+    }
+    for list in ["ps", "tasks", "tasks --state running", "node status"] {
+        let all = done(with(&node, "ann", list, ""));
+        assert!(["OWNER", " ann ", " bob "].iter().all(|text| all.contains(text)), "{all}");
+        let own = done(with(&node, "ann", &format!("{list} --me"), ""));
+        assert!(
+            !own.contains("OWNER") && own.lines().last().unwrap().trim().starts_with('1'),
+            "{own}"
+        );
+    }
+}

@@ -12,7 +12,7 @@ use super::super::state::State;
 use super::style::{state_span, style};
 use crate::commands::ps;
 use crate::show::color::Tone;
-use crate::show::table::{name_width, printable, truncate, width};
+use crate::show::table::{are_several, name_width, printable, truncate, width};
 
 /// Nodes take at most this fraction of the screen.
 const NODES_PART: u16 = 4;
@@ -87,9 +87,11 @@ fn runs(state: &State, area: Rect, buffer: &mut Buffer) {
         right("TOOK".into()),
     ];
     head.extend(some_failed.then(|| right(FAILED.into())));
+    let has_owners = are_several(shown.iter().map(|run| &run.owner));
+    head.extend(has_owners.then(|| Cell::from("OWNER")));
     head.push(Cell::from(title));
     let names = name_width(usize::from(area.width));
-    let rows = shown.iter().map(|run| row(run, names, state.now_ms, some_failed));
+    let rows = shown.iter().map(|run| row(run, names, state.now_ms, (some_failed, has_owners)));
     let widest = |cell: &dyn Fn(&RunSummary) -> String, head: &str| {
         let widths = shown.iter().map(|run| width(&cell(run)));
         Constraint::Length(widths.max().unwrap_or(0).max(head.len()) as u16)
@@ -102,6 +104,7 @@ fn runs(state: &State, area: Rect, buffer: &mut Buffer) {
         Constraint::Length(8),
     ];
     widths.extend(some_failed.then(|| widest(&ps::failures, FAILED)));
+    widths.extend(has_owners.then(|| widest(&|run| printable(&run.owner), "OWNER")));
     widths.push(Constraint::Fill(1));
     let table = Table::new(rows, widths)
         .header(Row::new(head).style(Modifier::BOLD))
@@ -110,7 +113,12 @@ fn runs(state: &State, area: Rect, buffer: &mut Buffer) {
     StatefulWidget::render(table, area, buffer, &mut at);
 }
 
-fn row(run: &RunSummary, names: usize, now_ms: u64, some_failed: bool) -> Row<'_> {
+fn row(
+    run: &RunSummary,
+    names: usize,
+    now_ms: u64,
+    (some_failed, has_owners): (bool, bool),
+) -> Row<'_> {
     let right = |text: String| Cell::from(Line::from(text).alignment(Alignment::Right));
     let mut cells = vec![
         right(run.run.to_string()),
@@ -120,6 +128,7 @@ fn row(run: &RunSummary, names: usize, now_ms: u64, some_failed: bool) -> Row<'_
         right(ps::took(run, now_ms)),
     ];
     cells.extend(some_failed.then(|| right(ps::failures(run))));
+    cells.extend(has_owners.then(|| Cell::from(printable(&run.owner))));
     cells.push(Cell::from(printable(&crate::commands::ps::command(run))));
     Row::new(cells)
 }
