@@ -58,7 +58,7 @@ pub use ids::{
     Attempt, AttemptNumber, ClusterId, Element, Fence, NodeId, RunId, SupervisorId, TaskIndex,
     TaskPosition,
 };
-pub use job::graph::{After, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
+pub use job::graph::{After, Approvers, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
 pub use job::{
     ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, Gang, Indices, IoLimit, Items,
     ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy,

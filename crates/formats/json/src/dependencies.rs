@@ -2,6 +2,7 @@
 
 use model::job::graph::Each;
 use model::job::graph::reference::OPENING;
+use model::{Approvers, TaskGraph};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -50,29 +51,59 @@ impl From<Rule> for model::Rule {
     }
 }
 
-/// Whether a task waits for a person, or what that person is asked.
+/// Whether a task waits for a person, what that person is asked, or who it has to be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(untagged, expecting = "must be `true`, `false` or a question")]
+#[serde(
+    untagged,
+    expecting = "must be `true`, `false`, a question, or a map with `question`, a list `by`, and `exclude_owner`"
+)]
 pub enum Approval {
     /// Whether it waits.
     Needed(bool),
     /// It waits, with this question.
     Question(String),
+    /// It waits for certain people.
+    Named(NamedApproval),
+}
+
+/// An approval that only certain people may give. A rerun of anything behind it asks for it again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct NamedApproval {
+    /// What the person is asked.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub question: String,
+    /// Who may give it: owners, `group:NAME` or `oidc-group:NAME`. Without it, operators may.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub by: Vec<String>,
+    /// Whether the owner of the run, and whoever has started it, may not give it.
+    pub exclude_owner: bool,
 }
 
 impl Approval {
-    pub(crate) fn new(question: &str) -> Approval {
-        if question.is_empty() {
-            Approval::Needed(true)
-        } else {
-            Approval::Question(question.to_owned())
-        }
+    pub(crate) fn of(graph: &TaskGraph) -> Option<Approval> {
+        let question = graph.approval.as_deref()?.to_owned();
+        Some(match graph.approvers.as_deref().cloned() {
+            Some(Approvers { by, excludes_owner }) => {
+                Approval::Named(NamedApproval { question, by, exclude_owner: excludes_owner })
+            }
+            None if question.is_empty() => Approval::Needed(true),
+            None => Approval::Question(question),
+        })
+    }
+
+    pub(crate) fn approvers(&self) -> Option<Box<Approvers>> {
+        let Approval::Named(NamedApproval { by, exclude_owner, .. }) = self else { return None };
+        (*exclude_owner || !by.is_empty())
+            .then(|| Box::new(Approvers { by: by.clone(), excludes_owner: *exclude_owner }))
     }
 
     pub(crate) fn into_spec(self) -> Option<Box<str>> {
         match self {
             Approval::Needed(is_needed) => is_needed.then(Box::default),
-            Approval::Question(question) => Some(question.into()),
+            Approval::Question(question) | Approval::Named(NamedApproval { question, .. }) => {
+                Some(question.into())
+            }
         }
     }
 }

@@ -84,7 +84,7 @@ pub use audit::{Audit, AuditPage, Change};
 pub use checkpoint::{Checkpoint, Move};
 pub use cluster::ClusterSnapshot;
 pub use container::{Container, Pull};
-pub use dependencies::{After, Approval, NotBefore, Rule};
+pub use dependencies::{After, Approval, NamedApproval, NotBefore, Rule};
 pub use element::{Attempt, Because, Element, Outcome};
 pub use etcd::{Etcd, EtcdEndpoint};
 pub use event::Event;

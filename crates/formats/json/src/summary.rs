@@ -73,6 +73,8 @@ pub struct WaitingApproval {
     /// Since when it waits.
     #[schema(format = "date-time")]
     pub since: String,
+    /// Whether the caller may give it.
+    pub may_approve: bool,
 }
 
 /// The runs that ended in an hour.

@@ -161,7 +161,7 @@ pub struct Task {
     /// With `each` or `matrix`, how many elements may be placed at the same time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_parallel: Option<u32>,
-    /// Whether it waits for a person, or what that person is asked. Such a task needs no command.
+    /// Whether it waits for a person, what that person is asked, or who it has to be. Such a task needs no command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approval: Option<Approval>,
     /// Whether it may submit runs of its own.
@@ -262,7 +262,7 @@ impl From<&TaskSpec> for Task {
                 .as_ref()
                 .map(|each| each.parallel_max)
                 .filter(|most| *most > 0),
-            approval: graph.approval.as_deref().map(Approval::new),
+            approval: Approval::of(graph),
             children: graph.children,
         }
     }
@@ -380,6 +380,7 @@ impl Task {
             condition: self.condition.take().unwrap_or_default(),
             allow_failure: self.allow_failure,
             is_finally: false,
+            approvers: self.approval.as_ref().and_then(Approval::approvers),
             approval: self.approval.take().and_then(Approval::into_spec),
             each: each.flatten(),
             children: self.children,

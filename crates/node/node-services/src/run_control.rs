@@ -4,15 +4,14 @@
 //! do not affect elements that have started.
 
 use model::{Cause, Refused, RunId, level};
+use node_cluster::commit::{Committer, check_lengths, unexpected};
+use node_cluster::read::StateReader;
 use proto::api::{Canceled, HeldRun, ReleasedRun};
 use proto::peer::Held;
 use proto::record::command::Kind;
 use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
 use query::HistoryReader;
 use state_machine::Answer;
-
-use node_cluster::commit::{Committer, check_lengths, unexpected};
-use node_cluster::read::StateReader;
 
 /// The highest priority.
 const PRIORITY_MAX: u32 = 100;
@@ -23,6 +22,15 @@ pub struct RunControl<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) committer: &'a Committer,
     pub(crate) history: &'a HistoryReader,
+}
+
+/// A task that somebody wants to approve.
+pub struct FoundApproval {
+    pub run: RunId,
+    pub task: model::TaskPosition,
+    pub job: std::sync::Arc<model::JobSpec>,
+    /// Whether the id has named the task itself, and that waits.
+    pub waits_as_named: bool,
 }
 
 impl RunControl<'_> {
@@ -77,10 +85,8 @@ impl RunControl<'_> {
         Ok(sum)
     }
 
-    /// Approves the task that `id` names, or the only one of its run that waits for a person. Returns
-    /// the run and the name of the task.
-    pub async fn approve(&self, id: &str, because: Cause) -> Result<(RunId, String), Refused> {
-        check_lengths(&because)?;
+    /// The task that `id` names, or the only one of its run that waits for a person.
+    pub async fn find_approval(&self, id: &str) -> Result<FoundApproval, Refused> {
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
         let (run, what) = (resolved.run, "approve a task of");
@@ -106,15 +112,22 @@ impl RunControl<'_> {
                 },
             ));
         };
+        let waits_as_named = !resolved.whole && live.awaits_approval(task);
+        Ok(FoundApproval { run, task, job: resolved.spec.clone(), waits_as_named })
+    }
+
+    /// Approves a task, and returns its name.
+    pub async fn approve(
+        &self,
+        FoundApproval { run, task, job, .. }: FoundApproval,
+        because: Cause,
+    ) -> Result<String, Refused> {
+        check_lengths(&because)?;
         let (from, because) = (self.committer.source(), Some(because.into()));
         self.committer.require_level(level::GRAPHS).await?;
-        self.commit_for_run(
-            run,
-            what,
-            Kind::Approve(record::Approve { run: run.0, task, because, from }),
-        )
-        .await?;
-        Ok((run, name(&task)))
+        let approve = Kind::Approve(record::Approve { run: run.0, task, because, from });
+        self.commit_for_run(run, "approve a task of", approve).await?;
+        Ok(job.tasks[task as usize].name.clone())
     }
 
     /// Holds the run that `id` refers to: none of its elements is placed until it is released.

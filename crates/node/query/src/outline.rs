@@ -129,6 +129,7 @@ fn job(job: &JobSpec, sight: Sight) -> JobSpec {
             rule: task.graph.rule,
             is_finally: task.graph.is_finally,
             each: task.graph.each.clone(),
+            approvers: task.graph.approvers.clone(),
             approval: task.graph.approval.as_ref().map(|_| Box::default()),
             ..TaskGraph::default()
         }

@@ -227,6 +227,7 @@ impl Capabilities {
             allow_failure: _,
             is_finally: _,
             approval: _,
+            approvers: _,
             each: _,
         } = graph;
         Self::NONE.with(Self::CHILDREN, *children)

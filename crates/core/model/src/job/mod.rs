@@ -257,6 +257,9 @@ impl JobSpec {
                     || script().is_some_and(|text| sweep.name_in(text).is_some())
             })
         };
+        if self.tasks.iter().any(|task| task.graph.approvers.is_some()) {
+            return of_tasks.max(level::APPROVERS);
+        }
         if self.tasks.iter().any(has_any_names) {
             return of_tasks.max(level::SWEEPS_WITH_ANY_NAMES);
         }

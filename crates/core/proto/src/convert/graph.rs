@@ -28,6 +28,9 @@ impl From<&TaskGraph> for job::TaskGraph {
             allow_failure: graph.allow_failure,
             is_finally: graph.is_finally,
             approval: graph.approval.as_deref().map(str::to_owned),
+            approvers: graph.approvers.clone().map(|who| {
+                Box::new(job::Approvers { by: who.by, excludes_owner: who.excludes_owner })
+            }),
             each,
             parallel_max,
             children: graph.children,
@@ -48,6 +51,9 @@ impl TryFrom<job::TaskGraph> for TaskGraph {
             allow_failure: graph.allow_failure,
             is_finally: graph.is_finally,
             approval: graph.approval.map(Into::into),
+            approvers: graph.approvers.map(|who| {
+                Box::new(model::Approvers { by: who.by, excludes_owner: who.excludes_owner })
+            }),
             each: (each != Each::default()).then(|| Box::new(each)),
             children: graph.children,
         })

@@ -207,6 +207,9 @@ impl Service {
             return Ok(found);
         }
         let (job, found) = self.handle.runs().pinned(&found).await?;
+        if caller.owner != job.owner && self.waits_for(caller, &found).await {
+            return Ok(found);
+        }
         if !caller.narrowing.has_job(&job.namespace, &job.name) {
             caller.require_submitter_or_task("cancel a run")?;
         }

@@ -7,8 +7,8 @@ import { html } from "../vendor/preact.js";
 import { Action } from "./action.js";
 import { Field } from "./basics.js";
 
-export function Decision({ run, owner, task, question }) {
-  if (!mayChange(owner)) return null;
+export function Decision({ run, owner, task, question, may_approve = mayChange(owner) }) {
+  if (!may_approve) return null;
   const asked = question && html`<p>${printable(question)}</p>`;
   const approve = (values) => post(["runs", run, "approve"], { ...values, task });
   const reject = ({ reason }) => post(["runs", run, "cancel"], { reason: `rejected: ${reason}`, select: task });

@@ -1,5 +1,6 @@
 //! Works out for each task what a rerun repeats and what it carries over.
 
+mod approvals;
 mod changed;
 mod past;
 
@@ -63,7 +64,12 @@ pub fn plan(
     let gangs = spec.tasks.iter().zip(&mut repeated).filter(|(task, _)| task.gang.is_some());
     gangs.filter(|(_, some)| !some.is_empty()).for_each(|(task, all)| *all = task.ordinals(None));
     let topology = spec.is_graph().then(|| Topology::new(&spec).ok()).flatten();
-    topology.iter().for_each(|topology| add_downstream(&mut spec, topology, &mut repeated));
+    if let Some(topology) = &topology {
+        add_downstream(&mut spec, topology, &mut repeated);
+        if !approvals::ask_again(&mut spec, topology, &mut repeated) {
+            add_downstream(&mut spec, topology, &mut repeated);
+        }
+    }
     let mut tasks = Vec::new();
     for ((ends, repeated), task) in ends.into_iter().zip(&repeated).zip(0..) {
         let is_whole = repeated.len() == u64::from(spec.tasks[task as usize].indices().count());

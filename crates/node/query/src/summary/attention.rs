@@ -106,6 +106,10 @@ pub struct Approval {
     pub question: String,
     /// Since when it waits, Unix milliseconds.
     pub since_ms: u64,
+    /// Who has started its run.
+    pub actor: String,
+    /// Who may give it, if it names them.
+    pub approvers: Option<Box<model::Approvers>>,
 }
 
 /// Those of the oldest runs.
@@ -118,6 +122,8 @@ pub(super) fn approvals(view: &View) -> Vec<Approval> {
             name: run.spec.name.clone(),
             owner: run.spec.owner.clone(),
             task: spec.name.clone(),
+            actor: run.spec.actor.clone(),
+            approvers: spec.graph.approvers.clone(),
             question: spec.graph.approval.as_deref().unwrap_or_default().to_owned(),
             since_ms: run.tasks[task as usize].ready_ms.unwrap_or(run.submitted_ms),
         })

@@ -84,9 +84,6 @@ impl Day {
                 summary.clone_from(&latest.state);
             }
         }
-        let is_hidden =
-            |one: &&mut Approval| observer.narrowing.hides_any() && one.owner != observer.owner;
-        self.approvals.iter_mut().filter(is_hidden).for_each(|one| one.question.clear());
         self
     }
 

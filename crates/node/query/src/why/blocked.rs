@@ -46,7 +46,11 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
     if run.awaits_approval(task) {
         let asked = spec.graph.approval.as_deref().filter(|asked| !asked.is_empty());
         let text = format!(
-            "it waits for a person{}",
+            "it waits for {}{}",
+            spec.graph
+                .approvers
+                .as_ref()
+                .map_or("a person".to_owned(), |who| format!("an approval by {who}")),
             asked.map(|asked| format!(": {asked}")).unwrap_or_default()
         );
         let name = &spec.name;

@@ -20,6 +20,22 @@ struct Node<'a> {
     task: &'a TaskSpec,
 }
 
+fn approvers_fault(graph: &crate::TaskGraph, by: &[String]) -> Option<String> {
+    if graph.approval.is_none() || by.len() > 100 {
+        return Some("names at most 100 who may give it, and only if it is needed".to_owned());
+    }
+    let is_valid = |name: &str| match name.split_once(':') {
+        None | Some(("oidc", _)) => format!("user:{name}").parse::<crate::Subject>().is_ok(),
+        Some(_) => name
+            .parse()
+            .is_ok_and(|subject: crate::Subject| subject.kind != crate::SubjectKind::Node),
+    };
+    let wrong = by.iter().find(|name| !is_valid(name))?;
+    Some(format!(
+        "`{wrong:.60}` is neither an owner nor `user:`, `group:`, `oidc-user:` or `oidc-group:` with a name"
+    ))
+}
+
 impl Faults {
     pub(super) fn graph(&mut self, job: &JobSpec) {
         for (field, ms) in
@@ -88,6 +104,11 @@ impl Faults {
         }
         if graph.approval.as_ref().is_some_and(|asked| asked.len() > limits::REASON_BYTES_MAX) {
             self.add_to(node, "approval", "must be at most 1,000 bytes");
+        }
+        if let Some(problem) =
+            graph.approvers.as_ref().and_then(|approvers| approvers_fault(graph, &approvers.by))
+        {
+            self.add_to(node, "approval", &problem);
         }
         for parent in node.topology.parents(node.position) {
             let problem = match last_child[parent.task as usize].replace(node.position) {

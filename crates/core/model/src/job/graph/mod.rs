@@ -29,6 +29,8 @@ pub struct TaskGraph {
     pub is_finally: bool,
     /// If it waits for a person, what that person is asked; may be empty.
     pub approval: Option<Box<str>>,
+    /// Who may give that approval, if not its owner and operators.
+    pub approvers: Option<Box<Approvers>>,
     /// Where its items come from, if it becomes an array at run time.
     pub each: Option<Box<Each>>,
     /// Whether it may submit runs of its own.
@@ -36,6 +38,29 @@ pub struct TaskGraph {
 }
 
 shared_default!(TaskGraph);
+
+/// Who may approve a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Approvers {
+    /// Owners, and subjects such as `group:NAME`. If there are none, operators may.
+    pub by: Vec<String>,
+    /// Whether the owner of the run, and whoever has started it, may not.
+    pub excludes_owner: bool,
+}
+
+impl std::fmt::Display for Approvers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.by[..] {
+            [] => f.write_str("an operator")?,
+            by => write!(f, "`{}`", by.join("` or `"))?,
+        }
+        f.write_str(if self.excludes_owner {
+            ", and not by whoever owns or has started the run"
+        } else {
+            ""
+        })
+    }
+}
 
 /// The list from which a task takes its items.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

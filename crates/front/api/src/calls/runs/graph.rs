@@ -29,19 +29,6 @@ impl Service {
             .map(|(sight, run)| graph(run.seen(sight)));
         Ok(GetGraphResponse { runs: seen.collect() })
     }
-
-    pub(crate) async fn approve(
-        &self,
-        caller: &Caller,
-        request: ApproveRequest,
-    ) -> Result<ApproveResponse, Refused> {
-        let ApproveRequest { id, reason, actor } = request;
-        caller.require_role(Role::Submitter, "approve a task")?;
-        let cause = caller.cause(&actor, reason)?;
-        let id = self.locate_own(caller, &id, "approve a task of another user's run").await?;
-        let (run, task) = self.handle_for(caller).run_control().approve(&id, cause).await?;
-        Ok(ApproveResponse { run: run.0, task })
-    }
 }
 
 fn graph(graph: RunGraph) -> GraphOfRun {

@@ -1,5 +1,6 @@
 //! The calls that look at a run or change it.
 
+mod approve;
 mod exec;
 pub(crate) mod filter;
 mod graph;

@@ -48,13 +48,22 @@ pub(in crate::rest) async fn overview(
         last_success: one.last_success.map(|run| run.0),
     });
     let text = |text: String| Some(text).filter(|text| !text.is_empty());
-    let approvals = day.approvals.into_iter().map(|one| WaitingApproval {
-        run: one.run.0,
-        name: text(one.name),
-        owner: one.owner,
-        task: one.task,
-        question: text(one.question),
-        since: rfc3339_ms(one.since_ms),
+    let me = caller.resolve_actor("")?;
+    let approvals = day.approvals.into_iter().map(|one| {
+        let may_approve = match &one.approvers {
+            Some(approvers) => caller.is_approver(&me, approvers, (&one.owner, &one.actor)),
+            None => caller.may_change(&one.owner),
+        };
+        let is_shown = may_approve || caller.sight_of_owner(&one.owner) == model::Sight::Details;
+        WaitingApproval {
+            run: one.run.0,
+            name: text(one.name),
+            owner: one.owner,
+            task: one.task,
+            question: text(one.question).filter(|_| is_shown),
+            may_approve,
+            since: rfc3339_ms(one.since_ms),
+        }
     });
     Ok(Json(Overview {
         failing: failing.collect(),

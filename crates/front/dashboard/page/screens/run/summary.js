@@ -3,6 +3,7 @@
 import { get } from "../../lib/api.js";
 import { cause, jobId, printable, shellLine, UNSUCCESSFUL } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
+import { hasRole, isOnlyForJobs, login } from "../../lib/login.js";
 import { link, linkWith } from "../../lib/route.js";
 import { allTasks, hasIndices, parameters } from "../../lib/tasks.js";
 import { Decision } from "../../parts/approval.js";
@@ -53,10 +54,13 @@ function RunFacts({ detail: { run, job, source, parent, rerun_of, canceled } }) 
 }
 
 function Approval({ run, task }) {
-  const question = typeof task.approval === "string" && task.approval;
+  const { by = [], exclude_owner, question = typeof task.approval === "string" && task.approval } = task.approval ?? {};
+  const who = by.length > 0 || exclude_owner ? ` by ${by.join(" or ") || "an operator"}` : "";
+  // Only the node knows whether the groups fit.
+  const mayTry = hasRole("submitter") && !isOnlyForJobs() && !(exclude_owner && run.owner === login.value.owner);
   return html`<section class="card asking">
-    <div><h2>${task.name} needs approval</h2>${question && html`<p>${printable(question)}</p>`}</div>
-    <${Decision} run=${run.run} owner=${run.owner} task=${task.name} question=${question} />
+    <div><h2>${task.name} needs approval${printable(who)}</h2>${question && html`<p>${printable(question)}</p>`}</div>
+    <${Decision} run=${run.run} owner=${run.owner} task=${task.name} question=${question} may_approve=${who ? mayTry : undefined} />
   </section>`;
 }
 

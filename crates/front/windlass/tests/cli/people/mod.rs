@@ -1,5 +1,6 @@
 //! People: the users of the machine's directory, how they get in, and what they may do.
 
+mod approvals;
 mod directory;
 mod narrowed;
 mod rotation;

@@ -1,0 +1,82 @@
+//! The call that approves a task, and who may make it.
+
+use model::{Approvers, Role};
+use node_services::Refused;
+use node_services::access::is_named_by;
+use node_services::run_control::FoundApproval;
+use proto::api::{ApproveRequest, ApproveResponse};
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+
+impl Service {
+    pub(crate) async fn approve(
+        &self,
+        caller: &Caller,
+        request: ApproveRequest,
+    ) -> Result<ApproveResponse, Refused> {
+        let ApproveRequest { id, reason, actor } = request;
+        caller.require_role(Role::Submitter, "approve a task")?;
+        let (cause, handle) = (caller.cause(&actor, reason)?, self.handle_for(caller));
+        let found = handle.run_control().find_approval(&self.locate(caller, &id).await?.1).await;
+        let pinned = found.as_ref().map_or(id, |found| found.run.to_string());
+        match found.as_ref().ok().and_then(|found| Some((approvers(found)?, &found.job))) {
+            Some((who, job))
+                if caller.is_approver(&cause.actor.to_string(), who, (&job.owner, &job.actor)) => {}
+            Some((who, _)) => {
+                let hint = "ask one of them; `windlass whoami` shows your owner and your groups";
+                return Err(Refused::Forbidden(format!(
+                    "the task needs an approval by {who}\nhint: {hint}"
+                )));
+            }
+            None => {
+                _ = self.locate_own(caller, &pinned, "approve a task of another user's run").await?
+            }
+        }
+        let found = found?;
+        Ok(ApproveResponse {
+            run: found.run.0,
+            task: handle.run_control().approve(found, cause).await?,
+        })
+    }
+
+    /// Whether `id` is a task that waits for an approval which names the caller, who may then turn it down too.
+    pub(crate) async fn waits_for(&self, caller: &Caller, id: &str) -> bool {
+        let (Ok(found), Ok(me)) =
+            (self.handle.run_control().find_approval(id).await, caller.resolve_actor(""))
+        else {
+            return false;
+        };
+        found.waits_as_named
+            && approvers(&found).is_some_and(|who| {
+                caller.is_approver(&me, who, (&found.job.owner, &found.job.actor))
+            })
+    }
+}
+
+fn approvers(found: &FoundApproval) -> Option<&Approvers> {
+    found.job.tasks[found.task as usize].graph.approvers.as_deref()
+}
+
+impl Caller {
+    /// Whether it may give this approval as the actor `me`, in a run with this owner and actor. No role replaces a name.
+    pub(crate) fn is_approver(
+        &self,
+        me: &str,
+        who: &Approvers,
+        (owner, actor): (&str, &str),
+    ) -> bool {
+        let own = self.owner_acting_as(me);
+        let names_me = |name: &String| {
+            *name == own
+                || self
+                    .person
+                    .as_ref()
+                    .is_some_and(|person| *name == me || is_named_by(person, name))
+        };
+        let is_named =
+            if who.by.is_empty() { self.may_change_all() } else { who.by.iter().any(names_me) };
+        let is_excluded = who.excludes_owner && (own == owner || me == actor);
+        self.role >= Role::Submitter && !self.narrowing.is_only_jobs && is_named && !is_excluded
+    }
+}
