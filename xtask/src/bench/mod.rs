@@ -29,6 +29,7 @@ mod moves;
 mod noop;
 mod options;
 mod pairs;
+mod people;
 mod plan;
 mod pools;
 mod processors;
@@ -85,6 +86,7 @@ const SCALE: &[Work] = &[
     Work { name: "sweeps", rows: sweeps::rows },
     Work { name: "masking", rows: masking::rows },
     Work { name: "slurm", rows: slurm::rows },
+    Work { name: "people", rows: people::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
     Work { name: "ecs", rows: ecs::rows },
