@@ -64,3 +64,24 @@ fn systemd_keeps_restarting_a_failing_node() {
     );
     booted.until("[ $(wc -l < /starts) -gt 12 ]");
 }
+
+#[test]
+fn after_the_commands_of_the_guide_two_users_run_sbatch_as_themselves() {
+    let dir = tempfile::tempdir().unwrap();
+    package(dir.path(), &["deb"], None);
+    let machine = Machine::new();
+    machine.bring(&file(dir.path(), ".deb"), "windlass.deb");
+    let booted = Booted::new(&machine);
+    booted.run("groupadd lab && useradd -m -G lab ann && useradd -m -G lab bob && apt-get install -y -qq /windlass.deb");
+
+    let guide = include_str!("../../../docs/guides/people.md");
+    let commands: Vec<_> = guide.split("```").nth(1).unwrap().lines().skip(1).collect();
+    assert!(commands.len() <= 3, "{commands:?}");
+    booted.run(&commands.join(" && "));
+    for user in ["ann", "bob"] {
+        let job = "sbatch -Q --wait -o out --wrap 'id -un' && cat out";
+        assert_eq!(booted.run(&format!("runuser -l {user} -c \"{job}\"")), format!("{user}\n"));
+    }
+    let listed = booted.run("runuser -l bob -c 'sacct -a -X -n -P -o user'");
+    assert_eq!(listed, "ann\nbob\n");
+}

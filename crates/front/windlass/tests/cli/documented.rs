@@ -22,7 +22,7 @@ const LEFT_OUT: [(&str, &str); 4] = [
 const USUAL: &str = "127.0.0.1:7400";
 
 /// Blocks of other languages with lines that look like commands, and why they are not run.
-const NOT_RUN: [(&str, &str); 9] = [
+const NOT_RUN: [(&str, &str); 10] = [
     (
         "docs/guides/pools.md",
         "it takes an account at AWS; `tests/cluster` gives the same commands to a mock",
@@ -41,6 +41,10 @@ const NOT_RUN: [(&str, &str); 9] = [
     ),
     ("CONTRIBUTING.md", "it builds and tests Windlass itself, and these tests are a part of that"),
     ("docs/guides/cloud.md", "it takes an account at AWS; `ecs` gives the same commands to a mock"),
+    (
+        "docs/guides/people.md",
+        "it takes the package, users and a provider; `people` and the package tests give the same commands",
+    ),
     ("docs/guides/etcd.md", "it takes an etcd; `tests/cluster` gives the same commands"),
     ("docs/guides/leader.md", "it takes three machines and a load balancer in front of them"),
     ("docs/guides/cluster.md", "it takes three machines; `tests/cluster` gives the same commands"),
