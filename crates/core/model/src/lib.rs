@@ -34,7 +34,6 @@ mod reason_code;
 pub mod slots;
 pub mod usage;
 
-pub mod narrowing;
 pub mod refused;
 pub mod role;
 pub mod roles;
@@ -59,6 +58,7 @@ pub use ids::{
     TaskPosition,
 };
 pub use job::graph::{After, Approvers, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
+pub use job::narrowing::{Details, Narrowing, Observer, Sight};
 pub use job::{
     ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, Gang, Indices, IoLimit, Items,
     ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy,
@@ -70,7 +70,6 @@ pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,
     lease_kill_ms, lease_term_ms,
 };
-pub use narrowing::{Details, Narrowing, Observer, Sight};
 pub use node_state::{MemberState, NodeState};
 pub use occupancy::Occupancy;
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, RemoteJob, StopCause};

@@ -101,9 +101,7 @@ impl State {
         // A version that supports only the level of the batch does not know later commands.
         let kind = kind.filter(|kind| context.level >= level_of(kind));
         let answer = match kind {
-            Some(Kind::CreateCluster(create_cluster)) => {
-                command::create_cluster::apply(self, context, create_cluster)
-            }
+            Some(Kind::CreateCluster(new)) => command::create_cluster::apply(self, context, new),
             _ if self.cluster.is_none() => Err(Refusal::NotFounded),
             Some(Kind::RegisterNode(node)) => command::register_node::apply(self, context, node),
             Some(Kind::LoseNode(lose)) => command::lose_node::apply(self, context, lose),
@@ -134,9 +132,7 @@ impl State {
             Some(Kind::SetQuota(set)) => sharing::set_quota(self, context, set),
             Some(Kind::AdvanceTime(advance)) => Ok(mark(context, advance.mark)),
             Some(Kind::CreateToken(create)) => command::token::create(self, context, create),
-            Some(Kind::ChangeAccess(change)) => {
-                crate::access::command::apply(self, context, change)
-            }
+            Some(Kind::ChangeAccess(change)) => command::access::apply(self, context, change),
             Some(Kind::RotateToken(rotate)) => command::token::rotate(self, context, rotate),
             Some(Kind::RevokeToken(revoke)) => command::token::revoke(self, context, revoke),
             Some(Kind::CreateJoinToken(new)) => command::member::create_token(self, context, new),

@@ -246,7 +246,7 @@ impl Tokens<'_> {
     /// Whether the token of this attempt is still valid. That of a person's task ends with her admission.
     pub fn is_current(&self, parent: model::Parent, Narrowing { person, .. }: &Narrowing) -> bool {
         let state = &self.state.applied_view().state;
-        let may_submit = |rights: crate::access::Rights| {
+        let may_submit = |rights: state_machine::access::Rights| {
             rights.role >= Role::Submitter || !rights.narrowing.jobs.is_empty()
         };
         task_token::is_current(state, parent)

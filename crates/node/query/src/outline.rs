@@ -11,7 +11,6 @@ use model::{
 use proto::api;
 use proto::job::{Because, Schedule};
 
-use crate::events::Event;
 use crate::{AttemptStatus, ElementStatus, Reason, ReasonCode, RunDetail, RunGraph, Why};
 
 const HIDDEN: &str = "only its owner sees more";
@@ -274,28 +273,6 @@ impl Outline for Why {
             attempts,
             items: Vec::new(),
             expected,
-        }
-    }
-}
-
-impl Outline for Event {
-    fn outline(self, sight: Sight) -> Self {
-        Event {
-            run: self.run,
-            owner: self.owner,
-            namespace: self.namespace,
-            name: self.name,
-            task: self.task,
-            is_array: self.is_array,
-            elements: self.elements,
-            count: self.count,
-            attempt: self.attempt,
-            node: self.node,
-            node_name: self.node_name,
-            state: self.state,
-            exit_code: self.exit_code,
-            because: self.because.map(|because| Arc::new(Cause::clone(&because).outline(sight))),
-            ..Event::new(self.kind, self.time_ms)
         }
     }
 }

@@ -17,8 +17,10 @@ pub mod graph;
 pub(crate) mod id;
 mod indices;
 mod items;
+mod levels;
 pub mod limits;
 mod locks;
+pub mod narrowing;
 pub mod output;
 mod placement;
 mod process;
@@ -246,56 +248,6 @@ impl JobSpec {
             || self.tasks.len() > 1_000
             || self.tasks.iter().any(|task| task.graph.get().is_some())
     }
-
-    /// The level that every control node has to support to accept it.
-    pub fn level(&self) -> u32 {
-        let of_tasks = self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST);
-        let has_any_names = |task: &TaskSpec| {
-            let script = || other_language_position(&task.command).map(|at| &task.command[at]);
-            task.sweep.get().is_some_and(|sweep| {
-                sweep.has_alike_names()
-                    || script().is_some_and(|text| sweep.name_in(text).is_some())
-            })
-        };
-        if self.tasks.iter().any(|task| task.graph.approvers.is_some()) {
-            return of_tasks.max(level::APPROVERS);
-        }
-        if self.tasks.iter().any(has_any_names) {
-            return of_tasks.max(level::SWEEPS_WITH_ANY_NAMES);
-        }
-        if !self.alerts.is_empty() {
-            return of_tasks.max(level::ALERTS);
-        }
-        if self.tasks.iter().any(|task| task.placement.count_disk) {
-            return of_tasks.max(level::FREE_DISK);
-        }
-        if self.tasks.iter().any(|task| task.sweep.get().is_some()) {
-            return of_tasks.max(level::SWEEPS);
-        }
-        if self.tasks.iter().any(|task| task.preemptible) {
-            return of_tasks.max(level::SHARING);
-        }
-        if self.graph.not_before_ms > 0 || self.graph.starts_held {
-            return of_tasks.max(level::LATER_STARTS);
-        }
-        if !self.description.is_empty() {
-            return of_tasks.max(level::DESCRIPTIONS);
-        }
-        let is_measured = |task: &TaskSpec| task.placement.by == By::Measured;
-        if of_tasks > level::GRAPHS || self.tasks.iter().any(is_measured) {
-            return of_tasks.max(level::LIMITS_AND_FILES);
-        }
-        // Older versions would take such a name for the number of a run.
-        let mut names = [&self.namespace, &self.name].into_iter();
-        if self.is_graph() || names.any(|name| name.starts_with(|c: char| c.is_ascii_digit())) {
-            return level::GRAPHS;
-        }
-        let names_any = |task: &TaskSpec| !task.locks.is_empty() || !task.named_secrets.is_empty();
-        if self.source.is_some() || self.tasks.iter().any(names_any) {
-            return level::REGISTERED_JOBS;
-        }
-        of_tasks
-    }
 }
 
 fn task_field(position: usize, main_tasks: usize) -> String {
@@ -392,26 +344,6 @@ impl TaskSpec {
             checkpoint: None,
             graph: Rare::default(),
         }
-    }
-
-    /// The level that a node has to support to run it: see [`level`].
-    pub fn level(&self) -> u32 {
-        let has_gpus = self.counted.get(crate::gpus::NAME) > 0;
-        let is_new_list = self.items.is_some_and(|items| items.kind == ItemsKind::NulSeparated);
-        let asks_of_node = !self.counted.is_empty() || self.nodes.get().is_some();
-        let levels = [
-            self.process.get().map(ProcessOptions::level),
-            self.limits.get().map(Limits::level),
-            (is_new_list || asks_of_node).then_some(level::PROCESS_OPTIONS),
-            (self.has_own_files() || has_gpus).then_some(level::LIMITS_AND_FILES),
-            self.container.mounts_parts().then_some(level::MOUNTED_PARTS),
-            self.checkpoint.is_some().then_some(level::CHECKPOINTS),
-            self.gang.is_some().then_some(level::SHARING),
-            self.has_sealed_variables().then_some(level::SEALED_VARIABLES),
-            self.warn.filter(|warn| warn.to != SignalTarget::All).map(|_| level::SIGNALS),
-            (self.files.optional_count > 0).then_some(level::OPTIONAL_ARTIFACTS),
-        ];
-        levels.into_iter().flatten().max().unwrap_or(level::FIRST)
     }
 
     /// Whether it has the variables of its submitter in one secret, and is no job of Slurm's commands.

@@ -3,7 +3,6 @@
 //! Rights are never stored. They follow from the rules and a person's groups each time, so a change of either counts
 //! at once, for calls and schedules alike.
 
-pub(crate) mod command;
 mod rights;
 pub(crate) mod snapshot;
 
@@ -20,12 +19,12 @@ pub use rights::{Rights, Unadmitted, is_named_by};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
     /// By subject, and by whether they name jobs.
-    rules: OrdMap<(String, bool), Arc<AccessRule>>,
-    people: OrdMap<String, Arc<Person>>,
+    pub(crate) rules: OrdMap<(String, bool), Arc<AccessRule>>,
+    pub(crate) people: OrdMap<String, Arc<Person>>,
     /// The owners of former tokens that did not run as the user of that name. Their runs and secrets may still be there.
-    foreign_owners: OrdSet<String>,
-    sign_on: Option<Arc<SignOn>>,
-    logins: OrdMap<String, Arc<Login>>,
+    pub(crate) foreign_owners: OrdSet<String>,
+    pub(crate) sign_on: Option<Arc<SignOn>>,
+    pub(crate) logins: OrdMap<String, Arc<Login>>,
 }
 
 impl Access {
@@ -111,7 +110,7 @@ impl Access {
         rules.peek().is_some() && rules.all(|rule| !rule.is_denied)
     }
 
-    fn insert_rule(&mut self, rule: AccessRule) -> Option<Arc<AccessRule>> {
+    pub(crate) fn insert_rule(&mut self, rule: AccessRule) -> Option<Arc<AccessRule>> {
         self.rules.insert(key(&rule), Arc::new(rule))
     }
 }
@@ -120,7 +119,7 @@ fn has_jobs(rule: &AccessRule) -> bool {
     rule.narrowing.as_ref().is_some_and(|narrowing| narrowing.is_only_jobs)
 }
 
-fn key(rule: &AccessRule) -> (String, bool) {
+pub(crate) fn key(rule: &AccessRule) -> (String, bool) {
     (rule.subject.clone(), has_jobs(rule))
 }
 

@@ -1,5 +1,6 @@
 //! The commands, one per file. Each validates everything before it changes the state.
 
+pub(crate) mod access;
 pub(crate) mod add_processor;
 pub(crate) mod alert;
 pub(crate) mod approve;

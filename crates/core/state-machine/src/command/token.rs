@@ -3,12 +3,13 @@
 use model::{Actor, Role};
 use proto::record::{self, CreateToken, RevokeToken, RotateToken};
 
+use super::access;
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
+use crate::scheduling;
 use crate::state::State;
 use crate::token::{Token, Tokens};
-use crate::{access, scheduling};
 
 pub(crate) fn create(
     state: &mut State,
@@ -26,7 +27,7 @@ pub(crate) fn create(
     if state.tokens.is_named(&token.name) || state.tokens.get(&token.id).is_some() {
         return Err(Refusal::TokenThere { name: token.name });
     }
-    access::command::check_owner(state, &token)?;
+    access::check_owner(state, &token)?;
     if state.tokens.len() >= Tokens::MAX {
         return Err(Refusal::TokensFull);
     }
@@ -74,7 +75,7 @@ pub(crate) fn revoke(
 ) -> Result<Answer, Refusal> {
     let unknown = || Refusal::UnknownToken { id: revoke.id.clone() };
     let token = state.tokens.remove(&revoke.id).ok_or_else(unknown)?;
-    access::command::retire(state, &token);
+    access::retire(state, &token);
     token.timer().iter().for_each(|timer| state.timers.clear(timer));
     let on = format!("{} ({}, {})", token.name, token.id, token.role);
     let because = revoke.because.clone().unwrap_or_default();
@@ -87,7 +88,7 @@ pub(crate) fn revoke(
 /// Removes a token that has expired.
 pub(crate) fn expire(state: &mut State, context: &mut Context, id: &str) {
     let Some(token) = state.tokens.remove(id) else { return };
-    access::command::retire(state, &token);
+    access::retire(state, &token);
     let on = format!("{} ({}, {})", token.name, token.id, token.role);
     let because = model::Cause::new(Actor::Timeout, "its time was over").into();
     context.record_change(Change::new(Action::ExpireToken, on, &because, None));

@@ -46,17 +46,8 @@ pub(super) fn end(
     record_start(run, outcome.started_us);
     let run_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let task = &mut run.tasks[element.task as usize];
-    let own = || {
-        verdict(
-            spec,
-            task,
-            &live,
-            run_canceled,
-            attempt,
-            &outcome,
-            (context.level, raised.is_some()),
-        )
-    };
+    let rules = (context.level, raised.is_some());
+    let own = || verdict(spec, task, &live, run_canceled, attempt, &outcome, rules);
     let verdict = match for_gang.unwrap_or_else(own) {
         Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
         retry => retry,
@@ -100,21 +91,19 @@ pub(super) fn end(
     let occupancy = occupancy(state, context, &live, &outcome);
     release(state, context, (&run_spec, spec), &live, &outcome);
     note_run_time(state, context, (&run_spec, element), (&live, saved_ms), &outcome);
-    let ActiveAttempt { fence, node, placed_ms, .. } = live;
     context.events.push(Event::AttemptEnded(AttemptEnded {
         attempt,
         ordinal,
-        fence,
-        node,
-        placed_ms,
+        fence: live.fence,
+        node: live.node,
+        placed_ms: live.placed_ms,
         outcome,
         occupancy,
         because,
         state: final_state,
     }));
-    drain::report_if_drained(state, context, node);
-    let limits_parallel = spec.indices().parallel_max() > 0;
-    follow_up(state, context, element, verdict, limits_parallel);
+    drain::report_if_drained(state, context, live.node);
+    follow_up(state, context, element, verdict, spec.indices().parallel_max() > 0);
     remove_run_if_ended(state, context, element.run);
 }
 

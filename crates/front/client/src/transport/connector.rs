@@ -33,7 +33,8 @@ pub(crate) struct Connector {
 impl Connector {
     async fn connect(self) -> io::Result<TokioIo<Stream>> {
         if let Transport::Socket { owner } = &self.transport {
-            let stream = Either::Right(crate::socket::connect(&self.addr, owner.as_deref()).await?);
+            let stream =
+                Either::Right(super::at_socket::connect(&self.addr, owner.as_deref()).await?);
             return Ok(TokioIo::new(Either::Left(ProtocolCheck::of(WatchedStream::new(
                 stream, self.watch,
             )))));

@@ -11,6 +11,7 @@
 //!  no scheme                        plain text on loopback, otherwise TLS
 //! ```
 
+mod at_socket;
 mod connection_error;
 mod connector;
 mod protocol_check;
@@ -18,9 +19,7 @@ mod response_timer;
 mod selection;
 mod verifier;
 
-pub(crate) use connection_error::{
-    ConnectionError, connection_error, is_permanent, is_unresponsive,
-};
+pub(crate) use connection_error::{connection_error, is_permanent, is_unresponsive};
 pub(crate) use connector::Connector;
 pub(crate) use response_timer::{PING_INTERVAL, WatchedNode};
 pub(crate) use selection::Transport;

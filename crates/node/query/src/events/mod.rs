@@ -11,6 +11,7 @@ mod draft;
 mod event;
 mod filter;
 mod jobs;
+mod outline;
 mod packed;
 mod reader;
 mod ring;

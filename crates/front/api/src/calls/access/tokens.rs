@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::narrowing::JOBS_MAX;
+use model::job::narrowing::JOBS_MAX;
 use model::{Details, JobId, Narrowing, Role};
 use node_services::{NewToken, Refused};
 use proto::api::*;

@@ -7,7 +7,7 @@ use proto::job::{AccessRule, SignOnProvider};
 use proto::record::change_access::Kind;
 use proto::record::{ChangeAccess, Login, Person, SignOn};
 
-use super::{Access, actor, key, user_id};
+use crate::access::{Access, actor, key, user_id};
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;

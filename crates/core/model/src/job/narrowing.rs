@@ -1,7 +1,8 @@
 //! How a token or a person is narrowed within their role, and what they then see of a run or a job.
 
+use super::id::JobId;
+use crate::named_enum;
 use crate::rare::shared_default;
-use crate::{JobId, named_enum};
 
 /// The most jobs that one token or rule names.
 pub const JOBS_MAX: usize = 100;
