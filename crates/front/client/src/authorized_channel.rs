@@ -46,10 +46,6 @@ impl AuthorizedChannel {
         let token = self.token.as_ref()?.to_str().ok()?.strip_prefix("Bearer ")?;
         token.starts_with("windlass-sso-").then(|| token.to_owned())
     }
-
-    pub(crate) fn has_token(&self) -> bool {
-        self.token.is_some()
-    }
 }
 
 impl Service<Request<Body>> for AuthorizedChannel {

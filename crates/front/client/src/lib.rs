@@ -252,9 +252,6 @@ impl Client {
                 Failure::new(format!("cannot {what}: your login has ended, or your rights have changed"))
                     .hint("run `windlass login` again, or `windlass logout` to go on without a login")
             }
-            Code::Unauthenticated if !self.channel.has_token() => {
-                Failure::new(format!("cannot {what}: an admin has changed your rights")).hint("`windlass whoami` shows what you may do now")
-            }
             Code::Unauthenticated => Failure::new(format!(
                 "cannot {what}: the node at {} does not accept the token: it is unknown there, expired or revoked",
                 self.addr

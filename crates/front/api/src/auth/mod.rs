@@ -13,16 +13,13 @@ mod job_routes;
 pub(crate) mod logins;
 mod names;
 mod people;
+mod revocation;
 pub(crate) mod token;
 mod trace_parent;
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
-use std::time::Duration;
 
-use axum::body::{Body, Bytes, HttpBody};
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -30,7 +27,6 @@ pub(crate) use denied::Denied;
 use http::header::{AUTHORIZATION, HOST, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use http_body::{Frame, SizeHint};
 use http_body_util::Limited;
 pub(crate) use names::HostNames;
 
@@ -42,13 +38,11 @@ use crate::reply::response::refused;
 use caller::Caller;
 use credential::Credential;
 use logins::Logins;
+use revocation::while_valid;
 use token::TokenCheck;
 
 /// Where a request comes from, according to the browser.
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-
-/// How often the token of a running call is checked again.
-const CHECK_INTERVAL_MS: u64 = 500;
 
 /// The routes by which somebody without a token gets one, and the largest body for them.
 const PUBLIC: [&str; 5] = [
@@ -266,6 +260,10 @@ pub(crate) async fn authenticate(
         (caller.token.is_some() || caller.login.is_some()).then(|| caller.clone()),
         forwarded::is_forwarded(request.extensions()),
     );
+    // Only this call depends on that right.
+    let is_exec = request.uri().path() == "/windlass.v1.Exec/Exec";
+    let revocable =
+        revocable.map(|caller| Caller { allow_exec: caller.allow_exec && is_exec, ..caller });
     request.extensions_mut().insert(caller);
     let mut answer = match revocable {
         None => next.run(request).await,
@@ -273,76 +271,6 @@ pub(crate) async fn authenticate(
     };
     forwarded::mark_authenticated(was_forwarded, &mut answer);
     answer
-}
-
-/// Responds while the token is valid: a long call or stream ends soon after the token is revoked or
-/// expires.
-async fn while_valid(
-    auth: &Arc<Authenticator>,
-    caller: Caller,
-    request: Request,
-    next: Next,
-) -> Response {
-    let headers = request.headers().clone();
-    let revoked = |auth: Arc<Authenticator>, caller: Caller| async move {
-        loop {
-            // At the same moments for all calls, so that the node wakes once for them.
-            let since_check_ms = system::now_ms() % CHECK_INTERVAL_MS;
-            tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS - since_check_ms)).await;
-            if !auth.still_accepts(&caller).await {
-                return;
-            }
-        }
-    };
-    let response = tokio::select! {
-        response = next.run(request) => response,
-        () = revoked(auth.clone(), caller.clone()) => return Denied::Token.response(&headers),
-    };
-    let grpc = is_grpc(&headers);
-    let revoked = revoked(auth.clone(), caller);
-    response.map(|body| {
-        Body::new(UntilRevoked { body, revoked: Box::pin(revoked), grpc, ended: false })
-    })
-}
-
-/// A response body that ends when the caller's token becomes invalid.
-struct UntilRevoked {
-    body: Body,
-    revoked: Pin<Box<dyn Future<Output = ()> + Send>>,
-    grpc: bool,
-    ended: bool,
-}
-
-impl HttpBody for UntilRevoked {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        if self.ended {
-            return Poll::Ready(None);
-        }
-        if self.revoked.as_mut().poll(cx).is_ready() {
-            self.ended = true;
-            // A gRPC caller gets the reason in the trailers; any other learns it from its next
-            // call.
-            let mut trailers = HeaderMap::new();
-            let has_status = self.grpc && Denied::Token.status().add_header(&mut trailers).is_ok();
-            return Poll::Ready(has_status.then(|| Ok(Frame::trailers(trailers))));
-        }
-        Pin::new(&mut self.body).poll_frame(cx)
-    }
-
-    /// A gRPC error has only headers, and clients in Go refuse it if an empty body follows.
-    fn is_end_stream(&self) -> bool {
-        self.ended || self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
 }
 
 #[cfg(test)]

@@ -12,10 +12,14 @@ use sha2::{Digest, Sha256};
 
 use node_base::secrets::Secrets;
 
-/// What is hashed of a job with this encoding: all but the times and modes of its files.
+/// What is hashed of a job with this encoding: all but the times and modes of its files, and the narrowing of its
+/// submitter, which may have changed before a retry.
 pub(super) fn of(spec: &JobSpec, encoded: &Bytes) -> Bytes {
-    match spec.has_attributes() {
-        true => proto::encode_job(&spec.without_attributes()),
+    match spec.has_attributes() || spec.narrowing.get().is_some() {
+        true => proto::encode_job(&JobSpec {
+            narrowing: Default::default(),
+            ..spec.without_attributes()
+        }),
         false => encoded.clone(),
     }
 }

@@ -181,6 +181,35 @@ fn a_denial_ends_streams_logins_and_the_tokens_of_tasks_at_once() {
 }
 
 #[test]
+fn a_command_that_waits_goes_on_if_she_may_still_do_that() {
+    let lab = Lab::start();
+    lab.admin("access allow group:lab --role submitter --details all");
+    let go = lab.site.home("ann").join("go");
+    let script =
+        format!("echo begun; until test -e {}; do sleep 0.1; done; echo ended", go.display());
+    let mut run = lab
+        .command("ann", "run", &script)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    std::io::Read::read_exact(run.stdout.as_mut().unwrap(), &mut [0; 6]).unwrap();
+    done(lab.by("bob", "run -d --cpus 0.1", "echo; sleep 600"));
+    let mut others = lab
+        .command("ann", "logs -f 2", "")
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    std::io::Read::read_exact(others.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+
+    lab.admin("access allow group:lab --role submitter --details own");
+    assert!(!testkit::find(|| others.try_wait().unwrap()).success());
+    std::fs::write(go, "").unwrap();
+    assert_eq!(done(CommandOutput(run.wait_with_output().unwrap())), "ended\n");
+}
+
+#[test]
 fn a_schedule_pauses_with_the_rule_of_its_author_and_goes_on_with_it() {
     let lab = Lab::admitting_its_group();
     lab.apply("ann", "backup");
