@@ -85,6 +85,8 @@ actors! {
     NodeLost = "node-lost",
     /// The removal of a node.
     NodeRemoved = "node-removed",
+    /// A rule for access that no longer gives the author of a job the rights for it.
+    NoRights = "no-rights",
     /// The planner.
     Placement = "placement",
     /// The restore of a snapshot.

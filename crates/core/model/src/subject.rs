@@ -50,7 +50,11 @@ impl FromStr for Subject {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Subject, String> {
-        let Some((kind, name)) = SubjectKind::split(text) else {
+        // As `whoami` prints somebody with single sign-on.
+        let as_owner = text.strip_prefix("oidc-user:").unwrap_or(text).strip_prefix("oidc:");
+        let Some((kind, name)) =
+            as_owner.map(|name| (SubjectKind::OidcUser, name)).or(SubjectKind::split(text))
+        else {
             let forms = SubjectKind::ALL.map(|kind| format!("`{kind}:NAME`")).join(", ");
             return Err(format!("it is one of {forms}"));
         };
@@ -63,7 +67,7 @@ impl FromStr for Subject {
                 "the name after `{kind}:` has 1 to {NAME_BYTES_MAX} bytes, on one line and without spaces around it"
             ));
         }
-        if name == "*" || (name.contains(',') && !kind.is_oidc()) {
+        if name.starts_with('*') || name.ends_with('*') || (name.contains(',') && !kind.is_oidc()) {
             return Err(
                 "it names one user, group or node, and is neither a list nor a pattern".to_owned()
             );
@@ -89,9 +93,19 @@ mod tests {
         {
             assert_eq!(text.parse::<Subject>().unwrap().to_string(), text);
         }
-        for text in
-            ["ann", "users:ann", "user:", "user: ann", "user:ann,bob", "group:*", "user:a\nb"]
-        {
+        for text in ["oidc:ann", "oidc-user:oidc:ann"] {
+            assert_eq!(text.parse::<Subject>().unwrap().to_string(), "oidc-user:ann");
+        }
+        for text in [
+            "ann",
+            "users:ann",
+            "user:",
+            "user: ann",
+            "user:ann,bob",
+            "group:*",
+            "oidc-user:*@example.org",
+            "user:a\nb",
+        ] {
             assert!(text.parse::<Subject>().is_err(), "{text}");
         }
     }

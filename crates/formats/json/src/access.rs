@@ -208,13 +208,16 @@ pub struct SetProvider {
     pub reason: Option<String>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
+    /// Changes nothing, and answers as if it did.
+    #[serde(default)]
+    pub dry_run: bool,
 }
 
 impl crate::RequestBody for SetProvider {}
 
 impl From<SetProvider> for api::SetProviderRequest {
     fn from(
-        SetProvider { provider, client_secret, reason, actor }: SetProvider,
+        SetProvider { provider, client_secret, reason, actor, dry_run, remove: _ }: SetProvider,
     ) -> api::SetProviderRequest {
         let provider = provider.map(
             |Provider { issuer, client_id, scopes, params, groups_claim, user_claim, ca }| {
@@ -233,6 +236,6 @@ impl From<SetProvider> for api::SetProviderRequest {
         );
         let [client_secret, reason, actor] =
             [client_secret, reason, actor].map(Option::unwrap_or_default);
-        api::SetProviderRequest { provider, client_secret, reason, actor }
+        api::SetProviderRequest { provider, client_secret, reason, actor, dry_run }
     }
 }

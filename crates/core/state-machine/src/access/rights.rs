@@ -43,6 +43,14 @@ pub enum Unadmitted {
 }
 
 impl Rights {
+    /// What these rules would give her.
+    pub fn by<'a>(
+        rules: impl Iterator<Item = &'a AccessRule>,
+        person: &Person,
+    ) -> Result<Rights, Unadmitted> {
+        of(rules, person)
+    }
+
     /// Whether she could register this job now.
     pub fn may_author(&self, job: &JobSpec) -> bool {
         let is_own =
@@ -64,7 +72,11 @@ pub fn is_named_by(person: &Person, subject: &str) -> bool {
     kind.is_oidc() != person.issuer.is_empty()
         && match kind {
             SubjectKind::User => person.name == name,
-            SubjectKind::OidcUser => person.aliases.iter().any(|alias| alias == name),
+            SubjectKind::OidcUser => {
+                let (subject, mail) = (person.aliases.first(), person.aliases.get(1));
+                subject.is_some_and(|own| own == name)
+                    || mail.is_some_and(|own| own.eq_ignore_ascii_case(name))
+            }
             SubjectKind::Group | SubjectKind::OidcGroup => {
                 !person.is_system
                     && person.groups.binary_search_by(|group| group.as_str().cmp(name)).is_ok()
@@ -182,7 +194,7 @@ mod tests {
         Person {
             id: "oidc:1".into(),
             issuer: "https://id".into(),
-            aliases: vec!["u7".into()],
+            aliases: vec!["u7".into(), "Ann@Example.org".into()],
             ..ann()
         }
     }
@@ -195,6 +207,8 @@ mod tests {
             ("group:ann", false, false),
             ("oidc-group:lab", false, true),
             ("oidc-user:u7", false, true),
+            ("oidc-user:U7", false, false),
+            ("oidc-user:ann@example.org", false, true),
             // She may have chosen that name herself.
             ("oidc-user:ann", false, false),
             ("node:ann", false, false),

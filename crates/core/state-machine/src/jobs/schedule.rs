@@ -67,14 +67,14 @@ pub struct PendingTick {
 }
 
 impl Pause {
-    /// Whether it ends when the job is applied with a valid token.
+    /// Whether it ends when the job is applied again with the rights for it.
     pub fn is_for_token(&self) -> bool {
-        self.because.actor == Actor::TokenRevoked
+        [Actor::TokenRevoked, Actor::NoRights].contains(&self.because.actor)
     }
 
     /// Whether nobody has asked for it, so that somebody has to be told about missed ticks.
     pub fn is_automatic(&self) -> bool {
-        [Actor::Failures, Actor::TokenRevoked].contains(&self.because.actor)
+        self.because.actor == Actor::Failures || self.is_for_token()
     }
 }
 

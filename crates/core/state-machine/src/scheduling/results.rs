@@ -63,7 +63,8 @@ pub(crate) fn pause_unauthorized(state: &mut State, context: &mut Context, token
     let jobs: Vec<(JobId, Arc<RegisteredJob>)> =
         of_token.map(|(id, job)| (id.clone(), job.clone())).collect();
     let reason = format!("{why}; apply the job again with a valid one");
-    jobs.iter().for_each(|(id, job)| pause_all(state, context, (id, job), &reason));
+    let because = Cause::new(Actor::TokenRevoked, reason);
+    jobs.iter().for_each(|(id, job)| pause_all(state, context, (id, job), &because));
 }
 
 /// Pauses the schedules whose author, a person, has lost the rights for them, and resumes those whose author has them
@@ -100,7 +101,7 @@ pub(crate) fn follow_rights(
             "`{}`, who has applied the job, {why}; it goes on when that changes, or when somebody else applies it",
             crate::access::actor(person)
         );
-        pause_all(state, context, (id, job), &reason);
+        pause_all(state, context, (id, job), &Cause::new(Actor::NoRights, reason));
     }
 }
 
@@ -109,10 +110,10 @@ fn pause_all(
     state: &mut State,
     context: &mut Context,
     (id, job): (&JobId, &RegisteredJob),
-    reason: &str,
+    because: &Cause,
 ) {
     for position in (0..job.schedules.len()).filter(|at| job.schedules[*at].paused.is_none()) {
-        let because = Cause::new(Actor::TokenRevoked, reason);
+        let because = because.clone();
         Scheduler::with(state, context, id, position, |scheduler| scheduler.pause(because));
     }
 }

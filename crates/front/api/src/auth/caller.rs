@@ -311,7 +311,7 @@ impl Caller {
     pub(crate) fn resolve_run_as(&self, wanted: &str) -> Result<String, Refused> {
         match (&self.token, wanted, self.run_as.first()) {
             (.., None) if self.person.is_some() => Err(Refused::Forbidden(format!(
-                "{} has no user that tasks could run as\nhint: ask an admin for a rule with `--run-as USER` or `--map-user`, or for a job with `--job`",
+                "{} has no user that tasks could run as\nhint: ask an admin for a rule with `--run-as USER`, or for `--map-user` and a Unix user of exactly your name",
                 self.who()
             ))),
             (None, ..) | (Some(_), "", None) => Ok(wanted.to_owned()),

@@ -240,7 +240,7 @@ pub(super) fn note_paused(schedules: &[String], is_dry_run: bool) {
     if !schedules.is_empty() {
         let verb = if is_dry_run { "would pause" } else { "has paused" };
         out::note(format!(
-            "this {verb} the schedules of {}\nhint: they go on when somebody with the rights for them applies their jobs again",
+            "this {verb} the schedules of {}\nhint: they go on when somebody with the rights for them applies their jobs again, or a rule gives their author the rights back",
             schedules.join(", ")
         ));
     }

@@ -119,7 +119,9 @@ fn refusal(person: &Person, why: &Unadmitted) -> Refused {
         }
         Unadmitted::OtherProvider => "log in again".to_owned(),
         Unadmitted::NoRule => {
-            format!("ask an admin for `{allow}`, or for a token from `windlass token create`")
+            format!(
+                "ask an admin for `{allow}`, or for a token from `windlass token create`; with single sign-on, run `windlass login`"
+            )
         }
         Unadmitted::Denied(_) => {
             "ask an admin, who can take that back with `windlass access rm`".to_owned()

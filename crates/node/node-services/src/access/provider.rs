@@ -44,6 +44,7 @@ impl Access<'_> {
         provider: Option<SignOnProvider>,
         client_secret: &str,
         because: Cause,
+        is_dry_run: bool,
     ) -> Result<SetProviderResponse, Refused> {
         let (mut sign_on, mut warnings) = (SignOn::default(), Vec::new());
         match provider {
@@ -64,7 +65,7 @@ impl Access<'_> {
             }
         }
         Ok(SetProviderResponse {
-            paused: self.change(Kind::SetSignOn(sign_on), because, false).await?,
+            paused: self.change(Kind::SetSignOn(sign_on), because, is_dry_run).await?,
             warnings,
         })
     }

@@ -1,13 +1,16 @@
 //! Sets and removes rules.
 
+use std::sync::Arc;
+
 use model::{Cause, Refused, Role, Subject, SubjectKind};
 use proto::api::{ChangeRuleResponse, GetAccessResponse};
 use proto::job::AccessRule;
+use proto::record::Person;
 use proto::record::change_access::Kind;
 use state_machine::State;
 use users::{Error, Key};
 
-use super::Access;
+use super::{Access, Rights, actor, is_named_by};
 
 /// What becomes of the rules of a subject.
 #[derive(Clone, Debug)]
@@ -60,6 +63,7 @@ impl Access<'_> {
                 Kind::SetRule(rule)
             }
         };
+        answer.warnings.extend(new_owner(&view.state, &answer));
         answer.paused = self.change(kind, because, is_dry_run).await?;
         Ok(answer)
     }
@@ -71,9 +75,14 @@ impl Access<'_> {
         Subject { kind, name }: &Subject,
         rule: &AccessRule,
     ) -> Option<String> {
-        let is_known = |name: &str| {
-            state.access().people().any(|person| person.aliases.iter().any(|alias| alias == name))
-        };
+        let means_somebody =
+            || state.access().people().any(|person| is_named_by(person, &rule.subject));
+        if !rule.run_as.is_empty()
+            && self.directory.find(&Key::Name(rule.run_as.clone())).await.user
+                == Err(Error::Unknown)
+        {
+            return Some(format!("this node knows no user `{}`", rule.run_as));
+        }
         match kind {
             _ if kind.is_oidc() && state.access().provider().is_none() => {
                 Some("there is no provider for single sign-on yet; `windlass access provider set` names one".to_owned())
@@ -91,13 +100,14 @@ impl Access<'_> {
                     tokio::task::spawn_blocking(move || users::lacks_group(&group)).await;
                 is_missing.ok()?.then(|| format!("this node knows no group `{name}`"))
             }
-            SubjectKind::OidcUser
-                if rule.id.is_empty() && !name.contains('@') && !is_known(name) =>
-            {
-                Some(format!(
-                    "nobody named `{name}` has logged in yet, so the rule is for the person whose subject that is; a verified mail address works too"
-                ))
+            SubjectKind::OidcUser if !rule.id.is_empty() => {
+                let has_same_name = |person: &&Arc<Person>| person.name.split_once('+').is_some_and(|(first, _)| first == name);
+                let others: Vec<_> = state.access().people().filter(has_same_name).take(10).map(|person| actor(person)).collect();
+                (!others.is_empty()).then(|| format!("this means only the first who has logged in as `{name}`, and not `{}`", others.join("`, `")))
             }
+            SubjectKind::OidcUser if !means_somebody() => Some(format!(
+                "nobody known as `{name}` has logged in so far, so the rule is for whoever has that as her subject or her verified mail address"
+            )),
             _ => None,
         }
     }
@@ -153,7 +163,7 @@ fn resolve(state: &State, subject: Subject) -> Result<(String, Subject), Refused
 
 /// A warning if tokens can run commands as the user whom a rule admits.
 fn impersonators(state: &State, subject: &Subject, rule: &AccessRule) -> Option<String> {
-    let can = |token: &&std::sync::Arc<state_machine::Token>| {
+    let can = |token: &&Arc<state_machine::Token>| {
         token.role >= Role::Submitter && token.run_as.contains(&subject.name)
     };
     let token = state
@@ -165,4 +175,23 @@ fn impersonators(state: &State, subject: &Subject, rule: &AccessRule) -> Option<
         "the token `{}` runs commands as `{}`, so whoever has it can act as her",
         token.name, subject.name
     ))
+}
+
+/// A warning if a change gives somebody another owner than her work has.
+fn new_owner(
+    state: &State,
+    ChangeRuleResponse { rule, removed, .. }: &ChangeRuleResponse,
+) -> Option<String> {
+    let access = state.access();
+    if rule.iter().chain(removed).all(|rule| rule.owner.is_empty() && !rule.maps_user) {
+        return None;
+    }
+    let after: Vec<_> = access.rules().filter(|old| !removed.contains(old)).chain(rule).collect();
+    access.people().find_map(|person| {
+        let (old, new) = (access.rights(person).ok()?.owner, Rights::by(after.iter().copied(), person).ok()?.owner);
+        (old != new).then(|| format!(
+            "`{}` gets the owner `{new}`; her runs, jobs and secrets so far stay with `{old}`, where only an operator can change them",
+            actor(person)
+        ))
+    })
 }

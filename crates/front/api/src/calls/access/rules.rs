@@ -57,10 +57,10 @@ impl Service {
         request: SetProviderRequest,
     ) -> Result<SetProviderResponse, Refused> {
         caller.require_role(Role::Admin, "change the provider for single sign-on")?;
-        let SetProviderRequest { provider, client_secret, reason, actor } = request;
+        let SetProviderRequest { provider, client_secret, reason, actor, dry_run } = request;
         self.handle_for(caller)
             .access()
-            .set_provider(provider, &client_secret, caller.cause(&actor, reason)?)
+            .set_provider(provider, &client_secret, caller.cause(&actor, reason)?, dry_run)
             .await
     }
 
@@ -125,6 +125,9 @@ fn change(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<RuleChange, 
         return Err(invalid(
             "the tasks of a Unix user run as herself; `run_as` and `map_user` are for single sign-on",
         ));
+    }
+    if *allow_exec && role == Role::Viewer {
+        return Err(invalid("allow_exec: needs at least the role submitter"));
     }
     if *map_user && !run_as.is_empty() {
         return Err(invalid("`run_as` and `map_user` exclude each other"));

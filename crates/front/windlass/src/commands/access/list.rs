@@ -33,7 +33,7 @@ pub(super) async fn execute(client: &Client, args: &Args) -> Result<u8, Failure>
             describe(rule),
         ]);
     }
-    out::data(table.render())?;
+    out::data(table.without_truncation().render())?;
     if let Some(json::Provider { issuer, client_id, .. }) = &access.provider {
         out::note(format!("people log in at {issuer}, where Windlass is the client `{client_id}`"));
     }

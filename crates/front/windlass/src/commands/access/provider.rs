@@ -70,13 +70,16 @@ pub(super) struct CommonArgs {
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
+    /// Only check it, and show which schedules would pause
+    #[arg(long)]
+    dry_run: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
 pub(super) async fn execute(client: &Client, command: Command) -> Result<u8, Failure> {
-    let (provider, client_secret, CommonArgs { reason, json }) = match command {
+    let (provider, client_secret, CommonArgs { reason, dry_run, json }) = match command {
         Command::Rm(common) => (None, String::new(), common),
         Command::Set(args) => {
             let SetArgs {
@@ -112,15 +115,21 @@ pub(super) async fn execute(client: &Client, command: Command) -> Result<u8, Fai
         });
     let set = client
         .access()
-        .set_provider(SetProviderRequest { provider, client_secret, reason, actor: user::actor() })
+        .set_provider(SetProviderRequest {
+            provider,
+            client_secret,
+            reason,
+            dry_run,
+            actor: user::actor(),
+        })
         .await;
     let set = set.map_err(|status| client.failure("change the provider", &status))?.into_inner();
     set.warnings.iter().for_each(|warning| out::note(format!("warning: {warning}")));
     if json {
         return out::json(&set).map(|()| 0);
     }
-    out::line(done)?;
-    note_paused(&set.paused, false);
+    out::line(if dry_run { format!("without `--dry-run`, {done}") } else { done })?;
+    note_paused(&set.paused, dry_run);
     Ok(0)
 }
 

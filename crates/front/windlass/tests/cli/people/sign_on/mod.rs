@@ -115,8 +115,10 @@ fn a_login_follows_the_provider_and_a_schedule_outlasts_it() {
     until("she is back", || works() && pause_of(&node, "backup").is_none());
 
     provider.set_claims("u1", Value::Null);
-    until("the login ends", || admin(&node, "audit", "").contains("invalid_grant"));
+    until("the login ends", || admin(&node, "audit --json", "").contains("invalid_grant"));
     assert!(!works() && pause_of(&node, "backup").is_none());
+    admin(&node, "access provider rm --dry-run", "");
+    assert_eq!(pause_of(&node, "backup"), None);
     let removed = said(node.windlass(&words("access provider rm", "")));
     assert!(removed.contains("has paused the schedules of backup"), "{removed}");
 }
@@ -145,7 +147,8 @@ fn two_people_of_one_name_are_two_owners() {
         tokens.each_ref().map(|token| whoami(&node, token)["owner"].clone()),
         ["oidc:ann", "oidc:ann+1"]
     );
-    admin(&node, "access deny oidc-user:ann", "");
+    let denied = said(node.windlass(&words("access deny oidc:ann", "")));
+    assert!(denied.contains("and not `oidc:ann+1`"), "{denied}");
     assert_eq!(tokens.map(|token| whoami(&node, &token)["status"] == 401), [true, false]);
 }
 
