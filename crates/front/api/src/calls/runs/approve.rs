@@ -24,7 +24,8 @@ impl Service {
             Some((who, job))
                 if caller.is_approver(&cause.actor.to_string(), who, (&job.owner, &job.actor)) => {}
             Some((who, _)) => {
-                let hint = "ask one of them; `windlass whoami` shows your owner and your groups";
+                let hint =
+                    "ask somebody else who may; `windlass whoami` shows your owner and your groups";
                 return Err(Refused::Forbidden(format!(
                     "the task needs an approval by {who}\nhint: {hint}"
                 )));
@@ -69,10 +70,12 @@ impl Caller {
         let own = self.owner_acting_as(me);
         let names_me = |name: &String| {
             *name == own
-                || self
-                    .person
-                    .as_ref()
-                    .is_some_and(|person| *name == me || is_named_by(person, name))
+                || self.person.as_ref().is_some_and(|person| {
+                    [name.clone(), name.replacen("oidc-user:", "oidc:", 1)]
+                        .iter()
+                        .any(|name| name == me)
+                        || is_named_by(person, name)
+                })
         };
         let is_named =
             if who.by.is_empty() { self.may_change_all() } else { who.by.iter().any(names_me) };

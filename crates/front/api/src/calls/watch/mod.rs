@@ -3,10 +3,10 @@
 mod convert;
 
 pub(crate) use convert::event;
-use model::{Role, Selector, TaskState};
+use model::{Role, Selector, Sight, TaskState};
 use node_services::Refused;
 use node_services::events::{EventFilter, EventKind, EventStream};
-use node_services::query::{ElementPosition, Outline};
+use node_services::query::{ElementPosition, Outline, Reason, ReasonCode};
 use proto::api;
 use tonic::Status;
 
@@ -34,7 +34,18 @@ impl Service {
     ) -> Result<api::WhyResponse, Refused> {
         caller.require_role(Role::Viewer, "ask why")?;
         let (sight, id) = self.locate(caller, &request.id).await?;
-        let groups = self.handle.runs().why(&id).await?.seen(sight);
+        let mut groups = Vec::new();
+        for group in self.handle.runs().why(&id).await? {
+            let asks =
+                |reason: &&Reason| reason.code == ReasonCode::Approval && sight == Sight::Outline;
+            let asked: Vec<_> = group.reasons.iter().filter(asks).cloned().collect();
+            let mut group = group.seen(sight);
+            // Whoever is asked reads the question.
+            if !asked.is_empty() && self.waits_for(caller, &group.id).await {
+                group.reasons = asked;
+            }
+            groups.push(group);
+        }
         Ok(api::WhyResponse { groups: groups.into_iter().map(convert::why).collect() })
     }
 

@@ -42,6 +42,9 @@ fn only_those_who_are_named_approve_and_a_rerun_asks_again() {
             "needs an approval by `ann` or `bob`, and not by whoever owns",
         );
     }
+    assert!(done(with(&node, "bob", "why 1 --json", "")).contains("Ship it?"));
+    token(&node, "dan", "--role submitter --details own");
+    assert!(!done(with(&node, "dan", "why 1 --json", "")).contains("Ship it?"));
     let bob = crate::jobs::read(&node, "bob");
     let asked = &crate::dashboard::call(node.api(), &bob, "/v1/overview", None).1["approvals"][0];
     assert_eq!((&asked["question"], &asked["may_approve"]), (&"Ship it?".into(), &true.into()));
