@@ -181,7 +181,11 @@ async fn rotate(client: &mut Client, args: RotateArgs) -> Result<u8, Failure> {
         actor: user::actor(),
     };
     let made = client.rpc.rotate_token(request).await;
-    print_text(made.map_err(|status| client.failure(&what, &status))?.into_inner(), json)
+    let made = made.map_err(|status| client.failure(&what, &status))?.into_inner();
+    if !made.warning.is_empty() {
+        out::note(format!("warning: {}", made.warning));
+    }
+    print_text(made, json)
 }
 
 fn print_text(made: CreateTokenResponse, json: bool) -> Result<u8, Failure> {

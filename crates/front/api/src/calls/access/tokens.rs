@@ -43,7 +43,9 @@ impl Service {
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
         let warning = match token.jobs.is_empty() {
             true if runs_as_root(role, &token.run_as) => Some(ROOT_WARNING.to_owned()),
-            true if role < Role::Submitter => None,
+            true if role < Role::Submitter => {
+                allow_exec.then(|| "`exec` also takes the role submitter".to_owned())
+            }
             true => self.handle.access().admitted_among(&token.run_as).await,
             false => self.missing_jobs(&token.jobs),
         };
@@ -70,7 +72,13 @@ impl Service {
         let old = handle.tokens().named(&token).await?;
         require_rights(caller, &old.run_as, old.allow_exec)?;
         let (text, token) = handle.tokens().rotate(&old.id, overlap_ms, lasts_ms, cause).await?;
-        Ok(CreateTokenResponse { text, token: Some(token), warning: String::new() })
+        let had_two = old.hash_of(old.generation().wrapping_sub(1), system::now_ms()).is_some();
+        let warning = if had_two {
+            "only two texts work at a time, so that from before the last rotation has ended now"
+        } else {
+            ""
+        };
+        Ok(CreateTokenResponse { text, token: Some(token), warning: warning.to_owned() })
     }
 
     pub(crate) async fn list_tokens(&self, caller: &Caller) -> Result<ListTokensResponse, Refused> {

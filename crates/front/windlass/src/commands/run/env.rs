@@ -48,7 +48,7 @@ pub(super) struct EnvArgs {
     env: Vec<String>,
     /// Pass on all your variables as secrets, except those of the terminal and login
     ///
-    /// HOME, USER, LOGNAME and SHELL remain those of the user that the task runs as. `--env` overrides a variable that
+    /// Functions of bash are not passed on. HOME, USER, LOGNAME and SHELL remain those of the user that the task runs as. `--env` overrides a variable that
     /// is passed on, and variables that are given as secrets are not passed on.
     #[arg(long, hide_short_help = true)]
     secret_env_all: bool,

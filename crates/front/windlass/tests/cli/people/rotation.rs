@@ -74,3 +74,11 @@ fn an_admin_cannot_get_at_other_users_by_a_rotation() {
     token(&node, "mighty", "--role submitter --run-as root");
     refused(with(&node, "limited", "token rotate mighty", ""), "no more than the users");
 }
+
+#[test]
+fn a_rotation_says_if_it_ends_an_earlier_overlap() {
+    let node = Home::new().up();
+    token(&node, "ci", "--role viewer");
+    let warns = || said(node.windlass(&["token", "rotate", "ci"])).contains("only two texts work");
+    assert_eq!([warns(), warns()], [false, true]);
+}
