@@ -1,0 +1,146 @@
+//! Rules, people and logins in the state.
+
+use model::level;
+use proto::job::{AccessRule, SignOnProvider};
+use proto::record::change_access::Kind as Change;
+use proto::record::command::Kind;
+use proto::record::{self, Batch, ChangeAccess, Command, Header, Login, Person, SignOn};
+use state_machine::State;
+use state_machine::snapshot::{Reader, encode};
+
+fn apply(state: &mut State, level: u32, kind: Kind) {
+    let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
+    let header = Some(Header { level, incarnation, time_ms: 5, ..Default::default() });
+    state.apply(
+        state.applied() + 1,
+        (0, 0),
+        &Batch { header, commands: vec![Command { kind: Some(kind) }] },
+    );
+}
+
+fn founded(level: u32) -> State {
+    let mut state = State::new();
+    apply(
+        &mut state,
+        level,
+        Kind::CreateCluster(record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 }),
+    );
+    state
+}
+
+fn command(change: Change) -> Kind {
+    Kind::ChangeAccess(Box::new(ChangeAccess { kind: Some(change), ..Default::default() }))
+}
+
+fn change(state: &mut State, change: Change) {
+    apply(state, level::HIGHEST, command(change));
+}
+
+fn rule() -> Change {
+    Change::SetRule(AccessRule {
+        subject: "oidc-group:ops".into(),
+        role: "admin".into(),
+        ..Default::default()
+    })
+}
+
+fn provider(issuer: &str) -> Change {
+    let provider = SignOnProvider {
+        issuer: issuer.into(),
+        client_id: "windlass".into(),
+        ..Default::default()
+    };
+    Change::SetSignOn(SignOn { provider: Some(provider), client_secret: None })
+}
+
+fn ann(seen_ms: u64, group: &str) -> Change {
+    let (id, name, issuer) = ("oidc:1".into(), "ann".into(), "https://id".into());
+    Change::SetPerson(Person {
+        id,
+        name,
+        issuer,
+        seen_ms,
+        groups: vec![group.into()],
+        ..Default::default()
+    })
+}
+
+fn login(id: u64) -> Login {
+    Login { id: id.to_string(), person: "oidc:1".into(), ends_ms: id, ..Default::default() }
+}
+
+fn with_login() -> State {
+    let mut state = founded(level::HIGHEST);
+    for one in [rule(), provider("https://id"), ann(10, "ops"), Change::BeginLogin(login(0))] {
+        change(&mut state, one);
+    }
+    assert!(state.access().rights_by_id("oidc:1").is_some() && state.access().login("0").is_some());
+    state
+}
+
+#[test]
+fn all_of_it_is_in_a_snapshot() {
+    let mut state = with_login();
+    let (id, name, role) = ("a".to_owned(), "ci".into(), "viewer".into());
+    let token = record::Token {
+        id: id.clone(),
+        name,
+        role,
+        owner: "bob".into(),
+        hash: vec![7; 32],
+        ..Default::default()
+    };
+    apply(
+        &mut state,
+        level::HIGHEST,
+        Kind::CreateToken(record::CreateToken { token: Some(token), ..Default::default() }),
+    );
+    apply(
+        &mut state,
+        level::HIGHEST,
+        Kind::RevokeToken(record::RevokeToken { id, ..Default::default() }),
+    );
+    assert_ne!(state.access(), with_login().access());
+    let mut reader = Reader::new();
+    encode(&state).for_each(|chunk| reader.push(&chunk).unwrap());
+    assert_eq!(reader.finish().unwrap().access(), state.access());
+}
+
+#[test]
+fn a_batch_that_older_nodes_apply_changes_no_rule() {
+    let mut state = founded(level::NARROWING - 1);
+    apply(&mut state, level::NARROWING - 1, command(rule()));
+    assert_eq!(state.access().rules().count(), 0);
+}
+
+#[test]
+fn what_was_asked_earlier_brings_nothing_back() {
+    let mut state = with_login();
+    for one in [
+        ann(20, "other"),
+        ann(15, "ops"),
+        Change::EndLogin("0".into()),
+        Change::RenewLogin(login(0)),
+    ] {
+        change(&mut state, one);
+    }
+    assert!(state.access().rights_by_id("oidc:1").is_none() && state.access().login("0").is_none());
+}
+
+#[test]
+fn another_provider_ends_all_logins_and_rights() {
+    let mut state = with_login();
+    change(&mut state, provider("https://id"));
+    assert_eq!(state.access().logins().count(), 1);
+    change(&mut state, provider("https://other"));
+    assert!(
+        state.access().rights_by_id("oidc:1").is_none() && state.access().logins().count() == 0
+    );
+}
+
+#[test]
+fn a_further_login_replaces_the_one_that_ends_first() {
+    let (mut state, most) = (with_login(), state_machine::access::Access::LOGINS_OF_PERSON_MAX);
+    (1..=most).for_each(|id| change(&mut state, Change::BeginLogin(login(id as u64))));
+    assert!(state.access().logins().count() == most && state.access().login("0").is_none());
+}
