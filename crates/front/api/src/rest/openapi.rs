@@ -21,7 +21,7 @@ use crate::reply::problem::PROBLEM;
 #[openapi(
     info(
         title = "Windlass",
-        description = "Everything that the command line can do, for any program. Every request needs `authorization: Bearer TOKEN`. Every error is a problem document as defined by RFC 9457.",
+        description = "Everything that the command line can do, for any program. A request needs `authorization: Bearer TOKEN`, unless it comes over the socket of a node or is part of a single sign-on. Every error is a problem document as defined by RFC 9457.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     paths(
