@@ -50,7 +50,12 @@ impl Mount {
         until("nothing uses the disk", || {
             Command::new("umount").arg(&self.0).output().unwrap().status.success()
         });
-        let image = self.0.with_extension("ext4");
+        // A mount namespace that another test has made meanwhile still has the file system that was shut down, and
+        // mounting the same file would give that one again.
+        let (image, copy) = (self.0.with_extension("ext4"), self.0.with_extension("copy"));
+        let copied = Command::new("cp").arg("--sparse=always").args([&image, &copy]).status();
+        assert!(copied.unwrap().success());
+        std::fs::rename(copy, &image).unwrap();
         std::mem::forget(mount(&["-o", "loop", image.to_str().unwrap()], &self.0));
     }
 
