@@ -2,6 +2,7 @@
 //! be shut down.
 
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::engine::{poll, until};
@@ -46,7 +47,10 @@ impl<'a> Booted<'a> {
     /// Starts the machine and waits until it is up.
     pub(crate) fn new(machine: &'a Machine) -> Booted<'a> {
         machine.run("test -x /lib/systemd/systemd || apt-get install -y -qq systemd");
-        let name = format!("windlass-machine-{}", std::process::id());
+        // Tests run side by side, and two services in one cgroup would end each other's tasks.
+        static BOOTS: AtomicU32 = AtomicU32::new(0);
+        let number = BOOTS.fetch_add(1, Ordering::Relaxed);
+        let name = format!("windlass-machine-{}-{number}-", std::process::id());
         let mut command = Command::new("unshare");
         command.args(["--pid", "--fork", "--kill-child", "--uts", "--ipc", "--net", "--mount"]);
         command.args(["--propagation", "private", "/bin/bash", "-c", BOOT]).env_clear();

@@ -79,7 +79,7 @@ fn after_the_commands_of_the_guide_two_users_run_sbatch_as_themselves() {
     assert!(commands.len() <= 3, "{commands:?}");
     booted.run(&commands.join(" && "));
     for user in ["ann", "bob"] {
-        let job = "sbatch -Q --wait -o out --wrap 'id -un' && cat out";
+        let job = "sbatch -Q --wait -o out --wrap 'id -un' && cat out || ! windlass why last";
         assert_eq!(booted.run(&format!("runuser -l {user} -c \"{job}\"")), format!("{user}\n"));
     }
     let listed = booted.run("runuser -l bob -c 'sacct -a -X -n -P -o user'");
