@@ -11,6 +11,7 @@ pub mod pin;
 pub mod retry;
 pub mod socket;
 mod target;
+pub mod terminal;
 pub mod token;
 mod transport;
 

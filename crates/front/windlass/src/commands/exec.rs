@@ -1,14 +1,14 @@
 //! `windlass exec`: runs a command inside of a running task.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::ffi::OsStringExt;
 
 use clap_complete::ArgValueCandidates;
+use client::terminal::{self, RawMode, SHELL};
 use client::{Client, Target};
-use crossterm::terminal;
 use proto::api::{ExecRequest, ExecStart, exec_request};
-use proto::job::{ExecCommand, ExecInput, TerminalSize, exec_input, exec_output::Kind};
+use proto::job::{ExecCommand, ExecInput, exec_output::Kind};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -20,7 +20,7 @@ use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
-  windlass exec 812 -- sh                a shell, if this is a terminal
+  windlass exec 812                      a shell
   windlass exec 'train/main[3]' -- cat progress.txt
   windlass exec last -- tar cf - logs > logs.tar
 
@@ -35,37 +35,28 @@ pub(crate) struct Args {
     /// A run or an element, of which exactly one is running
     #[arg(add = ArgValueCandidates::new(complete::runs))]
     id: Option<String>,
-    /// The command and its arguments
+    /// The command and its arguments (default: a shell)
     #[arg(value_name = "COMMAND", last = true)]
     command: Vec<OsString>,
 }
 
-/// Passes keys on as they are typed, until it is dropped.
-struct RawMode;
-
-impl Drop for RawMode {
-    fn drop(&mut self) {
-        let _ = terminal::disable_raw_mode();
-    }
-}
-
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    let Some(id) = args.id.filter(|_| !args.command.is_empty()) else {
-        return Err(Failure::usage("name a running task, and a command after `--`").hint(
-            "`windlass exec last -- sh` enters a task; `windlass run -- COMMAND` runs a command",
+    let Some(id) = args.id else {
+        return Err(Failure::usage("name a running task").hint(
+            "`windlass exec last` opens a shell in it; `windlass run -- COMMAND` runs a command",
         ));
     };
+    let words = if args.command.is_empty() { SHELL.map(Into::into).into() } else { args.command };
     let client = Client::connect(&target).await?;
-    run(&client, id, args.command).await
+    run(&client, id, words).await
 }
 
 /// Runs a command in the element `id`, with the input and the output of this process.
 pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Result<u8, Failure> {
-    let failed = |error: io::Error| Failure::new(format!("cannot use the terminal: {error}"));
-    let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+    let is_terminal = terminal::is_there();
     let command = ExecCommand {
         words: words.into_iter().map(OsString::into_vec).collect(),
-        terminal: is_terminal.then(size),
+        terminal: is_terminal.then(terminal::size),
         term: std::env::var("TERM").unwrap_or_default(),
     };
     let (what, (requests, sent)) = (format!("run a command in `{id}`"), mpsc::channel(4));
@@ -73,21 +64,18 @@ pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Re
     let _ = requests.try_send(ExecRequest { kind: Some(exec_request::Kind::Start(start)) });
     let called = client.exec().exec(ReceiverStream::new(sent)).await;
     let mut outputs = called.map_err(|status| client.failure(&what, &status))?.into_inner();
-    let watch = |kind| signal(kind).map_err(failed);
+    let watch = |kind| signal(kind).map_err(terminal::unusable);
     let (mut resized, mut terminated) =
         (watch(SignalKind::window_change())?, watch(SignalKind::terminate())?);
-    let _raw = is_terminal
-        .then(|| terminal::enable_raw_mode().map(|()| RawMode))
-        .transpose()
-        .map_err(failed)?;
+    let _raw = is_terminal.then(RawMode::enter).transpose()?;
     let for_stdin = requests.clone();
-    std::thread::spawn(move || send_stdin(&for_stdin));
+    terminal::read_stdin(move |piece| for_stdin.blocking_send(input(piece)).is_ok());
     loop {
         let output = tokio::select! {
             output = outputs.message() => output.map_err(|status| client.failure(&what, &status))?,
             _ = terminated.recv() => return Ok(143),
             _ = resized.recv(), if is_terminal => {
-                let _ = requests.try_send(input(exec_input::Kind::Resize(size())));
+                let _ = requests.try_send(input(terminal::resized()));
                 continue;
             }
         };
@@ -107,25 +95,6 @@ pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Re
     }
 }
 
-fn size() -> TerminalSize {
-    let (columns, rows) = terminal::size().unwrap_or((80, 24));
-    TerminalSize { rows: rows.into(), columns: columns.into() }
-}
-
-fn input(kind: exec_input::Kind) -> ExecRequest {
-    ExecRequest { kind: Some(exec_request::Kind::Input(ExecInput { kind: Some(kind) })) }
-}
-
-fn send_stdin(requests: &mpsc::Sender<ExecRequest>) {
-    let mut buffer = vec![0; 32 << 10];
-    loop {
-        let length = io::stdin().read(&mut buffer).unwrap_or(0);
-        if requests
-            .blocking_send(input(exec_input::Kind::Stdin(buffer[..length].to_vec())))
-            .is_err()
-            || length == 0
-        {
-            return;
-        }
-    }
+fn input(input: ExecInput) -> ExecRequest {
+    ExecRequest { kind: Some(exec_request::Kind::Input(input)) }
 }

@@ -36,7 +36,7 @@ pub(crate) fn a_command_runs_inside(node: &Node, kind: &str) {
     piped.stdin.take().unwrap().write_all(b"quiet").unwrap();
     assert_eq!(piped.wait_with_output().unwrap().stdout, b"QUIET");
 
-    let mut terminal = Terminal::start(&node.command(&["exec", "last", "--", "sh"]));
+    let mut terminal = Terminal::start(&node.command(&["exec", "last"]));
     terminal.press_until_shown("stty size\n", "24 80");
     terminal.press("sh -c 'echo wait$((1+1)); exec sleep 600'\n");
     terminal.until_shown("wait2", 1);
