@@ -119,5 +119,7 @@ levels! {
         SEALED_VARIABLES,
         /// Names in a sweep that differ only beyond ASCII, or that stand in a script of another language.
         SWEEPS_WITH_ANY_NAMES,
+        /// Tasks with a terminal.
+        TERMINALS,
     }
 }

@@ -69,6 +69,7 @@ pub fn enter(command: impl Iterator<Item = OsString>) -> ExitCode {
         return ExitCode::from(2);
     };
     (task.container.entrypoint, task.launch.nice) = (Some(String::new()), None);
+    task.launch.has_terminal = false;
     let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
     let ended = if !task.container.image.is_empty() {
         engine::enter(&task)

@@ -61,6 +61,9 @@ pub struct Process {
     /// Set by `sbatch` and `srun`. Such a task gets Slurm's variables, and a token for the runs of its owner.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slurm: Option<Slurm>,
+    /// Whether it runs at a terminal. Only `windlass run -it`, `srun --pty` and `salloc` can set this.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub terminal: bool,
 }
 
 /// What a job of `sbatch` or `srun` has beyond its command.
@@ -117,6 +120,7 @@ impl From<&ProcessOptions> for Process {
             output: text(&process.output.stdout),
             error: text(&process.output.stderr),
             append: process.output.append,
+            terminal: process.terminal,
             slurm: process.slurm.as_ref().map(|slurm| Slurm {
                 script: text(&String::from_utf8_lossy(&slurm.script)),
                 exported: slurm.exported.clone(),
@@ -144,6 +148,7 @@ impl Process {
             merge_output: self.merge_output,
             umask,
             nice: self.nice,
+            terminal: self.terminal,
             ulimits: ulimits(self.ulimits, fault),
             replace: self.replace.unwrap_or_default(),
             raw_words: raw_words(self.raw_words, fault),

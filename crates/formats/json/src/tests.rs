@@ -65,6 +65,7 @@ fn full() -> job::Job {
         nice: Some(10),
         ulimits: vec![model::Ulimit::parse("nofile=1024:4096").unwrap()],
         replace: "{}".into(),
+        terminal: true,
         raw_words: vec![model::RawWord { position: 4, bytes: vec![0xff] }],
     };
     let constraint = |text| vec![model::Constraint::parse(text).unwrap()];

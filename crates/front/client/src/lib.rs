@@ -9,6 +9,7 @@ pub mod failure;
 mod other_nodes;
 pub mod pin;
 pub mod retry;
+mod run_end;
 pub mod socket;
 mod target;
 pub mod terminal;

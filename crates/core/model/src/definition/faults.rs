@@ -19,7 +19,9 @@ const YEAR_10000_MS: u64 = 253_402_300_800_000;
 impl JobDefinition {
     /// The faults for which it is refused unless it is registered with them already.
     pub fn faults_if_new(&self) -> Vec<Fault> {
-        self.job.faults_if_new_with(!self.params.is_empty())
+        let mut faults = self.job.faults_if_new_with(!self.params.is_empty());
+        faults.extend(self.job.fault_if_unattached());
+        faults
     }
 
     /// All faults of the definition, but for those of cron expressions and zones.

@@ -50,6 +50,8 @@ impl Capabilities {
     pub const SLURM: Self = Self(1 << 18);
     /// Variables in one secret.
     pub const SEALED_VARIABLES: Self = Self(1 << 19);
+    /// It gives tasks a terminal.
+    pub const TERMINALS: Self = Self(1 << 20);
 
     /// It runs a command that names no container.
     pub const NO_IMAGE: Self = Self(1 << 24);
@@ -72,7 +74,7 @@ impl Capabilities {
     pub const ALL: Self = Self(u32::MAX);
 
     /// Those that a task can need, as users know them.
-    const NAMES: [(Self, &str); 19] = [
+    const NAMES: [(Self, &str); 20] = [
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
@@ -91,6 +93,7 @@ impl Capabilities {
         (Self::CHECKPOINTS, "checkpoints"),
         (Self::GANGS, "gangs"),
         (Self::OUTPUT_FILES, "`--output`"),
+        (Self::TERMINALS, "tasks at a terminal"),
         (Self::SLURM, "jobs of `sbatch`"),
         (Self::PROCESS_OPTIONS, "options of the process such as `--nice`"),
         (Self::RAW_WORDS, "commands that are not UTF-8"),
@@ -188,6 +191,7 @@ impl Capabilities {
             raw_words,
             output,
             slurm,
+            terminal,
             merge_output: _,
             replace: _,
         } = process;
@@ -197,6 +201,7 @@ impl Capabilities {
             .with(Self::RAW_WORDS, !raw_words.is_empty())
             .with(Self::OUTPUT_FILES, output.has_any())
             .with(Self::SLURM, slurm.is_some())
+            .with(Self::TERMINALS, *terminal)
     }
 
     fn needed_by_container(container: &Container) -> Self {

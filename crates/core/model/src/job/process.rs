@@ -30,6 +30,8 @@ pub struct ProcessOptions {
     pub output: OutputFiles,
     /// What it has as a job of `sbatch` or `srun`.
     pub slurm: Option<SlurmJob>,
+    /// Whether it runs at a terminal, which only the call that has submitted it is attached to.
+    pub terminal: bool,
 }
 
 impl ProcessOptions {
@@ -45,8 +47,11 @@ impl ProcessOptions {
             raw_words: _,
             output,
             slurm,
+            terminal,
         } = self;
-        if *output != OutputFiles::default() || slurm.is_some() {
+        if *terminal {
+            level::TERMINALS
+        } else if *output != OutputFiles::default() || slurm.is_some() {
             level::SLURM
         } else {
             level::PROCESS_OPTIONS

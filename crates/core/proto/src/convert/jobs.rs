@@ -443,6 +443,7 @@ mod tests {
                 Ulimit::parse("core=0:unlimited").unwrap(),
             ],
             replace: "{}".into(),
+            terminal: true,
             raw_words: vec![RawWord { position: 1, bytes: vec![0xff] }],
         }
         .into();

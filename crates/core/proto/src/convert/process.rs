@@ -30,6 +30,7 @@ impl From<&ProcessOptions> for job::Process {
             output: process.output.stdout.clone(),
             error: process.output.stderr.clone(),
             append: process.output.append,
+            terminal: process.terminal,
             slurm: process
                 .slurm
                 .clone()
@@ -60,6 +61,7 @@ impl TryFrom<job::Process> for ProcessOptions {
             nice: process.nice,
             ulimits: process.ulimits.into_iter().map(ulimit).collect::<Result<_, _>>()?,
             replace: process.replace,
+            terminal: process.terminal,
             raw_words: process.raw_words.into_iter().map(raw_word).collect(),
             output: OutputFiles {
                 stdout: process.output,

@@ -29,12 +29,12 @@ impl Task {
         TaskToken { is_for_gang, is_for_slurm, ..TaskToken::default() }
     }
 
-    /// Gives it another command, without the script, the files for output and the environment of its own.
+    /// Gives it another command, without the script, the terminal, the files for output and the environment of its own.
     pub fn replace_command(&mut self, command: Vec<String>) {
         self.command = command;
         if let Some(process) = &mut self.process {
             process.raw_words.clear();
-            (process.output, process.error, process.slurm) = Default::default();
+            (process.output, process.error, process.slurm, process.terminal) = Default::default();
         }
         self.secrets.retain(|secret| secret.name != ENVIRONMENT);
     }

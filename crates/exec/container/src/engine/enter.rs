@@ -7,11 +7,11 @@ use std::time::Duration;
 use model::{Ending, NotStarted};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, Signal};
-use rustix::termios::{self, OptionalActions};
 use serde_json::{Value, json};
 
 use super::client::{Engine, Error};
 use super::streams::Streams;
+use super::terminal;
 use crate::launch::Task;
 use crate::processes::Processes;
 use crate::signals::Signals;
@@ -30,25 +30,13 @@ fn run(task: &Task) -> Result<Ending, Error> {
     let (container, id) = create(task, &engine, has_terminal)?;
     let signals = Signals::block()?;
     if has_terminal {
-        // The engine makes another terminal, which echoes and edits.
-        let mut settings = termios::tcgetattr(io::stdin()).map_err(io::Error::from)?;
-        settings.make_raw();
-        termios::tcsetattr(io::stdin(), OptionalActions::Now, &settings)
-            .map_err(io::Error::from)?;
+        terminal::make_raw()?;
     }
     let body =
         engine.open(&format!("POST /exec/{id}/start"), "", &json!({ "Tty": has_terminal }))?;
     let mut streams = Streams::new(body, has_terminal)?;
     let inspect = || engine.call(&format!("GET /exec/{id}/json"), &Value::Null);
-    let resize = || {
-        let size = termios::tcgetwinsize(io::stdin()).ok()?;
-        engine
-            .call(
-                &format!("POST /exec/{id}/resize?h={}&w={}", size.ws_row, size.ws_col),
-                &Value::Null,
-            )
-            .ok()
-    };
+    let resize = || terminal::resize(&engine, &format!("/exec/{id}"));
     resize();
     streams.send_stdin()?;
     loop {

@@ -13,6 +13,7 @@ mod request;
 mod rights;
 mod session;
 mod streams;
+mod terminal;
 mod traits;
 mod usage;
 

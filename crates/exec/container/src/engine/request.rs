@@ -42,6 +42,9 @@ pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
         "NetworkMode": if container.network.is_empty() { "default" } else { &container.network },
         "Ulimits": ulimits.map(|one| json!({ "Name": one.name, "Soft": one.soft as i64, "Hard": one.hard as i64 })).collect::<Vec<_>>(),
     });
+    if let Some(size) = launch.has_terminal.then(super::terminal::size).flatten() {
+        host["ConsoleSize"] = json!(size);
+    }
     add_mounts(&mut host, task, results.to_str()?, gpus.is_some());
     if launch.dump_key.is_some() {
         super::checkpoint::resolve_mounts(&mut host);
@@ -69,6 +72,7 @@ pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
         "User": user,
         "Labels": { NODE_LABEL: launch.node_id, ATTEMPT_LABEL: task.dir.name },
         "Healthcheck": { "Test": ["NONE"] },
+        "Tty": launch.has_terminal,
         "AttachStdout": true,
         "AttachStderr": true,
         "AttachStdin": launch.has_stdin,

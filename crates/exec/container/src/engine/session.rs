@@ -17,7 +17,7 @@ use super::client::{Body, Engine, Error, escape};
 use super::kernel_log::KernelLog;
 use super::streams::Streams;
 use super::usage::Samples;
-use super::{libpod, parts, request, rights, traits};
+use super::{libpod, parts, request, rights, terminal, traits};
 use crate::dump::{self, Dumps, NotStored};
 use crate::launch::{Task, cannot};
 use crate::processes::Processes;
@@ -68,6 +68,11 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
         )));
     }
     let signals = Signals::block().map_err(cannot("watch for signals"))?;
+    if task.launch.has_terminal {
+        // As its session's, it sends SIGWINCH.
+        let taken = rustix::process::ioctl_tiocsctty(io::stdin()).map_err(io::Error::from);
+        taken.and_then(|()| terminal::make_raw()).map_err(cannot("use its terminal"))?;
+    }
     let (samples, kernel_log) = (Samples::default(), KernelLog::open());
     let mut session = Session {
         task,
@@ -175,11 +180,20 @@ impl Session<'_> {
         let stdin = u8::from(with_stdin);
         let request =
             format!("POST /containers/{}/attach?stream=1&stdout=1&stderr=1&stdin={stdin}", self.id);
-        let streams = Streams::new(self.engine.open(&request, "", &Value::Null)?, false)?;
+        let streams = Streams::new(
+            self.engine.open(&request, "", &Value::Null)?,
+            self.task.launch.has_terminal,
+        )?;
         if with_stdin {
             streams.send_stdin()?;
         }
         Ok(Attached { streams, events })
+    }
+
+    fn resize(&self) {
+        if self.task.launch.has_terminal {
+            terminal::resize(&self.engine, &format!("/containers/{}", self.id));
+        }
     }
 
     /// Runs the container from its beginning.
@@ -189,7 +203,10 @@ impl Session<'_> {
             // The program may have run.
             Err(Error::NoAnswer(_)) => Ok(Outcome::from_ending(Ending::Gone)),
             Err(error) => Err(not_started(error)),
-            Ok(_) => Ok(self.follow(attached)),
+            Ok(_) => {
+                self.resize();
+                Ok(self.follow(attached))
+            }
         }
     }
 
@@ -300,6 +317,7 @@ impl Session<'_> {
         while let Some(signal) = self.signals.next() {
             match signal.unsigned_abs() == self.task.launch.checkpoint_signal {
                 true => self.owes_request.set(true),
+                false if signal == libc::SIGWINCH && self.task.launch.has_terminal => self.resize(),
                 false => self.pass_on(signal),
             }
         }

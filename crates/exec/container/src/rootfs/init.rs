@@ -49,7 +49,13 @@ pub(super) fn command(
     );
     let ids = geteuid().is_root().then(|| (user.uid, user.gid, user.groups.clone()));
     let (nice, ulimits) = (task.launch.nice, task.launch.ulimits.clone());
+    let has_terminal = task.launch.has_terminal;
     let prepare = move || {
+        // A shell controls jobs only in a session that its namespace can see.
+        if has_terminal {
+            rustix::process::setsid()?;
+            rustix::process::ioctl_tiocsctty(io::stdin())?;
+        }
         rustix::process::umask(umask);
         identity::limit_itself(nice, &ulimits)?;
         ids.as_ref().map(|(uid, gid, groups)| identity::set_ids(*uid, *gid, groups)).transpose()?;

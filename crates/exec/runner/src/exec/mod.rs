@@ -18,8 +18,8 @@ use proto::frame::{self, Decoder};
 use proto::job::exec_output::Kind;
 use proto::job::{ExecInput, ExecOutput, exec_input};
 use proto::supervisor::{Description, ExecOrder};
-use rustix::process::{Pid, Signal, kill_process_group};
-use streams::{Input, Streams};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
+pub(crate) use streams::{Input, Streams};
 
 /// The hidden command that runs this process.
 pub const EXEC: &str = "__exec";
@@ -31,16 +31,12 @@ pub(crate) fn main() -> ExitCode {
     // A signal for the task reaches the command as well, whose end is then reported.
     let _signals = container::Signals::block();
     let last = run().unwrap_or_else(|error| Kind::Error(error.to_string()));
-    if send(last).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if send(io::stdout(), last).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn run() -> io::Result<Kind> {
     let mut daemon = File::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let mut length = [0; 4];
-    daemon.read_exact(&mut length)?;
-    let mut order = Vec::new();
-    Read::by_ref(&mut daemon).take(u32::from_le_bytes(length).into()).read_to_end(&mut order)?;
-    let ExecOrder { attempt, command } = prost::Message::decode(&order[..])?;
+    let ExecOrder { attempt, command } = read_frame(&mut daemon)?;
     let (attempt, wanted) = (attempt.unwrap_or_default(), command.unwrap_or_default());
     join(&attempt)?;
     let mut command = command::new(&attempt, &wanted)?;
@@ -49,9 +45,13 @@ fn run() -> io::Result<Kind> {
     let mut child = match command.spawn() {
         Ok(child) => child,
         Err(error) => {
-            send(Kind::Stderr(
-                format!("cannot execute `{}`: {error}\n", command.get_program().display()).into(),
-            ))?;
+            send(
+                io::stdout(),
+                Kind::Stderr(
+                    format!("cannot execute `{}`: {error}\n", command.get_program().display())
+                        .into(),
+                ),
+            )?;
             return Ok(Kind::ExitCode(if error.kind() == io::ErrorKind::NotFound {
                 127
             } else {
@@ -69,7 +69,7 @@ fn run() -> io::Result<Kind> {
         let _ = kill_process_group(pid, Signal::KILL);
     })?;
     // Without a reader, the command is about to be hung up on.
-    let _ = streams.copy(pid, send);
+    let _ = streams.copy(&pidfd_open(pid, PidfdFlags::empty())?, |kind| send(io::stdout(), kind));
     let status = child.wait()?;
     Ok(Kind::ExitCode(
         status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(125).unsigned_abs(),
@@ -88,14 +88,21 @@ fn join(attempt: &Description) -> io::Result<()> {
     joined.map_err(|error| io::Error::other(format!("cannot enter its cgroup: {error}")))
 }
 
-fn send(kind: Kind) -> io::Result<()> {
-    let mut daemon = io::stdout().lock();
+/// Reads one frame, and nothing of the next.
+pub(crate) fn read_frame<M: prost::Message + Default>(daemon: &mut File) -> io::Result<M> {
+    let (mut length, mut frame) = ([0; 4], Vec::new());
+    daemon.read_exact(&mut length)?;
+    daemon.take(u32::from_le_bytes(length).into()).read_to_end(&mut frame)?;
+    Ok(M::decode(&frame[..])?)
+}
+
+pub(crate) fn send(mut daemon: impl Write, kind: Kind) -> io::Result<()> {
     daemon.write_all(&frame::encode(&ExecOutput { kind: Some(kind) }))?;
     daemon.flush()
 }
 
 /// Returns when the daemon has closed its side.
-fn pass_input(mut daemon: File, mut input: Input) {
+pub(crate) fn pass_input(mut daemon: File, mut input: Input) {
     let (mut decoder, mut buffer) = (Decoder::<ExecInput>::new(), vec![0; 64 << 10]);
     while let Ok(length @ 1..) = daemon.read(&mut buffer) {
         decoder.push(&buffer[..length]);

@@ -9,7 +9,6 @@ use proto::job::TerminalSize;
 use proto::job::exec_output::Kind;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::pty::{self, OpenptFlags};
 use rustix::termios::{Winsize, tcsetwinsize};
 
@@ -17,19 +16,19 @@ use rustix::termios::{Winsize, tcsetwinsize};
 const REST_BYTES_MAX: usize = 2 << 20;
 
 /// Standard output, and unless that is a terminal, standard error.
-pub(super) struct Streams(Vec<(OwnedFd, ToMessage)>);
+pub(crate) struct Streams(Vec<(OwnedFd, ToMessage)>);
 
 type ToMessage = fn(Vec<u8>) -> Kind;
 
 /// Standard input.
-pub(super) struct Input {
+pub(crate) struct Input {
     file: Option<File>,
     is_terminal: bool,
 }
 
 impl Streams {
     /// Gives the command its streams. They belong to `user`, who may want to open them again.
-    pub(super) fn open(
+    pub(crate) fn open(
         command: &mut Command,
         terminal: Option<TerminalSize>,
         user: Option<u32>,
@@ -54,16 +53,15 @@ impl Streams {
         Ok((Streams(vec![(own, Kind::Stdout)]), input))
     }
 
-    /// Passes output on until the process has ended. What it has started may keep the streams open for longer.
-    pub(super) fn copy(
+    /// Passes output on until the process of this pidfd has ended. What it has started may keep the streams open for longer.
+    pub(crate) fn copy(
         mut self,
-        pid: Pid,
+        process: &OwnedFd,
         send: impl Fn(Kind) -> io::Result<()>,
     ) -> io::Result<()> {
-        let (process, mut buffer, mut rest) =
-            (pidfd_open(pid, PidfdFlags::empty())?, vec![0; 32 << 10], REST_BYTES_MAX);
+        let (mut buffer, mut rest) = (vec![0; 32 << 10], REST_BYTES_MAX);
         while rest > 0 && !self.0.is_empty() {
-            let sources = self.0.iter().map(|(fd, _)| fd).chain([&process]);
+            let sources = self.0.iter().map(|(fd, _)| fd).chain([process]);
             let mut sources: Vec<_> = sources.map(|fd| PollFd::new(fd, PollFlags::IN)).collect();
             poll(&mut sources, None)
                 .or_else(|error| if error == Errno::INTR { Ok(0) } else { Err(error) })?;
@@ -93,7 +91,7 @@ impl Streams {
 
 impl Input {
     /// Nothing stands for the end.
-    pub(super) fn write(&mut self, bytes: &[u8]) {
+    pub(crate) fn write(&mut self, bytes: &[u8]) {
         let Some(file) = &mut self.file else { return };
         match (bytes, self.is_terminal) {
             ([], true) => _ = file.write_all(b"\x04"),
@@ -103,7 +101,7 @@ impl Input {
         }
     }
 
-    pub(super) fn resize(&self, TerminalSize { rows, columns }: TerminalSize) {
+    pub(crate) fn resize(&self, TerminalSize { rows, columns }: TerminalSize) {
         let size =
             Winsize { ws_row: rows as u16, ws_col: columns as u16, ws_xpixel: 0, ws_ypixel: 0 };
         self.file.as_ref().inspect(|file| _ = tcsetwinsize(file, size));

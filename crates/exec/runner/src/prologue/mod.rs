@@ -1,13 +1,14 @@
 //! The process that prepares for a command and then executes it, as the task's user and in its cgroup.
 //!
 //! It does what the supervisor must not: it opens files that a job names, which may be on a file
-//! server that does not answer, and looks up names. The command keeps its pid, so it is the main
+//! server that does not answer, looks up names, and waits for a terminal. The command keeps its pid, so it is the main
 //! process as in any other task. A failure here is one of the task, with a line on its stderr.
 
 mod copier;
 mod slurm;
+mod terminal;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
@@ -59,11 +60,22 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = match order.is_slurm {
         true => slurm::command(program, &order, &values, attempt)?,
+        false if order.has_shim => own_program(program),
         false => Command::new(program),
     };
     let stdin = order.stdin.map(|bytes| StdinFile::new(&bytes)?.open()).transpose()?;
     command.args(arguments).stdin(stdin.map_or_else(Stdio::null, Stdio::from));
+    if !order.terminal.is_empty() {
+        terminal::attach(&order.terminal, &mut command, order.has_shim)?;
+    }
     Ok(command)
+}
+
+/// This program under another name. Its file may have been replaced.
+fn own_program(name: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0(name);
+    command
 }
 
 /// Always for appending, since steps and other elements may write to the same file.

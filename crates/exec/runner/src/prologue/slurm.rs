@@ -7,7 +7,6 @@ use std::io::{self, Write};
 use std::net::ToSocketAddrs;
 use std::os::fd::IntoRawFd;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use model::job::output::Placeholders;
@@ -18,7 +17,7 @@ use rustix::io::{Errno, FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 use task_variables::gang;
 use task_variables::slurm::{Attempt, STEPS};
 
-use super::variable;
+use super::{own_program, variable};
 
 /// Scripts redirect low descriptors, and 200 for `flock`.
 const DESCRIPTORS_FROM: i32 = 900;
@@ -36,11 +35,7 @@ pub(super) fn command(
             command
         }
         // The node need not have the links.
-        None if program == STEP_PARENT => {
-            let mut command = Command::new("/proc/self/exe");
-            command.arg0(STEP_PARENT);
-            command
-        }
+        None if program == STEP_PARENT => own_program(STEP_PARENT),
         None => Command::new(program),
     };
     let given = std::env::vars_os()

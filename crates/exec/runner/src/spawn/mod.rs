@@ -194,6 +194,7 @@ impl Spawner {
             raw_words: _,
             output: _,
             slurm: _,
+            terminal: _,
         } = template.options;
         let owner = template.user.as_ref().map(|user| user.uid);
         let streams = Streams::open(template.stdin.as_deref(), merge_output, owner)

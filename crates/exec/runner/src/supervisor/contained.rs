@@ -89,7 +89,8 @@ impl ContainerTask {
             limits: spec.limits.as_deref().cloned(),
             nice: options.nice,
             ulimits: options.ulimits.iter().map(ulimit).collect(),
-            has_stdin: options.stdin.is_some(),
+            has_stdin: options.stdin.is_some() || options.terminal,
+            has_terminal: options.terminal,
             writes_items: has_items,
             ..Launch::default()
         };

@@ -41,6 +41,8 @@ pub(super) struct PreparedTask {
     pub(super) grace_us: u64,
     pub(super) checkpoint: Option<Checkpoint>,
     pub(super) masks: Option<Box<Masks>>,
+    /// The socket at which it waits for its terminal; empty if it has none.
+    pub(super) terminal: String,
 }
 
 /// A signal that is sent some time before the timeout.
@@ -117,6 +119,7 @@ impl PreparedTask {
         };
         let mut template =
             template.map_err(|_| refused("command, environment or directory have a NUL byte"))?;
+        let terminal = order.as_ref().map(|order| order.terminal.clone()).unwrap_or_default();
         set_stdin(
             &mut template,
             options.stdin.map(|sha256| (sha256, start.stdin)),
@@ -137,6 +140,7 @@ impl PreparedTask {
             warn,
             checkpoint,
             masks,
+            terminal,
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })
     }

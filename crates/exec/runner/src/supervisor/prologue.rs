@@ -10,7 +10,7 @@ use crate::user::User;
 /// Takes from the options what is for the prologue; `None` if the task needs none.
 pub(super) fn order(spec: &Task, options: &mut ProcessOptions, user: &User) -> Option<Prologue> {
     let (files, slurm) = (std::mem::take(&mut options.output), options.slurm.take());
-    (files.has_any() || slurm.is_some()).then(|| Prologue {
+    (files.has_any() || slurm.is_some() || options.terminal).then(|| Prologue {
         output: files.stdout,
         error: files.stderr,
         append: files.append,
@@ -19,6 +19,12 @@ pub(super) fn order(spec: &Task, options: &mut ProcessOptions, user: &User) -> O
         is_slurm: slurm.is_some(),
         script: slurm.unwrap_or_default().script,
         stdin: None,
+        // Another user could take a name that is known beforehand.
+        terminal: match options.terminal {
+            true => format!("windlass-terminal-{}", uuid::Uuid::new_v4()),
+            false => String::new(),
+        },
+        has_shim: spec.container.is_some(),
         user: user.name.clone(),
     })
 }

@@ -95,6 +95,8 @@ mod tests {
         let template =
             ProcessTemplate::new(&command, &[], "/dir", None, Fence(1), &options).unwrap();
         let prepared = PreparedTask {
+            port: None,
+            terminal: String::new(),
             template,
             settings: Default::default(),
             container: None,

@@ -61,6 +61,13 @@ impl Service {
         mut job: JobSpec,
         key: &str,
     ) -> Result<SubmitResponse, Refused> {
+        self.admit(caller, &mut job).await?;
+        let submitted = self.handle_for(caller).submissions().submit(job, key).await?;
+        Ok(submit_response(submitted))
+    }
+
+    /// Makes a job the caller's, if the caller may submit it.
+    async fn admit(&self, caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
         caller.require_submitter_or_task("submit a job")?;
         if caller.narrowing.is_only_jobs {
             return Err(caller.only_its_jobs());
@@ -70,10 +77,8 @@ impl Service {
             "" => caller.resolve_actor(&format!("user:{}", job.owner))?,
             claimed => caller.resolve_actor(claimed)?,
         };
-        convert::accept_job(caller, &mut job)?;
-        self.authorize_run(caller, &mut job).await?;
-        let submitted = self.handle_for(caller).submissions().submit(job, key).await?;
-        Ok(submit_response(submitted))
+        convert::accept_job(caller, job)?;
+        self.authorize_run(caller, job).await
     }
 
     pub(crate) async fn cancel(

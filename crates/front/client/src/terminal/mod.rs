@@ -1,9 +1,12 @@
 //! The caller's terminal, as the other end of one in a task.
 
+mod session;
+
 use std::io::{self, IsTerminal, Read};
 
 use proto::job::{ExecInput, TerminalSize, exec_input};
 use rustix::termios::{self, OptionalActions, Termios};
+pub use session::Session;
 
 use crate::failure::Failure;
 

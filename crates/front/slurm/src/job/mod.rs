@@ -1,4 +1,4 @@
-//! Makes a run of what `sbatch` or `srun` is told, submits it, and waits for it.
+//! Makes a run of what `sbatch` or `srun` is told, and submits it.
 
 pub(crate) mod export;
 mod flags;
@@ -11,15 +11,13 @@ use std::path::Path;
 
 use client::Client;
 use client::failure::Failure;
-use client::retry::Retry;
 pub(crate) use flags::JobFlags;
 use model::job::slurm::{ENVIRONMENT, SlurmJob};
 use model::job::{Fault, TITLE};
 use model::{Gang, Indices, JobSpec, RawWord, Secret, TaskSpec, level};
-use proto::api::{RunEnd, SubmitRequest, WaitRequest, wait_event};
+use proto::api::SubmitRequest;
 use rustix::fs::Mode;
 use shape::Shape;
-use tonic::Status;
 
 use crate::command::{CLUSTER, Context, call};
 use crate::forms::{amounts, time};
@@ -263,27 +261,4 @@ fn by_flags(faults: &[Fault]) -> Failure {
         None => fault.problem.clone(),
     };
     Failure::new(faults.iter().map(line).collect::<Vec<_>>().join("\n"))
-}
-
-/// Waits for the end of a run, through restarts of nodes.
-pub(crate) async fn wait(client: &mut Client, run: u64) -> Result<RunEnd, Failure> {
-    client.discover_other_nodes();
-    let mut backoff = Retry::new();
-    loop {
-        let waited = async {
-            let mut events =
-                client.rpc.wait(WaitRequest { ids: vec![run.to_string()] }).await?.into_inner();
-            while let Some(event) = events.message().await? {
-                backoff.reset();
-                if let Some(wait_event::Kind::Ended(end)) = event.kind {
-                    return Ok(end);
-                }
-            }
-            Err(Status::unavailable("the node ended the call"))
-        };
-        match waited.await {
-            Ok(end) => return Ok(end),
-            Err(status) => backoff.wait(client, &format!("wait for job {run}"), &status).await?,
-        }
-    }
 }

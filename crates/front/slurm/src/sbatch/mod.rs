@@ -132,7 +132,7 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         (Some(cluster), false) => format!("Submitted batch job {run} on cluster {cluster}\n"),
     })?;
     match flags.wait {
-        true => Ok(job::wait(&mut client, run).await?.exit_code.try_into().unwrap_or(1)),
+        true => Ok(client.end_of(run).await?.exit_code.try_into().unwrap_or(1)),
         false => Ok(0),
     }
 }

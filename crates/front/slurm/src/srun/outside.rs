@@ -55,7 +55,7 @@ pub(super) async fn execute(flags: Flags, context: Context) -> Result<u8, Failur
         followed = follow(&mut client, run) => followed?,
         canceled = cancel => return canceled,
     }
-    let end = job::wait(&mut client, run).await?;
+    let end = client.end_of(run).await?;
     if end.run.is_some_and(|run| {
         !matches!(run.state.parse(), Ok(TaskState::Succeeded | TaskState::Failed))
     }) {

@@ -29,7 +29,7 @@ const OPTIONS: &str = "Options";
 const RUN_FLAGS: [(&str, &str); 12] = [
     (
         OPTIONS,
-        "file only param name title label after not-before hold idempotency-key detach raw json",
+        "file only param name title label after not-before hold idempotency-key detach terminal raw json",
     ),
     (
         "Many at once",

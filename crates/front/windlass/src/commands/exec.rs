@@ -86,7 +86,7 @@ pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Re
             Some(Kind::Error(why)) => {
                 return Err(Failure::new(format!("cannot {what}: {}", why.escape_debug())));
             }
-            Some(Kind::Ticket(_)) | None => {
+            Some(Kind::Ticket(_) | Kind::Opened(_)) | None => {
                 return Err(Failure::new(
                     "the command was cut off: its task was killed, or a node has stopped",
                 ));

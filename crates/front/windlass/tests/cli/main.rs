@@ -14,6 +14,7 @@ mod terminal;
 mod access;
 mod arrays;
 mod audit;
+mod by_hand;
 mod capacity;
 mod checkpoints;
 mod config;

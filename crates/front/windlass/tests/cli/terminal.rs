@@ -96,6 +96,12 @@ impl Terminal {
         }
     }
 
+    /// Changes the size of the window.
+    pub(crate) fn resize(&self, ws_row: u16, ws_col: u16) {
+        tcsetwinsize(&self.keyboard, Winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 })
+            .unwrap();
+    }
+
     /// The output so far.
     pub(crate) fn shown(&self) -> String {
         String::from_utf8_lossy(&self.screen.shown.lock().unwrap().0).into_owned()

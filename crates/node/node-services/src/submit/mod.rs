@@ -60,10 +60,22 @@ impl Submitted {
 pub(crate) enum Origin<'a> {
     /// Nothing: the caller has sent it.
     Job,
+    /// The same, and its call is the terminal of its task.
+    Terminal,
     /// A registered job, by this encoded request.
     Registered(&'a [u8]),
     /// A run that has ended.
     Rerun(record::Rerun),
+}
+
+impl Origin<'_> {
+    /// The faults that a job has only if it comes from here.
+    fn faults(&self, spec: &JobSpec) -> Vec<Fault> {
+        let is_new = matches!(self, Origin::Job | Origin::Terminal);
+        let mut faults = if is_new { spec.faults_if_new() } else { Vec::new() };
+        faults.extend(spec.fault_if_unattached().filter(|_| !matches!(self, Origin::Terminal)));
+        faults
+    }
 }
 
 /// Submits jobs.
@@ -85,6 +97,16 @@ impl Submissions<'_> {
     /// returns the same run.
     pub async fn submit(&self, spec: JobSpec, key: &str) -> Result<Submitted, Refused> {
         self.submit_with(spec, key, Origin::Job).await
+    }
+
+    /// The same for a caller who goes on to attach to the terminal of its task.
+    pub async fn submit_at_terminal(
+        &self,
+        mut spec: JobSpec,
+        key: &str,
+    ) -> Result<Submitted, Refused> {
+        spec.put_at_terminal();
+        self.submit_with(spec, key, Origin::Terminal).await
     }
 
     /// Submits a job that was made from a registered one. The key stands for `request`, since the
@@ -145,9 +167,7 @@ impl Submissions<'_> {
             if has_many_tasks { system::blocking::in_place(check) } else { check() };
         let rerun = if let Origin::Rerun(rerun) = &origin { Some(rerun) } else { None };
         let tasks = TasksToRun { spec: &spec, rerun };
-        if matches!(origin, Origin::Job) {
-            faults.extend(spec.faults_if_new());
-        }
+        faults.extend(origin.faults(&spec));
         if faults.is_empty() {
             faults = self.cluster_faults(tasks).await?;
         }
@@ -163,7 +183,7 @@ impl Submissions<'_> {
         let has_secrets = secrets::has_unsealed(&spec);
         let keys = has_secrets.then_some(self.secrets);
         let (request, rerun) = match origin {
-            Origin::Job => (None, None),
+            Origin::Job | Origin::Terminal => (None, None),
             Origin::Registered(request) => (Some(request), None),
             Origin::Rerun(rerun) => (None, Some(rerun)),
         };

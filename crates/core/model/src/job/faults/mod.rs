@@ -10,6 +10,7 @@ mod process;
 mod prologue;
 mod sharing;
 mod sweep;
+mod terminal;
 
 use super::limits;
 use std::collections::BTreeSet;
@@ -74,6 +75,7 @@ impl JobSpec {
             // Paths are only made for what is faulty, because there may be many tasks.
             let known = faults.0.len();
             faults.task(task);
+            faults.terminal(task, self.tasks.len());
             faults.checkpoint(task, &self.run_as);
             faults.sharing(task, self.graph.parallel_max);
             for fault in &mut faults.0[known..] {

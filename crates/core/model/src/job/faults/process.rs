@@ -21,6 +21,7 @@ impl Faults {
             merge_output: _,
             output: _,
             slurm: _,
+            terminal: _,
         } = &*task.process;
         let masks = umask.is_none_or(|umask| umask <= 0o777);
         self.check(masks, "process.umask", "must be 0 to 0777");

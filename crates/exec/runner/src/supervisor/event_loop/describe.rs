@@ -37,6 +37,7 @@ impl EventLoop {
                 nice: template.nice(),
                 ulimits: template.ulimits(),
                 user,
+                terminal: running.task.terminal.clone(),
                 has_shim: running.container.is_some(),
             }
         });

@@ -12,7 +12,7 @@ use super::process::ProcessArgs;
 use crate::failure::Failure;
 
 /// Fields of the task whose flags do not follow from their names.
-const OTHER_NAMES: [(&str, &str); 19] = [
+const OTHER_NAMES: [(&str, &str); 20] = [
     ("artifacts", "--get"),
     ("optional_artifacts", "--get-optional"),
     ("checkpoint", "--checkpoint"),
@@ -30,6 +30,7 @@ const OTHER_NAMES: [(&str, &str); 19] = [
     ("nodes", "--constraint, --prefer and --on"),
     ("nodes.names", "--on"),
     ("on_oom", "--on-oom"),
+    ("process.terminal", "-it"),
     ("resources.counted", "--reserve"),
     ("warn.to", "--warn-to"),
 ];

@@ -127,6 +127,13 @@ impl JobArgs {
         word.to_str().filter(|word| !has_separator() && JobId::parse_with_version(word).is_ok())
     }
 
+    /// Sets the command, unless the line or an image has one.
+    pub(super) fn default_to(&mut self, command: &[&str]) {
+        if self.command.is_empty() && !self.container.is_set() {
+            self.command = command.iter().map(OsString::from).collect();
+        }
+    }
+
     /// The secrets that are given by value.
     pub(super) fn secrets(&self) -> Result<Vec<Secret>, Failure> {
         self.secrets.secrets()

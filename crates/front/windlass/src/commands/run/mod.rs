@@ -22,6 +22,7 @@ mod schedule;
 mod secret;
 mod sharing;
 mod stdin;
+mod terminal;
 pub(crate) mod words;
 
 use std::path::{Path, PathBuf};
@@ -65,6 +66,7 @@ Windlass itself failed. `--help` also explains other flags, Ctrl-C and arrays.";
 const EXAMPLES: &str = "\
 Examples:
   windlass run -- make test
+  windlass run -it --cpus 4 -- bash
   windlass run --array 1-100%8 --cpus 0.5 -- sh -c 'echo $WINDLASS_INDEX'
   windlass run --matrix lr=0.1,0.01 --matrix seed=1,2 -- ./train {lr} {seed}
   windlass run --each-line hosts.txt --replace {} -- ping -c1 {}
@@ -84,6 +86,8 @@ pub(crate) struct Args {
     detach: bool,
     #[command(flatten)]
     job: job::JobArgs,
+    #[command(flatten)]
+    terminal: terminal::TerminalArgs,
     /// Run the job in FILE without registering it
     #[arg(long, value_name = "FILE", conflicts_with_all = ["words", "command"])]
     file: Option<PathBuf>,
@@ -142,7 +146,11 @@ enum Work {
     Registered(RegisteredRun),
 }
 
-pub(crate) async fn execute(args: Args, target: Target, verbose: bool) -> Result<u8, Failure> {
+pub(crate) async fn execute(mut args: Args, target: Target, verbose: bool) -> Result<u8, Failure> {
+    if args.terminal.is_set() {
+        terminal::require()?;
+        args.job.default_to(&client::terminal::SHELL);
+    }
     if let Some(path) = &args.file {
         let (mut job, directory) =
             file::job(path, None, &args.params, args.job.secrets()?, |job| {
@@ -248,6 +256,13 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
             job.graph.not_before_ms = args.not_before.unwrap_or(job.graph.not_before_ms);
             job.graph.starts_held |= args.hold;
             client.require_level(job.level()).await?;
+            if args.terminal.is_set() {
+                let (code, run) = terminal::run(&mut client, job, request.idempotency_key).await?;
+                if let Some(run) = run {
+                    args.job.files.fetch(&mut client, run).await?;
+                }
+                return Ok(code);
+            }
             request.job = Some(proto::encode_job(&job));
             let tasks = &job.tasks;
             bar_wanted =

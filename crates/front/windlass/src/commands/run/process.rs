@@ -77,6 +77,7 @@ impl ProcessArgs {
                 append: self.append,
             },
             slurm: None,
+            terminal: false,
         }
     }
 }

@@ -253,6 +253,7 @@ fn process(process: &ProcessOptions) -> Vec<String> {
         raw_words: _,
         output,
         slurm: _,
+        terminal,
     } = process;
     let verb = if output.append { "appends" } else { "writes" };
     let file =
@@ -264,7 +265,8 @@ fn process(process: &ProcessOptions) -> Vec<String> {
     let umask = umask.map(|umask| format!("umask {umask:03o}"));
     let nice = nice.map(|nice| format!("nice {nice}"));
     let ulimits = ulimits.iter().map(Ulimit::to_string);
-    [stdin, merged, output, error, replaced, umask, nice]
+    let terminal = terminal.then(|| "at a terminal".to_owned());
+    [terminal, stdin, merged, output, error, replaced, umask, nice]
         .into_iter()
         .flatten()
         .chain(ulimits)

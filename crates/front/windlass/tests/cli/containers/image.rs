@@ -23,6 +23,7 @@ fn an_image_keeps_the_promises_of_a_process() {
     a_stop_ends_all_of_it(&node, TOOL);
     memory_is_limited(&node, TOOL);
     crate::exec::a_command_runs_inside(&node, TOOL);
+    crate::by_hand::terminals::a_shell_has_a_real_terminal(&node, TOOL);
     crate::checkpoints::a_task_continues_from_its_checkpoint(&node, TOOL);
     assert_eq!(engine.containers(), "");
 

@@ -296,7 +296,7 @@ fn element_counts(end: &RunEnd) -> String {
 }
 
 /// Whether the exit code tells everything: the run succeeded, or it is a single element that chose its own exit code.
-fn is_self_explanatory(end: &RunEnd) -> bool {
+pub(super) fn is_self_explanatory(end: &RunEnd) -> bool {
     let run = end.run.clone().unwrap_or_default();
     let has_run = run.counts.iter().all(|count| count.state != TaskState::UpstreamFailed);
     let says_only_the_code = end.summary == format!("failed: exit code {}", end.exit_code);

@@ -1,4 +1,4 @@
-//! Commands inside of running attempts.
+//! Commands inside of running attempts, and the terminals of tasks.
 //!
 //! ```text
 //! client ──> control node ──(leader)── OpenExec in the session ──> worker part ── Describe ──> supervisor
@@ -9,24 +9,19 @@
 //! The worker opens the stream, so it may be behind NAT, and nothing of it delays its session. Nothing here is kept or
 //! repeated: if a node on the way fails, the command is hung up on.
 
+mod process;
+
 use std::collections::VecDeque;
 use std::io;
-use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
-use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::StreamExt;
 use model::NodeId;
 use peer::Dialer;
-use proto::frame::{self, Decoder};
 use proto::job::ExecOutput;
 use proto::job::exec_output::Kind;
 use proto::session::OpenExec;
 use proto::supervisor::{Describe, Description, ExecOrder, ToSupervisor, to_supervisor};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -34,8 +29,6 @@ use node_cluster::session::tickets::{Ends, Tickets};
 
 /// Commands that run on a node at once.
 const RUNNING_MAX: usize = 64;
-/// How long the process for a command may stay after its client has gone.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The commands of a worker part.
 pub struct LocalExecs {
@@ -82,10 +75,16 @@ impl LocalExecs {
             let Some(ends) = way.connect(&open).await else { return };
             let output = ends.1.clone();
             let ran = match permit {
+                _ if attempt.pid == 0 => Err(io::Error::other(model::refused::NOT_STARTED)),
+                // There are as many terminals as the node has room for tasks.
+                _ if open.attaches => {
+                    drop(permit);
+                    process::attach(&attempt, open.command.unwrap_or_default(), ends).await
+                }
                 Err(_) => Err(io::Error::other("its node runs 64 such commands already")),
-                Ok(_) if attempt.pid == 0 => Err(io::Error::other(model::refused::NOT_STARTED)),
                 Ok(_permit) => {
-                    run(ExecOrder { attempt: Some(attempt), command: open.command }, ends).await
+                    process::run(ExecOrder { attempt: Some(attempt), command: open.command }, ends)
+                        .await
                 }
             };
             if let Err(error) = ran {
@@ -118,43 +117,4 @@ impl Way {
         });
         Some((input, output))
     }
-}
-
-async fn run(order: ExecOrder, (mut input, output): Ends) -> io::Result<()> {
-    let (own, other) = std::os::unix::net::UnixStream::pair()?;
-    own.set_nonblocking(true)?;
-    let (other, mut stream) = (OwnedFd::from(other), UnixStream::from_std(own)?);
-    // The file of this program may have been replaced.
-    let mut command = Command::new("/proc/self/exe");
-    command.arg0("windlass").arg(runner::exec::EXEC).env_clear().process_group(0);
-    let mut child = command.stdin(other.try_clone()?).stdout(other).spawn()?;
-    drop(command);
-    let (mut from_process, mut to_process) = stream.split();
-    let up = async {
-        let mut is_open = to_process.write_all(&frame::encode(&order)).await.is_ok();
-        while let Some(message) = input.recv().await {
-            is_open = is_open && to_process.write_all(&frame::encode(&message)).await.is_ok();
-        }
-    };
-    let down = async {
-        let (mut decoder, mut buffer) = (Decoder::<ExecOutput>::new(), vec![0; 64 << 10]);
-        while let Ok(length @ 1..) = from_process.read(&mut buffer).await {
-            decoder.push(&buffer[..length]);
-            while let Ok(Some(message)) = decoder.next_message() {
-                let _ = output.send(message).await;
-            }
-        }
-    };
-    tokio::select! {
-        () = up => {}
-        () = down => {}
-        () = output.closed() => {}
-    }
-    drop(stream);
-    tokio::spawn(async move {
-        tokio::time::sleep(EXIT_TIMEOUT).await;
-        let _ = child.kill();
-        let _ = tokio::task::spawn_blocking(move || child.wait()).await;
-    });
-    Ok(())
 }

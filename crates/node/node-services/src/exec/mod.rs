@@ -1,8 +1,10 @@
 //! Starts commands inside of running attempts.
 
+mod terminal;
+
 use std::time::Duration;
 
-use model::{Attempt, Capabilities, Cause, Element, Parent, Refused, TaskState, level};
+use model::{Attempt, Capabilities, Cause, Element, NodeId, Parent, Refused, TaskState, level};
 use proto::job::ExecCommand;
 use proto::peer::{OpenExecAt, request};
 use proto::session::OpenExec;
@@ -78,11 +80,16 @@ impl Execs<'_> {
             .audit(Action::Exec.name(), format!("{}#{number}", element.id), because, None)
             .await?;
 
-        let (ticket, streams) = self.sessions.tickets.issue(node)?;
-        let (leader, attempt) =
-            (&self.sessions.leader, Some(Attempt { element: element.element, number }.into()));
-        let open =
-            OpenExec { attempt, command: Some(command), via: leader.node.to_bytes(), ticket };
+        let attempt = Some(Attempt { element: element.element, number }.into());
+        self.open(node, &name, OpenExec { attempt, command: Some(command), ..OpenExec::default() })
+            .await
+    }
+
+    /// Has the node of an attempt bring its streams here.
+    async fn open(&self, node: NodeId, name: &str, open: OpenExec) -> Result<ExecStreams, Refused> {
+        let ((ticket, streams), leader) =
+            (self.sessions.tickets.issue(node)?, &self.sessions.leader);
+        let open = OpenExec { via: leader.node.to_bytes(), ticket, ..open };
         let silent = || Refused::Unavailable(format!("node {name} does not answer"));
         match leader.wait().await? {
             LeaderLocation::Local => self.sessions.open_exec(node, open)?,

@@ -1,4 +1,6 @@
-//! The call that runs a command inside of a running task. It exists only in gRPC, which streams in both directions.
+//! The calls for working by hand. They exist only in gRPC, which streams in both directions.
+
+mod terminal;
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -8,7 +10,7 @@ use model::Role;
 use node_services::{ExecStreams, Refused};
 use proto::api::exec_request::Kind;
 use proto::api::exec_server::Exec;
-use proto::api::{ExecRequest, ExecStart};
+use proto::api::{ExecRequest, ExecStart, TerminalEvent, TerminalRequest, terminal_request};
 use proto::job::ExecOutput;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -17,6 +19,7 @@ use crate::auth::caller::Caller;
 use crate::calls::Service;
 use crate::calls::unary::unpack;
 use crate::reply::refusal;
+use crate::reply::streams::ResponseStream;
 
 /// How long a client may take to say what it wants.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -68,10 +71,8 @@ impl Exec for Service {
         request: Request<Streaming<ExecRequest>>,
     ) -> Result<Response<Self::ExecStream>, Status> {
         let (caller, mut requests) = unpack(request)?;
-        let Ok(Some(Ok(ExecRequest { kind: Some(Kind::Start(start)) }))) =
-            tokio::time::timeout(START_TIMEOUT, requests.next()).await
-        else {
-            return Err(Status::invalid_argument("the first message must be `start`"));
+        let Some(Kind::Start(start)) = first(&mut requests).await?.kind else {
+            return Err(not_begun());
         };
         let ExecStreams { input, output } =
             self.start_exec(&caller, start).await.map_err(|refused| refusal::status(&refused))?;
@@ -91,4 +92,28 @@ impl Exec for Service {
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(output).map(Ok))))
     }
+
+    type RunAtTerminalStream = ResponseStream<TerminalEvent>;
+
+    async fn run_at_terminal(
+        &self,
+        request: Request<Streaming<TerminalRequest>>,
+    ) -> Result<Response<Self::RunAtTerminalStream>, Status> {
+        let (caller, mut requests) = unpack(request)?;
+        let Some(terminal_request::Kind::Start(start)) = first(&mut requests).await?.kind else {
+            return Err(not_begun());
+        };
+        self.at_terminal(&caller, start, requests)
+            .await
+            .map_err(|refused| refusal::status(&refused))
+    }
+}
+
+async fn first<T>(requests: &mut Streaming<T>) -> Result<T, Status> {
+    let first = tokio::time::timeout(START_TIMEOUT, requests.next()).await;
+    first.ok().flatten().unwrap_or_else(|| Err(not_begun()))
+}
+
+fn not_begun() -> Status {
+    Status::invalid_argument("the first message must be `start`")
 }

@@ -1,0 +1,33 @@
+//! Waiting for the end of one run.
+
+use proto::api::{RunEnd, WaitRequest, wait_event};
+use tonic::Status;
+
+use crate::Client;
+use crate::failure::Failure;
+use crate::retry::Retry;
+
+impl Client {
+    /// Waits for the end of a run, through restarts of nodes.
+    pub async fn end_of(&mut self, run: u64) -> Result<RunEnd, Failure> {
+        self.discover_other_nodes();
+        let mut backoff = Retry::new();
+        loop {
+            let waited = async {
+                let mut events =
+                    self.rpc.wait(WaitRequest { ids: vec![run.to_string()] }).await?.into_inner();
+                while let Some(event) = events.message().await? {
+                    backoff.reset();
+                    if let Some(wait_event::Kind::Ended(end)) = event.kind {
+                        return Ok(end);
+                    }
+                }
+                Err(Status::unavailable("the node ended the call"))
+            };
+            match waited.await {
+                Ok(end) => return Ok(end),
+                Err(status) => backoff.wait(self, &format!("wait for run {run}"), &status).await?,
+            }
+        }
+    }
+}

@@ -1,0 +1,3 @@
+//! Working by hand: tasks at a terminal.
+
+pub(crate) mod terminals;
