@@ -50,6 +50,8 @@ pub const RESULT: &str = "WINDLASS_RESULT";
 pub const ITEMS: &str = "WINDLASS_ITEMS";
 /// The directory of the attempt, if its job has files or artifacts.
 pub const WORKDIR: &str = "WINDLASS_WORKDIR";
+/// Its port, if its task asks for one.
+pub const PORT: &str = "WINDLASS_PORT";
 /// The address of its node, if it may call that.
 pub const NODE: &str = "WINDLASS_NODE";
 /// The certificate that it trusts for that.

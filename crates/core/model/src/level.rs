@@ -113,6 +113,8 @@ levels! {
         NARROWING,
         /// Attempts keep since when they have their room, and since when they share CPUs.
         OCCUPANCY,
+        /// Tasks with a port of their own, and forwarding of ports.
+        PORTS,
         /// A task waits for the directory of users for as long as that is away.
         POSTPONED_STARTS,
         /// Any task can have its variables in one secret.

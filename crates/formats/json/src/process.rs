@@ -64,6 +64,10 @@ pub struct Process {
     /// Whether it runs at a terminal. Only `windlass run -it`, `srun --pty` and `salloc` can set this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub terminal: bool,
+    /// Whether each attempt gets a TCP port that no other on its machine has. It is in `WINDLASS_PORT`, and replaces
+    /// `{port}` in the command and in variables.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub port: bool,
 }
 
 /// What a job of `sbatch` or `srun` has beyond its command.
@@ -121,6 +125,7 @@ impl From<&ProcessOptions> for Process {
             error: text(&process.output.stderr),
             append: process.output.append,
             terminal: process.terminal,
+            port: process.port,
             slurm: process.slurm.as_ref().map(|slurm| Slurm {
                 script: text(&String::from_utf8_lossy(&slurm.script)),
                 exported: slurm.exported.clone(),
@@ -149,6 +154,7 @@ impl Process {
             umask,
             nice: self.nice,
             terminal: self.terminal,
+            port: self.port,
             ulimits: ulimits(self.ulimits, fault),
             replace: self.replace.unwrap_or_default(),
             raw_words: raw_words(self.raw_words, fault),

@@ -66,6 +66,7 @@ fn full() -> job::Job {
         ulimits: vec![model::Ulimit::parse("nofile=1024:4096").unwrap()],
         replace: "{}".into(),
         terminal: true,
+        port: true,
         raw_words: vec![model::RawWord { position: 4, bytes: vec![0xff] }],
     };
     let constraint = |text| vec![model::Constraint::parse(text).unwrap()];

@@ -52,6 +52,8 @@ impl Capabilities {
     pub const SEALED_VARIABLES: Self = Self(1 << 19);
     /// It gives tasks a terminal.
     pub const TERMINALS: Self = Self(1 << 20);
+    /// It gives tasks a port.
+    pub const PORTS: Self = Self(1 << 21);
 
     /// It runs a command that names no container.
     pub const NO_IMAGE: Self = Self(1 << 24);
@@ -74,7 +76,7 @@ impl Capabilities {
     pub const ALL: Self = Self(u32::MAX);
 
     /// Those that a task can need, as users know them.
-    const NAMES: [(Self, &str); 20] = [
+    const NAMES: [(Self, &str); 21] = [
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
@@ -94,6 +96,7 @@ impl Capabilities {
         (Self::GANGS, "gangs"),
         (Self::OUTPUT_FILES, "`--output`"),
         (Self::TERMINALS, "tasks at a terminal"),
+        (Self::PORTS, "`--port`"),
         (Self::SLURM, "jobs of `sbatch`"),
         (Self::PROCESS_OPTIONS, "options of the process such as `--nice`"),
         (Self::RAW_WORDS, "commands that are not UTF-8"),
@@ -192,6 +195,7 @@ impl Capabilities {
             output,
             slurm,
             terminal,
+            port,
             merge_output: _,
             replace: _,
         } = process;
@@ -202,6 +206,7 @@ impl Capabilities {
             .with(Self::OUTPUT_FILES, output.has_any())
             .with(Self::SLURM, slurm.is_some())
             .with(Self::TERMINALS, *terminal)
+            .with(Self::PORTS, *port)
     }
 
     fn needed_by_container(container: &Container) -> Self {

@@ -32,9 +32,14 @@ pub struct ProcessOptions {
     pub slurm: Option<SlurmJob>,
     /// Whether it runs at a terminal, which only the call that has submitted it is attached to.
     pub terminal: bool,
+    /// Whether each attempt gets a TCP port that no other has, in `WINDLASS_PORT` and for `{port}`.
+    pub port: bool,
 }
 
 impl ProcessOptions {
+    /// The name that stands in braces for the port of a task.
+    pub const PORT: &str = "port";
+
     /// The record level that they need. It names every field, since an older node would ignore a new one.
     pub(super) fn level(&self) -> u32 {
         let Self {
@@ -48,9 +53,12 @@ impl ProcessOptions {
             output,
             slurm,
             terminal,
+            port,
         } = self;
         if *terminal {
             level::TERMINALS
+        } else if *port {
+            level::PORTS
         } else if *output != OutputFiles::default() || slurm.is_some() {
             level::SLURM
         } else {

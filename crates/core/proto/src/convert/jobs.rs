@@ -444,6 +444,7 @@ mod tests {
             ],
             replace: "{}".into(),
             terminal: true,
+            port: true,
             raw_words: vec![RawWord { position: 1, bytes: vec![0xff] }],
         }
         .into();

@@ -31,6 +31,7 @@ impl From<&ProcessOptions> for job::Process {
             error: process.output.stderr.clone(),
             append: process.output.append,
             terminal: process.terminal,
+            port: process.port,
             slurm: process
                 .slurm
                 .clone()
@@ -62,6 +63,7 @@ impl TryFrom<job::Process> for ProcessOptions {
             ulimits: process.ulimits.into_iter().map(ulimit).collect::<Result<_, _>>()?,
             replace: process.replace,
             terminal: process.terminal,
+            port: process.port,
             raw_words: process.raw_words.into_iter().map(raw_word).collect(),
             output: OutputFiles {
                 stdout: process.output,

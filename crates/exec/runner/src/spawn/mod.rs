@@ -195,6 +195,7 @@ impl Spawner {
             output: _,
             slurm: _,
             terminal: _,
+            port: _,
         } = template.options;
         let owner = template.user.as_ref().map(|user| user.uid);
         let streams = Streams::open(template.stdin.as_deref(), merge_output, owner)

@@ -27,6 +27,7 @@ mod log;
 mod mask;
 mod pending_starts;
 mod poll;
+mod port;
 mod prepared_task;
 mod prologue;
 mod result_dirs;

@@ -13,6 +13,7 @@ use sha2::{Digest, Sha256};
 
 use super::contained::ContainerTask;
 use super::mask::Masks;
+use super::port::Port;
 use super::prologue;
 use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
@@ -43,6 +44,8 @@ pub(super) struct PreparedTask {
     pub(super) masks: Option<Box<Masks>>,
     /// The socket at which it waits for its terminal; empty if it has none.
     pub(super) terminal: String,
+    /// A message with such a task has a single attempt.
+    pub(super) port: Option<Port>,
 }
 
 /// A signal that is sent some time before the timeout.
@@ -78,6 +81,7 @@ impl PreparedTask {
         let options =
             spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
         let mut options = options.map_err(refused)?.unwrap_or_default();
+        let port = options.port.then(Port::take).transpose()?.inspect(|port| port.fill(&mut spec));
         let order = prologue::order(&spec, &mut options, &user);
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
         let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);
@@ -141,6 +145,7 @@ impl PreparedTask {
             checkpoint,
             masks,
             terminal,
+            port,
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })
     }

@@ -13,7 +13,7 @@ const COMMANDS: [(&str, &str, &str); 8] = [
     (
         "See what happens",
         "ps status logs why results top ui",
-        "graph tasks artifact exec history events",
+        "graph tasks artifact exec port-forward history events",
     ),
     ("Registered jobs and schedules", "apply plan job schedule secret", "alert import lock"),
     ("Machines", "node", "pool cluster"),
@@ -59,7 +59,7 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     ("Several machines", "gang share-nodes first-only"),
     ("Limits", "memory-max cpus-max pids-max io-max enforce on-oom"),
     ("Checkpoints", "checkpoint checkpoint-every"),
-    ("The process", "run-as umask nice ulimit children"),
+    ("The process", "run-as umask nice ulimit port children"),
     ("History", "keep keep-failed"),
 ];
 

@@ -22,7 +22,21 @@ impl Faults {
             output: _,
             slurm: _,
             terminal: _,
+            port,
         } = &*task.process;
+        let is_taken =
+            task.sweep.names().any(|name| name == ProcessOptions::PORT) || replace == "{port}";
+        self.check(
+            !(*port && is_taken),
+            "process.port",
+            "`{port}` stands for a value of its items already",
+        );
+        let is_dumped = task.checkpoint.as_ref().is_some_and(|own| own.criu);
+        self.check(
+            !(*port && is_dumped),
+            "process.port",
+            "cannot be used with CRIU, which restores the old port",
+        );
         let masks = umask.is_none_or(|umask| umask <= 0o777);
         self.check(masks, "process.umask", "must be 0 to 0777");
         let is_nice = nice.is_none_or(|nice| (-20..=19).contains(&nice));

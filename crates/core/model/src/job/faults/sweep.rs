@@ -149,6 +149,7 @@ impl TaskSpec {
             name.starts_with(char::is_alphabetic)
                 && name.chars().all(|c| c.is_alphanumeric() || c == '_')
                 && sweep.names().all(|own| own != *name)
+                && !(self.process.port && *name == "port")
         };
         self.command.iter().enumerate().find_map(|(at, word)| {
             if let Some(name) = sweep.names().find(|name| is_misspelled(word, name)) {

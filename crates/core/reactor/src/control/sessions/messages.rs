@@ -57,6 +57,7 @@ pub(super) fn assignments(
     let differ = spec.limits.on_oom.is_some()
         || spec.counted.get(model::gpus::NAME) > 0
         || spec.has_token()
+        || spec.process.port
         || spec.checkpoint.is_some()
         || run.spec.graph.parent.is_some()
         || run.reads_element_wise(task)

@@ -37,6 +37,7 @@ impl EventLoop {
                 nice: template.nice(),
                 ulimits: template.ulimits(),
                 user,
+                port: running.task.port.as_ref().map_or(0, |port| port.number.into()),
                 terminal: running.task.terminal.clone(),
                 has_shim: running.container.is_some(),
             }

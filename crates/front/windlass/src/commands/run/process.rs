@@ -39,6 +39,11 @@ pub(super) struct ProcessArgs {
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     #[arg(hide_short_help = true)]
     replace: Option<String>,
+    /// Give the task a free port, for `{port}` in its command
+    ///
+    /// It is also in WINDLASS_PORT. `windlass port-forward ID` brings it to your machine.
+    #[arg(long, hide_short_help = true)]
+    port: bool,
     /// Remove these permissions from new files: `027` (default: 022)
     #[arg(long, value_name = "MASK", value_parser = parse_umask, hide_short_help = true)]
     umask: Option<u32>,
@@ -78,6 +83,7 @@ impl ProcessArgs {
             },
             slurm: None,
             terminal: false,
+            port: self.port,
         }
     }
 }

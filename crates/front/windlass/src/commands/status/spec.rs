@@ -254,6 +254,7 @@ fn process(process: &ProcessOptions) -> Vec<String> {
         output,
         slurm: _,
         terminal,
+        port,
     } = process;
     let verb = if output.append { "appends" } else { "writes" };
     let file =
@@ -266,7 +267,8 @@ fn process(process: &ProcessOptions) -> Vec<String> {
     let nice = nice.map(|nice| format!("nice {nice}"));
     let ulimits = ulimits.iter().map(Ulimit::to_string);
     let terminal = terminal.then(|| "at a terminal".to_owned());
-    [terminal, stdin, merged, output, error, replaced, umask, nice]
+    let port = port.then(|| "has a port".to_owned());
+    [terminal, port, stdin, merged, output, error, replaced, umask, nice]
         .into_iter()
         .flatten()
         .chain(ulimits)
