@@ -104,6 +104,8 @@ model::named_enum! {
         AddNode = "add-node",
         /// A command was run inside of a task.
         Exec = "exec",
+        /// A port of a task was forwarded.
+        PortForward = "port-forward",
         /// A named receiver of alerts was set.
         SetReceiver = "set-receiver",
         /// A named receiver of alerts was removed.

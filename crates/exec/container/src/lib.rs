@@ -12,6 +12,7 @@ pub mod engine;
 mod fork;
 mod handlers;
 mod launch;
+mod network;
 mod processes;
 mod remains;
 mod rootfs;
@@ -89,4 +90,14 @@ pub fn enter(command: impl Iterator<Item = OsString>) -> ExitCode {
     };
     eprintln!("windlass: {why}");
     ExitCode::from(code)
+}
+
+/// Enters the network of the container of an attempt, given the variables of its shim. Returns its address if that is
+/// not the loopback. The process must have no other threads.
+pub fn enter_network() -> Result<Option<std::net::IpAddr>, String> {
+    let task = launch::Task::from_environment(Vec::new()).ok_or("it has no container")?;
+    network::enter(&task).map_err(|why| match why {
+        NotStarted::Refused(why) | NotStarted::Transient(why) => why,
+        other => format!("{other:?}"),
+    })
 }

@@ -54,7 +54,7 @@ pub struct Change {
     /// `resume-schedule`, `run-schedule`, `backfill`, `set-secret`, `remove-secret`, `set-lock`,
     /// `add-pool`, `remove-pool`, `start-machine`, `end-machine`,
     /// `set-receiver`, `remove-receiver`, `set-mail-server`, `remove-mail-server`, `test-alert`,
-    /// `set-share`, `set-quota`, `preempt`, `add-node` or `exec`.
+    /// `set-share`, `set-quota`, `preempt`, `add-node`, `exec` or `port-forward`.
     #[schema(example = "cancel")]
     pub action: String,
     /// What was changed.

@@ -23,6 +23,7 @@ mod etcd;
 mod event;
 mod files;
 mod format;
+mod forwarded;
 mod forwarding;
 mod graph;
 mod heard;
@@ -71,6 +72,7 @@ mod why;
 
 // These messages of the API are their own JSON; `build.rs` of `proto` lists them.
 pub use access::{Access, AccessRule, ChangeRule, ChangedRule, Provider, SetProvider};
+pub use forwarded::Forwarded;
 pub use proto::api::{
     ApproveResponse as Approved, GetAuthorityResponse as ClusterAuthority, HeldRun,
     HoldRunsResponse as HeldRuns, MoveElementsResponse as Moving, OwnerShare,

@@ -91,6 +91,7 @@ fn of_runs_and_nodes() -> Vec<CommandSchema> {
             schema::<proto::api::SetProviderResponse>("access provider set"),
         ),
         one("access rm", schema::<crate::ChangedRule>("access rm")),
+        one("port-forward", schema::<crate::Forwarded>("port-forward")),
         one("whoami", schema::<proto::api::WhoAmIResponse>("whoami")),
         one("token create", schema::<CreatedToken>("token create")),
         one("token ls", schema::<Tokens>("token ls")),

@@ -80,6 +80,16 @@ impl Client {
         Client::connect_with(target, Ok(Some(token)), OtherNodes::default()).await
     }
 
+    /// A client with a connection of its own to the same node.
+    pub async fn connect_again(&self) -> Result<Client, Failure> {
+        Client::connect_with(&self.target, self.token_for(&self.target), OtherNodes::default())
+            .await
+    }
+
+    fn token_for(&self, target: &Target) -> Result<Option<String>, Failure> {
+        self.channel.login().map_or_else(|| target.find_token(), |login| Ok(Some(login)))
+    }
+
     async fn connect_with(
         target: &Target,
         token: Result<Option<String>, Failure>,
@@ -198,8 +208,7 @@ impl Client {
     async fn switch_node(&mut self) -> bool {
         for addr in self.other_nodes.except(&self.addr) {
             let target = Target { node: addr, ..(*self.target).clone() };
-            let token =
-                self.channel.login().map_or_else(|| target.find_token(), |login| Ok(Some(login)));
+            let token = self.token_for(&target);
             let Ok(other) = Client::connect_with(&target, token, self.other_nodes.clone()).await
             else {
                 continue;

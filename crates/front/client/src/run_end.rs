@@ -1,5 +1,7 @@
 //! Waiting for the end of one run.
 
+use std::fmt::Display;
+
 use proto::api::{RunEnd, WaitRequest, wait_event};
 use tonic::Status;
 
@@ -8,14 +10,14 @@ use crate::failure::Failure;
 use crate::retry::Retry;
 
 impl Client {
-    /// Waits for the end of a run, through restarts of nodes.
-    pub async fn end_of(&mut self, run: u64) -> Result<RunEnd, Failure> {
+    /// Waits for the end of a run or of some of its elements, through restarts of nodes.
+    pub async fn end_of(&mut self, id: impl Display) -> Result<RunEnd, Failure> {
         self.discover_other_nodes();
         let mut backoff = Retry::new();
         loop {
             let waited = async {
                 let mut events =
-                    self.rpc.wait(WaitRequest { ids: vec![run.to_string()] }).await?.into_inner();
+                    self.rpc.wait(WaitRequest { ids: vec![id.to_string()] }).await?.into_inner();
                 while let Some(event) = events.message().await? {
                     backoff.reset();
                     if let Some(wait_event::Kind::Ended(end)) = event.kind {
@@ -26,7 +28,7 @@ impl Client {
             };
             match waited.await {
                 Ok(end) => return Ok(end),
-                Err(status) => backoff.wait(self, &format!("wait for run {run}"), &status).await?,
+                Err(status) => backoff.wait(self, &format!("wait for `{id}`"), &status).await?,
             }
         }
     }

@@ -31,9 +31,9 @@ use cli::{Cli, Command};
 use commands::{
     access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down,
     events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
-    move_elements, node, plan, pool, priority, ps, purge, quota, release, requeue, rerun, results,
-    rsh, run, schedule, secret, share, signal, simulate, status, tasks, token, top, ui, up, usage,
-    version, wait, whoami, why,
+    move_elements, node, plan, pool, port_forward, priority, ps, purge, quota, release, requeue,
+    rerun, results, rsh, run, schedule, secret, share, signal, simulate, status, tasks, token, top,
+    ui, up, usage, version, wait, whoami, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -114,6 +114,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Events(args) => client(events::execute(args, target)),
         Command::Logs(args) => client(logs::execute(args, target)),
         Command::Exec(args) => client(exec::execute(args, target)).map_err(for_task_command),
+        Command::PortForward(args) => client(port_forward::execute(args, target)),
         Command::Wait(args) => client(wait::execute(args, target)).map_err(for_task_command),
         Command::Cancel(args) => client(cancel::execute(args, target)),
         Command::Signal(args) => client(signal::execute(args, target)),

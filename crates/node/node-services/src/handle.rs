@@ -189,6 +189,7 @@ impl Handle {
             state: &self.state,
             committer: &self.committer,
             sessions: &self.parts.peers.sessions,
+            forward_audit: &self.parts.forward_audit,
         }
     }
 

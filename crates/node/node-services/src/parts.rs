@@ -50,6 +50,8 @@ pub struct Parts {
     /// Set to `true` once, to shut the node down.
     pub down: watch::Sender<bool>,
     pub stopped: watch::Sender<Option<StopReason>>,
+    /// The forwarded ports that are in the audit log.
+    pub forward_audit: crate::exec::ForwardAudit,
 }
 
 /// What a control node keeps on its disk besides the journal.

@@ -40,6 +40,8 @@ pub enum Lane {
     Session,
     /// API requests that a worker node forwards.
     Api,
+    /// Commands inside of tasks, terminals and forwarded ports.
+    Exec,
 }
 
 /// Why a call to a node failed.
@@ -227,7 +229,7 @@ impl Dialer {
             Lane::Api => endpoint()
                 .initial_stream_window_size(API_WINDOW)
                 .initial_connection_window_size(API_WINDOW * REQUESTS_OF_NODE_MAX),
-            Lane::Urgent | Lane::Bulk | Lane::Session => endpoint(),
+            Lane::Urgent | Lane::Bulk | Lane::Session | Lane::Exec => endpoint(),
         };
         let backoff = Arc::default();
         if let Some(network) = &self.network {

@@ -18,7 +18,7 @@ impl Dialer {
         node: NodeId,
         output: impl Stream<Item = ExecOutput> + Send + 'static,
     ) -> Result<Streaming<ExecInput>, CallError> {
-        let mut client = self.client(node, Lane::Bulk)?;
+        let mut client = self.client(node, Lane::Exec)?;
         answer_within(OPEN_TIMEOUT, node, client.exec(output)).await
     }
 }

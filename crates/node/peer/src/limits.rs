@@ -16,6 +16,7 @@ pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// How much data may be in flight before it is acknowledged.
 pub(crate) const STREAM_WINDOW: u32 = 1 << 20;
-pub(crate) const CONNECTION_WINDOW: u32 = 8 << 20;
+/// It covers those of a thousand streams, so that streams which nobody reads do not hold up the others.
+pub(crate) const CONNECTION_WINDOW: u32 = 1 << 30;
 /// The metadata key that names the node whose session is relayed.
 pub(crate) const RELAYED_NODE: &str = "windlass-node-bin";

@@ -99,7 +99,7 @@ impl Engine {
     }
 
     /// Makes a call whose response is JSON, or empty.
-    pub(super) fn call(&self, request: &str, body: &Value) -> Result<Value, Error> {
+    pub(crate) fn call(&self, request: &str, body: &Value) -> Result<Value, Error> {
         Ok(json(self.open(request, "", body)?)?)
     }
 

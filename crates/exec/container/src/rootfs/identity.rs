@@ -121,7 +121,7 @@ pub fn limit_itself(nice: Option<i32>, ulimits: &[proto::supervisor::Rlimit]) ->
 }
 
 /// Gives up root for the task's user, and restores what that resets.
-pub(super) fn become_user(launch: &Launch) -> io::Result<()> {
+pub(crate) fn become_user(launch: &Launch) -> io::Result<()> {
     set_ids(launch.uid, launch.gid, &launch.groups)?;
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     Ok(rustix::process::set_dumpable_behavior(DumpableBehavior::Dumpable)?)

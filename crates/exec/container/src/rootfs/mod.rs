@@ -21,6 +21,7 @@ use std::path::Path;
 
 pub use cache::remove_unused_rootfs;
 pub(crate) use enter::enter;
+pub(crate) use identity::become_user;
 pub use identity::{limit_itself, set_ids};
 pub(crate) use init::PATH;
 use model::{Ending, NotStarted, Outcome};

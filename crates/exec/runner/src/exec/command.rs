@@ -18,12 +18,7 @@ pub(super) fn new(attempt: &Description, wanted: &ExecCommand) -> io::Result<Com
         false => Command::new(words.next().unwrap_or_default()),
     };
     command.args(attempt.has_shim.then_some(container::ENTER)).args(words).env_clear();
-    let variables = attempt.environment.iter().flat_map(|all| all.value.split(|byte| *byte == 0));
-    for variable in variables {
-        if let Some(at) = variable.iter().position(|byte| *byte == b'=') {
-            command.env(OsStr::from_bytes(&variable[..at]), OsStr::from_bytes(&variable[at + 1..]));
-        }
-    }
+    command.envs(variables(attempt));
     if wanted.terminal.is_some() && !wanted.term.is_empty() {
         command.env(
             if attempt.has_shim { container::shim_variable("TERM") } else { "TERM".to_owned() },
@@ -52,4 +47,13 @@ pub(super) fn new(attempt: &Description, wanted: &ExecCommand) -> io::Result<Com
     // SAFETY: the process has a single thread when it spawns the command, so its copy may do anything.
     unsafe { command.pre_exec(prepare) };
     Ok(command)
+}
+
+/// Those of the attempt, or of its shim.
+pub(super) fn variables(attempt: &Description) -> impl Iterator<Item = (&OsStr, &OsStr)> {
+    let all = attempt.environment.iter().flat_map(|all| all.value.split(|byte| *byte == 0));
+    all.filter_map(|variable| {
+        let at = variable.iter().position(|byte| *byte == b'=')?;
+        Some((OsStr::from_bytes(&variable[..at]), OsStr::from_bytes(&variable[at + 1..])))
+    })
 }

@@ -5,6 +5,7 @@
 //! they may have changed it.
 
 mod command;
+pub mod connect;
 mod streams;
 
 use std::fs::{self, File};

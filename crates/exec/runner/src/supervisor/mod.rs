@@ -56,6 +56,7 @@ pub fn start(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
         args::SUPERVISOR => main as fn(&Args) -> ExitCode,
         args::GUARD => guard::main,
         crate::exec::EXEC => return Some(crate::exec::main()),
+        crate::exec::connect::CONNECT => return Some(crate::exec::connect::main(arguments)),
         crate::prologue::PROLOGUE => return Some(crate::prologue::main(arguments)),
         container::ENTER => return Some(container::enter(arguments)),
         container::SHIM => return Some(container::shim(arguments)),

@@ -260,8 +260,9 @@ pub(crate) async fn authenticate(
         (caller.token.is_some() || caller.login.is_some()).then(|| caller.clone()),
         forwarded::is_forwarded(request.extensions()),
     );
-    // Only this call depends on that right.
-    let is_exec = request.uri().path() == "/windlass.v1.Exec/Exec";
+    // Only these calls depend on that right.
+    let is_exec =
+        matches!(request.uri().path(), "/windlass.v1.Exec/Exec" | "/windlass.v1.Exec/Forward");
     let revocable =
         revocable.map(|caller| Caller { allow_exec: caller.allow_exec && is_exec, ..caller });
     request.extensions_mut().insert(caller);

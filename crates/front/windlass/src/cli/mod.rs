@@ -8,9 +8,9 @@ use clap::{CommandFactory, Parser, Subcommand};
 use crate::commands::{
     access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down,
     events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
-    move_elements, node, plan, pool, priority, ps, purge, quota, release, requeue, rerun, results,
-    rsh, run, schedule, secret, share, signal, simulate, slurm, status, tasks, token, top, ui, up,
-    usage, version, wait, whoami, why,
+    move_elements, node, plan, pool, port_forward, priority, ps, purge, quota, release, requeue,
+    rerun, results, rsh, run, schedule, secret, share, signal, simulate, slurm, status, tasks,
+    token, top, ui, up, usage, version, wait, whoami, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -66,6 +66,8 @@ pub(crate) enum Command {
     Results(results::Args),
     /// Run a command inside of a running task
     Exec(exec::Args),
+    /// Bring a port of a running task to this machine
+    PortForward(port_forward::Args),
     /// Start a command in another member of this gang
     Rsh(rsh::Args),
     /// List and download the files that a run has left

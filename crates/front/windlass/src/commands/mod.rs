@@ -34,6 +34,7 @@ pub(crate) mod move_elements;
 pub(crate) mod node;
 pub(crate) mod plan;
 pub(crate) mod pool;
+pub(crate) mod port_forward;
 pub(crate) mod priority;
 pub(crate) mod ps;
 pub(crate) mod purge;

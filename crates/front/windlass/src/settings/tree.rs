@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
 /// `docs/reference/environment.md` lists those set for tasks.
-pub(super) const RESERVED: [&str; 21] = [
+pub(super) const RESERVED: [&str; 22] = [
     task_variables::JOB,
     task_variables::RUN,
     task_variables::TASK,
@@ -18,6 +18,7 @@ pub(super) const RESERVED: [&str; 21] = [
     task_variables::NODE_NAME,
     task_variables::NODE_ID,
     task_variables::TICK,
+    task_variables::PORT,
     task_variables::RESULT,
     task_variables::ITEMS,
     task_variables::WORKDIR,

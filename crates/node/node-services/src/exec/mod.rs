@@ -1,14 +1,19 @@
 //! Starts commands inside of running attempts.
 
+mod port;
 mod terminal;
 
 use std::time::Duration;
 
-use model::{Attempt, Capabilities, Cause, Element, NodeId, Parent, Refused, TaskState, level};
+use model::{
+    Attempt, Capabilities, Cause, Element, Fence, NodeId, Parent, Refused, TaskState, level,
+};
 use proto::job::ExecCommand;
 use proto::peer::{OpenExecAt, request};
 use proto::session::OpenExec;
 use state_machine::Action;
+
+pub use port::ForwardAudit;
 
 use super::runs::Runs;
 use node_cluster::commit::Committer;
@@ -29,6 +34,17 @@ pub struct Execs<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) committer: &'a Committer,
     pub(crate) sessions: &'a SessionServer,
+    pub(crate) forward_audit: &'a ForwardAudit,
+}
+
+/// The running attempt of an element.
+struct Running {
+    element: query::ElementStatus,
+    node: NodeId,
+    /// That of the node.
+    name: String,
+    number: u32,
+    fence: Fence,
 }
 
 impl Execs<'_> {
@@ -42,34 +58,14 @@ impl Execs<'_> {
         mut because: Cause,
     ) -> Result<ExecStreams, Refused> {
         check(&command)?;
-        let element = self.only_running(id).await?;
-        let view = self.state.view().await?;
-        let live = view.state.run(element.element.run).and_then(|run| {
-            let task = element.element.task as usize;
-            let ordinal = run.spec.tasks[task].indices().ordinal(element.element.index)?;
-            run.tasks[task].live.get(&ordinal).map(|live| (live.node, live.number, live.fence))
-        });
-        let (node, number, fence) = live.ok_or_else(|| not_running(id))?;
+        let Running { element, node, name, number, fence } =
+            self.running(id, (level::EXEC, "exec")).await?;
         let gang = |element: Element, fence| (element.run, element.task, fence);
         if member
             .is_some_and(|own| gang(own.attempt.element, own.fence) != gang(element.element, fence))
         {
             return Err(Refused::Forbidden(format!("`{id}` is not a member of the same gang")));
         }
-        let name = view.node_name(node);
-        let lacks_exec =
-            |node: &state_machine::Node| !node.capabilities().contains(Capabilities::EXEC);
-        if view.state.node(node).is_some_and(lacks_exec) {
-            return Err(Refused::Conflict(format!(
-                "it runs on the processor {name}, whose protocol has no such request"
-            )));
-        }
-        if view.limits(node).task_level < level::EXEC {
-            return Err(Refused::Conflict(format!(
-                "node {name}, or the supervisor of its tasks, has a version without `exec`"
-            )));
-        }
-        self.committer.require_level(level::EXEC).await?;
         let words: Vec<_> =
             command.words.iter().map(|word| String::from_utf8_lossy(word)).collect();
         because.reason = model::words::shell_line(words.iter().map(|word| &**word))
@@ -83,6 +79,33 @@ impl Execs<'_> {
         let attempt = Some(Attempt { element: element.element, number }.into());
         self.open(node, &name, OpenExec { attempt, command: Some(command), ..OpenExec::default() })
             .await
+    }
+
+    /// The only running attempt of `id`, if its node has the level for the command of this name.
+    async fn running(&self, id: &str, (level, command): (u32, &str)) -> Result<Running, Refused> {
+        let element = self.only_running(id).await?;
+        let view = self.state.view().await?;
+        let live = view.state.run(element.element.run).and_then(|run| {
+            let task = element.element.task as usize;
+            let ordinal = run.spec.tasks[task].indices().ordinal(element.element.index)?;
+            run.tasks[task].live.get(&ordinal).map(|live| (live.node, live.number, live.fence))
+        });
+        let (node, number, fence) = live.ok_or_else(|| not_running(id))?;
+        let name = view.node_name(node).to_string();
+        let lacks_exec =
+            |node: &state_machine::Node| !node.capabilities().contains(Capabilities::EXEC);
+        if view.state.node(node).is_some_and(lacks_exec) {
+            return Err(Refused::Conflict(format!(
+                "it runs on the processor {name}, whose protocol has no such request"
+            )));
+        }
+        if view.limits(node).task_level < level {
+            return Err(Refused::Conflict(format!(
+                "node {name}, or the supervisor of its tasks, has a version without `{command}`"
+            )));
+        }
+        self.committer.require_level(level).await?;
+        Ok(Running { element, node, name, number, fence })
     }
 
     /// Has the node of an attempt bring its streams here.

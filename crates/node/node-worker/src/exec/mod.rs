@@ -1,4 +1,4 @@
-//! Commands inside of running attempts, and the terminals of tasks.
+//! Commands inside of running attempts, the terminals of tasks, and connections to their ports.
 //!
 //! ```text
 //! client ──> control node ──(leader)── OpenExec in the session ──> worker part ── Describe ──> supervisor
@@ -9,6 +9,7 @@
 //! The worker opens the stream, so it may be behind NAT, and nothing of it delays its session. Nothing here is kept or
 //! repeated: if a node on the way fails, the command is hung up on.
 
+mod port;
 mod process;
 
 use std::collections::VecDeque;
@@ -29,6 +30,8 @@ use node_cluster::session::tickets::{Ends, Tickets};
 
 /// Commands that run on a node at once.
 const RUNNING_MAX: usize = 64;
+/// The same for connections to ports, and for requests that wait for the supervisor.
+const CONNECTIONS_MAX: usize = 1024;
 
 /// The commands of a worker part.
 pub struct LocalExecs {
@@ -36,6 +39,7 @@ pub struct LocalExecs {
     /// Those that wait for the supervisor's description of their attempt.
     asked: VecDeque<OpenExec>,
     running: Arc<Semaphore>,
+    connections: Arc<Semaphore>,
 }
 
 /// How this node reaches the client of a command.
@@ -53,13 +57,14 @@ impl LocalExecs {
             way: Way { own, dialer, tickets },
             asked: VecDeque::new(),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
+            connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
         }
     }
 
     /// Takes a request, and returns the question to the supervisor.
     pub(crate) fn open(&mut self, open: OpenExec) -> ToSupervisor {
         let describe = Describe { attempt: open.attempt };
-        if self.asked.len() >= RUNNING_MAX {
+        if self.asked.len() >= CONNECTIONS_MAX {
             self.asked.pop_front();
         }
         self.asked.push_back(open);
@@ -70,7 +75,8 @@ impl LocalExecs {
     pub(crate) fn described(&mut self, attempt: Description) {
         let at = self.asked.iter().rposition(|open| open.attempt == attempt.attempt);
         let Some(open) = at.and_then(|at| self.asked.remove(at)) else { return };
-        let (way, permit) = (self.way.clone(), self.running.clone().try_acquire_owned());
+        let room = if open.port.is_some() { &self.connections } else { &self.running };
+        let (way, permit) = (self.way.clone(), room.clone().try_acquire_owned());
         tokio::spawn(async move {
             let Some(ends) = way.connect(&open).await else { return };
             let output = ends.1.clone();
@@ -80,6 +86,12 @@ impl LocalExecs {
                 _ if open.attaches => {
                     drop(permit);
                     process::attach(&attempt, open.command.unwrap_or_default(), ends).await
+                }
+                Err(_) if open.port.is_some() => {
+                    Err(io::Error::other("its node forwards 1,024 connections already"))
+                }
+                Ok(_permit) if open.port.is_some() => {
+                    port::forward(attempt, open.port.unwrap_or_default(), ends).await
                 }
                 Err(_) => Err(io::Error::other("its node runs 64 such commands already")),
                 Ok(_permit) => {

@@ -106,6 +106,7 @@ pub(super) fn build_parts(
     };
     let (sender, publish_inbox) = mpsc::channel(PUBLISH_MAX);
     let parts = Parts {
+        forward_audit: Default::default(),
         this_node,
         journal,
         leader,

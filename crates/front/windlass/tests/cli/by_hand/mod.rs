@@ -1,3 +1,4 @@
-//! Working by hand: tasks at a terminal.
+//! Working by hand: tasks at a terminal, and their ports.
 
+pub(crate) mod ports;
 pub(crate) mod terminals;

@@ -24,6 +24,7 @@ fn an_image_keeps_the_promises_of_a_process() {
     memory_is_limited(&node, TOOL);
     crate::exec::a_command_runs_inside(&node, TOOL);
     crate::by_hand::terminals::a_shell_has_a_real_terminal(&node, TOOL);
+    crate::by_hand::ports::a_port_inside_is_reached(&node, TOOL);
     crate::checkpoints::a_task_continues_from_its_checkpoint(&node, TOOL);
     assert_eq!(engine.containers(), "");
 

@@ -23,6 +23,7 @@ fn a_rootfs_keeps_the_promises_of_a_process() {
     memory_is_limited(&node, kind);
     crate::exec::a_command_runs_inside(&node, kind);
     crate::by_hand::terminals::a_shell_has_a_real_terminal(&node, kind);
+    crate::by_hand::ports::a_port_inside_is_reached(&node, kind);
     crate::checkpoints::a_task_continues_from_its_checkpoint(&node, kind);
     assert!(!node.home().path().join("root/left").exists());
     assert_eq!(
@@ -64,6 +65,7 @@ fn a_node_without_root_runs_a_rootfs() {
     a_stop_ends_all_of_it(&node, kind);
     crate::exec::a_command_runs_inside(&node, kind);
     crate::by_hand::terminals::a_shell_has_a_real_terminal(&node, kind);
+    crate::by_hand::ports::a_port_inside_is_reached(&node, kind);
     crate::checkpoints::a_task_continues_from_its_checkpoint(&node, kind);
     assert_eq!(done(sh(&node, kind, "rm -r /etc && mkdir /etc && ls /etc; id -u")), "0\n");
     assert_eq!(done(sh(&node, "--rootfs root", "echo ran")), "ran\n");

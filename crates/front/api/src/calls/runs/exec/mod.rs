@@ -1,5 +1,6 @@
 //! The calls for working by hand. They exist only in gRPC, which streams in both directions.
 
+mod port;
 mod terminal;
 
 use std::pin::Pin;
@@ -10,7 +11,10 @@ use model::Role;
 use node_services::{ExecStreams, Refused};
 use proto::api::exec_request::Kind;
 use proto::api::exec_server::Exec;
-use proto::api::{ExecRequest, ExecStart, TerminalEvent, TerminalRequest, terminal_request};
+use proto::api::{
+    ExecRequest, ExecStart, ForwardRequest, ForwardResponse, TerminalEvent, TerminalRequest,
+    forward_request, terminal_request,
+};
 use proto::job::ExecOutput;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -91,6 +95,21 @@ impl Exec for Service {
             }
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(output).map(Ok))))
+    }
+
+    type ForwardStream = ResponseStream<ForwardResponse>;
+
+    async fn forward(
+        &self,
+        request: Request<Streaming<ForwardRequest>>,
+    ) -> Result<Response<Self::ForwardStream>, Status> {
+        let (caller, mut requests) = unpack(request)?;
+        let Some(forward_request::Kind::Start(start)) = first(&mut requests).await?.kind else {
+            return Err(not_begun());
+        };
+        self.forward_port(&caller, start, requests)
+            .await
+            .map_err(|refused| refusal::status(&refused))
     }
 
     type RunAtTerminalStream = ResponseStream<TerminalEvent>;

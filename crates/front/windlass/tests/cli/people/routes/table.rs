@@ -224,6 +224,7 @@ pub(super) const GRPC: &[(&str, &str, Who)] = &[
     ("Files/ListArtifacts", "1={id} 2=true", OUTPUT),
     ("Files/ReadArtifacts", "1={id}", OUTPUT),
     ("Exec/Exec", "1=", ADMINS),
+    ("Exec/Forward", "1=", SUBMITTERS),
     ("Exec/RunAtTerminal", "1=", SUBMITTERS_AND_TASKS),
     ("Processors/AddProcessor", "", ADMINS),
     ("Pools/AddPool", "", ADMINS),
