@@ -107,6 +107,8 @@ levels! {
         /// Nothing stops a task or its children at a periodic checkpoint, and the end of a machine asks for one
         /// only if the task can go on elsewhere.
         IN_PLACE,
+        /// A quota can limit how long an attempt runs.
+        MAX_TIME,
         /// `on_oom` asks for no more than a quota allows, and as much as a pool has.
         MEMORY_OF_POOLS,
         /// Tokens can be narrowed, and get a new text.

@@ -23,6 +23,8 @@ pub struct Quota {
     pub priority: Option<u32>,
     /// Whether its tasks may preempt others.
     pub may_preempt: Option<bool>,
+    /// The longest timeout of its tasks, which is also that of those without one, in milliseconds.
+    pub max_time_ms: Option<u64>,
 }
 
 /// Amounts of all resources.
@@ -75,6 +77,7 @@ impl Quota {
             runs: self.runs.or(other.runs),
             priority: self.priority.or(other.priority),
             may_preempt: self.may_preempt.or(other.may_preempt),
+            max_time_ms: self.max_time_ms.or(other.max_time_ms),
         }
     }
 
@@ -171,6 +174,7 @@ impl fmt::Display for Quota {
             self.cpu_milli.map(|limit| amount("cpus", limit, &text::cpus)),
             self.memory_bytes.map(|limit| amount("memory", limit, &text::size)),
             self.runs.map(|limit| amount("runs", limit, &|limit| limit.to_string())),
+            self.max_time_ms.map(|limit| amount("max time", limit, &text::duration_ms)),
             self.priority.map(|highest| format!("priority {highest}")),
             self.may_preempt.map(|may| format!("preempt {}", if may { "on" } else { "off" })),
         ];

@@ -198,6 +198,11 @@ fn level_of(kind: &Kind) -> u32 {
     match kind {
         Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => level::SHARING,
         Kind::SetShares(set) if set.guesses.is_some() => level::GUESSES,
+        Kind::SetQuota(set)
+            if set.quota.as_ref().is_some_and(|quota| quota.max_time_ms.is_some()) =>
+        {
+            level::MAX_TIME
+        }
         Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
         Kind::RotateToken(_) | Kind::ChangeAccess(_) => level::NARROWING,
         Kind::CreateToken(create)

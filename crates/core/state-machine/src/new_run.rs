@@ -19,7 +19,14 @@ pub(crate) fn create(state: &mut State, context: &mut Context, spec: JobSpec) ->
 }
 
 /// Gives a run the next number. `encoded` is its job, which is all that an untouched run needs.
-pub(crate) fn insert(state: &mut State, context: &mut Context, run: Run, encoded: &[u8]) -> RunId {
+pub(crate) fn insert(
+    state: &mut State,
+    context: &mut Context,
+    mut run: Run,
+    encoded: &[u8],
+) -> RunId {
+    let limited = state.sharing.limit_time(&mut run.spec).then(|| proto::encode_job(&run.spec));
+    let encoded = limited.as_deref().unwrap_or(encoded);
     let id = RunId(state.last_run.0 + 1);
     state.last_run = id;
     timers::of_run(state.level, id, &run).for_each(|timer| state.timers.set(timer));

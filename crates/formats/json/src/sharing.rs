@@ -158,6 +158,8 @@ pub struct Quota {
     pub priority: u32,
     /// Whether its tasks may preempt others.
     pub may_preempt: bool,
+    /// The longest timeout of its tasks, which those without one get, in milliseconds.
+    pub max_time_ms: Option<u64>,
 }
 
 /// An owner with its quota.
@@ -177,8 +179,15 @@ pub struct OwnerQuota {
 
 impl From<Option<job::Quota>> for Quota {
     fn from(quota: Option<job::Quota>) -> Quota {
-        let job::Quota { cpu_milli, memory_bytes, mut counted, runs, priority, may_preempt } =
-            quota.unwrap_or_default();
+        let job::Quota {
+            cpu_milli,
+            memory_bytes,
+            mut counted,
+            runs,
+            priority,
+            may_preempt,
+            max_time_ms,
+        } = quota.unwrap_or_default();
         let limit = |limit: Option<u64>| limit.filter(|limit| *limit != model::Quota::NO_LIMIT);
         counted.retain(|_, amount| *amount != model::Quota::NO_LIMIT);
         Quota {
@@ -186,6 +195,7 @@ impl From<Option<job::Quota>> for Quota {
             memory_bytes: limit(memory_bytes),
             counted,
             runs: limit(runs),
+            max_time_ms: limit(max_time_ms),
             priority: priority.unwrap_or(100),
             may_preempt: may_preempt.unwrap_or(true),
         }
@@ -223,7 +233,9 @@ pub struct SetQuota {
     pub priority: Option<u32>,
     /// Whether its tasks may preempt others.
     pub may_preempt: Option<bool>,
-    /// What has no limit, whatever the default says: `cpu_milli`, `memory_bytes`, `runs`, or counted resources.
+    /// The longest timeout of its tasks, which those without one get, in milliseconds.
+    pub max_time_ms: Option<u64>,
+    /// What has no limit, whatever the default says: `cpu_milli`, `memory_bytes`, `runs`, `max_time_ms`, or counted resources.
     pub unlimited: Vec<String>,
     /// Whether what was set before is forgotten.
     pub reset: bool,
@@ -236,12 +248,29 @@ pub struct SetQuota {
 
 impl From<SetQuota> for api::SetQuotaRequest {
     fn from(set: SetQuota) -> api::SetQuotaRequest {
-        let SetQuota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt, .. } = set;
-        let mut quota =
-            job::Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt };
+        let SetQuota {
+            cpu_milli,
+            memory_bytes,
+            counted,
+            runs,
+            priority,
+            may_preempt,
+            max_time_ms,
+            ..
+        } = set;
+        let mut quota = job::Quota {
+            cpu_milli,
+            memory_bytes,
+            counted,
+            runs,
+            priority,
+            may_preempt,
+            max_time_ms,
+        };
         for name in set.unlimited {
             match name.as_str() {
                 "cpu_milli" => quota.cpu_milli = Some(model::Quota::NO_LIMIT),
+                "max_time_ms" => quota.max_time_ms = Some(model::Quota::NO_LIMIT),
                 "memory_bytes" => quota.memory_bytes = Some(model::Quota::NO_LIMIT),
                 "runs" => quota.runs = Some(model::Quota::NO_LIMIT),
                 _ => _ = quota.counted.insert(name, model::Quota::NO_LIMIT),

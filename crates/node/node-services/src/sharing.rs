@@ -2,14 +2,13 @@
 
 use model::job::limits::NAME_BYTES_MAX;
 use model::{Cause, Quota, Refused, RunId, counted, gpus, level};
+use node_cluster::commit::Committer;
+use node_cluster::read::StateReader;
 use proto::api::{GetUsageRequest, Quotas, Shares, UsageReport, Workload};
 use proto::record::{SetQuota, SetShares, command::Kind};
 use query::HistoryReader;
 use query::sharing::GroupBy;
 use system::blocking::in_place;
-
-use node_cluster::commit::Committer;
-use node_cluster::read::StateReader;
 
 const DAY_MS: u64 = 86_400_000;
 const WEIGHT_MAX: u32 = 1_000_000;
@@ -76,7 +75,15 @@ impl Sharing<'_> {
         }
         let are_names = quota.counted.keys().all(|name| counted::is_name(name));
         check(are_names, "counted: a name is not that of a counted resource")?;
-        self.committer.require_level(level::SHARING).await?;
+        let is_time =
+            |ms| ms == Quota::NO_LIMIT || (1..=model::job::limits::DURATION_MS_MAX).contains(&ms);
+        check(
+            quota.max_time_ms.is_none_or(is_time),
+            "max_time_ms: must be a timeout above 0, or unlimited",
+        )?;
+        self.committer
+            .require_level(quota.max_time_ms.map_or(level::SHARING, |_| level::MAX_TIME))
+            .await?;
         let (quota, because, from) =
             (Some(quota.into()), Some(because.into()), self.committer.source());
         let set = SetQuota { owner, quota, reset, because, from };

@@ -6,15 +6,24 @@ use crate::job;
 
 impl From<Quota> for job::Quota {
     fn from(quota: Quota) -> Self {
-        let Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt } = quota;
-        job::Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt }
+        let Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt, max_time_ms } =
+            quota;
+        job::Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt, max_time_ms }
     }
 }
 
 impl From<job::Quota> for Quota {
     fn from(quota: job::Quota) -> Self {
-        let job::Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt } = quota;
-        Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt }
+        let job::Quota {
+            cpu_milli,
+            memory_bytes,
+            counted,
+            runs,
+            priority,
+            may_preempt,
+            max_time_ms,
+        } = quota;
+        Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt, max_time_ms }
     }
 }
 

@@ -74,6 +74,7 @@ const QUOTAS = [
         limited(reserved.counted?.[name] ?? 0, most, (amount) => resources({ counted: { [name]: amount } })),
       ),
       (quota.priority ?? PRIORITY_MAX) < PRIORITY_MAX && html`<div>priority up to ${quota.priority}</div>`,
+      quota.max_time_ms && html`<div>at most ${duration(quota.max_time_ms)}</div>`,
       quota.may_preempt === false && html`<div>no preempting</div>`,
     ],
   ],

@@ -17,6 +17,7 @@ const EXAMPLES: &str = "\
 Examples:
   windlass quota set --default --cpus 16 --priority 60 --preempt off
   windlass quota set ann --cpus 64 --memory 256GiB --resource gpu=4
+  windlass quota set --default --max-time 48h
   windlass quota set ci --cpus unlimited --runs 200
   windlass quota set ann --reset        back to the default
   windlass quota ls
@@ -63,6 +64,9 @@ struct SetArgs {
     /// Runs that may be queued or running at once
     #[arg(long, value_name = "N", value_parser = runs)]
     runs: Option<u64>,
+    /// The longest timeout of its tasks, and that of new ones without: `12h`
+    #[arg(long, value_name = "TIME", value_parser = max_time)]
+    max_time: Option<u64>,
     /// The highest priority of its tasks
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     priority: Option<u32>,
@@ -103,6 +107,10 @@ pub(crate) fn memory(text: &str) -> Result<u64, String> {
     limit(text, text::parse_size)
 }
 
+fn max_time(text: &str) -> Result<u64, String> {
+    limit(text, text::parse_duration_ms)
+}
+
 fn runs(text: &str) -> Result<u64, String> {
     limit(text, |text| {
         text.parse()
@@ -132,6 +140,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
                 runs: args.runs,
                 priority: args.priority,
                 may_preempt: args.preempt,
+                max_time_ms: args.max_time,
             };
             if quota.priority.is_some_and(|highest| highest < model::TaskSpec::PRIORITY_DEFAULT) {
                 out::note(
@@ -160,6 +169,7 @@ fn table(Quotas { default_quota, owners }: Quotas) -> String {
         ("CPUS", right),
         ("MEMORY", right),
         ("RUNS", right),
+        ("MAX TIME", right),
         ("PRIORITY", right),
         ("PREEMPT", left),
         ("COUNTED", left),
@@ -195,6 +205,7 @@ fn table(Quotas { default_quota, owners }: Quotas) -> String {
                 &text::size,
             ),
             cell(reserved.as_ref().map(|_| runs), quota.runs, &|runs| runs.to_string()),
+            cell(None, quota.max_time_ms, &text::duration_ms),
             quota.priority.to_string(),
             (if quota.may_preempt { "on" } else { "off" }).to_owned(),
             counted.collect::<Vec<_>>().join(", "),

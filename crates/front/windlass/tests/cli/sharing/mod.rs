@@ -4,6 +4,7 @@ mod expected;
 mod gangs;
 mod quotas;
 mod simulate;
+mod times;
 mod turns;
 
 use serde_json::Value;

@@ -27,9 +27,9 @@ fn a_quota_lets_tasks_wait_and_refuses_what_could_never_run() {
     check!(node, ["quota", "ls"], @r"
     exit code: 0
     --- stdout ---
-    OWNER  CPUS  MEMORY  RUNS  PRIORITY  PREEMPT  COUNTED
-    (default)  1  -  -  60  on
-    ann  2 of 2  0 B  1 of 1  60  on  gpu 0 of 1
+    OWNER  CPUS  MEMORY  RUNS  MAX TIME  PRIORITY  PREEMPT  COUNTED
+    (default)  1  -  -  -  60  on
+    ann  2 of 2  0 B  1 of 1  -  60  on  gpu 0 of 1
     ");
     done(line(&node, "quota set ann --cpus unlimited"));
     until_running(&node, "1", 3);
