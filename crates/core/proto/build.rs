@@ -47,12 +47,13 @@ const FILES: [&str; 25] = [
 
 /// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
 /// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
-const AS_JSON: [(&str, &str); 16] = [
+const AS_JSON: [(&str, &str); 17] = [
     ("HoldRunsResponse", "HeldRuns"),
     ("HeldRun", "HeldRun"),
     ("ReleaseRunsResponse", "ReleasedRuns"),
     ("ReleasedRun", "ReleasedRun"),
     ("SetPriorityResponse", "PrioritySet"),
+    ("SetTimeoutResponse", "TimeoutSet"),
     ("MoveElementsResponse", "Moving"),
     ("ApproveResponse", "Approved"),
     ("SignalElementsResponse", "Signaled"),

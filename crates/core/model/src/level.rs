@@ -121,6 +121,8 @@ levels! {
         POSTPONED_STARTS,
         /// Any task can have its variables in one secret.
         SEALED_VARIABLES,
+        /// The timeout of a run can be changed.
+        SET_TIMEOUT,
         /// Names in a sweep that differ only beyond ASCII, or that stand in a script of another language.
         SWEEPS_WITH_ANY_NAMES,
         /// Tasks with a terminal.

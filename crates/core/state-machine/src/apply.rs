@@ -124,6 +124,7 @@ impl State {
             Some(Kind::RequeueElements(of)) => command::signal::requeue(self, context, of),
             Some(Kind::HoldRun(hold)) => command::hold::hold(self, context, hold),
             Some(Kind::ReleaseRun(release)) => command::hold::release(self, context, release),
+            Some(Kind::SetTimeout(set)) => command::set_timeout::apply(self, context, set),
             Some(Kind::SetPriority(set)) => command::set_priority::apply(self, context, set),
             Some(Kind::PlaceGang(gang)) => command::place::gang(self, context, gang),
             Some(Kind::Reserve(reserve)) => sharing::reserve(self, context, reserve),
@@ -204,6 +205,7 @@ fn level_of(kind: &Kind) -> u32 {
             level::MAX_TIME
         }
         Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
+        Kind::SetTimeout(_) => level::SET_TIMEOUT,
         Kind::RotateToken(_) | Kind::ChangeAccess(_) => level::NARROWING,
         Kind::CreateToken(create)
             if create.token.as_ref().is_some_and(|token| token.narrowing.is_some()) =>

@@ -20,6 +20,8 @@ model::named_enum! {
         Release = "release",
         /// The priority of a run was changed.
         SetPriority = "set-priority",
+        /// The timeout of a run was changed.
+        SetTimeout = "set-timeout",
         /// A task that waited for a person was approved.
         Approve = "approve",
         /// Elements were asked to move.

@@ -101,6 +101,11 @@ pub enum Event {
         /// The attempts.
         attempts: Vec<Attempt>,
     },
+    /// The timeout of a run has changed, also for its placed attempts.
+    TimeoutSet {
+        /// The run.
+        run: RunId,
+    },
     /// The node should send a signal to these attempts. It is not told again if it misses this.
     Signal {
         /// The node they are placed on.

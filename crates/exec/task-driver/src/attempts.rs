@@ -176,7 +176,13 @@ impl Attempts {
                 (self.lease, self.lease_is_over) = (lease, false);
                 self.send(Event::Lease(lease));
             }
-            Some(Request::Staged(_) | Request::Describe(_) | Request::Signal(_)) | None => {}
+            Some(
+                Request::Staged(_)
+                | Request::Describe(_)
+                | Request::Signal(_)
+                | Request::Timeout(_),
+            )
+            | None => {}
         }
         self.advance(now);
     }

@@ -45,7 +45,7 @@ pub struct Change {
     pub index: u64,
     /// When it was made.
     pub at: Option<String>,
-    /// What was done: `submit`, `rerun`, `cancel`, `hold`, `release`, `set-priority`, `approve`, `move`,
+    /// What was done: `submit`, `rerun`, `cancel`, `hold`, `release`, `set-priority`, `set-timeout`, `approve`, `move`,
     /// `signal`, `requeue`, `purge`,
     /// `allow`, `deny`, `remove-rule`, `set-provider`, `remove-provider`, `log-in`, `log-out`,
     /// `create-token`, `rotate-token`, `revoke-token`, `expire-token`, `down`, `register-node`, `lose-node`,

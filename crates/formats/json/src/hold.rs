@@ -47,3 +47,19 @@ pub struct SetPriority {
 }
 
 impl RequestBody for SetPriority {}
+
+/// The new timeout of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetTimeout {
+    /// How long an attempt may run from its start, in milliseconds; 0 for no limit.
+    #[schema(value_type = u64, example = 7_200_000)]
+    pub timeout_ms: Option<u64>,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+impl RequestBody for SetTimeout {}

@@ -77,7 +77,8 @@ pub use proto::api::{
     ApproveResponse as Approved, GetAuthorityResponse as ClusterAuthority, HeldRun,
     HoldRunsResponse as HeldRuns, MoveElementsResponse as Moving, OwnerShare,
     ReleaseRunsResponse as ReleasedRuns, ReleasedRun, RequeueElementsResponse as Requeued,
-    SetPriorityResponse as PrioritySet, SignalElementsResponse as Signaled, Usual,
+    SetPriorityResponse as PrioritySet, SetTimeoutResponse as TimeoutSet,
+    SignalElementsResponse as Signaled, Usual,
 };
 
 pub use alert::{Alert, AlertSettings, Alerts, MailServer, SetMailServer, SetReceiver, TestAlert};
@@ -95,7 +96,7 @@ pub use forwarding::Forwarding;
 pub use graph::{Approve, Graph, GraphOfRun, GraphTask};
 pub use heard::Heard;
 pub use history::{History, PastRun};
-pub use hold::{Hold, Release, SetPriority};
+pub use hold::{Hold, Release, SetPriority, SetTimeout};
 pub use import::{Import, ImportNote, ImportedJob};
 pub use job::{Job, Keep, Retention};
 pub use ledger::{

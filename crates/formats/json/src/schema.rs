@@ -65,6 +65,7 @@ fn of_runs_and_nodes() -> Vec<CommandSchema> {
         one("pool ls", schema::<crate::Pools>("pool ls")),
         one("pool rm", schema::<crate::Pool>("pool rm")),
         one("priority", schema::<PrioritySet>("priority")),
+        one("timeout", schema::<crate::TimeoutSet>("timeout")),
         one("ps", schema::<RunPage>("ps")),
         one("purge", schema::<Purged>("purge")),
         one("quota ls", schema::<crate::Quotas>("quota ls")),

@@ -174,6 +174,42 @@ impl RunControl<'_> {
         }
     }
 
+    /// Changes the timeout of all tasks of the run that `id` refers to, and returns the run.
+    pub async fn set_timeout(
+        &self,
+        id: &str,
+        timeout_ms: u64,
+        may_raise: bool,
+        because: Cause,
+    ) -> Result<RunId, Refused> {
+        if timeout_ms > model::job::limits::DURATION_MS_MAX {
+            return Err(Refused::Invalid("timeout_ms: is longer than a timeout may be".to_owned()));
+        }
+        let what = "change the timeout of";
+        let run = self.run_to_change(id, what, &because).await?;
+        self.committer.require_level(model::level::SET_TIMEOUT).await?;
+        let view = self.state.view().await?;
+        let cannot = |node: &model::NodeId| {
+            view.limits(*node).task_level < model::level::SET_TIMEOUT
+                || view
+                    .state
+                    .node(*node)
+                    .is_some_and(|node| !node.capabilities().contains(model::Capabilities::EXEC))
+        };
+        let unable = view.state.run(run).and_then(|run| {
+            run.tasks.iter().flat_map(|task| task.live.values()).map(|live| live.node).find(cannot)
+        });
+        if let Some(node) = unable {
+            let name = view.node_name(node);
+            return Err(Refused::Conflict(format!(
+                "it runs on {name}, which is a processor or has an older version, and keeps the timeout that it was given"
+            )));
+        }
+        let (from, because) = (self.committer.source(), Some(because.into()));
+        let set = record::SetTimeout { run: run.0, timeout_ms, may_raise, because, from };
+        self.commit_for_run(run, what, Kind::SetTimeout(set)).await.map(|_| run)
+    }
+
     async fn run_to_change(&self, id: &str, what: &str, because: &Cause) -> Result<RunId, Refused> {
         check_lengths(because)?;
         let view = self.state.view().await?;

@@ -10,6 +10,14 @@ use std::sync::Arc;
 
 use history::{Fact, History};
 use model::{Attempt, RunId};
+use node_base::history_writer::HistoryWriter;
+use node_base::metrics::Metrics;
+use node_base::traces::{Commit, Traces, trace_entry};
+use node_cluster::copies::{HistoryCopier, PendingFacts};
+use node_cluster::publish_pace::Pace;
+use node_cluster::verify::Marks;
+use node_services::feed::Feed;
+use node_services::run_filter;
 use output_reader::LiveOutput;
 use proto::record::RunFilter;
 use query::events::{self, Ring};
@@ -19,15 +27,6 @@ use reactor::control::Connections;
 use state_machine::{Event, State};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
-
-use node_base::history_writer::HistoryWriter;
-use node_base::metrics::Metrics;
-use node_base::traces::{Commit, Traces, trace_entry};
-use node_cluster::copies::{HistoryCopier, PendingFacts};
-use node_cluster::publish_pace::Pace;
-use node_cluster::verify::Marks;
-use node_services::feed::Feed;
-use node_services::run_filter;
 
 /// A message to the publisher.
 pub(crate) enum Publish {
@@ -306,6 +305,7 @@ impl PublishBatch {
             | Event::NodeRemoved { .. }
             | Event::Withdraw { .. }
             | Event::Signal { .. }
+            | Event::TimeoutSet { .. }
             | Event::PickRefused { .. }
             | Event::Job(_)
             | Event::Tick(_)

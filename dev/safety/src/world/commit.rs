@@ -190,6 +190,7 @@ impl World {
             | Event::NodeDrained { .. }
             | Event::Withdraw { .. }
             | Event::Signal { .. }
+            | Event::TimeoutSet { .. }
             | Event::PickRefused { .. }
             | Event::Started { .. }
             | Event::Job(_)

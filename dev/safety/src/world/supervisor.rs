@@ -217,7 +217,8 @@ impl World {
             Some(
                 to_supervisor::Kind::Staged(_)
                 | to_supervisor::Kind::Describe(_)
-                | to_supervisor::Kind::Signal(_),
+                | to_supervisor::Kind::Signal(_)
+                | to_supervisor::Kind::Timeout(_),
             )
             | None => {}
         }

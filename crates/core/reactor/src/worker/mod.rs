@@ -333,6 +333,9 @@ impl Worker {
             Some(to_worker::Kind::Signal(signal)) => {
                 effects.push(to_supervisor(to_supervisor::Kind::Signal(signal)));
             }
+            Some(to_worker::Kind::Timeout(timeout)) => {
+                effects.push(to_supervisor(to_supervisor::Kind::Timeout(timeout)));
+            }
             Some(to_worker::Kind::ReportAck(ack)) => {
                 let attempts = self.outbox.acknowledged(ack.number);
                 if !attempts.is_empty() {

@@ -26,6 +26,7 @@ pub(crate) mod report;
 pub(crate) mod schedule;
 pub(crate) mod secret;
 pub(crate) mod set_priority;
+pub(crate) mod set_timeout;
 pub(crate) mod sharing;
 pub(crate) mod signal;
 pub(crate) mod submit_job;

@@ -48,6 +48,8 @@ pub struct Run {
     pub started_us: u64,
     /// The run that this one repeats in part and whose other results it carries over.
     pub rerun_of: Option<RunId>,
+    /// Whether its timeout was changed, so that nodes may know another.
+    pub has_new_timeout: bool,
     /// The size of the results and lists that its attempts have written, in bytes.
     pub results_bytes: u64,
     /// Its dependencies, if its job has any.
@@ -265,6 +267,7 @@ impl Run {
             held: None,
             started_us: 0,
             rerun_of: None,
+            has_new_timeout: false,
             results_bytes: 0,
             graph: topology.map(|topology| Box::new(GraphRun::new(topology))),
         };

@@ -214,6 +214,7 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
         canceled: run.canceled.as_deref().cloned().map(Into::into),
         held: run.held.as_deref().cloned().map(Into::into),
         started_us: run.started_us,
+        has_new_timeout: run.has_new_timeout,
         rerun_of: run.rerun_of.map_or(0, |run| run.0),
         results_bytes: run.results_bytes,
         graph: run.graph.as_ref().map(|graph| SnapshotGraph {

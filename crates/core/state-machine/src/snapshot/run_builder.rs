@@ -39,6 +39,7 @@ impl RunBuilder {
         run.canceled = item.canceled.map(|because| Arc::new(Cause::from(because)));
         run.held = item.held.map(|because| Arc::new(Cause::from(because)));
         run.started_us = item.started_us;
+        run.has_new_timeout = item.has_new_timeout;
         run.rerun_of = (item.rerun_of > 0).then_some(RunId(item.rerun_of));
         Ok(RunBuilder { id, run, tasks_read: 0 })
     }

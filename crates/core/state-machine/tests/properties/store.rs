@@ -73,7 +73,10 @@ impl Store {
                     assert!(self.arrays.remove(run).is_some(), "a run ends once");
                 }
                 Event::NodeDraining { .. } | Event::NodeDrained { .. } => {}
-                Event::NodeResumed { .. } | Event::Withdraw { .. } | Event::Signal { .. } => {}
+                Event::NodeResumed { .. }
+                | Event::Withdraw { .. }
+                | Event::Signal { .. }
+                | Event::TimeoutSet { .. } => {}
                 Event::Changed(_) | Event::Purge(_) | Event::PickRefused { .. } => {}
             }
         }

@@ -44,6 +44,8 @@ pub(super) struct RunningAttempt {
     pub(super) stopped: Option<StopCause>,
     pub(super) termination: Termination,
     pub(super) started_us: u64,
+    /// The same on the clock of its timeouts.
+    pub(super) begun_at: u64,
     pub(super) timeout_at: Option<u64>,
     /// When to send the warning; `None` once it is sent.
     pub(super) warn_at: Option<u64>,
@@ -91,6 +93,7 @@ impl RunningAttempt {
             stopped: None,
             termination: Termination::new(task.grace_us),
             started_us: 0,
+            begun_at: now,
             timeout_at,
             warn_at: warn.map(|(warn, at)| at.saturating_sub(warn.before_us).max(now)),
             signals: Vec::new(),
@@ -100,6 +103,17 @@ impl RunningAttempt {
             overdue: false,
             tree_removed: false,
         }
+    }
+
+    /// Counts another timeout from its start; 0 for none. It is warned again only if it gets more time.
+    pub(super) fn set_timeout(&mut self, timeout_ms: u64) {
+        let at =
+            (timeout_ms > 0).then(|| self.begun_at.saturating_add(timeout_ms.saturating_mul(1000)));
+        if self.warn_at.is_some() || at > self.timeout_at {
+            self.warn_at =
+                self.task.warn.zip(at).map(|(warn, at)| at.saturating_sub(warn.before_us));
+        }
+        self.timeout_at = at;
     }
 
     pub(super) fn pipes_ended(&self) -> bool {

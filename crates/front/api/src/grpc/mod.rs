@@ -201,6 +201,14 @@ impl Windlass for Service {
         respond(Service::set_priority(self, &caller, request).await)
     }
 
+    async fn set_timeout(
+        &self,
+        request: Request<SetTimeoutRequest>,
+    ) -> Result<Response<SetTimeoutResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::set_timeout(self, &caller, request).await)
+    }
+
     async fn logs(
         &self,
         request: Request<LogsRequest>,

@@ -2,7 +2,9 @@
 
 use axum::Json;
 use axum::extract::State;
-use json::{HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetPriority};
+use json::{
+    HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetPriority, SetTimeout, TimeoutSet,
+};
 use model::job::Fault;
 use proto::api;
 
@@ -74,4 +76,28 @@ pub(super) async fn set_priority(
     let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
     let request = api::SetPriorityRequest { ids: vec![id.0], priority, reason, actor };
     Ok(Json(rest.service.set_priority(&caller, request).await?))
+}
+
+/// Change the timeout of a run
+///
+/// The new timeout applies to all tasks of the run, and counts from the start of each attempt. Only operators may raise it.
+#[utoipa::path(post, path = "/v1/runs/{id}/timeout", tag = "runs", operation_id = "set_timeout",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    request_body = SetTimeout,
+    responses((status = 200, description = "The run has the timeout", body = TimeoutSet),
+        (status = 409, description = "The run has ended, or a node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn set_timeout(
+    State(rest): State<Rest>,
+    caller: Caller,
+    id: Id,
+    body: Body<SetTimeout>,
+) -> Result<Json<TimeoutSet>, Problem> {
+    let SetTimeout { timeout_ms, reason, actor } = body.validated()?;
+    let Some(timeout_ms) = timeout_ms else {
+        let (field, problem) = ("timeout_ms".to_owned(), "is missing".to_owned());
+        return Err(Problem::faults(vec![Fault { field, problem }]));
+    };
+    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let request = api::SetTimeoutRequest { ids: vec![id.0], timeout_ms, reason, actor };
+    Ok(Json(rest.service.set_timeout(&caller, request).await?))
 }

@@ -29,7 +29,7 @@ use crate::reply::problem::PROBLEM;
         elements::tasks, elements::get,
         submit::cancel, submit::rerun, submit::purge, runs::wait, output::read,
         graph::get, graph::approve, moves::move_elements, signals::signal, signals::requeue,
-        hold::hold, hold::release, hold::set_priority,
+        hold::hold, hold::release, hold::set_priority, hold::set_timeout,
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,

@@ -62,6 +62,7 @@ fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/runs/{id}/hold", post(hold::hold)),
         ("/v1/runs/{id}/release", post(hold::release)),
         ("/v1/runs/{id}/priority", post(hold::set_priority)),
+        ("/v1/runs/{id}/timeout", post(hold::set_timeout)),
         ("/v1/runs/{id}/rerun", post(submit::rerun)),
         ("/v1/runs/{id}/wait", get(runs::wait)),
         ("/v1/runs/{id}/why", get(events::why)),

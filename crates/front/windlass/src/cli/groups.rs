@@ -9,7 +9,11 @@ use clap::Command;
 /// For each heading, the commands that `-h` describes, and those that it only names.
 const COMMANDS: [(&str, &str, &str); 8] = [
     ("Start and stop", "up join down", ""),
-    ("Run work", "run wait cancel rerun approve", "hold release priority signal requeue move rsh"),
+    (
+        "Run work",
+        "run wait cancel rerun approve",
+        "hold release priority timeout signal requeue move rsh",
+    ),
     (
         "See what happens",
         "ps status logs why results top ui",

@@ -10,7 +10,7 @@ use crate::commands::{
     events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
     move_elements, node, plan, pool, port_forward, priority, ps, purge, quota, release, requeue,
     rerun, results, rsh, run, schedule, secret, share, signal, simulate, slurm, status, tasks,
-    token, top, ui, up, usage, version, wait, whoami, why,
+    timeout, token, top, ui, up, usage, version, wait, whoami, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -90,6 +90,8 @@ pub(crate) enum Command {
     Release(release::Args),
     /// Change the priority of what has not started
     Priority(priority::Args),
+    /// Change how long the attempts of runs may take
+    Timeout(timeout::Args),
     /// Repeat a finished run, or parts of it, as a new run
     Rerun(rerun::Args),
     /// Register the jobs of job files

@@ -55,6 +55,7 @@ pub(crate) mod slurm;
 pub(crate) mod status;
 pub(crate) mod synonyms;
 pub(crate) mod tasks;
+pub(crate) mod timeout;
 pub(crate) mod top;
 pub(crate) mod usage;
 pub(crate) mod version;

@@ -233,6 +233,13 @@ impl Windlass for Scripted {
         unexpected_call()
     }
 
+    async fn set_timeout(
+        &self,
+        _: Request<SetTimeoutRequest>,
+    ) -> Result<Response<SetTimeoutResponse>, Status> {
+        unexpected_call()
+    }
+
     async fn submit(&self, _: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
         unexpected_call()
     }

@@ -101,7 +101,8 @@ impl Describer<'_> {
             | state_machine::Event::PickRefused { .. }
             | state_machine::Event::NodeVoided { .. }
             | state_machine::Event::Withdraw { .. }
-            | state_machine::Event::Signal { .. } => {}
+            | state_machine::Event::Signal { .. }
+            | state_machine::Event::TimeoutSet { .. } => {}
         }
     }
 

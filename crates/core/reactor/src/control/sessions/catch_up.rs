@@ -6,10 +6,10 @@ use model::{Attempt, Ending, Outcome, StopCause};
 use proto::job::AttemptEnd;
 use state_machine::{Node, State};
 
-use super::messages::{assign, assignments, stop, withdraw};
+use super::messages::{assign, assignments, stop, timeout, withdraw};
 use crate::control::effect::{Effect, SessionId};
 
-/// Sends the assignments that the node has not seen, and the stops and withdrawals that concern it.
+/// Sends the assignments that the node has not seen, and the stops, withdrawals and timeouts that concern it.
 /// Returns ends for attempts that it has seen but no longer holds.
 pub(super) fn send(
     state: &State,
@@ -42,6 +42,8 @@ pub(super) fn send(
             if !held.contains(&attempt) {
                 let outcome = Some(Outcome::from_ending(Ending::Gone).into());
                 lost.push(AttemptEnd { attempt: Some(attempt.into()), outcome });
+            } else if run.has_new_timeout {
+                effects.push(timeout(state, id, &run, attempt));
             }
             continue;
         }

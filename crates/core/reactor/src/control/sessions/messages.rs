@@ -181,6 +181,17 @@ fn resume(task: &mut job::Task, progress: Progress) {
     }
 }
 
+/// Tells a node the timeout that an attempt would be assigned with now.
+pub(super) fn timeout(state: &State, session: SessionId, run: &Run, attempt: Attempt) -> Effect {
+    let Element { task, index, .. } = attempt.element;
+    let ordinal = run.spec.tasks[task as usize].indices().ordinal(index).unwrap_or_default();
+    let mut for_node = task_for_node(state, run, task, ordinal);
+    gang::prepare(state, run, attempt, &mut for_node);
+    let timeout =
+        job::AttemptTimeout { attempt: Some(attempt.into()), timeout_ms: for_node.timeout_ms };
+    send(session, to_worker::Kind::Timeout(timeout))
+}
+
 pub(super) fn stop(session: SessionId, attempts: &[Attempt], cause: StopCause) -> Effect {
     let attempts = attempts.iter().map(|attempt| (*attempt).into()).collect();
     let cause = proto::job::StopCause::from(Some(cause.for_node())) as i32;

@@ -401,6 +401,9 @@ impl Sessions {
                     let send = |id| messages::signal(id, attempts, *signal, *to);
                     effects.extend(self.welcomed(*node).map(send));
                 }
+                state_machine::Event::TimeoutSet { run } => {
+                    self.send_timeouts(state, *run, effects)
+                }
                 // A node that is still running will register again, as a new one.
                 state_machine::Event::NodeRemoved { node, .. } => self.lose_node(*node, effects),
                 // One that was taken back is no sign of short tasks.
@@ -413,6 +416,18 @@ impl Sessions {
                     }
                 }
                 _ => {}
+            }
+        }
+    }
+
+    fn send_timeouts(&mut self, state: &State, id: model::RunId, effects: &mut Vec<Effect>) {
+        let Some(run) = state.run(id) else { return };
+        for (task, own) in (0..).zip(run.tasks.iter()) {
+            for (ordinal, live) in own.live.iter() {
+                let attempt = run.attempt(id, task, *ordinal, live.number);
+                effects.extend(
+                    self.welcomed(live.node).map(|to| messages::timeout(state, to, &run, attempt)),
+                );
             }
         }
     }

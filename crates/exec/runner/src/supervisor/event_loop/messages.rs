@@ -58,6 +58,7 @@ impl EventLoop {
                     if let Some(State::Ended(_)) = self.held.get(&attempt) {
                         self.held.remove(&attempt);
                         self.lease_exempt.remove(&attempt);
+                        self.new_timeouts_ms.remove(&attempt);
                     }
                 }
             }
@@ -67,6 +68,9 @@ impl EventLoop {
                         self.signal(key, asked.signal.cast_signed(), asked.to().into());
                     }
                 }
+            }
+            Some(Request::Timeout(set)) => {
+                self.set_timeout(set.attempt.unwrap_or_default().into(), set.timeout_ms)
             }
             Some(Request::Staged(staged)) => self.staged(staged),
             Some(Request::Describe(asked)) => {

@@ -85,6 +85,8 @@ pub(super) struct EventLoop {
     lease: LeaseTimer,
     /// Attempts with `on_lost: wait`, which an expired lease does not end.
     lease_exempt: BTreeSet<Attempt>,
+    /// The timeouts that were changed for attempts which had not started.
+    new_timeouts_ms: HashMap<Attempt, u64>,
     host_state: HostState,
     shutting_down: bool,
     degraded: String,
@@ -123,6 +125,7 @@ impl EventLoop {
             socket,
             daemon,
             held: HashMap::new(),
+            new_timeouts_ms: HashMap::new(),
             stdin_files: StdinFiles::default(),
             seen: LastAssignment::default(),
             slots: Slots::new(Resources::default()),

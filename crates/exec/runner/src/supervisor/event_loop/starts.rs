@@ -217,6 +217,9 @@ impl EventLoop {
     /// early.
     fn begin_running(&mut self, key: usize, exit: Option<MainExit>, stop: Option<StopCause>) {
         let Some(running) = self.running.get(key) else { return };
+        if let Some(timeout_ms) = self.new_timeouts_ms.get(&running.attempt) {
+            running.set_timeout(*timeout_ms);
+        }
         let (main_pid, wake) = (running.main_pid, running.next_timeout());
         self.set_wake(key, wake);
         if let Some(cause) = stop {

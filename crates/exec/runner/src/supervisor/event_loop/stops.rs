@@ -21,6 +21,20 @@ impl EventLoop {
         }
     }
 
+    pub(super) fn set_timeout(&mut self, attempt: Attempt, timeout_ms: u64) {
+        match self.held.get(&attempt) {
+            Some(&State::Running(key)) => {
+                self.running
+                    .get(key)
+                    .into_iter()
+                    .for_each(|running| running.set_timeout(timeout_ms));
+                self.advance(key);
+            }
+            Some(_) => _ = self.new_timeouts_ms.insert(attempt, timeout_ms),
+            None => {}
+        }
+    }
+
     /// Kills what is left of an attempt that is being stopped.
     fn kill_attempt(&mut self, attempt: Attempt, now: u64) {
         match self.held.get(&attempt) {

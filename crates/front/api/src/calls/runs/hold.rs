@@ -1,4 +1,4 @@
-//! The calls that hold runs, release them and change their priority.
+//! The calls that hold runs, release them and change their priority or timeout.
 
 use model::Role;
 use node_services::Refused;
@@ -58,5 +58,29 @@ impl Service {
             runs.push(handle.run_control().set_priority(&id, priority, cause.clone()).await?.0);
         }
         Ok(SetPriorityResponse { runs })
+    }
+
+    pub(crate) async fn set_timeout(
+        &self,
+        caller: &Caller,
+        request: SetTimeoutRequest,
+    ) -> Result<SetTimeoutResponse, Refused> {
+        let SetTimeoutRequest { ids, timeout_ms, reason, actor } = request;
+        caller.require_submitter_or_slurm_job("change the timeout of a run")?;
+        let cause = caller.cause(&actor, reason)?;
+        let ids =
+            self.locate_all_own(caller, ids, "change the timeout of another user's run").await?;
+        let (handle, may_raise, mut runs) =
+            (self.handle_for(caller), caller.may_change_all(), Vec::new());
+        for id in ids {
+            runs.push(
+                handle
+                    .run_control()
+                    .set_timeout(&id, timeout_ms, may_raise, cause.clone())
+                    .await?
+                    .0,
+            );
+        }
+        Ok(SetTimeoutResponse { runs })
     }
 }

@@ -1,7 +1,7 @@
-//! The longest time that a quota allows.
+//! The longest time that a quota allows, and timeouts that change.
 
 use crate::jobs::{done, refused};
-use crate::node::Home;
+use crate::node::{CommandOutput, Home};
 
 #[test]
 fn a_quota_gives_its_time_to_tasks_without_a_timeout_and_refuses_a_longer_one() {
@@ -14,4 +14,26 @@ fn a_quota_gives_its_time_to_tasks_without_a_timeout_and_refuses_a_longer_one() 
     node.until(&["status", "tick", "--json"], |status| status["run"]["state"] == "timed_out");
     done(node.windlass(&["quota", "set", "ann", "--max-time", "unlimited"]));
     done(node.windlass(&["run", "--timeout", "2h", "--", "true"]));
+}
+
+#[test]
+fn owners_shorten_a_timeout_and_operators_raise_it_also_while_it_runs() {
+    let node = Home::new().up();
+    let token = done(node.windlass(&["token", "create", "bob", "--role=submitter"]));
+    let as_bob = |words: &[&str]| {
+        CommandOutput(node.command(words).env("WINDLASS_TOKEN", token.trim()).output().unwrap())
+    };
+    let is_in =
+        |state: &'static str| move |status: &serde_json::Value| status["run"]["state"] == state;
+    done(as_bob(&["run", "-d", "--timeout", "1h", "--", "sleep", "600"]));
+    node.until(&["status", "1", "--json"], is_in("running"));
+    refused(as_bob(&["timeout", "2h", "1"]), "only an operator");
+    refused(as_bob(&["timeout", "none", "1"]), "only an operator");
+    done(as_bob(&["timeout", "1ms", "1"]));
+    assert_eq!(node.windlass(&["wait", "1"]).0.status.code(), Some(124));
+
+    done(as_bob(&["run", "-d", "--timeout", "5s", "--", "sleep", "6"]));
+    node.until(&["status", "2", "--json"], is_in("running"));
+    done(node.windlass(&["timeout", "1h", "2"]));
+    done(node.windlass(&["wait", "2"]));
 }

@@ -1,0 +1,53 @@
+//! `SetTimeout`: changes how long the attempts of a run may take, also those that run.
+
+use std::sync::Arc;
+
+use model::{RunId, TaskSpec, text};
+use proto::record::SetTimeout;
+
+use crate::answer::{Answer, Refusal};
+use crate::change::{Action, Change};
+use crate::context::Context;
+use crate::event::Event;
+use crate::state::State;
+
+pub(crate) fn apply(
+    state: &mut State,
+    context: &mut Context,
+    set: &SetTimeout,
+) -> Result<Answer, Refusal> {
+    let id = RunId(set.run);
+    let length = |ms| if ms == 0 { u64::MAX } else { ms };
+    let gains =
+        |task: &TaskSpec| !task.is_gate() && length(set.timeout_ms) > length(task.timeout_ms);
+    if state.run(id).ok_or(Refusal::UnknownRun { run: id })?.spec.tasks.iter().any(gains)
+        && !set.may_raise
+    {
+        return Err(Refusal::Quota(
+            "only an operator may give a run more time than it has".to_owned(),
+        ));
+    }
+    // Only a decoded run can leave the queue, which is also ordered by timeouts.
+    state.run_mut(id);
+    state.remove_from_queue(id);
+    if let Some(run) = state.run_mut(id) {
+        run.has_new_timeout = true;
+        for task in Arc::make_mut(&mut run.spec).tasks.iter_mut().filter(|task| !task.is_gate()) {
+            task.timeout_ms = set.timeout_ms;
+            task.warn.take_if(|_| set.timeout_ms == 0);
+        }
+    }
+    state.runs.measure_again(id);
+    state.update_queue_of_run(id);
+    context.events.push(Event::TimeoutSet { run: id });
+    let time =
+        if set.timeout_ms == 0 { "none".to_owned() } else { text::duration_ms(set.timeout_ms) };
+    let because = set.because.clone().unwrap_or_default();
+    context.record_change(Change::new(
+        Action::SetTimeout,
+        format!("{id} to {time}"),
+        &because,
+        set.from.as_ref(),
+    ));
+    Ok(Answer::Done)
+}

@@ -1,0 +1,62 @@
+//! `windlass timeout`: changes how long the attempts of runs may take.
+
+use client::{Client, Target};
+use model::text;
+use proto::api::SetTimeoutRequest;
+
+use crate::failure::Failure;
+use crate::show::out;
+use crate::user;
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass timeout 48h 812
+  windlass timeout none train
+
+The change applies to all tasks of the run, also to attempts that are running.
+Owners can shorten it. Only operators can raise it, also beyond a quota.";
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// How long an attempt may run from its start, or `none`
+    #[arg(value_name = "TIME", value_parser = time)]
+    timeout_ms: u64,
+    /// Runs: `812`, `last`, or a job's name for its latest run
+    #[arg(value_name = "ID", required = true, add = clap_complete::ArgValueCandidates::new(crate::complete::runs))]
+    ids: Vec<String>,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    for id in &args.ids {
+        client::check_id(id)?;
+    }
+    let mut client = Client::connect(&target).await?;
+    let what = format!("change the timeout of `{}`", args.ids.join(" "));
+    let actor = user::actor();
+    let Args { timeout_ms, ids, reason, json } = args;
+    let answer = client.rpc.set_timeout(SetTimeoutRequest { ids, timeout_ms, reason, actor }).await;
+    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    if json {
+        out::json(&answer)?;
+        return Ok(0);
+    }
+    let time = if timeout_ms == 0 { "none".to_owned() } else { text::duration_ms(timeout_ms) };
+    for run in answer.runs {
+        out::line(format!("{run}: the timeout is {time}"))?;
+    }
+    Ok(0)
+}
+
+fn time(text: &str) -> Result<u64, String> {
+    match text {
+        "none" => Ok(0),
+        _ => text::parse_duration_ms(text).map_err(|invalid| format!("{invalid}; or give `none`")),
+    }
+}
