@@ -43,7 +43,7 @@ pub(super) fn translate(name: &str, request: &Value) -> Value {
         "work_dir": request["WorkingDir"], "create_working_dir": true,
         "user": request["User"], "groups": host["GroupAdd"], "labels": request["Labels"],
         "healthconfig": request["Healthcheck"], "stdin": request["OpenStdin"], "init": host["Init"],
-        "terminal": request["Tty"],
+        "terminal": request["Tty"], "shm_size": host["ShmSize"],
         "log_configuration": { "driver": "none" },
         "cap_drop": host["CapDrop"], "no_new_privileges": has_option("no-new-privileges"),
         "selinux_opts": has_option("label=disable").then_some(["disable"]),

@@ -37,6 +37,7 @@ pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
     let ulimits = launch.ulimits.iter();
     let mut host = json!({
         "Init": !container.no_init,
+        "ShmSize": launch.shared_memory_bytes,
         // The output is attached to, which is much faster than the engine's log.
         "LogConfig": { "Type": "none" },
         "NetworkMode": if container.network.is_empty() { "default" } else { &container.network },

@@ -63,6 +63,8 @@ pub(super) struct Host {
     pub(super) user: User,
     pub(super) result_dirs: ResultDirs,
     pub(super) containers: StateDir,
+    /// What the node offers, as the daemon has last said.
+    pub(super) memory_bytes: u64,
 }
 
 impl PreparedTask {
@@ -96,7 +98,15 @@ impl PreparedTask {
             let (task, launch) =
                 ContainerTask::new(&host.containers, &spec, &options, (&user, changes), staged);
             let (node_id, weight) = (host.node_id.to_string(), settings.weight);
-            let launch = Launch { node_id, run: start.run, task: start.task, weight, ..launch };
+            let shared_memory_bytes = shared_memory_bytes(&spec, host);
+            let launch = Launch {
+                node_id,
+                run: start.run,
+                task: start.task,
+                weight,
+                shared_memory_bytes,
+                ..launch
+            };
             let all = of_job.chain(pairs(of_daemon));
             let env = match spec.container {
                 // Its image has the defaults.
@@ -160,6 +170,12 @@ impl Warn {
             to,
         })
     }
+}
+
+/// Engines give 64 MB, which the data loaders of PyTorch fill at once. What is used counts towards a limit anyway.
+fn shared_memory_bytes(spec: &Task, host: &Host) -> u64 {
+    let limit = spec.limits.as_ref().map(|limits| limits.memory_bytes).filter(|bytes| *bytes > 0);
+    limit.unwrap_or(host.memory_bytes / 2).max(64 << 20)
 }
 
 /// Tells a plain process of the directories that were staged for it.

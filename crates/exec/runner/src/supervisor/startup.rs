@@ -63,7 +63,14 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     let (listener, socket) = listen(data_dir).map_err(path("listen in"))?;
     log::line(format_args!("serves `{}`, containment {}", data_dir.display(), containment.kind()));
     let (node_id, supervisor_id) = (args.node_id, SupervisorId(uuid::Uuid::new_v4()));
-    let host = Host { node_id, user, result_dirs: ResultDirs::new(data_dir, node_id), containers };
+    let host = Host {
+        node_id,
+        user,
+        result_dirs: ResultDirs::new(data_dir, node_id),
+        containers,
+        memory_bytes: 0,
+        closes_devices: containment.closes_devices(),
+    };
     let identity = Identity { supervisor_id, host };
     let daemon = Daemon::new(listener);
     let event_loop =

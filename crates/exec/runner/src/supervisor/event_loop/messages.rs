@@ -29,7 +29,9 @@ impl EventLoop {
         let version_matches = self.daemon.version_matches();
         match message.kind {
             Some(Request::Greeting(greeting)) => {
-                self.slots.set_capacity(greeting.capacity.unwrap_or_default().into());
+                let capacity = Resources::from(greeting.capacity.unwrap_or_default());
+                self.slots.set_capacity(capacity);
+                self.identity.host.memory_bytes = capacity.memory_bytes;
                 self.cancel_shutdown(greeting.version);
                 self.send_hello(greeting.version);
             }

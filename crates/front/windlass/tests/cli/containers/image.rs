@@ -22,6 +22,16 @@ fn an_image_keeps_the_promises_of_a_process() {
     files_and_results_come_back(&node, TOOL);
     a_stop_ends_all_of_it(&node, TOOL);
     memory_is_limited(&node, TOOL);
+    let shared = |flags: &str| {
+        let kibibytes =
+            done(sh(&node, &format!("{TOOL} {flags}"), "df -k /dev/shm | awk 'END { print $2 }'"));
+        kibibytes.trim().parse::<u64>().unwrap() << 10
+    };
+    let all =
+        node.windlass(&["node", "ls", "--json"]).json()["nodes"][0]["capacity"]["memory_bytes"]
+            .take();
+    assert!(shared("").abs_diff(all.as_u64().unwrap() / 2) < 1 << 20);
+    assert_eq!([shared("--memory-max 200M"), shared("--memory-max 32M")], [200 << 20, 64 << 20]);
     crate::exec::a_command_runs_inside(&node, TOOL);
     crate::by_hand::terminals::a_shell_has_a_real_terminal(&node, TOOL);
     crate::by_hand::ports::a_port_inside_is_reached(&node, TOOL);
