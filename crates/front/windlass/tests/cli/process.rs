@@ -127,7 +127,7 @@ fn nodes_are_selected_by_label_and_name() {
     ] {
         let refused = run(flags);
         let (code, text) = (refused.0.status.code(), refused.to_string());
-        let flag = format!("the job is not valid: {}: ", flags[0]);
+        let flag = format!("the job is not valid: {}", flags[0]);
         assert!(code == Some(125) && text.contains(&flag) && text.contains(expected), "{text}");
     }
 }

@@ -31,7 +31,7 @@ const OTHER_NAMES: [(&str, &str); 20] = [
     ("nodes.names", "--on"),
     ("on_oom", "--on-oom"),
     ("process.terminal", "-it"),
-    ("resources.counted", "--reserve"),
+    ("resources.counted", "--reserve or --gpus"),
     ("warn.to", "--warn-to"),
 ];
 
@@ -145,7 +145,10 @@ mod tests {
     fn errors_of_a_node_name_the_flag() {
         let (less, list) = (ASK_FOR_LESS, "`windlass node ls` lists all nodes");
         check(&[("resources.cpu_milli", "too many")], &format!("--cpus: too many\nhint: {less}"));
-        check(&[("resources.counted", "too many")], &format!("--reserve: too many\nhint: {less}"));
+        check(
+            &[("resources.counted", "too many")],
+            &format!("--reserve or --gpus: too many\nhint: {less}"),
+        );
         check(&[("nodes.names", "no node")], &format!("--on: no node\nhint: {list}"));
         check(&[("process.stdin", "is gone")], "--stdin: is gone");
         check(&[("array", "ends at 9")], "tasks[0].array: ends at 9");

@@ -15,10 +15,15 @@ pub(super) struct LimitArgs {
     /// By default none is reserved.
     #[arg(long, value_name = "SIZE", value_parser = model::text::parse_size, allow_negative_numbers = true)]
     memory: Option<u64>,
-    /// Reserve N of a resource for each element: `gpu=1`, `license=1`
+    /// Reserve N GPUs for each element
     ///
-    /// Nodes find their GPUs, and have other resources if they are started with `up --resource license=4`. `gpu=0.5` is a
-    /// share of one GPU. This can be repeated.
+    /// `0.5` is a share of one.
+    #[arg(long, value_name = "N", value_parser = gpus)]
+    gpus: Option<(String, u64)>,
+    /// Reserve N of a resource for each element: `license=1`
+    ///
+    /// Nodes have such resources if they are started with `up --resource license=4`. `gpu=1` is `--gpus 1`. This can be
+    /// repeated.
     #[arg(long, value_name = "NAME=N", value_parser = Counted::parse_one, hide_short_help = true)]
     reserve: Vec<(String, u64)>,
     /// Kill an element that uses more than SIZE of memory
@@ -63,7 +68,12 @@ impl LimitArgs {
         let default = limits.default_resources();
         task.resources.cpu_milli = self.cpus.unwrap_or(default.cpu_milli);
         task.resources.memory_bytes = self.memory.unwrap_or(default.memory_bytes);
-        task.counted = self.reserve.iter().cloned().collect();
+        let others = self
+            .reserve
+            .iter()
+            .filter(|(name, _)| self.gpus.is_none() || name != model::gpus::NAME);
+        task.counted =
+            others.chain(&self.gpus).filter(|(_, amount)| *amount > 0).cloned().collect();
         task.limits = limits.into();
     }
 
@@ -74,6 +84,15 @@ impl LimitArgs {
                 "`--memory {bytes}` reserves {bytes} bytes; add a unit to the number, as in `512M`"
             )
         })
+    }
+}
+
+fn gpus(text: &str) -> Result<(String, u64), String> {
+    match text {
+        "0" => Ok((model::gpus::NAME.to_owned(), 0)),
+        _ => Counted::parse_one(&format!("gpu={text}")).map_err(|_| {
+            "write a number of GPUs such as `2`, or a share of one such as `0.5`".to_owned()
+        }),
     }
 }
 

@@ -66,7 +66,7 @@ Windlass itself failed. `--help` also explains other flags, Ctrl-C and arrays.";
 const EXAMPLES: &str = "\
 Examples:
   windlass run -- make test
-  windlass run -it --cpus 4 -- bash
+  windlass run -it --gpus 1 -- bash
   windlass run --array 1-100%8 --cpus 0.5 -- sh -c 'echo $WINDLASS_INDEX'
   windlass run --matrix lr=0.1,0.01 --matrix seed=1,2 -- ./train {lr} {seed}
   windlass run --each-line hosts.txt --replace {} -- ping -c1 {}
