@@ -30,6 +30,7 @@ pub(crate) fn attempt(index: u32) -> Attempt {
 pub(crate) fn start(task: &TaskSpec, indices: RangeInclusive<u32>) -> Start {
     let element = |index| AssignedElement { index, attempt: 1, item: None };
     Start {
+        closed: None,
         user: None,
         epoch: 1,
         seq: u64::from(*indices.start()),

@@ -18,6 +18,10 @@ pub struct Gpus {
     pub is_amd: bool,
     /// How CUDA numbers them, if not by their place on the bus as NVIDIA's other tools do.
     pub order: Option<String>,
+    /// Whether tasks get only those that they have reserved.
+    pub are_closed: bool,
+    /// The major and minor number of the device file of each; empty if they are not known for all.
+    pub devices: Vec<(u32, u32)>,
 }
 
 impl Gpus {
@@ -38,6 +42,24 @@ impl Gpus {
         let order = ("CUDA_DEVICE_ORDER", self.order.as_deref().unwrap_or("PCI_BUS_ID"));
         owned(all.into_iter().chain((!self.is_amd).then_some(order)))
     }
+
+    /// What replaces some of them for a task that can open only its own `count` device files.
+    pub fn among_own(count: usize) -> Vec<Variable> {
+        let from_zero = (0..count).map(|at| at.to_string()).collect::<Vec<_>>().join(",");
+        let all =
+            [("ROCR_VISIBLE_DEVICES", from_zero.as_str()), ("CUDA_VISIBLE_DEVICES", &from_zero)];
+        owned(all.into_iter().filter(|_| count > 0))
+    }
+
+    /// The variables of a task that is to see none. ROCr takes an empty list for all, and NVIDIA's runtime for
+    /// containers gives an image all that its variable asks for.
+    pub fn none() -> Vec<Variable> {
+        owned([
+            ("CUDA_VISIBLE_DEVICES", ""),
+            ("ROCR_VISIBLE_DEVICES", "-1"),
+            ("NVIDIA_VISIBLE_DEVICES", "void"),
+        ])
+    }
 }
 
 #[cfg(test)]
@@ -52,7 +74,8 @@ mod tests {
         assert_eq!(told(Gpus::default()), ["1,2", "1,2", "1,2", "nvidia", "PCI_BUS_ID"]);
         assert_eq!(told(Gpus { is_amd: true, ..Gpus::default() }), ["1,2", "1,2", "0,1", "amd"]);
         let ids = ["3", "5", "GPU-8f"].map(str::to_owned).to_vec();
-        let chosen = Gpus { ids, is_amd: false, order: Some("FASTEST_FIRST".to_owned()) };
+        let chosen =
+            Gpus { ids, is_amd: false, order: Some("FASTEST_FIRST".to_owned()), ..Gpus::default() };
         assert_eq!(told(chosen)[2..], ["5,GPU-8f", "nvidia", "FASTEST_FIRST"]);
     }
 }

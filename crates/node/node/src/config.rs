@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 
 use model::{Counted, Resources, Retention, level};
 use node_base::info::Info;
-use node_worker::hardware::{gpus, tasks_max, usable_capacity};
-
-use crate::etcd::EtcdSettings;
 use node_cluster::ClusterConfig;
 use node_cluster::identity::NodeIdentity;
 use node_cluster::leader_hook::HookConfig;
+use node_worker::hardware::{gpus, tasks_max, usable_capacity};
+
+use crate::etcd::EtcdSettings;
 
 /// Configuration of a node.
 #[derive(Clone, Debug)]
@@ -27,6 +27,8 @@ pub struct Config {
     pub counted: Counted,
     /// Where GPUs are looked for; `None` if `counted` says how many there are.
     pub device_dir: Option<PathBuf>,
+    /// Whether tasks get only the GPUs that they have reserved.
+    pub closes_gpus: bool,
     /// The socket of the container engine, if the node has one.
     pub container_engine: Option<PathBuf>,
     /// A CRIU that has passed its trial.
@@ -78,7 +80,17 @@ impl Config {
 
     /// Describes a node that starts with this identity.
     pub(crate) fn info(&self, data_dir: &Path, this_node: &NodeIdentity) -> Info {
-        let (gpus, counted) = gpus::offered(self.counted.clone(), self.device_dir.as_deref());
+        let (mut gpus, counted) = gpus::offered(self.counted.clone(), self.device_dir.as_deref());
+        gpus.are_closed = self.closes_gpus;
+        let has_gpus = counted.get(model::gpus::NAME) > 0;
+        if self.closes_gpus
+            && has_gpus
+            && (gpus.devices.is_empty() || !rustix::process::geteuid().is_root())
+        {
+            tracing::warn!(
+                "GPUs are closed only by variables: their device files can be closed by root, for whole GPUs that the node has found itself"
+            );
+        }
         Info {
             node: this_node.node(),
             name: self.name.clone(),

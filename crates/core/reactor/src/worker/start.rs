@@ -3,7 +3,8 @@
 use model::GpuSet;
 use proto::job::Variable;
 use proto::session::Assignment;
-use proto::supervisor::Start;
+use proto::supervisor::{ClosedGpus, Device, Start};
+use task_variables::gpus::Gpus;
 
 use super::config::Config;
 
@@ -12,7 +13,10 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
     let mut env = task_variables::of_run(&assignment.job_name, assignment.run, task, &config.name);
     if assignment.gpus != 0 {
         env.extend(config.gpus.variables(GpuSet(assignment.gpus).iter()));
+    } else if config.gpus.are_closed {
+        env.extend(Gpus::none());
     }
+    let closed = config.gpus.are_closed.then(|| closed(&config.gpus, GpuSet(assignment.gpus)));
     let mut spec = assignment.spec;
     if let Some(spec) = spec.as_mut().filter(|spec| spec.calls_node()) {
         let shell = task_variables::gang::remote_shell(&config.children_env);
@@ -32,10 +36,23 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
         task: assignment.task,
         items: assignment.items,
         fence: assignment.fence,
-        env: env.into_iter().map(|(name, value)| Variable { name, value }).collect(),
+        env: variables(env),
         run_as: assignment.run_as,
         stdin: assignment.stdin,
         user: None,
+        closed,
         spec,
     }
+}
+
+fn closed(gpus: &Gpus, own: GpuSet) -> ClosedGpus {
+    let others = gpus.devices.iter().enumerate().filter(|(at, _)| own.iter().all(|own| own != *at));
+    ClosedGpus {
+        devices: others.map(|(_, &(major, minor))| Device { major, minor }).collect(),
+        env: variables(Gpus::among_own(own.iter().count())),
+    }
+}
+
+fn variables(all: Vec<task_variables::Variable>) -> Vec<Variable> {
+    all.into_iter().map(|(name, value)| Variable { name, value }).collect()
 }

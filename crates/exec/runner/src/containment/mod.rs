@@ -11,6 +11,7 @@
 //! cgroup, or a parent that has not reaped it, keeps its pid from being reused.
 
 mod cgroupfs;
+mod devices;
 mod kind;
 mod limits;
 mod mounts;
@@ -137,6 +138,11 @@ impl Containment {
         self.limiter.enforcement()
     }
 
+    /// Whether it closes the devices that settings name.
+    pub fn closes_devices(&self) -> bool {
+        self.kind() == Kind::V2 && devices::can_close()
+    }
+
     /// An empty tree for an attempt, and the cgroups that limit it.
     pub fn take(&mut self, settings: &Settings) -> io::Result<(Tree, ResourceGroup)> {
         let (tree, mut group) = match self.idle.iter().rposition(|(_, group)| group.has(settings)) {
@@ -161,7 +167,7 @@ impl Containment {
         self.made += 1;
         let name = self.made.to_string();
         let tree = match &self.cgroups {
-            Cgroups::V2(cgroups) => Tree::V2(cgroups.make(&name)?),
+            Cgroups::V2(cgroups) => Tree::V2(cgroups.make(&name, &settings.closed_devices)?),
             Cgroups::V1(cgroups) => Tree::V1(cgroups.make(&name)?),
             Cgroups::Weak => Tree::Weak(weak::Tree::new(self.node_id)),
         };

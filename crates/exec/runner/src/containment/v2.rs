@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::OFlags;
 
 use super::kind::{Error, Kind};
-use super::{cgroupfs, nested_cgroups};
+use super::{cgroupfs, devices, nested_cgroups};
 use crate::spawn::{CgroupEntry, Pid};
 
 /// The cgroups of a node.
@@ -40,8 +40,19 @@ impl Cgroups {
         &self.base
     }
 
-    pub(super) fn make(&self, name: &str) -> io::Result<AttemptCgroup> {
-        AttemptCgroup::make(self.base.join(name), self.clones_into_cgroup)
+    pub(super) fn make(
+        &self,
+        name: &str,
+        closed_devices: &[(u32, u32)],
+    ) -> io::Result<AttemptCgroup> {
+        let cgroup = AttemptCgroup::make(self.base.join(name), self.clones_into_cgroup)?;
+        if !closed_devices.is_empty()
+            && let Err(error) = devices::close(cgroup.dir.as_fd(), closed_devices)
+        {
+            cgroup.remove();
+            return Err(error);
+        }
+        Ok(cgroup)
     }
 
     pub(super) fn close(self) {

@@ -8,7 +8,7 @@ use model::{
 };
 use prost::Message;
 use proto::job::{Runner, Task, Variable};
-use proto::supervisor::{Launch, Prologue, Staged, Start};
+use proto::supervisor::{ClosedGpus, Launch, Prologue, Staged, Start};
 use sha2::{Digest, Sha256};
 
 use super::contained::ContainerTask;
@@ -65,6 +65,7 @@ pub(super) struct Host {
     pub(super) containers: StateDir,
     /// What the node offers, as the daemon has last said.
     pub(super) memory_bytes: u64,
+    pub(super) closes_devices: bool,
 }
 
 impl PreparedTask {
@@ -90,6 +91,9 @@ impl PreparedTask {
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
         let (fence, mut container) = (Fence(start.fence), None);
         let (of_job, mut of_daemon) = (pairs(std::mem::take(&mut spec.env)), start.env);
+        // An engine gives its container only its own.
+        let closed = start.closed.filter(|_| host.closes_devices && staged.engine.is_empty());
+        close_gpus(closed.unwrap_or_default(), &mut settings, &mut of_daemon);
         let of_job = prologue::take_exported(&mut of_daemon).into_iter().chain(of_job);
         let checkpoint = spec.checkpoint.as_deref().map(Checkpoint::from);
         let merge =
@@ -169,6 +173,18 @@ impl Warn {
             before_us,
             to,
         })
+    }
+}
+
+fn close_gpus(
+    ClosedGpus { devices, env }: ClosedGpus,
+    settings: &mut Settings,
+    of_daemon: &mut Vec<Variable>,
+) {
+    if !devices.is_empty() {
+        settings.closed_devices =
+            devices.iter().map(|device| (device.major, device.minor)).collect();
+        of_daemon.extend(env);
     }
 }
 

@@ -239,6 +239,7 @@ impl Node {
         let seq = self.seq;
         self.seq += indices.len() as u64;
         Start {
+            closed: None,
             user: None,
             epoch: self.epoch,
             seq,

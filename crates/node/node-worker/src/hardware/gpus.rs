@@ -1,6 +1,7 @@
 //! Finds the GPUs of the machine, without loading a library of their makers.
 
 use std::fs;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -35,7 +36,11 @@ pub fn offered(mut counted: Counted, device_dir: Option<&Path>) -> (Gpus, Counte
     let may_have_nvidia =
         device_dir == Some(Path::new("/dev")) || !numbered(dir, "nvidia").is_empty();
     let listed = if may_have_nvidia { ask_nvidia() } else { String::new() };
-    let (gpus, count) = choose(&find(dir, &listed), |name| std::env::var(name).ok());
+    let (mut gpus, count) = choose(&find(dir, &listed), |name| std::env::var(name).ok());
+    // A slice or a choice by UUID names no device file.
+    if gpus.ids.is_empty() {
+        gpus.devices = devices(dir, gpus.is_amd);
+    }
     if device_dir.is_some() {
         let amount = (count as u64).min(gpus::MAX) * gpus::WHOLE;
         counted.add(&[(gpus::NAME.to_owned(), amount)].into_iter().collect());
@@ -60,7 +65,7 @@ fn choose(found: &Found, variable: impl Fn(&str) -> Option<String>) -> (Gpus, us
         let slices = ids.iter().filter(|id| *count > 0 && id.starts_with("MIG-")).count();
         ids.len().min(count + slices)
     });
-    (Gpus { ids: ids.unwrap_or_default(), is_amd: *is_amd, order }, count)
+    (Gpus { ids: ids.unwrap_or_default(), is_amd: *is_amd, order, ..Gpus::default() }, count)
 }
 
 /// What tasks can be given of the GPU with this number or UUID: its slices, or itself.
@@ -87,7 +92,7 @@ fn find(dir: &Path, listed: &str) -> Found {
     let count =
         Some(numbered(dir, "nvidia").len()).filter(|count| *count > 0).unwrap_or(cards.len());
     if count == 0 {
-        let count = count_amd(dir);
+        let count = amd_files(dir).len();
         return Found { count, is_amd: count > 0, divided: Vec::new() };
     }
     if cards.iter().all(|card| card.slices.is_empty()) {
@@ -114,10 +119,10 @@ fn cards(listed: &str) -> Vec<Card> {
 }
 
 /// An MI300 has a render node for each of the eight partitions that it could have. The topology lists those that it has.
-fn count_amd(dir: &Path) -> usize {
+fn amd_files(dir: &Path) -> Vec<String> {
     // Only with `kfd` can AMD's GPUs compute.
     if !dir.join("kfd").exists() {
-        return 0;
+        return Vec::new();
     }
     let (mut renders, classes) = (numbered(&dir.join("dri"), "renderD"), dir.join("../sys/class"));
     if let Ok(nodes) = fs::read_dir(classes.join("kfd/kfd/topology/nodes")) {
@@ -127,22 +132,69 @@ fn count_amd(dir: &Path) -> usize {
             get("simd_count ").filter(|count| *count != "0")?;
             Some(format!("renderD{}", get("drm_render_minor ")?))
         };
-        return nodes.flatten().filter_map(render).filter(|name| renders.contains(name)).count();
+        let mut nodes: Vec<_> = nodes.flatten().collect();
+        nodes.sort_by_key(|node| (node.file_name().len(), node.file_name()));
+        return nodes
+            .into_iter()
+            .filter_map(render)
+            .filter(|name| renders.contains(name))
+            .collect();
     }
     if classes.exists() {
         let vendor =
             |name: &str| fs::read_to_string(classes.join(format!("drm/{name}/device/vendor")));
         renders.retain(|name| vendor(name).is_ok_and(|vendor| vendor.trim() == AMD));
     }
-    renders.len()
+    renders
 }
 
-/// The names in a directory that consist of `prefix` and a number.
+/// Those of NVIDIA in the order of the bus, which the names of the driver's directories have.
+fn nvidia_files(dir: &Path) -> Vec<String> {
+    let cards =
+        fs::read_dir(dir.join("../proc/driver/nvidia/gpus")).into_iter().flatten().flatten();
+    let mut cards: Vec<_> = cards.map(|card| card.path()).collect();
+    cards.sort();
+    let file = |card: &std::path::PathBuf| {
+        let text = fs::read_to_string(card.join("information")).ok()?;
+        Some(format!(
+            "nvidia{}",
+            text.lines().find_map(|line| line.strip_prefix("Device Minor:"))?.trim()
+        ))
+    };
+    let (mut files, by_bus) =
+        (numbered(dir, "nvidia"), Vec::from_iter(cards.iter().filter_map(file)));
+    files.sort_by_key(|name| by_bus.iter().position(|own| own == name));
+    files
+}
+
+/// The numbers of the device file of each GPU; empty unless all are devices.
+fn devices(dir: &Path, is_amd: bool) -> Vec<(u32, u32)> {
+    let (files, dir) = if is_amd {
+        (amd_files(dir), dir.join("dri"))
+    } else {
+        (nvidia_files(dir), dir.to_owned())
+    };
+    let numbers = |name: &String| {
+        let device = fs::metadata(dir.join(name))
+            .ok()
+            .filter(|file| file.file_type().is_char_device())?
+            .rdev();
+        Some((rustix::fs::major(device), rustix::fs::minor(device)))
+    };
+    files.iter().map(numbers).collect::<Option<_>>().unwrap_or_default()
+}
+
+/// The names in a directory that consist of `prefix` and a number, in the order of that.
 fn numbered(dir: &Path, prefix: &str) -> Vec<String> {
     let names = fs::read_dir(dir).into_iter().flatten().flatten();
     let is_numbered =
         |name: &String| name.strip_prefix(prefix).is_some_and(|rest| rest.parse::<u32>().is_ok());
-    names.filter_map(|entry| entry.file_name().into_string().ok()).filter(is_numbered).collect()
+    let mut names: Vec<_> = names
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .filter(is_numbered)
+        .collect();
+    names.sort_by_key(|name| (name.len(), name.clone()));
+    names
 }
 
 /// What `nvidia-smi -L` prints.

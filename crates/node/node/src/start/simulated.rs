@@ -202,6 +202,7 @@ fn config(setup: &Setup) -> Config {
         lease_ms: LEASE_MS,
         feed: None,
         device_dir: None,
+        closes_gpus: false,
     }
 }
 

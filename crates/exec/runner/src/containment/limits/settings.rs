@@ -21,6 +21,8 @@ pub struct Settings {
     pub(super) limits: Limits,
     /// Its share of contended CPUs, in thousandths of that of one process.
     pub weight: u64,
+    /// The character devices that it must not open, by their major and minor numbers.
+    pub closed_devices: Vec<(u32, u32)>,
 }
 
 /// A file of a cgroup and its value. A kernel may lack those that are not `is_needed`.
@@ -33,7 +35,7 @@ pub(super) struct Write {
 impl Default for Settings {
     /// Those of a task that reserves one CPU.
     fn default() -> Settings {
-        Settings { limits: Limits::default(), weight: 1000 }
+        Settings { limits: Limits::default(), weight: 1000, closed_devices: Vec::new() }
     }
 }
 
@@ -50,7 +52,7 @@ impl Settings {
         }
         // A task that reserves nothing, as from a crontab, counts as one process.
         let reserved = if reserved_cpu_milli == 0 { 1000 } else { reserved_cpu_milli };
-        Ok(Settings { limits, weight: weight(reserved, nice) })
+        Ok(Settings { limits, weight: weight(reserved, nice), ..Settings::default() })
     }
 
     /// Whether an attempt needs a cgroup of this controller. Memory is measured, and CPUs are

@@ -89,6 +89,11 @@ pub(crate) struct Args {
     /// Look for the device files of GPUs in DIR
     #[arg(long, value_name = "DIR", default_value = "/dev", hide_short_help = true)]
     device_dir: PathBuf,
+    /// Close GPUs to tasks that have not reserved them
+    ///
+    /// Their variables name no GPU. A node that runs as root with cgroup v2 also closes the device files.
+    #[arg(long, hide_short_help = true)]
+    close_gpus: bool,
     #[command(flatten)]
     runtimes: RuntimeArgs,
     /// Set the lease of nodes to TIME, from 1s to 10m (default: 30s)
@@ -251,6 +256,7 @@ impl Args {
                 .iter()
                 .all(|(name, _)| name != gpus::NAME)
                 .then(|| self.device_dir.clone()),
+            closes_gpus: self.close_gpus,
             exe,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             storage: self.storage_config(),

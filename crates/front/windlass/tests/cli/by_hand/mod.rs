@@ -1,4 +1,5 @@
-//! Working by hand: tasks at a terminal, and their ports.
+//! Working by hand: tasks at a terminal, their ports, and their GPUs.
 
+mod gpus;
 pub(crate) mod ports;
 pub(crate) mod terminals;
