@@ -67,11 +67,19 @@ pub struct Run {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schema(required = false)]
     pub details_hidden: bool,
+    /// The GPUs that its placed elements hold, in thousandths; left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gpu_milli: Option<u64>,
+    /// The most GPUs that one of its queued elements or gangs needs, in thousandths; left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gpu_milli_needed: Option<u64>,
 }
 
 impl From<&api::RunSummary> for Run {
     fn from(run: &api::RunSummary) -> Run {
         Run {
+            gpu_milli: Some(run.gpu_milli).filter(|milli| *milli > 0),
+            gpu_milli_needed: Some(run.gpu_milli_needed).filter(|milli| *milli > 0),
             run: run.run,
             name: text(&run.name),
             labels: (run.labels.iter())

@@ -159,11 +159,14 @@ pub struct Holder {
     pub elements: u64,
     /// Their total resources.
     pub reserved: Option<Resources>,
+    /// The owner of the run.
+    pub owner: String,
 }
 
 impl From<&api::Holder> for Holder {
     fn from(holder: &api::Holder) -> Holder {
         Holder {
+            owner: holder.owner.clone(),
             run: holder.run,
             name: text(&holder.name),
             elements: holder.elements,

@@ -86,6 +86,8 @@ impl Outline for api::RunSummary {
             running_tasks: self.running_tasks,
             awaiting_approval: self.awaiting_approval,
             awaiting_retry: self.awaiting_retry,
+            gpu_milli: self.gpu_milli,
+            gpu_milli_needed: self.gpu_milli_needed,
             details_hidden: true,
             ..Default::default()
         }

@@ -197,7 +197,17 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> 
     let state = TaskState::overall(counts.keys().copied()).of_run();
     let has_children = run.graph.as_ref().is_some_and(|graph| !graph.children.live().is_empty());
     let is_idle = state.is_final() || state == TaskState::Queued;
+    let gpus = || {
+        spec.tasks
+            .iter()
+            .zip(run.tasks.iter())
+            .map(|(spec, task)| (spec.counted.get(model::gpus::NAME), spec, task))
+    };
+    let needed =
+        gpus().filter(|(.., task)| task.waiting() > 0).map(|(each, spec, _)| each * spec.at_once());
     RunSummary {
+        gpu_milli: gpus().map(|(each, _, task)| each * task.live.len() as u64).sum(),
+        gpu_milli_needed: needed.max().unwrap_or(0),
         tasks: spec.tasks.len() as u64,
         running_tasks: names(&|task| {
             spec.tasks.len() > 1 && !run.tasks[task as usize].live.is_empty()

@@ -115,6 +115,8 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
     ];
     let some_failed = runs.iter().any(some_have_failed);
     columns.extend(some_failed.then_some(("FAILED", Align::Right)));
+    let some_gpus = runs.iter().any(has_gpus);
+    columns.extend(some_gpus.then_some(("GPUS", Align::Right)));
     columns.push(("COMMAND", Align::Left));
     let mut table = Table::new(&columns).with_state_column(2);
     let names = name_width(screen_width());
@@ -131,6 +133,7 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
             took(run, now_ms),
         ];
         cells.extend(some_failed.then(|| failures(run)));
+        cells.extend(some_gpus.then(|| gpus(run)));
         cells.push(command(run));
         table.row(cells);
     }
@@ -170,6 +173,20 @@ pub(crate) fn command(run: &RunSummary) -> String {
         _ if !parts.is_empty() => parts.join("; "),
         0 | 1 => run.command.clone(),
         tasks => format!("{tasks} tasks"),
+    }
+}
+
+pub(crate) fn has_gpus(run: &RunSummary) -> bool {
+    run.gpu_milli > 0 || run.gpu_milli_needed > 0
+}
+
+/// The GPUs that it holds, or else needs, as a table cell.
+pub(crate) fn gpus(run: &RunSummary) -> String {
+    let shown = |milli| model::counted::shown_amount(model::gpus::NAME, milli);
+    match (run.gpu_milli, run.gpu_milli_needed) {
+        (0, 0) => "-".to_owned(),
+        (0, needed) => format!("needs {}", shown(needed)),
+        (held, _) => shown(held),
     }
 }
 

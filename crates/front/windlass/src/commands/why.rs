@@ -226,7 +226,9 @@ fn held(holder: &Holder) -> String {
         many => format!("{many} elements"),
     };
     let reserved = Resources::from(&reserved);
-    format!("run {}{name}: {elements} with {reserved}{counted}", holder.run)
+    let owner =
+        if holder.owner.is_empty() { String::new() } else { format!(" of {}", holder.owner) };
+    format!("run {}{name}{owner}: {elements} with {reserved}{counted}", holder.run)
 }
 
 fn usual(usual: &Usual) -> String {
@@ -265,6 +267,7 @@ mod tests {
         let reserved = Resources { cpu_milli: 2_000, memory_bytes: 512 << 20 };
         let counted = [("gpu".to_owned(), 1)].into_iter().collect();
         let holder = Holder {
+            owner: "ann".into(),
             run: 811,
             name: "nightly".into(),
             elements: 2,
@@ -303,7 +306,8 @@ mod tests {
         insta::assert_snapshot!(shown(&why, 80), @r"
         812/main[1,3,5,7,9,11,…]  queued, 8 elements for 1m 0s
           - node n1 has too little free: cpus (it wants 2, 1 of 2 are free)
-              held by run 811 (nightly): 2 elements with cpus 2, memory 512 MiB, gpu 1
+              held by run 811 (nightly) of ann: 2 elements with cpus 2, memory 512 MiB,
+                      gpu 1
             change: one of those that hold the room ends or is canceled, or it is
                     submitted again with less
           - 1 element that is placed on node n1 ahead of room gets it first

@@ -47,7 +47,7 @@ fn why_explains_queued_running_and_ended_runs() {
     assert!(shown.starts_with("2/main  queued for "), "{shown}");
     for words in [
         "node alpha has too little free: cpus (it wants 1, 0 of 4 are free)",
-        "held by run 1 (hold): 1 element",
+        "held by run 1 (hold) of ann: 1 element",
     ] {
         assert!(shown.contains(words), "{shown}");
     }

@@ -130,6 +130,16 @@ impl Gauges {
         let cpus = |milli: u64| milli as f64 / 1e3;
         out.float("cpus", "CPUs that the nodes offer", cpus(capacity))?;
         out.float("cpus_reserved", "CPUs that placed elements reserve", cpus(reserved))?;
+        let gpus = |of: fn(&state_machine::Node) -> &model::Counted| {
+            let milli = view.state.nodes().values().map(|node| of(node).get(model::gpus::NAME));
+            milli.sum::<u64>() as f64 / 1e3
+        };
+        out.float("gpus", "GPUs that the nodes offer", gpus(|node| &node.counted))?;
+        out.float(
+            "gpus_reserved",
+            "GPUs that placed elements reserve",
+            gpus(|node| &node.counted_in_use),
+        )?;
         out.gauge("memory_bytes", "Memory that the nodes offer", memory)?;
         let help = "Memory that placed elements reserve";
         out.gauge("memory_reserved_bytes", help, memory_reserved)

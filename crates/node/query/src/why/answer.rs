@@ -76,6 +76,8 @@ pub struct Holder {
     pub elements: u64,
     /// Their total resources.
     pub reserved: Amounts,
+    /// Its owner.
+    pub owner: String,
 }
 
 /// Formats a count, such as `1 element` or `12 elements`.

@@ -53,9 +53,13 @@ pub(super) fn among<'a>(
                 last.elements += elements;
                 last.reserved.add(&reserved);
             }
-            None => {
-                holders.push(Holder { run: id, name: run.spec.name.clone(), elements, reserved })
-            }
+            None => holders.push(Holder {
+                run: id,
+                name: run.spec.name.clone(),
+                owner: run.spec.owner.clone(),
+                elements,
+                reserved,
+            }),
         }
     }
     holders.sort_by_key(|holder| (Reverse(size(&holder.reserved)), holder.run));

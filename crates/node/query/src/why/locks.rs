@@ -53,5 +53,11 @@ fn holder(state: &State, id: RunId, lock: &str) -> Option<Holder> {
         elements += task.live.len() as u64;
         reserved.add(&spec.amounts().times(task.live.len() as u64));
     }
-    Some(Holder { run: id, name: run.spec.name.clone(), elements, reserved })
+    Some(Holder {
+        run: id,
+        name: run.spec.name.clone(),
+        owner: run.spec.owner.clone(),
+        elements,
+        reserved,
+    })
 }

@@ -26,6 +26,7 @@ pub(super) fn why(why: query::Why) -> api::Why {
 
 fn reason(reason: query::Reason) -> api::Reason {
     let holder = |holder: query::Holder| api::Holder {
+        owner: holder.owner,
         run: holder.run.0,
         name: holder.name,
         elements: holder.elements,

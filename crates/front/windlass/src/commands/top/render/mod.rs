@@ -50,7 +50,9 @@ fn header(state: &State) -> Line<'_> {
         (None, None) => spans.push(Span::raw(format!("asking the node at {}", state.addr))),
         (None, Some(snapshot)) => {
             let server = &snapshot.server;
-            let (running, queued) = (server.tasks_running, server.tasks_queued);
+            let running: u64 =
+                state.snapshot.iter().flat_map(|all| &all.nodes).map(|node| node.running).sum();
+            let queued = server.tasks_queued;
             spans.push(Span::raw(format!(
                 "{} at {}   {running} running   {queued} queued",
                 server.node_name, state.addr

@@ -1,6 +1,6 @@
 //! The main view: nodes, and the runs below them.
 
-use model::text;
+use model::{Counted, text};
 use proto::api::{NodeStatus, RunSummary};
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Alignment, Constraint, Layout, Rect};
@@ -40,18 +40,27 @@ fn node(node: &NodeStatus, room: usize, bars: bool) -> Line<'_> {
     name.push_str(&" ".repeat(room.saturating_sub(width(&name)) + 2));
     let has = node.capacity.clone().unwrap_or_default();
     let taken = node.reserved.clone().unwrap_or_default();
-    let free = has.cpu_milli.saturating_sub(taken.cpu_milli);
-    let full = (BAR as u64 * taken.cpu_milli).checked_div(free + taken.cpu_milli).unwrap_or(0);
-    let full = usize::try_from(full).unwrap_or(BAR).min(BAR);
-    let bar = match bars {
-        true => format!("[{}{}] ", "#".repeat(full), " ".repeat(BAR - full)),
-        false => String::new(),
+    let bar = |taken: u64, has: u64| {
+        let full = (BAR as u64 * taken).checked_div(has.max(taken)).unwrap_or(0) as usize;
+        if bars {
+            format!("[{}{}] ", "#".repeat(full), " ".repeat(BAR - full))
+        } else {
+            String::new()
+        }
+    };
+    let gpus = match [&taken, &has].map(|of| Counted::from(of).get(model::gpus::NAME)) {
+        [_, 0] => String::new(),
+        // Thousandths, as those of CPUs.
+        [taken, has] => {
+            format!("  gpus {}{}/{}", bar(taken, has), text::cpus(taken), text::cpus(has))
+        }
     };
     Line::from(vec![
         Span::styled(name, Modifier::BOLD),
         state_span(&node.state),
         Span::raw(format!(
-            "  cpus {bar}{}/{}  memory {}/{}  running {}  waiting {}",
+            "  cpus {}{}/{}{gpus}  memory {}/{}  running {}  waiting {}",
+            bar(taken.cpu_milli, has.cpu_milli),
             text::cpus(taken.cpu_milli),
             text::cpus(has.cpu_milli),
             text::size(taken.memory_bytes),
@@ -87,11 +96,14 @@ fn runs(state: &State, area: Rect, buffer: &mut Buffer) {
         right("TOOK".into()),
     ];
     head.extend(some_failed.then(|| right(FAILED.into())));
+    let has_gpus = shown.iter().any(|run| ps::has_gpus(run));
+    head.extend(has_gpus.then(|| right("GPUS".into())));
     let has_owners = are_several(shown.iter().map(|run| &run.owner));
     head.extend(has_owners.then(|| Cell::from("OWNER")));
     head.push(Cell::from(title));
     let names = name_width(usize::from(area.width));
-    let rows = shown.iter().map(|run| row(run, names, state.now_ms, (some_failed, has_owners)));
+    let rows =
+        shown.iter().map(|run| row(run, names, state.now_ms, (some_failed, has_gpus, has_owners)));
     let widest = |cell: &dyn Fn(&RunSummary) -> String, head: &str| {
         let widths = shown.iter().map(|run| width(&cell(run)));
         Constraint::Length(widths.max().unwrap_or(0).max(head.len()) as u16)
@@ -104,6 +116,7 @@ fn runs(state: &State, area: Rect, buffer: &mut Buffer) {
         Constraint::Length(8),
     ];
     widths.extend(some_failed.then(|| widest(&ps::failures, FAILED)));
+    widths.extend(has_gpus.then(|| widest(&ps::gpus, "GPUS")));
     widths.extend(has_owners.then(|| widest(&|run| printable(&run.owner), "OWNER")));
     widths.push(Constraint::Fill(1));
     let table = Table::new(rows, widths)
@@ -117,7 +130,7 @@ fn row(
     run: &RunSummary,
     names: usize,
     now_ms: u64,
-    (some_failed, has_owners): (bool, bool),
+    (some_failed, has_gpus, has_owners): (bool, bool, bool),
 ) -> Row<'_> {
     let right = |text: String| Cell::from(Line::from(text).alignment(Alignment::Right));
     let mut cells = vec![
@@ -128,6 +141,7 @@ fn row(
         right(ps::took(run, now_ms)),
     ];
     cells.extend(some_failed.then(|| right(ps::failures(run))));
+    cells.extend(has_gpus.then(|| right(ps::gpus(run))));
     cells.extend(has_owners.then(|| Cell::from(printable(&run.owner))));
     cells.push(Cell::from(printable(&crate::commands::ps::command(run))));
     Row::new(cells)
