@@ -149,8 +149,8 @@ pub use sharing::{
 pub use signal::{Requeue, Signal, SignalTarget};
 pub use simulation::{SimulatedFigures, Simulation};
 pub use summary::{
-    ElementMap, FailingJob, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, Span,
-    TaskSpans, Timeline, WaitingApproval,
+    ElementMap, FailingJob, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, QueuedTask,
+    Span, TaskSpans, Timeline, WaitingApproval,
 };
 pub use task::Task;
 pub use token::{CreateToken, CreatedToken, Revoke, RevokedToken, RotateToken, Token, Tokens};

@@ -95,4 +95,6 @@ pub struct ChangedFiles {
 pub struct UsageSeries {
     /// The hours of CPUs in each period, by owner.
     pub cpu_hours_reserved: BTreeMap<String, Vec<f64>>,
+    /// The same for GPUs, of the owners who have reserved any.
+    pub gpu_hours_reserved: BTreeMap<String, Vec<f64>>,
 }

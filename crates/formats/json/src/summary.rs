@@ -100,6 +100,8 @@ pub struct Queue {
     pub reserved_nodes: Vec<String>,
     /// `false` if more is queued: there are at most 100 groups, of the oldest 250,000 tasks.
     pub complete: bool,
+    /// The first 200 tasks that wait: the highest priority first, then the oldest, and what is held last.
+    pub tasks: Vec<QueuedTask>,
 }
 
 /// Queued elements that ask for the same.
@@ -213,4 +215,29 @@ pub struct Origin {
 pub struct Plan {
     /// One entry for each of its tasks.
     pub tasks: Vec<TaskNodes>,
+}
+
+/// The queued elements of one task.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct QueuedTask {
+    /// Its run.
+    pub run: u64,
+    /// The name of its job; `null` if it has none.
+    pub name: Option<String>,
+    /// Its own name.
+    pub task: String,
+    /// The owner of the run.
+    pub owner: String,
+    /// What each element asks for.
+    pub resources: Resources,
+    /// The size of its gang; `null` if it is none.
+    pub gang: Option<u32>,
+    /// Its priority.
+    pub priority: u32,
+    /// Whether its run is held.
+    pub held: bool,
+    /// The number of its queued elements.
+    pub elements: u64,
+    /// Since when they have waited.
+    pub since: String,
 }

@@ -10,6 +10,8 @@ export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "
 export const words = (name) => (name === "approval" ? "needs approval" : name.replaceAll("_", " "));
 export const sum = (numbers) => numbers.reduce((total, one) => total + one, 0);
 export const cpus = (milli) => `${number(milli / 1000)} CPU${milli === 1000 ? "" : "s"}`;
+export const gpus = (milli) => `${number(milli / 1000)} GPU${milli === 1000 ? "" : "s"}`;
+export const gpuMilli = (amounts) => amounts?.counted?.gpu_milli ?? 0;
 export const cause = ({ actor, reason }) => (reason ? `${actor}: ${reason}` : actor);
 
 export const jobId = ({ namespace, name }) =>
@@ -78,7 +80,7 @@ export function time(instant) {
 
 export function resources({ cpu_milli, memory_bytes, counted = {} }) {
   const others = Object.entries(counted).map(([name, amount]) =>
-    name === "gpu_milli" ? `${amount / 1000} gpu` : `${number(amount)} ${name}`,
+    name === "gpu_milli" ? gpus(amount) : `${number(amount)} ${name}`,
   );
   return [cpu_milli !== undefined && cpus(cpu_milli), memory_bytes && bytes(memory_bytes), ...others]
     .filter(Boolean)

@@ -1,6 +1,6 @@
 // How full a node is: by what is reserved, and by what is measured.
 
-import { bytes, number } from "../lib/format.js";
+import { bytes, gpuMilli, number } from "../lib/format.js";
 import { html } from "../vendor/preact.js";
 
 /** The load of a node changes unannounced. */
@@ -13,8 +13,18 @@ export const Meter = ({ used, all, text }) => html`<span class="counts">
 
 const cores = (milli) => number(Math.round(milli / 100) / 10);
 
-/** Pairs of a name and what shows it for a node. */
-export const ROOM = [
+const GPUS = [
+  "GPUs reserved",
+  ({ reserved, capacity }) => {
+    const [used, all] = [reserved, capacity].map(gpuMilli);
+    return all > 0 && Meter({ used, all, text: `${number(used / 1000)} of ${number(all / 1000)}` });
+  },
+];
+
+/** Pairs of a name and what shows it for one of these nodes. */
+export const roomOf = (nodes) => (nodes.some(({ capacity }) => gpuMilli(capacity)) ? [GPUS, ...ROOM] : ROOM);
+
+const ROOM = [
   [
     "CPUs reserved",
     ({ reserved: { cpu_milli: used }, capacity: { cpu_milli: all } }) =>

@@ -1,6 +1,6 @@
 // A list of runs.
 
-import { printable, stateOfRun } from "../lib/format.js";
+import { number, printable, stateOfRun } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { html } from "../vendor/preact.js";
 import { Ago, Counts, State, Table, Took } from "./basics.js";
@@ -9,6 +9,9 @@ export const titleOf = ({ name, labels: { title } }) =>
   printable(name && title && name !== title ? `${name} (${title})` : title || name || "");
 
 export const RunState = ({ run }) => html`<${State} state=${stateOfRun(run)} />`;
+
+const gpusOf = ({ gpu_milli: held, gpu_milli_needed: needed }) =>
+  held ? number(held / 1000) : needed && `needs ${number(needed / 1000)}`;
 
 /** Each row has a `run`, and may have a `depth` and something `below` its name. `first` is a column before the others. */
 export function RunTable({ rows, first, empty }) {
@@ -23,6 +26,7 @@ export function RunTable({ rows, first, empty }) {
     ["Run", name, "grow"],
     ["State", ({ run }) => html`<${RunState} run=${run} />`, "tight"],
     ["Progress", detail, "wide progress"],
+    rows.some(({ run }) => gpusOf(run)) && ["GPUs", ({ run }) => gpusOf(run), "tight number"],
     ["Owner", ({ run }) => run.owner, "wide tight"],
     ["Submitted", ({ run }) => html`<${Ago} at=${run.submitted_at} />`, "wide tight"],
     ["Took", ({ run }) => html`<${Took} from=${run.started_at} to=${run.ended_at} />`, "tight number"],

@@ -10,7 +10,7 @@ const GROUPS_MAX = 12;
 
 const Reason = ({ text, change, until, holders }) => html`<li>
   <${Message} text=${text} />${until && html` (<${Ago} at=${until} />)`}
-  ${holders.map((held) => html`<div>run <${RunLink} run=${held.run} />${held.name && ` ${held.name}`} holds ${resources(held.reserved)}</div>`)}
+  ${holders.map((held) => html`<div>run <${RunLink} run=${held.run} />${held.name && ` ${held.name}`}${held.owner && ` of ${held.owner}`} holds ${resources(held.reserved)}</div>`)}
   ${change && html`<div class="muted">What changes it: <${Message} text=${change} /></div>`}
 </li>`;
 

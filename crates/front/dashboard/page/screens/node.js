@@ -7,7 +7,7 @@ import { hasRole } from "../lib/login.js";
 import { link } from "../lib/route.js";
 import { Action } from "../parts/action.js";
 import { Ago, Facts, Field, Heading, Loaded, Message, Section, State, Table, Took } from "../parts/basics.js";
-import { LOAD_EVERY_MS, ROOM } from "../parts/room.js";
+import { LOAD_EVERY_MS, roomOf } from "../parts/room.js";
 import { html } from "../vendor/preact.js";
 
 const elementLink = ({ id, task, index }) =>
@@ -67,7 +67,7 @@ function Body({ node, elements, reservation }) {
     ),
   };
   return html`<${Facts} facts=${facts} />
-    <${Section} title="Room"><${Facts} facts=${Object.fromEntries(ROOM.map(([name, show]) => [name, show(node)]))} /><//>
+    <${Section} title="Room"><${Facts} facts=${Object.fromEntries(roomOf([node]).map(([name, show]) => [name, show(node)]))} /><//>
     <${Section} title=${drain ? "In the way of the drain" : "What runs here"}>
       <${Table} columns=${COLUMNS} rows=${elements.slice(0, 500)} empty="Nothing." />
     <//>`;

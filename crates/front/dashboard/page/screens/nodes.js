@@ -5,7 +5,7 @@ import { count, printable, resources } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { linkWith } from "../lib/route.js";
 import { Ago, Facts, Filter, Heading, Loaded, Message, NodeLink, Section, State, Table } from "../parts/basics.js";
-import { LOAD_EVERY_MS, ROOM } from "../parts/room.js";
+import { LOAD_EVERY_MS, roomOf } from "../parts/room.js";
 import { html } from "../vendor/preact.js";
 
 const ROWS = 200;
@@ -18,7 +18,6 @@ const COLUMNS = [
       html`<${State} state=${state} />${reason && html`<div><small><${Message} text=${reason} /></small></div>`}`,
   ],
   ["Running", ({ running }) => running, "number"],
-  ...ROOM,
 ];
 
 const MACHINES = [
@@ -54,7 +53,7 @@ export default function Nodes({ query: { match = "", all } }) {
     <${Loaded} live=${useLive(() => Promise.all([get(["nodes"]), get(["pools"])]), [], { everyMs: LOAD_EVERY_MS })}>
       ${([{ nodes }, { pools }]) => {
         const found = nodes.filter(matches);
-        return html`<${Table} columns=${COLUMNS} rows=${all ? found : found.slice(0, ROWS)} empty="No node matches." isStacked />
+        return html`<${Table} columns=${[...COLUMNS, ...roomOf(nodes)]} rows=${all ? found : found.slice(0, ROWS)} empty="No node matches." isStacked />
           ${!all && found.length > ROWS && html`<p class="pages"><a href=${linkWith({ all: true })}>Show all ${count(found.length, "node")}</a></p>`}
           ${pools.map(Pool)}`;
       }}

@@ -1,7 +1,7 @@
 // What needs a person, and how busy the cluster is. Every number leads to the list behind it.
 
 import { get } from "../lib/api.js";
-import { count, number, sum, time, UNSUCCESSFUL } from "../lib/format.js";
+import { count, gpuMilli, number, sum, time, UNSUCCESSFUL } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
 import { countsInWords, Heading, Loaded, Section, Took } from "../parts/basics.js";
@@ -38,11 +38,15 @@ function Tiles({ day, cluster, nodes, queue }) {
   const ready = nodes.filter(({ state }) => state === "ready");
   const failed = sum(day.hours.flatMap(({ counts }) => UNSUCCESSFUL.map((state) => counts[state] ?? 0)));
   const oldest = queue.groups.map(({ since }) => since).sort()[0];
+  const [gpus, gpusHeld] = ["capacity", "reserved"].map(
+    (kind) => sum(ready.map((node) => gpuMilli(node[kind]))) / 1000,
+  );
   return html`<div class="tiles">
-    <${Tile} label="Running" value=${number(cluster.tasks_running)} href=${link(["runs"], { state: "running" })}>elements on nodes<//>
+    <${Tile} label="Running" value=${number(sum(nodes.map(({ running }) => running)))} href=${link(["runs"], { state: "running" })}>elements on nodes<//>
     <${Tile} label="Queued" value=${number(cluster.tasks_queued)} href="#/queue">
       ${oldest ? html`the oldest for <${Took} from=${oldest} />` : "nothing waits for a node"}
     <//>
+    ${gpus > 0 && html`<${Tile} label="GPUs reserved" value=${`${number(gpusHeld)} of ${number(gpus)}`} href="#/sharing">who holds them<//>`}
     <${Tile} label="Failed" value=${(day.complete ? "" : "≥ ") + number(failed)}
       href=${link(["runs"], { state: UNSUCCESSFUL.join(), since: day.since })}>runs in the last day<//>
     <${Tile} label="Nodes ready" value=${`${ready.length} of ${nodes.length}`} isBad=${nodes.some(isInTrouble)} href="#/nodes">

@@ -1,7 +1,7 @@
 // Who has used the cluster, whose turn it is, and what each owner may have.
 
 import { get } from "../lib/api.js";
-import { bytes, cpus, duration, number, resources, sum, time } from "../lib/format.js";
+import { bytes, cpus, duration, gpuMilli, gpus, number, resources, sum, time } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
 import { Empty, Filter, Heading, Loaded, Section, Table } from "../parts/basics.js";
@@ -19,7 +19,7 @@ const PERIODS = [
 /** As the style sheet has colors. */
 const OWNERS_MAX = 6;
 
-/** Hours of CPUs, also if they are few. */
+/** Hours of CPUs or GPUs, also if they are few. */
 const used = (hours) =>
   hours >= 100 ? `${number(Math.round(hours))}h` : hours >= 24 ? `${Math.round(hours)}h` : duration(hours * HOUR_MS);
 const ownerLink = ({ owner }) => html`<a href=${link(["runs"], { owner })}>${owner}</a>`;
@@ -27,18 +27,24 @@ const ownerLink = ({ owner }) => html`<a href=${link(["runs"], { owner })}>${own
 async function loadUsage([, , columns, hours]) {
   const first = new Date();
   first.setHours(first.getHours() - (first.getHours() % hours) - (columns - 1) * hours, 0, 0, 0);
-  const { cpu_hours_reserved } = await get(["usage", "series"], {
+  const { cpu_hours_reserved, gpu_hours_reserved } = await get(["usage", "series"], {
     since: first.toISOString(),
     step_ms: hours * HOUR_MS,
   });
-  const owners = Object.entries(cpu_hours_reserved).sort(([, one], [, other]) => sum(other) - sum(one));
+  const startOf = (at) => time(first.getTime() + at * hours * HOUR_MS).slice(5, 16);
+  return { cpu: largest(cpu_hours_reserved), gpu: largest(gpu_hours_reserved), startOf };
+}
+
+/** The owners with the most hours, and the others together. */
+function largest(hours) {
+  const owners = Object.entries(hours).sort(([, one], [, other]) => sum(other) - sum(one));
   const rest = owners.splice(OWNERS_MAX);
   if (rest.length)
     owners.push([`${rest.length} others`, rest[0][1].map((_, at) => sum(rest.map(([, values]) => values[at])))]);
-  return { owners, startOf: (at) => time(first.getTime() + at * hours * HOUR_MS).slice(5, 16) };
+  return owners;
 }
 
-function Usage({ owners, startOf }) {
+function Usage({ owners, startOf, unit }) {
   if (!owners.length) return html`<${Empty}>Nothing has run in this time.<//>`;
   const totals = owners[0][1].map((_, at) => sum(owners.map(([, values]) => values[at])));
   const most = Math.max(...totals);
@@ -46,7 +52,7 @@ function Usage({ owners, startOf }) {
     ${owners.map(([owner, values], series) => values[at] > 0 && html`<i data-series=${series} title=${`${owner}, from ${startOf(at)}: ${used(values[at])}`} style=${{ height: `${(100 * values[at]) / most}%` }} />`).reverse()}
   </span>`;
   return html`<div class="hours tall" aria-hidden="true">${totals.map(column)}</div>
-    <div class="axis"><span>${startOf(0)}</span><span>up to ${used(most)} of one CPU</span><span>now</span></div>
+    <div class="axis"><span>${startOf(0)}</span><span>up to ${used(most)} of one ${unit}</span><span>now</span></div>
     <p class="actions">${owners.map(([owner, values], series) => html`<span class="state" data-series=${series}>${owner} <small>${used(sum(values))}</small></span>`)}</p>`;
 }
 
@@ -70,9 +76,11 @@ const QUOTAS = [
   [
     "Other limits",
     ({ reserved, quota }) => [
-      ...Object.entries(quota.counted ?? {}).map(([name, most]) =>
-        limited(reserved.counted?.[name] ?? 0, most, (amount) => resources({ counted: { [name]: amount } })),
-      ),
+      ...Object.entries(quota.counted ?? {})
+        .filter(([name]) => name !== "gpu_milli")
+        .map(([name, most]) =>
+          limited(reserved.counted?.[name] ?? 0, most, (amount) => resources({ counted: { [name]: amount } })),
+        ),
       (quota.priority ?? PRIORITY_MAX) < PRIORITY_MAX && html`<div>priority up to ${quota.priority}</div>`,
       quota.max_time_ms && html`<div>at most ${duration(quota.max_time_ms)}</div>`,
       quota.may_preempt === false && html`<div>no preempting</div>`,
@@ -80,20 +88,29 @@ const QUOTAS = [
   ],
 ];
 
+const GPUS = [
+  "GPUs",
+  ({ reserved, quota }) => limited(gpuMilli(reserved), quota.counted?.gpu_milli, (milli) => number(milli / 1000)),
+];
+
 function Owners({ shares, quotas }) {
+  const hasGpus = quotas.owners.some(({ reserved, quota }) => gpuMilli(reserved) || gpuMilli(quota));
   const turns = shares.fair_share
     ? `Among equal priorities, the owner that is furthest below its share goes first. Use counts half after ${duration(shares.half_life_ms)}.`
     : "Fair share is off: among equal priorities, the older run goes first.";
   const { cpu_milli, memory_bytes, runs } = quotas.default;
-  const usual = [cpu_milli && cpus(cpu_milli), memory_bytes && bytes(memory_bytes), runs && `${runs} runs`].filter(
-    Boolean,
-  );
+  const usual = [
+    cpu_milli && cpus(cpu_milli),
+    gpuMilli(quotas.default) && gpus(gpuMilli(quotas.default)),
+    memory_bytes && bytes(memory_bytes),
+    runs && `${runs} runs`,
+  ].filter(Boolean);
   return html`<${Section} title="Shares">
       <p class="muted">${turns}${!shares.guesses && " Guesses are off: only a task with a timeout passes a reservation."}</p><${Table} columns=${SHARES} rows=${shares.owners} empty="No owner has used the cluster." isStacked />
     <//>
     <${Section} title="Quotas">
       ${usual.length > 0 && html`<p class="muted">By default, an owner may have ${usual.join(", ")}.</p>`}
-      <${Table} columns=${QUOTAS} rows=${quotas.owners} empty="No owner has a quota or an active run." isStacked />
+      <${Table} columns=${hasGpus ? QUOTAS.toSpliced(2, 0, GPUS) : QUOTAS} rows=${quotas.owners} empty="No owner has a quota or an active run." isStacked />
     <//>`;
 }
 
@@ -104,6 +121,9 @@ export default function Sharing({ query }) {
   const load = async () => Promise.all([get(["shares"]), get(["quotas"])]);
   return html`<${Heading} title="Sharing" />
     <div class="above"><h2>Reserved CPUs, by owner</h2><${Filter} label="Period" name="period" choices=${PERIODS} /></div>
-    <${Loaded} live=${usage}>${(data) => html`<${Usage} ...${data} />`}<//>
+    <${Loaded} live=${usage}>
+      ${({ cpu, gpu, startOf }) => html`<${Usage} owners=${cpu} startOf=${startOf} unit="CPU" />
+        ${gpu.length > 0 && html`<${Section} title="Reserved GPUs, by owner"><${Usage} owners=${gpu} startOf=${startOf} unit="GPU" /><//>`}`}
+    <//>
     <${Loaded} live=${useLive(load, [])}>${([shares, quotas]) => html`<${Owners} shares=${shares} quotas=${quotas} />`}<//>`;
 }

@@ -14,11 +14,11 @@ tasks:
   - script: echo hello`;
 
 /** The job file for the fields of a command. */
-function fileOf({ script, name, array, cpus, memory, timeout, retries, image, cwd }) {
+function fileOf({ script, name, array, cpus, gpus, memory, timeout, retries, image, cwd }) {
   const given = (fields) => Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
   const numeric = (text) => (/^[\d.]+$/.test(text) ? Number(text) : text);
   const task = given({ script, array, timeout, cwd, retries: numeric(retries), container: image && { image } });
-  task.resources = given({ cpus: numeric(cpus), memory });
+  task.resources = given({ cpus: numeric(cpus), memory, counted: gpus && { gpu: numeric(gpus) } });
   return script?.trim() ? JSON.stringify({ ...given({ name }), tasks: [task] }) : "";
 }
 
@@ -65,6 +65,7 @@ const CommandFields = () => html`<label class="field long">
     <${Field} label="Name" name="name" />
     <${Field} label="Array" name="array" placeholder="1-100" />
     <${Field} label="CPUs" name="cpus" placeholder="1" />
+    <${Field} label="GPUs" name="gpus" placeholder="0" />
     <${Field} label="Memory" name="memory" placeholder="512MiB" />
     <${Field} label="Timeout" name="timeout" placeholder="20m" />
     <${Field} label="Retries" name="retries" placeholder="0" />

@@ -116,13 +116,13 @@ fn visit(view: &View, history: &History, (since_ms, now_ms): (u64, u64), each: V
     damaged
 }
 
-/// The hours of CPUs that each owner has reserved in each of `steps` periods from `since_ms` on.
+/// What each owner has reserved in each of `steps` periods from `since_ms` on.
 pub fn series(
     view: &View,
     history: &History,
     (since_ms, step_ms, steps): (u64, u64, usize),
     now_ms: u64,
-) -> BTreeMap<String, Vec<f64>> {
+) -> BTreeMap<String, Vec<UsageRow>> {
     let (since_us, step_us) = (since_ms.saturating_mul(1000), step_ms.max(1).saturating_mul(1000));
     let step_of = |us: u64| us.saturating_sub(since_us) / step_us;
     let mut owners = BTreeMap::<String, Vec<UsageRow>>::new();
@@ -143,8 +143,7 @@ pub fn series(
             }
         }
     });
-    let hours = |rows: Vec<UsageRow>| rows.iter().map(|row| row.cpu_hours_reserved).collect();
-    owners.into_iter().map(|(owner, rows)| (owner, hours(rows))).collect()
+    owners
 }
 
 /// Sums up a period in Unix milliseconds. An attempt counts with the part of its time that lies in it.

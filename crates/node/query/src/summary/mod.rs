@@ -16,6 +16,6 @@ pub use day::{Day, HOUR_MS, day};
 pub use grid::{Column, Grid, grid, latest};
 pub use map::{Map, Measure, map};
 pub use origins::{Origin, origin, reruns};
-pub use queue::{Queue, Request, Waiting, queue};
+pub use queue::{Queue, Request, Waiting, WaitingTask, queue};
 pub use search::{Found, search};
 pub use timeline::{Span, timeline};

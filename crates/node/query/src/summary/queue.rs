@@ -11,6 +11,8 @@ use crate::view::View;
 /// Tasks that are examined, those of the oldest runs first.
 const TASKS_MAX: usize = 250_000;
 const GROUPS_MAX: usize = 100;
+/// Tasks that are listed one by one.
+const LISTED_MAX: usize = 200;
 
 /// What an element asks for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +47,25 @@ pub struct Waiting {
     last_run: RunId,
 }
 
+/// The queued elements of one task.
+#[derive(Clone, Debug)]
+pub struct WaitingTask {
+    /// Its run.
+    pub run: RunId,
+    /// The name of its job; may be empty.
+    pub name: String,
+    /// Its own name.
+    pub task: String,
+    /// The owner of the run.
+    pub owner: String,
+    /// What each element asks for.
+    pub request: Request,
+    /// Their number.
+    pub elements: u64,
+    /// Since when they have waited, Unix milliseconds.
+    pub since_ms: u64,
+}
+
 /// The queue.
 #[derive(Clone, Debug, Default)]
 pub struct Queue {
@@ -52,6 +73,8 @@ pub struct Queue {
     pub groups: BTreeMap<Request, Waiting>,
     /// Whether it has everything that is queued.
     pub is_complete: bool,
+    /// The first tasks in the same order, and then the oldest first.
+    pub tasks: BTreeMap<(bool, Reverse<u32>, RunId, usize), WaitingTask>,
 }
 
 /// Groups the queued elements.
@@ -63,7 +86,7 @@ pub fn queue(view: &View) -> Queue {
         }
         examined += run.spec.tasks.len();
         let tasks = run.spec.tasks.iter().zip(run.tasks.iter());
-        for (spec, task) in tasks.filter(|(_, task)| task.waiting() > 0) {
+        for (at, (spec, task)) in tasks.enumerate().filter(|(_, (_, task))| task.waiting() > 0) {
             let request = Request {
                 is_held: run.held.is_some(),
                 priority: Reverse(spec.priority),
@@ -74,11 +97,26 @@ pub fn queue(view: &View) -> Queue {
                 nodes: spec.nodes.names.clone(),
                 constraints: spec.nodes.constraints.clone(),
             };
+            let since_ms = task.ready_ms.unwrap_or(run.submitted_ms);
+            let key = (request.is_held, request.priority, id, at);
+            if queue.tasks.len() < LISTED_MAX
+                || queue.tasks.last_key_value().is_some_and(|(last, _)| key < *last)
+            {
+                let (name, owner, elements) =
+                    (run.spec.name.clone(), run.spec.owner.clone(), task.waiting());
+                let (task, request) = (spec.name.clone(), request.clone());
+                queue.tasks.insert(
+                    key,
+                    WaitingTask { run: id, name, task, owner, request, elements, since_ms },
+                );
+                if queue.tasks.len() > LISTED_MAX {
+                    queue.tasks.pop_last();
+                }
+            }
             if queue.groups.len() >= GROUPS_MAX && !queue.groups.contains_key(&request) {
                 queue.is_complete = false;
                 continue;
             }
-            let since_ms = task.ready_ms.unwrap_or(run.submitted_ms);
             let own = || (since_ms, id, spec.name.clone());
             let new = || Waiting { elements: 0, runs: 1, oldest: own(), last_run: id };
             let group = queue.groups.entry(request).or_insert_with(new);

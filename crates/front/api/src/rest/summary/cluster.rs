@@ -3,7 +3,8 @@
 use axum::Json;
 use axum::extract::State;
 use json::{
-    FailingJob, Found, Hour, Overview, Queue, QueueGroup, Resources, UsageSeries, WaitingApproval,
+    FailingJob, Found, Hour, Overview, Queue, QueueGroup, QueuedTask, Resources, UsageSeries,
+    WaitingApproval,
 };
 use model::instant::rfc3339_ms;
 use node_services::query::sharing;
@@ -106,8 +107,21 @@ pub(in crate::rest) async fn queue(State(rest): State<Rest>) -> Result<Json<Queu
             since: rfc3339_ms(since_ms),
         }
     };
+    let task = |one: summary::WaitingTask| QueuedTask {
+        run: one.run.0,
+        name: Some(one.name).filter(|name| !name.is_empty()),
+        task: one.task,
+        owner: one.owner,
+        resources: Resources::new(one.request.resources, &one.request.counted),
+        gang: one.request.gang,
+        priority: one.request.priority.0,
+        held: one.request.is_held,
+        elements: one.elements,
+        since: rfc3339_ms(one.since_ms),
+    };
     let groups = queue.groups.into_iter().map(group).collect();
     Ok(Json(Queue {
+        tasks: queue.tasks.into_values().map(task).collect(),
         groups,
         reservations,
         reservation,
@@ -129,7 +143,7 @@ pub(in crate::rest) struct Periods {
     step_ms: u64,
 }
 
-/// Sum up the hours of CPUs by owner, for each of some periods
+/// Sum up the hours of CPUs and GPUs by owner, for each of some periods
 #[utoipa::path(get, path = "/v1/usage/series", tag = "sharing", operation_id = "get_usage_series",
     params(Periods),
     responses((status = 200, description = "The hours", body = UsageSeries)))]
@@ -148,9 +162,18 @@ pub(in crate::rest) async fn usage(
     };
     let periods = (since_ms, step_ms, steps.ok_or_else(too_short)? as usize + 1);
     let runs = rest.service.handle.runs();
-    let cpu_hours_reserved =
+    let rows =
         runs.read(|view, history| Ok(sharing::series(view, history, periods, now_ms))).await?;
-    Ok(Json(UsageSeries { cpu_hours_reserved }))
+    let hours = |of: fn(&proto::api::UsageRow) -> f64| {
+        rows.iter()
+            .map(move |(owner, rows)| (owner.clone(), rows.iter().map(of).collect::<Vec<_>>()))
+    };
+    Ok(Json(UsageSeries {
+        cpu_hours_reserved: hours(|row| row.cpu_hours_reserved).collect(),
+        gpu_hours_reserved: hours(|row| row.gpu_hours_reserved)
+            .filter(|(_, all)| all.iter().any(|hours| *hours > 0.0))
+            .collect(),
+    }))
 }
 
 /// What to look for.

@@ -51,7 +51,7 @@ const SCREENS: [(&str, &[&str]); 29] = [
     ("runs/3/specification", &["With the changes since run 2", "+"]),
     ("runs/3/tasks/crunch?index=17", &["39 succeeded", "1 failed", "exit code 3", "alpha"]),
     ("runs/3/tasks/crunch?by=time", &["Color by", "40 elements"]),
-    ("queue", &["Gangs of 2 × 2 CPUs", "Oldest", "run 5", "Reservation", "Expected start"]),
+    ("queue", &["2 × 2 CPUs", "Owner", "Why it waits", "room is kept on", "Expected start"]),
     ("schedules", &["nightly", "at 02:30", "Europe/Berlin"]),
     ("schedules?show=missed", &["skipped", "overlap"]),
     ("schedules?show=try&cron=30+2+*+*+MON", &["at 02:30 on Monday", "Mon 20"]),

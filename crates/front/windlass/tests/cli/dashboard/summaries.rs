@@ -71,6 +71,10 @@ fn the_queue_is_grouped_by_request() {
         groups.as_array().unwrap().iter().map(fields).collect::<Vec<_>>(),
         [[90, 1, 1, 3], [50, 4, 2, 1]]
     );
+    let tasks = get(&node, "queue")["tasks"].take();
+    let row = |task: &Value| json!([task["run"], task["owner"], task["elements"]]);
+    let rows: Value = tasks.as_array().unwrap().iter().map(row).collect();
+    assert_eq!(rows, json!([[3, "ann", 1], [1, "ann", 1], [2, "ann", 3]]));
 }
 
 #[test]

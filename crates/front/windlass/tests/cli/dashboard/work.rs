@@ -35,7 +35,10 @@ fn a_command_is_submitted_watched_explained_and_canceled() -> Result<()> {
 
     windlass(&node, "run -d --name second", "true");
     browser.click("Queue")?;
-    browser.until_shown("run 1 holds 4 CPUs")?;
+    browser.until_shown("Why it waits")?;
+    browser.run("document.querySelector('main summary').click()", &[])?;
+    browser.until_shown("run 1 of ann holds 4 CPUs")?;
+    browser.until("document.querySelector('main td:last-child').innerText.startsWith('about')")?;
     browser.click("Nodes")?;
     browser.click("alpha")?;
     confirm(&browser, "Drain")?;
