@@ -72,9 +72,25 @@ pub fn select(result: &str, path: &str) -> Option<String> {
 
 /// The fields of a JSON object in their order, with values as [`select`] gives them; `None` for any other text.
 pub fn fields(json: &str) -> Option<Vec<(String, String)>> {
-    let mut all = Vec::from_iter(serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok()?);
+    let json = quote_non_numbers(json);
+    let mut all = Vec::from_iter(serde_json::from_str::<BTreeMap<String, &RawValue>>(&json).ok()?);
     all.sort_by_key(|(_, value)| value.get().as_ptr());
     Some(all.into_iter().map(|(name, value)| (name, unquoted(value))).collect())
+}
+
+/// Turns `NaN`, `Infinity` and `-Infinity` into strings. JSON lacks them, and Python writes them anyway.
+fn quote_non_numbers(json: &str) -> String {
+    let (mut quoted, mut done, mut is_in_string, mut is_escaped) = (String::new(), 0, false, false);
+    for (at, c) in json.char_indices() {
+        let is_here = |word: &&str| at >= done && !is_in_string && json[at..].starts_with(word);
+        if let Some(word) = ["NaN", "Infinity", "-Infinity"].into_iter().find(is_here) {
+            quoted.extend([&json[done..at], "\"", word, "\""]);
+            done = at + word.len();
+        }
+        is_in_string ^= c == '"' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+    }
+    quoted + &json[done..]
 }
 
 /// An item for people: `lr=0.1 seed=3` if it has fields, and otherwise as it is.
@@ -159,6 +175,13 @@ impl ItemList {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_is_no_number_keeps_the_other_fields() {
+        let found = fields(r#"{"a": NaN, "b": "\" NaN", "c": -Infinity, "d": 7}"#).unwrap();
+        let values: Vec<_> = found.iter().map(|(_, value)| value.as_str()).collect();
+        assert_eq!(values, ["NaN", "\" NaN", "-Infinity", "7"]);
+    }
 
     #[test]
     fn a_path_selects_a_part_as_it_was_written() {

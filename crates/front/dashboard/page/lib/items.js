@@ -2,11 +2,15 @@
 
 import { printable } from "./format.js";
 
+/** JSON lacks `NaN` and `Infinity`, and Python writes them anyway. */
+const quoteNonNumbers = (text) =>
+  text.replace(/"(?:[^"\\]|\\.)*"|(NaN|-?Infinity)/g, (found, word) => (word ? `"${word}"` : found));
+
 /** Its fields as texts, or `undefined` if it has none. */
 export function fieldsOf(text) {
   try {
     const field = ([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)];
-    return text?.startsWith("{") ? Object.entries(JSON.parse(text)).map(field) : undefined;
+    return text?.startsWith("{") ? Object.entries(JSON.parse(quoteNonNumbers(text))).map(field) : undefined;
   } catch {
     // It only begins like JSON.
     return undefined;

@@ -7,6 +7,13 @@ const FIELDS_MAX = 16;
 
 export const numeric = (text) => (text?.trim() && Number.isFinite(Number(text)) ? Number(text) : undefined);
 
+/** A fraction with at most five digits that count, and anything else as it is. */
+export function rounded(text) {
+  const value = numeric(text);
+  if (value === undefined || !text.includes(".") || text.length <= 7) return text;
+  return String(Math.abs(value) >= 1e5 && Math.abs(value) < 1e15 ? Math.round(value) : Number(value.toPrecision(5)));
+}
+
 /** Returns `{ name, kind, values, isNumeric }` for each column, with a text or `undefined` for each element. */
 export function columnsOf(elements) {
   const columns = new Map([
@@ -30,7 +37,9 @@ export function columnsOf(elements) {
     }
   }
   const isNumeric = (values) =>
-    values.every((text) => [undefined, "null", "NaN"].includes(text) || numeric(text) !== undefined);
+    values.every(
+      (text) => [undefined, "null", "NaN", "Infinity", "-Infinity"].includes(text) || numeric(text) !== undefined,
+    );
   return [...columns.values()].map((column) => ({ ...column, isNumeric: isNumeric(column.values) }));
 }
 

@@ -3,7 +3,7 @@
 import { list } from "../../lib/api.js";
 import { count, number, printable } from "../../lib/format.js";
 import { go, link, linkWith } from "../../lib/route.js";
-import { columnsOf, sorted } from "../../lib/sheet.js";
+import { columnsOf, rounded, sorted } from "../../lib/sheet.js";
 import { allTasks, hasIndices, hasItems } from "../../lib/tasks.js";
 import { Filter, Loaded, State, Table, Took } from "../../parts/basics.js";
 import { html, useMemo } from "../../vendor/preact.js";
@@ -30,7 +30,11 @@ function Sheet({ run, task, page: { entries, next }, tasks, query }) {
     return html`<a href=${href}>${printable(column.name)}${column === by && (query.reverse ? " ↓" : " ↑")}</a>`;
   };
   const value = (column) => (at) =>
-    column.kind === "index" ? html`<a href=${link(...element(at))}>${column.values[at]}</a>` : cell(column.values[at]);
+    column.kind === "index"
+      ? html`<a href=${link(...element(at))}>${column.values[at]}</a>`
+      : column.kind === "result" && column.isNumeric
+        ? html`<span title=${column.values[at]}>${cell(rounded(column.values[at]))}</span>`
+        : cell(column.values[at]);
   const took = (at) =>
     html`<${Took} from=${entries[at].attempts.at(-1)?.started_at} to=${entries[at].attempts.at(-1)?.ended_at} />`;
   const shown = [
