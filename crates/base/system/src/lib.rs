@@ -1,11 +1,12 @@
 //! What the pure crates must not use and most others need: the wall clock, threads for blocking work,
-//! durable files, and the end of other processes.
+//! durable files, the limits of this process, and the end of other processes.
 //!
 //! This crate must never know anything of Windlass, so that every layer can use it.
 
 pub mod blocking;
 mod clock;
 pub mod durable;
+pub mod limits;
 pub mod private_file;
 pub mod process;
 

@@ -12,6 +12,9 @@ pub const SEPARATOR: char = '\x1f';
 /// The path of the file in which the steps of an attempt note what they use.
 pub const STEPS: &str = "WINDLASS_STEPS";
 
+/// The soft limits of the shell that has submitted a job. The job does not see it.
+pub const LIMITS: &str = "SLURM_RLIMITS";
+
 /// An attempt of a job of `sbatch` or `srun`.
 pub struct Attempt<'a> {
     /// What Slurm's commands call its job.
@@ -24,6 +27,10 @@ pub struct Attempt<'a> {
     pub user: &'a str,
     /// Its nodes, separated by commas.
     pub nodes: &'a str,
+    /// The ids of its user, of its group and of its process.
+    pub ids: [u32; 3],
+    /// Its GPUs on its first node, separated by commas.
+    pub gpus: &'a str,
 }
 
 impl Attempt<'_> {
@@ -35,6 +42,10 @@ impl Attempt<'_> {
             ("JOB_ID", Some(self.job_id.to_string())),
             ("JOBID", Some(self.job_id.to_string())),
             ("JOB_USER", Some(self.user.to_owned())),
+            ("JOB_UID", Some(self.ids[0].to_string())),
+            ("JOB_GID", Some(self.ids[1].to_string())),
+            ("TASK_PID", Some(self.ids[2].to_string())),
+            ("JOB_GPUS", (!self.gpus.is_empty()).then(|| self.gpus.to_owned())),
             ("JOB_NODELIST", Some(self.nodes.to_owned())),
             ("NODELIST", Some(self.nodes.to_owned())),
             ("ARRAY_JOB_ID", self.element.map(|(run, _)| run.to_string())),

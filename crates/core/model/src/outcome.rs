@@ -252,6 +252,9 @@ impl Outcome {
     fn describe_ending(&self) -> String {
         match &self.ending {
             _ if self.is_checkpointed() => "it has written a checkpoint".to_owned(),
+            Ending::Exited { code: 125 } if !self.results.fault.is_empty() => {
+                format!("exit code 125: {}", self.results.fault)
+            }
             Ending::Exited { code } if !self.results.fault.is_empty() => {
                 format!("exit code {code}, but {}", self.results.fault)
             }

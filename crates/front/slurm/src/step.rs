@@ -86,6 +86,7 @@ pub(crate) fn execute() -> Result<u8, Failure> {
 /// Starts the tasks, and returns the way to their standard input.
 fn start(order: &Order) -> mpsc::Sender<Vec<u8>> {
     let mut inputs: Vec<ChildStdin> = Vec::new();
+    system::limits::adopt(&order.limits);
     for task in &order.tasks {
         let rank = task.rank;
         match command(order, task).and_then(|mut command| command.spawn()) {

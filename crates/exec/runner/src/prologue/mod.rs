@@ -14,9 +14,9 @@ use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 
-use model::RunId;
 use model::job::output::Placeholders;
 use model::job::slurm::{NO_INDEX, element_id};
+use model::{Attempt, RunId};
 use prost::Message;
 use proto::supervisor::Prologue;
 
@@ -25,12 +25,26 @@ use crate::spawn::StdinFile;
 /// The hidden command that runs this process. Its arguments are the task's command.
 pub const PROLOGUE: &str = "__prologue";
 
+/// Its exit code if it fails. The reason is then beside the result of the attempt, for `why`.
+pub(crate) const FAILED: u8 = 125;
+
+/// Where the copy of the script of an attempt is.
+pub(crate) fn script_path(dir: &str, Attempt { element, number }: Attempt) -> String {
+    format!("{dir}/slurm_script-{}-{}-{}-{number}", element.run, element.task, element.index)
+}
+
 pub(crate) fn main(words: impl Iterator<Item = OsString>) -> ExitCode {
     let mut command = match prepare(words.collect()) {
         Ok(command) => command,
         Err(error) => {
             eprintln!("windlass: {error}");
-            return ExitCode::from(125);
+            if let Ok(result) = std::env::var(task_variables::RESULT) {
+                let _ = std::fs::write(
+                    format!("{result}.fault"),
+                    format!("{:.1000}", error.to_string()),
+                );
+            }
+            return ExitCode::from(FAILED);
         }
     };
     let error = command.exec();

@@ -7,6 +7,7 @@ use std::io::{self, Write};
 use std::net::ToSocketAddrs;
 use std::os::fd::IntoRawFd;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::OpenOptionsExt;
 use std::process::Command;
 
 use model::job::output::Placeholders;
@@ -15,9 +16,9 @@ use proto::supervisor::Prologue;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::{Errno, FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 use task_variables::gang;
-use task_variables::slurm::{Attempt, STEPS};
+use task_variables::slurm::{Attempt, LIMITS, STEPS};
 
-use super::{own_program, variable};
+use super::{number, own_program, script_path, variable};
 
 /// Scripts redirect low descriptors, and 200 for `flock`.
 const DESCRIPTORS_FROM: i32 = 900;
@@ -31,7 +32,19 @@ pub(super) fn command(
     let mut command = match interpreter(&order.script) {
         Some((interpreter, argument)) => {
             let mut command = Command::new(interpreter);
-            command.args(argument).arg(in_memory("script", &order.script)?);
+            let element = model::Element {
+                run: model::RunId(values.run),
+                task: order.task,
+                index: number(task_variables::INDEX),
+            };
+            let path = script_path(&order.script_dir, model::Attempt { element, number: attempt });
+            // As on a disk that is full.
+            let script = write_script(path, &order.script)
+                .or_else(|_| in_memory("script", &order.script))?;
+            command.args(argument).arg(script);
+            if interpreter.as_bytes().ends_with(b"/bash") && argument.is_some_and(logs_in) {
+                command.env("BASH_ENV", in_memory("profile", after_profile().as_bytes())?);
+            }
             command
         }
         // The node need not have the links.
@@ -39,17 +52,56 @@ pub(super) fn command(
         None => Command::new(program),
     };
     let given = std::env::vars_os()
-        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+        .filter(|(name, _)| name != LIMITS);
+    system::limits::adopt(&variable(LIMITS));
+    command.env_remove(LIMITS);
     let attempt = Attempt {
         job_id: values.id,
         element: order.is_array.then_some((values.run, values.index)),
         number: attempt,
         user: &order.user,
         nodes: &node_list(values.node),
+        ids: [
+            rustix::process::getuid().as_raw(),
+            rustix::process::getgid().as_raw(),
+            std::process::id(),
+        ],
+        gpus: &variable(task_variables::gpus::IDS),
     };
     command.envs(attempt.variables(given));
     command.env(STEPS, in_memory("steps", b"")?);
     Ok(command)
+}
+
+fn write_script(path: String, script: &[u8]) -> io::Result<String> {
+    File::options().write(true).create_new(true).mode(0o700).open(&path)?.write_all(script)?;
+    Ok(path)
+}
+
+/// Whether these options make a login shell, whose profile sets `PATH` anew.
+fn logs_in(options: &OsStr) -> bool {
+    let options = options.to_string_lossy();
+    options == "--login" || !options.starts_with("--") && options.contains('l')
+}
+
+/// What Bash reads after its profile: it gets Slurm's commands back, and then the job's own `BASH_ENV`.
+fn after_profile() -> String {
+    let quoted = |word: &str| model::words::shell_line([word]);
+    let path = variable("PATH");
+    let links = path
+        .split(':')
+        .find(|dir| dir.starts_with('/') && std::path::Path::new(dir).join(STEP_PARENT).exists());
+    let commands = links
+        .map(quoted)
+        .map(|dir| format!("[ \"$(command -v srun)\" = {dir}/srun ] || PATH={dir}:$PATH\n"));
+    let own = match std::env::var("BASH_ENV") {
+        Ok(file) => {
+            format!("BASH_ENV={}; [ ! -r \"$BASH_ENV\" ] || . \"$BASH_ENV\"\n", quoted(&file))
+        }
+        Err(_) => "unset BASH_ENV\n".to_owned(),
+    };
+    commands.unwrap_or_default() + &own
 }
 
 /// Scripts connect to these names. Where they do not resolve, the addresses stand for them, unless
@@ -65,7 +117,7 @@ fn node_list(own: &str) -> String {
 }
 
 /// The program in the first line, and the one argument that Linux would give it. The script itself
-/// is not executed, because hardened systems forbid that for a file in memory.
+/// is not executed, because its file system may forbid that.
 fn interpreter(script: &[u8]) -> Option<(&OsStr, Option<&OsStr>)> {
     let line = script.strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?.trim_ascii();
     let (program, rest) =

@@ -57,6 +57,11 @@ impl ResultFiles {
         }
     }
 
+    /// The same for what the prologue of an attempt has left beside its result.
+    pub fn take_fault(&self, attempt: Attempt) -> Option<String> {
+        self.take_file(attempt, "result.fault", task_variables::RESULT, 8 << 10).ok().flatten()
+    }
+
     fn take_file(
         &self,
         attempt: Attempt,

@@ -42,8 +42,8 @@ pub(super) struct PreparedTask {
     pub(super) grace_us: u64,
     pub(super) checkpoint: Option<Checkpoint>,
     pub(super) masks: Option<Box<Masks>>,
-    /// The socket at which it waits for its terminal; empty if it has none.
-    pub(super) terminal: String,
+    /// What its prologue is told, without the script and the standard input.
+    pub(super) prologue: Option<Box<Prologue>>,
     /// A message with such a task has a single attempt.
     pub(super) port: Option<Port>,
 }
@@ -66,6 +66,7 @@ pub(super) struct Host {
     /// What the node offers, as the daemon has last said.
     pub(super) memory_bytes: u64,
     pub(super) closes_devices: bool,
+    pub(super) script_dirs: ResultDirs,
 }
 
 impl PreparedTask {
@@ -85,7 +86,8 @@ impl PreparedTask {
             spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
         let mut options = options.map_err(refused)?.unwrap_or_default();
         let port = options.port.then(Port::take).transpose()?.inspect(|port| port.fill(&mut spec));
-        let order = prologue::order(&spec, &mut options, &user);
+        let order = prologue::order(&spec, &mut options, (&user, changes), &host.script_dirs)
+            .map(|order| Prologue { task: start.task, ..order });
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
         let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
@@ -137,7 +139,8 @@ impl PreparedTask {
         };
         let mut template =
             template.map_err(|_| refused("command, environment or directory have a NUL byte"))?;
-        let terminal = order.as_ref().map(|order| order.terminal.clone()).unwrap_or_default();
+        let prologue =
+            order.as_ref().map(|order| Box::new(Prologue { script: Vec::new(), ..order.clone() }));
         set_stdin(
             &mut template,
             options.stdin.map(|sha256| (sha256, start.stdin)),
@@ -158,7 +161,7 @@ impl PreparedTask {
             warn,
             checkpoint,
             masks,
-            terminal,
+            prologue,
             port,
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })

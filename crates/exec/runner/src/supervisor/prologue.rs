@@ -1,14 +1,22 @@
 //! What the supervisor does for tasks that start with [`crate::prologue`].
 
-use model::ProcessOptions;
 use model::job::slurm::{ENVIRONMENT, exported};
+use model::{Attempt, Ending, Outcome, ProcessOptions, Results};
 use proto::job::{Task, Variable};
 use proto::supervisor::Prologue;
 
+use super::result_dirs::ResultDirs;
+use crate::prologue::{FAILED, script_path};
+use crate::spawn::ResultFiles;
 use crate::user::User;
 
 /// Takes from the options what is for the prologue; `None` if the task needs none.
-pub(super) fn order(spec: &Task, options: &mut ProcessOptions, user: &User) -> Option<Prologue> {
+pub(super) fn order(
+    spec: &Task,
+    options: &mut ProcessOptions,
+    (user, is_other): (&User, bool),
+    script_dirs: &ResultDirs,
+) -> Option<Prologue> {
     let (files, slurm) = (std::mem::take(&mut options.output), options.slurm.take());
     (files.has_any() || slurm.is_some() || options.terminal).then(|| Prologue {
         output: files.stdout,
@@ -17,8 +25,13 @@ pub(super) fn order(spec: &Task, options: &mut ProcessOptions, user: &User) -> O
         merge_output: options.merge_output,
         is_array: spec.array.is_some() && (spec.gang.is_none() || slurm.is_none()),
         is_slurm: slurm.is_some(),
+        script_dir: match slurm.as_ref().is_some_and(|job| !job.script.is_empty()) {
+            true => script_dirs.dir(is_other.then_some(user)).to_string_lossy().into_owned(),
+            false => String::new(),
+        },
         script: slurm.unwrap_or_default().script,
         stdin: None,
+        task: 0,
         // Another user could take a name that is known beforehand.
         terminal: match options.terminal {
             true => format!("windlass-terminal-{}", uuid::Uuid::new_v4()),
@@ -36,4 +49,20 @@ pub(super) fn take_exported(variables: &mut Vec<Variable>) -> Vec<(String, Strin
     };
     let all = variables.remove(at).value;
     exported(&all).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+/// Removes the script of an attempt that has ended, and notes why its prologue has failed, if it has.
+pub(super) fn complete(
+    order: &Prologue,
+    files: Option<&ResultFiles>,
+    attempt: Attempt,
+    outcome: &mut Outcome,
+) {
+    if !order.script_dir.is_empty() {
+        let _ = std::fs::remove_file(script_path(&order.script_dir, attempt));
+    }
+    let files = files.filter(|_| outcome.ending == Ending::Exited { code: FAILED.into() });
+    if let Some(fault) = files.and_then(|files| files.take_fault(attempt)) {
+        outcome.results = Results::refused(fault).into();
+    }
 }

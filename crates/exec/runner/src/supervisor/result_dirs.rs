@@ -1,4 +1,4 @@
-//! The directories in which tasks write their results: one for each user.
+//! The directories in which tasks write their results, and those for their scripts: one for each user.
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
@@ -13,6 +13,8 @@ use crate::user::User;
 
 /// Other users cannot enter the data directory. Only root runs tasks as them, and can write here.
 const SHARED: &str = "/run/windlass-results";
+/// Nothing in `/run` may be executed on many systems.
+const SHARED_SCRIPTS: &str = "/var/spool/windlass";
 
 /// The directories of one node.
 #[derive(Debug)]
@@ -25,9 +27,18 @@ impl ResultDirs {
     /// Removes what the attempts of an earlier supervisor have left. If the directory cannot be made,
     /// as on a full disk, only tasks that write a result fail.
     pub(super) fn new(data_dir: &Path, node: NodeId) -> ResultDirs {
-        let own = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.into()).join("results");
+        ResultDirs::at(&data_dir.join("results"), SHARED, node)
+    }
+
+    /// The same for the copies of scripts.
+    pub(super) fn for_scripts(data_dir: &Path, node: NodeId) -> ResultDirs {
+        ResultDirs::at(&data_dir.join("scripts"), SHARED_SCRIPTS, node)
+    }
+
+    fn at(own: &Path, shared: &str, node: NodeId) -> ResultDirs {
+        let own = std::path::absolute(own).unwrap_or_else(|_| own.into());
         let dirs =
-            ResultDirs { own: own.into(), of_others: Path::new(SHARED).join(node.to_string()) };
+            ResultDirs { own: own.into(), of_others: Path::new(shared).join(node.to_string()) };
         for left in fs::read_dir(&dirs.own).into_iter().flatten().flatten() {
             let _ = fs::remove_file(left.path()).or_else(|_| fs::remove_dir_all(left.path()));
         }
@@ -38,21 +49,23 @@ impl ResultDirs {
 
     /// The files for the tasks of another user, or for `None` of the supervisor's own.
     pub(super) fn files(&self, user: Option<&User>, has_items: bool) -> ResultFiles {
-        let Some(user) = user else {
-            return ResultFiles { dir: self.own.clone(), owner: None, has_items };
-        };
+        ResultFiles { dir: self.dir(user), owner: user.map(|user| user.uid), has_items }
+    }
+
+    pub(super) fn dir(&self, user: Option<&User>) -> Arc<Path> {
+        let Some(user) = user else { return self.own.clone() };
         let dir = self.of_others.join(user.uid.to_string());
         if !dir.exists()
             && let Err(error) = self.make(&dir, user)
         {
-            super::log::line(format_args!("cannot make `{}` for results: {error}", dir.display()));
+            super::log::line(format_args!("cannot make `{}`: {error}", dir.display()));
         }
-        ResultFiles { dir: dir.into(), owner: Some(user.uid), has_items }
+        dir.into()
     }
 
     fn make(&self, dir: &Path, user: &User) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        for above in [Path::new(SHARED), &self.of_others] {
+        for above in self.of_others.ancestors().take(2) {
             fs::set_permissions(above, Permissions::from_mode(0o711))?;
         }
         std::os::unix::fs::chown(dir, Some(user.uid), Some(user.gid))

@@ -96,7 +96,7 @@ mod tests {
             ProcessTemplate::new(&command, &[], "/dir", None, Fence(1), &options).unwrap();
         let prepared = PreparedTask {
             port: None,
-            terminal: String::new(),
+            prologue: None,
             template,
             settings: Default::default(),
             container: None,

@@ -69,6 +69,7 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
         result_dirs: ResultDirs::new(data_dir, node_id),
         containers,
         memory_bytes: 0,
+        script_dirs: ResultDirs::for_scripts(data_dir, node_id),
         closes_devices: containment.closes_devices(),
     };
     let identity = Identity { supervisor_id, host };

@@ -121,6 +121,26 @@ pub(crate) struct JobFlags {
     pub(crate) hint: Option<String>,
     #[arg(long, alias = "cpu_bind", value_name = "TYPE")]
     pub(crate) cpu_bind: Option<String>,
+    /// Which limits of this shell to pass on: `ALL` (default), `NONE`, or `STACK,NOFILE`
+    #[arg(long, value_name = "LIMITS", num_args = 0..=1, require_equals = true, default_missing_value = "ALL", value_parser = limits)]
+    pub(crate) propagate: Option<String>,
+}
+
+impl JobFlags {
+    /// The limits of this process that are passed on.
+    pub(crate) fn limits(&self) -> String {
+        let wanted = self.propagate.as_deref().unwrap_or("ALL");
+        system::limits::own(|name| wanted.split(',').any(|one| one == name || one == "ALL"))
+    }
+}
+
+fn limits(text: &str) -> Result<String, String> {
+    let (text, names) = (text.to_ascii_uppercase(), system::limits::ALL.map(|(name, _)| name));
+    let is_known = |name: &str| names.contains(&name) || ["ALL", "NONE"].contains(&name);
+    text.split(',')
+        .all(is_known)
+        .then(|| text.clone())
+        .ok_or(format!("write ALL, NONE, or some of {}", names.join(",")))
 }
 
 fn count() -> clap::builder::RangedI64ValueParser<u32> {

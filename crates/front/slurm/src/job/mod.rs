@@ -124,6 +124,7 @@ fn task(
     };
     let nodes = shape.tasks.len() as u32;
     task.env = variables(flags, &shape, work.array.as_ref(), (name, here.unwrap_or(&task.cwd)));
+    task.env.push((task_variables::slurm::LIMITS.to_owned(), flags.limits()));
     match work.array {
         Some(_) if nodes > 1 => {
             return Err(Failure::new(

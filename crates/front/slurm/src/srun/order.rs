@@ -29,6 +29,7 @@ pub(super) fn all(
         words: flags.command.iter().map(|word| word.as_bytes().to_vec()).collect(),
         cwd: cwd.as_os_str().as_bytes().to_vec(),
         env: variables(job, step, (number, shares), flags),
+        limits: flags.job.limits(),
         has_stdin: flags.input.as_deref() != Some("none"),
         ..Order::default()
     };

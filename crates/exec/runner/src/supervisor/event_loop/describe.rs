@@ -38,7 +38,12 @@ impl EventLoop {
                 ulimits: template.ulimits(),
                 user,
                 port: running.task.port.as_ref().map_or(0, |port| port.number.into()),
-                terminal: running.task.terminal.clone(),
+                terminal: running
+                    .task
+                    .prologue
+                    .as_ref()
+                    .map(|order| order.terminal.clone())
+                    .unwrap_or_default(),
                 has_shim: running.container.is_some(),
             }
         });

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use model::{Ending, Outcome, StopCause, Usage};
 use rustix::event::epoll::EventFlags;
 use rustix::io::Errno;
+use segments::Stream;
 
 use super::EventLoop;
 use crate::containment::{Kind as ContainmentKind, reap_ended_children};
@@ -13,8 +14,7 @@ use crate::spawn::Pid;
 use crate::supervisor::poll::Token;
 use crate::supervisor::running::{MainExit, ReapedChild, RunningAttempt};
 use crate::supervisor::termination::{Action, TreeStatus};
-use crate::supervisor::{clock, host_state, log};
-use segments::Stream;
+use crate::supervisor::{clock, host_state, log, prologue};
 
 /// How long a process outside of the tree may keep the pipes open after the tree is gone.
 const PIPES_US: u64 = 2_000_000;
@@ -291,6 +291,14 @@ impl EventLoop {
             results: running.task.template.results.as_ref().map(|files| files.take(attempt)).into(),
             ..Outcome::from_ending(Ending::Gone)
         };
+        if let Some(order) = &running.task.prologue {
+            prologue::complete(
+                order,
+                running.task.template.results.as_ref(),
+                attempt,
+                &mut outcome,
+            );
+        }
         running.container.inspect(|container| container.complete(&mut outcome));
         running.checkpoint.inspect(|request| request.complete(&mut outcome));
         if let Some(masks) = &running.task.masks {

@@ -149,3 +149,28 @@ fn mail_is_sent_only_where_there_is_a_server() {
     site.out(submit);
     assert!(smtp.mails(1)[0]["headers"]["Subject"].as_str().unwrap().contains("run 2 succeeded"));
 }
+
+#[test]
+fn a_script_is_a_file_with_the_limits_of_its_shell_that_finds_srun_after_a_login() {
+    let site = Site::new();
+    let script = "#!/bin/bash -l\n[ \"$1\" ] && exec echo task\nsrun \"$0\" again; realpath -e \"$0\" > path\nulimit -s; srun sh -c 'ulimit -n'; echo $BASH_ENV $OWN $SLURM_RLIMITS";
+    write(&site, "login.sh", script);
+    write(&site, ".bash_profile", "PATH=/usr/bin:/bin");
+    write(&site, "own.sh", "OWN=read");
+    let submit = "ulimit -S -s 4096 -n 999; BASH_ENV=own.sh sbatch -QW -o out login.sh; cat out";
+    assert_eq!(site.out(submit), "task\n4096\n999\nown.sh read\n");
+    assert_eq!(site.out("test -s path; test -e $(cat path) || echo removed"), "removed\n");
+    assert_eq!(
+        site.out(
+            "ulimit -S -n 999; sbatch -QW -o out --propagate=NONE --wrap 'ulimit -n'; cat out"
+        ),
+        "1024\n"
+    );
+}
+
+#[test]
+fn why_names_a_directory_for_output_that_is_missing() {
+    let site = Site::new();
+    site.sh("sbatch -W -o logs/out --wrap true");
+    assert!(site.windlass(&["why", "1"]).stdout().contains("`logs/out`"));
+}
