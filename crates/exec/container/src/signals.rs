@@ -25,7 +25,7 @@ impl Signals {
     }
 
     /// The next one that is meant for the task.
-    pub(crate) fn next(&self) -> Option<i32> {
+    pub fn next(&self) -> Option<i32> {
         loop {
             let mut info = [0; size_of::<libc::signalfd_siginfo>()];
             rustix::io::read(&self.0, &mut info).ok()?;

@@ -7,8 +7,11 @@ use std::fs::File;
 use std::io::{self, PipeReader, Read, Write};
 use std::os::fd::AsFd;
 
+use container::Signals;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::stdio::{dup2_stderr, dup2_stdout};
+
+use super::notice::{COPIER, Notices};
 
 /// A file, and its name for messages.
 type Named = (String, File);
@@ -26,6 +29,7 @@ pub(super) fn start(
     output: Option<Named>,
     error: Option<Named>,
     is_merged: bool,
+    notices: Option<Notices>,
 ) -> io::Result<()> {
     let shared = output.as_ref().filter(|_| !is_merged && error.is_none());
     let shared = shared.map(|(name, file)| Ok::<_, io::Error>((name.clone(), file.try_clone()?)));
@@ -44,11 +48,11 @@ pub(super) fn start(
         return Ok(());
     }
     // A signal to the whole task must not cut off what the task writes in answer to it.
-    let _signals = container::Signals::block();
+    let signals = Signals::block()?;
     if fork_beside()? {
         drop(writers);
-        let _ = rustix::thread::set_name(c"task-output");
-        copy(streams);
+        let _ = rustix::thread::set_name(COPIER);
+        copy(streams, &signals, notices.as_ref());
         std::process::exit(0);
     }
     container::unblock_signals();
@@ -69,29 +73,46 @@ fn fork_beside() -> io::Result<bool> {
     }
 }
 
-fn copy(mut streams: Vec<Stream>) {
-    let mut buffer = vec![0; 64 << 10];
-    while !streams.is_empty() {
+fn copy(mut streams: Vec<Stream>, signals: &Signals, notices: Option<&Notices>) {
+    let (mut buffer, mut open) = (vec![0; 64 << 10], Vec::from_iter(0..streams.len()));
+    // That of standard error is the last.
+    let note = |streams: &mut [Stream], line: Option<String>| {
+        streams
+            .last_mut()
+            .zip(line)
+            .into_iter()
+            .for_each(|(stream, line)| stream.write(line.as_bytes()))
+    };
+    while !open.is_empty() {
+        let sources = open.iter().map(|at| streams[*at].from.as_fd()).chain([signals.as_fd()]);
         let mut sources: Vec<_> =
-            streams.iter().map(|stream| PollFd::new(&stream.from, PollFlags::IN)).collect();
+            sources.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
         let _ = poll(&mut sources, None);
         let ready: Vec<_> = sources.iter().map(|source| !source.revents().is_empty()).collect();
         let mut ready = ready.into_iter();
-        streams.retain_mut(|stream| ready.next() != Some(true) || stream.copy_some(&mut buffer));
+        open.retain(|at| ready.next() != Some(true) || streams[*at].copy_some(&mut buffer));
+        while let Some(signal) = signals.next() {
+            note(&mut streams, notices.and_then(|notices| notices.of_signal(signal)));
+        }
     }
+    note(&mut streams, notices.and_then(Notices::at_end));
 }
 
 impl Stream {
     /// Returns whether more may follow.
     fn copy_some(&mut self, buffer: &mut [u8]) -> bool {
         let Ok(length @ 1..) = self.from.read(buffer) else { return false };
+        self.write(&buffer[..length]);
+        true
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
         if let Some((name, file)) = &mut self.file
-            && let Err(error) = file.write_all(&buffer[..length])
+            && let Err(error) = file.write_all(bytes)
         {
             eprintln!("windlass: cannot write more output to `{name}`: {error}");
             self.file = None;
         }
-        let _ = self.supervisor.write_all(&buffer[..length]);
-        true
+        let _ = self.supervisor.write_all(bytes);
     }
 }

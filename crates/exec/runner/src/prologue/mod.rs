@@ -5,6 +5,7 @@
 //! process as in any other task. A failure here is one of the task, with a line on its stderr.
 
 mod copier;
+pub(crate) mod notice;
 mod slurm;
 mod terminal;
 
@@ -70,7 +71,10 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     let attempt: u32 = number(task_variables::ATTEMPT);
     let open = |name: &str| open(name, &values, order.append || attempt > 1);
     let (output, error) = (open(&order.output)?, open(&order.error)?);
-    copier::start(output, error, order.merge_output)?;
+    let notices = order
+        .is_slurm
+        .then(|| notice::Notices::new(values.id, values.node, order.has_memory_limit));
+    copier::start(output, error, order.merge_output, notices)?;
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = match order.is_slurm {
         true => slurm::command(program, &order, &values, attempt)?,

@@ -91,6 +91,8 @@ impl PreparedTask {
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
         let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
+        // As in Slurm, and so that the copier can say so.
+        settings.kills_one = order.as_ref().is_some_and(|order| order.is_slurm);
         let (fence, mut container) = (Fence(start.fence), None);
         let (of_job, mut of_daemon) = (pairs(std::mem::take(&mut spec.env)), start.env);
         // An engine gives its container only its own.

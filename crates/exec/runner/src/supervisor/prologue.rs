@@ -32,6 +32,8 @@ pub(super) fn order(
         script: slurm.unwrap_or_default().script,
         stdin: None,
         task: 0,
+        has_memory_limit: spec.limits.as_ref().is_some_and(|limits| limits.memory_bytes > 0),
+        runs_again: !spec.at_most_once,
         // Another user could take a name that is known beforehand.
         terminal: match options.terminal {
             true => format!("windlass-terminal-{}", uuid::Uuid::new_v4()),

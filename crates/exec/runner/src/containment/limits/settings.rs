@@ -23,6 +23,8 @@ pub struct Settings {
     pub weight: u64,
     /// The character devices that it must not open, by their major and minor numbers.
     pub closed_devices: Vec<(u32, u32)>,
+    /// Whether the kernel kills only the largest process at the limit of memory, also where it could kill all.
+    pub kills_one: bool,
 }
 
 /// A file of a cgroup and its value. A kernel may lack those that are not `is_needed`.
@@ -35,7 +37,12 @@ pub(super) struct Write {
 impl Default for Settings {
     /// Those of a task that reserves one CPU.
     fn default() -> Settings {
-        Settings { limits: Limits::default(), weight: 1000, closed_devices: Vec::new() }
+        Settings {
+            limits: Limits::default(),
+            weight: 1000,
+            kills_one: false,
+            closed_devices: Vec::new(),
+        }
     }
 }
 
@@ -74,7 +81,7 @@ impl Settings {
             (Controllers::MEMORY, true) => vec![
                 needed("memory.max", memory_bytes),
                 wanted("memory.swap.max", &0),
-                wanted("memory.oom.group", &1),
+                wanted("memory.oom.group", &u8::from(!self.kills_one)),
             ],
             (Controllers::MEMORY, false) => vec![
                 needed("memory.limit_in_bytes", memory_bytes),

@@ -353,6 +353,10 @@ fn perform(running: &mut RunningAttempt, action: Action) {
             running.tree.thaw()
         }
         Action::Terminate => {
+            let order = running.task.prologue.as_ref().filter(|order| order.is_slurm);
+            if let Some((order, cause)) = order.zip(running.stopped) {
+                crate::prologue::notice::tell(running.tree.processes(), cause, order.runs_again);
+            }
             running.tree.terminate();
             running.tree.thaw()
         }

@@ -44,3 +44,24 @@ fn a_job_requeues_itself_under_the_same_id_although_it_exits_at_once() {
     assert!(read(&site, "out").contains("must not run twice"));
     refused(site.sh("scontrol requeue 2"), "has ended");
 }
+
+#[test]
+fn the_output_says_why_a_job_was_ended() {
+    let site = Site::new();
+    let last = |id: u32| format!("tail -n 1 slurm-{id}.out | sed 's/AT [0-9T:-]*/AT TIME/'");
+    let line = |id: u32, cause: &str| {
+        format!("slurmstepd: error: *** JOB {id} ON n1 CANCELLED AT TIME{cause} ***\n")
+    };
+    site.out("sbatch -Q -t 0:03 --wrap 'sleep 600'; sbatch -Q --wrap 'test $SLURM_RESTART_COUNT || echo first; exec sleep 600'");
+    site.until("cat slurm-2.out", "first\n");
+    site.out("scontrol requeue 2");
+    site.until(&last(2), &line(2, " DUE TO JOB REQUEUE"));
+    site.out("sbatch -Q --wrap 'echo begun; exec sleep 600'");
+    site.until("cat slurm-3.out", "begun\n");
+    site.out("scancel 3");
+    site.until(&last(3), &line(3, ""));
+    site.until(&last(1), &line(1, " DUE TO TIME LIMIT"));
+    testkit::needs::root();
+    let eaten = site.batch("--mem 50M", "dd if=/dev/zero of=/dev/null bs=200M count=1");
+    assert!(eaten.contains("Detected 1 oom-kill event(s) in StepId=4.batch."), "{eaten}");
+}

@@ -1,0 +1,103 @@
+//! The line in the output of a job of `sbatch` that says why it was ended, in Slurm's words, since programs look for them.
+//!
+//! Only the copier has the job's files open. The supervisor tells it the cause by a signal.
+
+use model::StopCause;
+
+use crate::spawn::Pid;
+
+/// The name of the process that copies output.
+pub(super) const COPIER: &std::ffi::CStr = c"task-output";
+
+/// Real-time signals, and what follows the time in their lines.
+const CAUSES: [(i32, &str); 4] = [
+    (40, ""),
+    (41, " DUE TO TIME LIMIT"),
+    (42, " DUE TO JOB REQUEUE"),
+    (43, " DUE TO NODE FAILURE"),
+];
+
+/// Tells the copier among these processes that the attempt is being stopped.
+pub(crate) fn tell(pids: Vec<Pid>, cause: StopCause, runs_again: bool) {
+    let (signal, _) = CAUSES[match cause {
+        StopCause::Timeout | StopCause::Deadline => 1,
+        StopCause::Down | StopCause::Lease => 3,
+        StopCause::Cancel => 0,
+        _ => 2 * usize::from(runs_again),
+    }];
+    let is_copier = |pid: &Pid| {
+        std::fs::read(format!("/proc/{pid}/comm"))
+            .is_ok_and(|name| name.trim_ascii_end() == COPIER.to_bytes())
+    };
+    // SAFETY: a simple system call.
+    pids.into_iter().filter(is_copier).for_each(|pid| _ = unsafe { libc::kill(pid, signal) });
+}
+
+/// The lines of one job.
+pub(super) struct Notices {
+    job: u64,
+    node: String,
+    /// The file that counts kills for memory in its cgroup, and that count at its start.
+    kills: Option<(String, u64)>,
+}
+
+impl Notices {
+    pub(super) fn new(job: u64, node: &str, has_memory_limit: bool) -> Notices {
+        let file = has_memory_limit.then(counter).flatten();
+        Notices {
+            job,
+            node: node.to_owned(),
+            kills: file
+                .and_then(|file| Some((kills(&file)?, file)))
+                .map(|(count, file)| (file, count)),
+        }
+    }
+
+    pub(super) fn of_signal(&self, signal: i32) -> Option<String> {
+        let (_, cause) = CAUSES.iter().find(|(own, _)| *own == signal)?;
+        let Notices { job, node, .. } = self;
+        Some(format!(
+            "slurmstepd: error: *** JOB {job} ON {node} CANCELLED AT {}{cause} ***\n",
+            local_time()
+        ))
+    }
+
+    pub(super) fn at_end(&self) -> Option<String> {
+        let (file, before) = self.kills.as_ref()?;
+        let count = kills(file)?.checked_sub(*before).filter(|count| *count > 0)?;
+        Some(format!(
+            "slurmstepd: error: Detected {count} oom-kill event(s) in StepId={}.batch. Some of your processes may have been killed by the cgroup out-of-memory handler.\n",
+            self.job
+        ))
+    }
+}
+
+fn counter() -> Option<String> {
+    let own = std::fs::read_to_string("/proc/self/cgroup").ok()?;
+    let path = |controller: &str| {
+        own.lines().find_map(|line| line.split_once(':')?.1.strip_prefix(controller))
+    };
+    let in_v1 =
+        path("memory:").map(|path| format!("/sys/fs/cgroup/memory{path}/memory.oom_control"));
+    in_v1.or_else(|| Some(format!("/sys/fs/cgroup{}/memory.events", path(":")?)))
+}
+
+fn kills(file: &str) -> Option<u64> {
+    std::fs::read_to_string(file)
+        .ok()?
+        .lines()
+        .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
+}
+
+fn local_time() -> String {
+    let now_ms = system::now_ms();
+    // SAFETY: all zeros is a valid `tm`, and the call writes only to that.
+    let offset_s = unsafe {
+        let mut parts: libc::tm = std::mem::zeroed();
+        libc::localtime_r(&((now_ms / 1000) as _), &mut parts);
+        parts.tm_gmtoff
+    };
+    model::instant::rfc3339_seconds(now_ms.saturating_add_signed(offset_s * 1000))
+        .trim_end_matches('Z')
+        .to_owned()
+}
