@@ -100,6 +100,8 @@ levels! {
         /// The capacity provider, the disk and the endpoint for logs of a node in a cloud, and how long the
         /// machines of a pool wait for their cluster.
         CLOUD_OPTIONS,
+        /// An array of `sbatch` takes a number from the sequence of runs for each element.
+        ELEMENT_NUMBERS,
         /// The order of any value and an empty text is false.
         EMPTY_ORDER,
         /// Run times are remembered, and several tasks can have a reservation.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::job::slurm::ElementNumbers;
 use model::{JobSpec, RunId, level};
 
 use crate::context::Context;
@@ -28,7 +29,7 @@ pub(crate) fn insert(
     let limited = state.sharing.limit_time(&mut run.spec).then(|| proto::encode_job(&run.spec));
     let encoded = limited.as_deref().unwrap_or(encoded);
     let id = RunId(state.last_run.0 + 1);
-    state.last_run = id;
+    state.last_run = ElementNumbers::of(id, &run.spec).map_or(id, |numbers| RunId(numbers.last()));
     timers::of_run(state.level, id, &run).for_each(|timer| state.timers.set(timer));
     context.events.push(Event::RunCreated { run: id });
     context.unsettled.extend(run.graph.as_ref().map(|_| id));

@@ -78,6 +78,9 @@ pub struct Slurm {
     pub script: Option<String>,
     /// The names of the variables that were exported. Their values are in the secret `WINDLASS_ENVIRONMENT`.
     pub exported: Vec<String>,
+    /// Whether the numbers after that of its run are the ids of its elements. A node sets it for an array.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub numbers_elements: bool,
 }
 
 /// A resource limit. Responses always have both limits.
@@ -129,6 +132,7 @@ impl From<&ProcessOptions> for Process {
             slurm: process.slurm.as_ref().map(|slurm| Slurm {
                 script: text(&String::from_utf8_lossy(&slurm.script)),
                 exported: slurm.exported.clone(),
+                numbers_elements: slurm.numbers_elements,
             }),
         }
     }
@@ -163,7 +167,8 @@ impl Process {
                 stderr: self.error.unwrap_or_default(),
                 append: self.append,
             },
-            slurm: self.slurm.map(|Slurm { script, exported }| SlurmJob {
+            slurm: self.slurm.map(|Slurm { script, exported, numbers_elements }| SlurmJob {
+                numbers_elements,
                 script: script.unwrap_or_default().into(),
                 exported,
             }),

@@ -58,6 +58,7 @@ fn full() -> job::Job {
         slurm: Some(model::job::slurm::SlurmJob {
             script: b"#!/bin/sh".into(),
             exported: vec!["A".into()],
+            numbers_elements: true,
         }),
         stdin: Some([3; 32]),
         merge_output: true,

@@ -63,7 +63,7 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         names: squeue::names(&flags.name),
         ..rows::of_users(&context, &flags.user, is_own)
     };
-    let jobs = rows::list(&mut client, request.clone()).await?;
+    let jobs = rows::list(&mut client, request).await?;
     let signal = flags.signal.filter(|signal| *signal != KILL || flags.batch || flags.full);
     let found = rows::rows(&jobs).filter(|row| signal.is_none() || row.state() != PENDING);
     let runs: BTreeSet<u64> = found.map(|row| row.job.run).collect();
@@ -71,7 +71,8 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         Selector::parse(id)
             .is_ok_and(|id| matches!(id.run, RunSelector::Id(run) if runs.contains(&run.0)))
     };
-    let (mut ids, missing): (Vec<_>, Vec<_>) = request.ids.into_iter().partition(is_found);
+    let (mut ids, missing): (Vec<_>, Vec<_>) =
+        rows::resolve(&given, &jobs)?.iter().map(Selector::to_string).partition(is_found);
     if given.is_empty() {
         ids.extend(runs.iter().map(u64::to_string));
     }

@@ -57,6 +57,8 @@ impl ProcessOptions {
         } = self;
         if *terminal {
             level::TERMINALS
+        } else if slurm.as_ref().is_some_and(|job| job.numbers_elements) {
+            level::ELEMENT_NUMBERS
         } else if *port {
             level::PORTS
         } else if *output != OutputFiles::default() || slurm.is_some() {

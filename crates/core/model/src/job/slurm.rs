@@ -1,5 +1,6 @@
 //! Jobs that were submitted with Slurm's commands: what their nodes and those commands agree on.
 
+use super::{ArraySpec, JobSpec};
 use crate::ids::RunId;
 
 /// What a task of `sbatch` or `srun` has beyond its command. Such a task gets Slurm's variables,
@@ -10,6 +11,8 @@ pub struct SlurmJob {
     pub script: Vec<u8>,
     /// The names of the variables in the secret [`ENVIRONMENT`].
     pub exported: Vec<String>,
+    /// Whether the numbers after that of its run are the ids of its elements. The node that takes it sets this.
+    pub numbers_elements: bool,
 }
 
 /// The name of the secret with the exported variables, each as `NAME=VALUE` with a NUL after it.
@@ -29,7 +32,63 @@ pub const NO_INDEX: u32 = u32::MAX - 1;
 /// and JavaScript read them exactly.
 const ELEMENT_IDS_FROM: u64 = 1_000_000_000_000_000;
 
-/// The one integer that stands for an element of an array.
+/// The ids of the elements of an array, which follow the number of its run. They serve as seeds and for ports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ElementNumbers {
+    /// The run.
+    pub run: RunId,
+    /// The range of its indices.
+    pub bounds: ArraySpec,
+}
+
+impl ElementNumbers {
+    /// `None` if they might not be below 2^32.
+    pub fn new(run: RunId, bounds: ArraySpec) -> Option<ElementNumbers> {
+        (run.0 < u64::from(u32::MAX - INDICES_MAX)).then_some(ElementNumbers { run, bounds })
+    }
+
+    /// Those of a run of this job, if it has any.
+    pub fn of(run: RunId, job: &JobSpec) -> Option<ElementNumbers> {
+        let [task] = &job.tasks[..] else { return None };
+        task.process.slurm.as_ref().filter(|slurm| slurm.numbers_elements)?;
+        ElementNumbers::new(run, task.indices().bounds())
+    }
+
+    /// The id of an element.
+    pub fn id(self, index: u32) -> u64 {
+        self.run.0
+            + 1
+            + u64::from(index.saturating_sub(self.bounds.first) / self.bounds.step.max(1))
+    }
+
+    /// The highest one.
+    pub fn last(self) -> u64 {
+        self.id(self.bounds.last)
+    }
+
+    /// The reverse of [`ElementNumbers::id`].
+    pub fn index(self, id: u64) -> Option<u32> {
+        (self.run.0 < id && id <= self.last())
+            .then(|| self.bounds.index((id - self.run.0 - 1) as u32))
+    }
+}
+
+impl JobSpec {
+    /// Lets an array of `sbatch` have [`ElementNumbers`]; returns whether it is one.
+    pub fn number_elements(&mut self) -> bool {
+        let [task] = &mut self.tasks[..] else { return false };
+        let is_array = task.array.is_some()
+            && task.gang.is_none()
+            && task.indices().bounds().last < INDICES_MAX;
+        if !is_array || task.process.slurm.is_none() {
+            return false;
+        }
+        task.process.slurm.iter_mut().for_each(|slurm| slurm.numbers_elements = true);
+        true
+    }
+}
+
+/// The one integer that stands for an element of any other array.
 pub fn element_id(run: RunId, index: u32) -> u64 {
     run.0.saturating_mul(INDICES_MAX.into()).saturating_add(ELEMENT_IDS_FROM + u64::from(index))
 }
@@ -57,6 +116,15 @@ mod tests {
             assert_eq!(element_of(element_id(RunId(run), index)), Some((RunId(run), index)));
         }
         assert_eq!(element_of(1 << 40), None);
+    }
+
+    #[test]
+    fn the_numbers_after_a_run_are_the_ids_of_its_elements_while_they_fit() {
+        let bounds = ArraySpec { first: 10, last: 30, step: 10, parallel_max: 0 };
+        let numbers = ElementNumbers::new(RunId(26), bounds).unwrap();
+        assert_eq!([10, 20, 30].map(|index| numbers.id(index)), [27, 28, 29]);
+        assert_eq!([26, 27, 29, 30].map(|id| numbers.index(id)), [None, Some(10), Some(30), None]);
+        assert_eq!(ElementNumbers::new(RunId(1 << 32), bounds), None);
     }
 
     #[test]

@@ -433,6 +433,7 @@ mod tests {
             slurm: Some(model::job::slurm::SlurmJob {
                 script: b"#!/bin/sh".into(),
                 exported: vec!["A".into()],
+                numbers_elements: true,
             }),
             stdin: Some([3; 32]),
             merge_output: true,

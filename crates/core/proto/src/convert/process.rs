@@ -32,10 +32,9 @@ impl From<&ProcessOptions> for job::Process {
             append: process.output.append,
             terminal: process.terminal,
             port: process.port,
-            slurm: process
-                .slurm
-                .clone()
-                .map(|SlurmJob { script, exported }| job::Slurm { script, exported }),
+            slurm: process.slurm.clone().map(|SlurmJob { script, exported, numbers_elements }| {
+                job::Slurm { script, exported, numbers_elements }
+            }),
         }
     }
 }
@@ -70,9 +69,9 @@ impl TryFrom<job::Process> for ProcessOptions {
                 stderr: process.error,
                 append: process.append,
             },
-            slurm: process
-                .slurm
-                .map(|job::Slurm { script, exported }| SlurmJob { script, exported }),
+            slurm: process.slurm.map(|job::Slurm { script, exported, numbers_elements }| {
+                SlurmJob { script, exported, numbers_elements }
+            }),
         })
     }
 }

@@ -16,9 +16,10 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 
 use model::job::output::Placeholders;
-use model::job::slurm::{NO_INDEX, element_id};
+use model::job::slurm::{ElementNumbers, NO_INDEX, element_id};
 use model::{Attempt, RunId};
 use prost::Message;
+use proto::job::Array;
 use proto::supervisor::Prologue;
 
 use crate::spawn::StdinFile;
@@ -59,8 +60,12 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     let order = Prologue::decode(&order[..])?;
     let (run, index) = (RunId(number(task_variables::RUN)), number(task_variables::INDEX));
     let name = variable(if order.is_slurm { "SLURM_JOB_NAME" } else { task_variables::JOB });
+    let numbers = order.numbered.as_ref().and_then(|&Array { first, last, step, .. }| {
+        ElementNumbers::new(run, model::ArraySpec { first, last, step, parallel_max: 0 })
+    });
+    let of_element = numbers.map_or_else(|| element_id(run, index), |numbers| numbers.id(index));
     let values = Placeholders {
-        id: if order.is_array { element_id(run, index) } else { run.0 },
+        id: if order.is_array { of_element } else { run.0 },
         run: run.0,
         index: if order.is_slurm && !order.is_array { NO_INDEX } else { index },
         name: &name,

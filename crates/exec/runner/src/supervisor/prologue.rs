@@ -25,6 +25,10 @@ pub(super) fn order(
         merge_output: options.merge_output,
         is_array: spec.array.is_some() && (spec.gang.is_none() || slurm.is_none()),
         is_slurm: slurm.is_some(),
+        numbered: spec
+            .array
+            .clone()
+            .filter(|_| slurm.as_ref().is_some_and(|job| job.numbers_elements)),
         script_dir: match slurm.as_ref().is_some_and(|job| !job.script.is_empty()) {
             true => script_dirs.dir(is_other.then_some(user)).to_string_lossy().into_owned(),
             false => String::new(),

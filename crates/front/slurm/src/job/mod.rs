@@ -155,7 +155,7 @@ fn task(
         key: 0,
         value: environment.into(),
     }));
-    task.process.slurm = Some(SlurmJob { script: work.script, exported });
+    task.process.slurm = Some(SlurmJob { script: work.script, exported, numbers_elements: false });
     Ok(task)
 }
 

@@ -193,8 +193,7 @@ impl Submissions<'_> {
             _ => payload::hash(&payload::of(&spec, &job), rerun.as_ref(), keys),
         };
         // After the hash, so that a repeated request is the same whatever the quota is by then.
-        let is_lowered = self.state.applied_view().state.lower_child_priorities(&mut spec);
-        if has_secrets || is_lowered || !gone.is_empty() {
+        if self.complete(&mut spec) || has_secrets || !gone.is_empty() {
             drop(job);
             if has_secrets {
                 self.secrets.seal(&mut spec)?;
@@ -226,6 +225,29 @@ impl Submissions<'_> {
             }
             other => Err(unexpected(other)),
         }
+    }
+
+    /// Adds what depends on the cluster as it is now; returns whether there is any.
+    fn complete(&self, spec: &mut JobSpec) -> bool {
+        let view = self.state.applied_view();
+        let is_lowered = view.state.lower_child_priorities(spec);
+        // An older node could not run it.
+        let knows_numbers = |(id, node): (&model::NodeId, &Arc<state_machine::Node>)| {
+            let is_worker =
+                !node.is_lost && node.capabilities().contains(model::Capabilities::SLURM);
+            !is_worker
+                || view
+                    .connections
+                    .get(id)
+                    .is_none_or(|own| own.limits.task_level >= level::ELEMENT_NUMBERS)
+        };
+        let may_number = spec
+            .tasks
+            .first()
+            .is_some_and(|task| task.array.is_some() && task.process.slurm.is_some())
+            && view.state.level() >= level::ELEMENT_NUMBERS
+            && view.state.nodes().iter().all(knows_numbers);
+        may_number && spec.number_elements() || is_lowered
     }
 
     /// Commits a submit, and again if a run that it waits for has ended since that was looked up.

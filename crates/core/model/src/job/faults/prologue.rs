@@ -42,6 +42,14 @@ impl Faults {
             field,
             "the script is larger than 4 MiB",
         );
+        let is_array = task.array.is_some()
+            && task.gang.is_none()
+            && task.indices().bounds().last < crate::job::slurm::INDICES_MAX;
+        self.check(
+            is_array || !slurm.numbers_elements,
+            field,
+            "only an array with indices below 10,000,000 numbers its elements",
+        );
         let is_script = slurm.script.is_empty() || slurm.script.starts_with(b"#!");
         self.check(is_script, field, "the script must begin with `#!`");
     }

@@ -174,3 +174,21 @@ fn why_names_a_directory_for_output_that_is_missing() {
     site.sh("sbatch -W -o logs/out --wrap true");
     assert!(site.windlass(&["why", "1"]).stdout().contains("`logs/out`"));
 }
+
+#[test]
+fn the_ids_of_elements_are_the_numbers_after_their_array() {
+    let site = Site::new();
+    site.out("sbatch -Q -a 10-30:10 -o %j.out --wrap 'echo $SLURM_JOB_ID $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_ID; exec sleep 600'");
+    site.until("cat 2.out 3.out 4.out", "2 1 10\n3 1 20\n4 1 30\n");
+    assert_eq!(
+        site.out("sbatch -H --parsable --wrap true; squeue -h -j 3,5 -o %i"),
+        "5\n5\n1_20\n"
+    );
+    site.out("scancel 3; scontrol requeue 4");
+    site.until(
+        "sacct -nP -j 3,2 -o jobid,state; grep -c '^4 1' 4.out",
+        "1_10|RUNNING\n1_20|CANCELLED\n2\n",
+    );
+    site.out("scancel 1");
+    site.until("sacct -nP -j 4 -o jobid,state", "1_30|CANCELLED\n");
+}

@@ -2,7 +2,8 @@
 
 use client::Client;
 use client::failure::Failure;
-use model::TaskState;
+use model::job::slurm::{ElementNumbers, element_id};
+use model::{ArraySpec, RunId, RunSelector, Selector, TaskState};
 use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 
 use crate::command::{Context, call};
@@ -50,6 +51,30 @@ pub(crate) fn selectors(ids: &[&str]) -> Result<Vec<String>, Failure> {
     ids.iter().map(|id| ids::parse(id).map(|id| id.to_string()).map_err(Failure::new)).collect()
 }
 
+/// The same for calls that know no ids of elements. `jobs` are those that a listing has found for them.
+pub(crate) fn resolve(ids: &[&str], jobs: &[SlurmJob]) -> Result<Vec<Selector>, Failure> {
+    let resolve = |id: Selector| {
+        let number = if let RunSelector::Id(run) = id.run { run.0 } else { 0 };
+        let element = jobs.iter().find_map(|job| Some((job.run, numbers(job)?.index(number)?)));
+        element.map_or(id, |(run, index)| Selector {
+            indices: Some([index].into_iter().collect()),
+            ..Selector::run(RunId(run))
+        })
+    };
+    ids.iter().map(|id| ids::parse(id).map(resolve).map_err(Failure::new)).collect()
+}
+
+/// Lists these ids, and resolves them.
+pub(crate) async fn find(client: &mut Client, ids: &[&str]) -> Result<Vec<Selector>, Failure> {
+    let request = ListSlurmJobsRequest { ids: selectors(ids)?, ..Default::default() };
+    resolve(ids, &if ids.is_empty() { Vec::new() } else { list(client, request).await? })
+}
+
+fn numbers(job: &SlurmJob) -> Option<ElementNumbers> {
+    let &proto::job::Array { first, last, step, .. } = job.numbered.as_ref()?;
+    ElementNumbers::new(RunId(job.run), ArraySpec { first, last, step, parallel_max: 0 })
+}
+
 /// All of the answer or none, since a client takes a missing job for one that has ended.
 pub(crate) async fn list(
     client: &mut Client,
@@ -95,6 +120,20 @@ impl Row<'_> {
             0 => format!("{run}_[{indices}]"),
             most => format!("{run}_[{indices}%{most}]"),
         }
+    }
+
+    /// The index, if it is a single element of an array.
+    pub(crate) fn index(self) -> Option<u32> {
+        self.element.indices.parse().ok()
+    }
+
+    /// Its `SLURM_JOB_ID`; that of the array for several elements.
+    pub(crate) fn number(self) -> u64 {
+        let of_element = |index| {
+            numbers(self.job)
+                .map_or_else(|| element_id(RunId(self.job.run), index), |all| all.id(index))
+        };
+        self.index().map_or(self.job.run, of_element)
     }
 
     pub(crate) fn state(self) -> State {

@@ -2,12 +2,13 @@
 //!
 //! A listing keeps one view for all its pages, so that each element is in it exactly once.
 
+mod job;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{History, RunFilter};
-use model::{
-    Ending, JobSpec, Observer, RangeSet, Refused, RunId, RunSelector, Selector, TaskState,
-};
+use model::job::slurm::ElementNumbers;
+use model::{Ending, Observer, RangeSet, Refused, RunId, RunSelector, Selector, TaskState};
 use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 use state_machine::Run;
 
@@ -31,6 +32,8 @@ pub struct Listing {
     runs: BTreeMap<RunId, Option<RangeSet>>,
     /// The array that the last page has begun, and its ordinals that are still to come.
     begun: Option<(Resolved, RangeSet)>,
+    /// When runs are expected to start, if that is asked for.
+    starts_ms: BTreeMap<u64, u64>,
 }
 
 impl Listing {
@@ -48,6 +51,9 @@ impl Listing {
                     "ids: `{id}` does not have the number of a run"
                 )));
             };
+            let element = indices.is_none().then(|| element_of(&view, history, run)).flatten();
+            let (run, indices) = element
+                .map_or((run, indices), |(run, index)| (run, Some(RangeSet::from_iter([index]))));
             match (runs.entry(run).or_insert(Some(RangeSet::new())), indices) {
                 (Some(all), Some(more)) => more.ranges().for_each(|range| all.insert_range(range)),
                 (all, _) => *all = None,
@@ -59,7 +65,11 @@ impl Listing {
                 ended_runs(history, &observer, &request).into_iter().map(|run| (run, None)),
             );
         }
-        Ok(Listing { view, observer, request, runs, begun: None })
+        let reservations =
+            request.with_starts.then(|| crate::sharing::reservations(&view, system::now_ms()));
+        let starts_ms =
+            reservations.iter().flatten().map(|one| (one.run, one.expected_ms)).collect();
+        Ok(Listing { view, observer, request, runs, begun: None, starts_ms })
     }
 
     /// The next page; empty at the end.
@@ -126,30 +136,19 @@ impl Listing {
     }
 
     fn job(&self, resolved: &Resolved) -> SlurmJob {
-        let spec = &resolved.spec.clone().seen(sight_of(&self.observer, &resolved.spec));
-        let task = &spec.tasks[0];
-        let variable = |name: &str| {
-            task.env.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone())
-        };
+        let spec = resolved.spec.clone().seen(sight_of(&self.observer, &resolved.spec));
         let live = || self.view.state.run(resolved.run).map(|run| run.submitted_ms);
         SlurmJob {
-            run: resolved.run.0,
-            name: name(spec).to_owned(),
-            owner: spec.owner.clone(),
-            partition: variable("SLURM_JOB_PARTITION").unwrap_or_default(),
-            account: variable("SLURM_JOB_ACCOUNT").unwrap_or_default(),
-            description: spec.description.clone(),
             submitted_ms: resolved
                 .ended
                 .as_ref()
                 .map(|head| head.submitted_ms)
                 .or_else(live)
                 .unwrap_or(0),
-            resources: Some(proto::resources(task.resources, &task.counted)),
-            nodes: task.gang.map_or(1, |gang| gang.size),
-            timeout_ms: task.timeout_ms,
-            parallel_max: task.indices().parallel_max(),
-            elements: Vec::new(),
+            numbered: ElementNumbers::of(resolved.run, &resolved.spec)
+                .map(|numbers| job::array(numbers.bounds)),
+            expected_start_ms: self.starts_ms.get(&resolved.run.0).copied().unwrap_or(0),
+            ..job::describe(resolved.run, &spec)
         }
     }
 
@@ -261,6 +260,9 @@ impl Listing {
         let sharing = self.view.state.sharing();
         match sharing.reservation((id, 0)) {
             _ if run.held.is_some() => "JobHeldUser",
+            _ if (0..run.tasks.len() as u32).any(|task| run.awaits_approval(task)) => {
+                "JobHeldAdmin"
+            }
             _ if is_blocked && (waits_for_runs || run.spec.graph.not_before_ms == 0) => {
                 "Dependency"
             }
@@ -270,6 +272,16 @@ impl Listing {
             _ => "Resources",
         }
     }
+}
+
+/// The element that has this number as its id. It is one of the last run before that.
+fn element_of(view: &View, history: &History, id: RunId) -> Option<(RunId, u32)> {
+    let next = RunId(id.0.checked_add(1)?);
+    let live = view.state.runs().before(next).next().map(|(run, _)| run);
+    let ended = || history.list(&RunFilter::default(), next, 1).heads.first().map(|head| head.run);
+    let run = if live == Some(id) { live } else { live.max(ended()) }.filter(|run| *run != id)?;
+    let spec = resolve(view, history, &run.to_string()).ok()?.spec;
+    Some((run, ElementNumbers::of(run, &spec)?.index(id.0)?))
 }
 
 fn ended_runs(
@@ -296,19 +308,6 @@ fn ended_runs(
         before = page.next;
     }
     runs
-}
-
-fn name(spec: &JobSpec) -> &str {
-    let title = spec
-        .labels
-        .iter()
-        .find(|(key, _)| key == model::job::TITLE)
-        .map(|(_, title)| title.as_str());
-    let program = || spec.tasks[0].command.first()?.rsplit('/').next();
-    title
-        .or(Some(spec.name.as_str()).filter(|name| !name.is_empty()))
-        .or_else(program)
-        .unwrap_or_default()
 }
 
 fn fill(element: &mut SlurmElement, attempt: &AttemptStatus) {

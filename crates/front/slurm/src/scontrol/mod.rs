@@ -4,9 +4,8 @@ use std::ffi::OsString;
 
 use client::Client;
 use client::failure::Failure;
-use model::RunId;
 use model::job::output::Placeholders;
-use model::job::slurm::{INDICES_MAX, NO_INDEX, element_id};
+use model::job::slurm::{INDICES_MAX, NO_INDEX};
 use proto::api::{
     GetRunRequest, HoldRunsRequest, ListSlurmJobsRequest, ReleaseRunsRequest,
     RequeueElementsRequest,
@@ -60,9 +59,9 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
 }
 
 async fn change(context: &Context, verb: &str, ids: &[&str]) -> Result<u8, Failure> {
-    let selectors = rows::selectors(ids)?;
     let mut client = context.connect().await?;
-    for (given, id) in ids.iter().zip(selectors) {
+    for (given, id) in ids.iter().zip(rows::find(&mut client, ids).await?) {
+        let id = id.to_string();
         let (reason, actor) = (String::new(), context.actor());
         let done = match verb {
             "hold" => client
@@ -117,8 +116,7 @@ async fn show(context: &Context, ids: &[&str], is_one_line: bool) -> Result<u8, 
 
 fn lines(row: Row<'_>, task: &Task, run_as: &str, context: &Context) -> [String; 10] {
     let Row { job, element } = row;
-    let index = element.indices.parse().ok();
-    let id = index.map_or(job.run, |index| element_id(RunId(job.run), index));
+    let (index, id) = (row.index(), row.number());
     let values = Placeholders {
         id,
         run: job.run,

@@ -1,0 +1,59 @@
+//! What Slurm's commands show of a job, whatever has become of its run.
+
+use model::{ArraySpec, JobSpec, RunId};
+use proto::api::SlurmJob;
+
+/// The variables of a job of `sbatch` that its fields are made from, without `SLURM_`.
+const VARIABLES: [&str; 6] =
+    ["JOB_QOS", "JOB_DEPENDENCY", "JOB_RESERVATION", "NTASKS", "CPUS_PER_TASK", "SUBMIT_DIR"];
+
+pub(super) fn describe(run: RunId, spec: &JobSpec) -> SlurmJob {
+    let task = &spec.tasks[0];
+    let variable = |name: &str| {
+        let found = task.env.iter().find(|(own, _)| own.strip_prefix("SLURM_") == Some(name));
+        found.map(|(_, value)| value.clone())
+    };
+    let has_script = task.process.slurm.as_ref().is_some_and(|job| !job.script.is_empty());
+    SlurmJob {
+        run: run.0,
+        name: name(spec).to_owned(),
+        owner: spec.owner.clone(),
+        partition: variable("JOB_PARTITION").unwrap_or_default(),
+        account: variable("JOB_ACCOUNT").unwrap_or_default(),
+        description: spec.description.clone(),
+        resources: Some(proto::resources(task.resources, &task.counted)),
+        nodes: task.gang.map_or(1, |gang| gang.size),
+        timeout_ms: task.timeout_ms,
+        parallel_max: task.indices().parallel_max(),
+        priority: task.priority,
+        directory: task.cwd.clone(),
+        script: task.command.first().filter(|_| has_script).cloned().unwrap_or_default(),
+        output: task.process.output.stdout.clone(),
+        error: task.process.output.stderr.clone(),
+        run_as: spec.run_as.clone(),
+        at_most_once: task.at_most_once,
+        constraints: task.nodes.constraints.iter().map(ToString::to_string).collect(),
+        variables: VARIABLES
+            .iter()
+            .filter_map(|name| Some(((*name).to_owned(), variable(name)?)))
+            .collect(),
+        ..SlurmJob::default()
+    }
+}
+
+pub(super) fn array(ArraySpec { first, last, step, .. }: ArraySpec) -> proto::job::Array {
+    proto::job::Array { first, last, step, ..Default::default() }
+}
+
+fn name(spec: &JobSpec) -> &str {
+    let title = spec
+        .labels
+        .iter()
+        .find(|(key, _)| key == model::job::TITLE)
+        .map(|(_, title)| title.as_str());
+    let program = || spec.tasks[0].command.first()?.rsplit('/').next();
+    title
+        .or(Some(spec.name.as_str()).filter(|name| !name.is_empty()))
+        .or_else(program)
+        .unwrap_or_default()
+}
