@@ -95,6 +95,8 @@ levels! {
         SWEEPS,
     }
     12 => {
+        /// A run can wait for the start of another.
+        AFTER_START,
         /// An approval can name who may give it.
         APPROVERS,
         /// The capacity provider, the disk and the endpoint for logs of a node in a cloud, and how long the

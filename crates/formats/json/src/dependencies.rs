@@ -118,17 +118,24 @@ pub struct After {
     #[serde(default)]
     #[schema(default = "all_success")]
     pub rule: Rule,
+    /// Whether it is enough that its first attempt has started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub or_start: bool,
 }
 
 impl From<&model::After> for After {
     fn from(after: &model::After) -> After {
-        After { run: after.run.0, rule: after.rule.into() }
+        After { run: after.run.0, rule: after.rule.into(), or_start: after.or_start }
     }
 }
 
 impl From<After> for model::After {
     fn from(after: After) -> model::After {
-        model::After { run: model::RunId(after.run), rule: after.rule.into() }
+        model::After {
+            run: model::RunId(after.run),
+            rule: after.rule.into(),
+            or_start: after.or_start,
+        }
     }
 }
 

@@ -66,7 +66,11 @@ pub struct GraphTask {
 
 impl From<&api::GetGraphResponse> for Graph {
     fn from(answer: &api::GetGraphResponse) -> Graph {
-        let after = |after: &job::After| After { run: after.run, rule: rule(&after.rule) };
+        let after = |after: &job::After| After {
+            run: after.run,
+            rule: rule(&after.rule),
+            or_start: after.or_start,
+        };
         let of_run = |of: &api::GraphOfRun| GraphOfRun {
             run: Run::from(&of.run.clone().unwrap_or_default()),
             parent: of.graph.as_ref().and_then(|graph| graph.parent).map(Parent::from),

@@ -17,6 +17,9 @@ impl JobSpec {
         if self.tasks.iter().any(|task| task.graph.approvers.is_some()) {
             return of_tasks.max(level::APPROVERS);
         }
+        if self.graph.after.iter().any(|after| after.or_start) {
+            return of_tasks.max(level::AFTER_START);
+        }
         if self.tasks.iter().any(has_any_names) {
             return of_tasks.max(level::SWEEPS_WITH_ANY_NAMES);
         }

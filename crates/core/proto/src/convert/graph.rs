@@ -62,7 +62,7 @@ impl TryFrom<job::TaskGraph> for TaskGraph {
 
 impl From<&After> for job::After {
     fn from(after: &After) -> Self {
-        job::After { run: after.run.0, rule: rule_name(after.rule) }
+        job::After { run: after.run.0, rule: rule_name(after.rule), or_start: after.or_start }
     }
 }
 
@@ -85,8 +85,9 @@ impl TryFrom<job::JobGraph> for JobGraph {
     type Error = InvalidField;
 
     fn try_from(graph: job::JobGraph) -> Result<Self, InvalidField> {
-        let after =
-            |after: &job::After| Ok(After { run: RunId(after.run), rule: rule(&after.rule)? });
+        let after = |after: &job::After| {
+            Ok(After { run: RunId(after.run), rule: rule(&after.rule)?, or_start: after.or_start })
+        };
         let fence = Fence(graph.parent_fence);
         Ok(JobGraph {
             timeout_ms: graph.timeout_ms,

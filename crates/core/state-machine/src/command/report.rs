@@ -32,6 +32,17 @@ pub(crate) fn apply(
     for end in &report.ends {
         stale += u64::from(!apply_end(state, context, node, end, Next::AtOnce));
     }
+    if !state.graphs.followers.is_empty() {
+        let attempts = report
+            .starts
+            .iter()
+            .map(|start| start.attempt)
+            .chain(report.ends.iter().map(|end| end.attempt));
+        let runs: std::collections::BTreeSet<_> =
+            attempts.flatten().map(|attempt| attempt.run).collect();
+        runs.into_iter()
+            .for_each(|run| crate::graph::note_start(state, context, model::RunId(run)));
+    }
     Ok(Answer::Reported { stale })
 }
 

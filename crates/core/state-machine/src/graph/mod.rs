@@ -35,12 +35,31 @@ pub(crate) fn settle(state: &mut State, context: &mut Context) {
     }
 }
 
+/// Has the runs considered again that wait for the start of this one.
+pub(crate) fn note_start(state: &State, context: &mut Context, id: RunId) {
+    let waits = |follower: &RunId| {
+        let run = state
+            .runs
+            .touched(*follower)
+            .filter(|run| run.graph.as_ref().is_some_and(|graph| graph.begun_ms.is_none()));
+        run.is_some_and(|run| {
+            run.spec.graph.after.iter().any(|after| after.run == id && after.or_start)
+        })
+    };
+    let followers = state.graphs.followers.range((id, RunId(0))..=(id, RunId::MAX));
+    context.unsettled.extend(followers.map(|(_, follower)| *follower).filter(waits));
+}
+
 /// Lets the tasks of a run be considered, or ends them, once the runs that it waits for allow it.
 fn begin(state: &mut State, context: &mut Context, id: RunId) {
     let Some(run) = state.runs.touched(id) else { return };
     let Some(graph) = run.graph.as_ref().filter(|graph| graph.begun_ms.is_none()) else { return };
     let decisions = run.spec.graph.after.iter().map(|after| {
         let end = graph.after.get(&after.run).copied();
+        if after.or_start && state.runs.touched(after.run).is_some_and(|other| other.started_us > 0)
+        {
+            return (Decision::Run, after, end);
+        }
         (after.rule.decide(1, end.into_iter().fold(Tally::default(), Tally::with)), after, end)
     });
     let order = [Decision::Fail, Decision::Skip, Decision::Wait, Decision::Run];

@@ -4,12 +4,11 @@ use client::Client;
 use client::failure::Failure;
 use model::job::alerts::{Alert, AlertKind, AlertTarget};
 use model::job::limits::AFTER_MAX;
-use model::{After, Rule, RunId, RunSelector};
+use model::{After, Rule, RunId, RunSelector, Selector};
 use proto::api::{GetAlertSettingsRequest, ListSlurmJobsRequest};
 
 use super::flags::JobFlags;
 use crate::command::{Context, call};
-use crate::forms::ids;
 use crate::rows;
 
 /// Kinds of mail that are accepted, and never sent.
@@ -32,8 +31,14 @@ pub(super) async fn after(
     list: &str,
     name: &str,
 ) -> Result<Vec<After>, Failure> {
-    let mut after =
-        dependencies(list).map_err(|why| Failure::new(format!("--dependency: {why}")))?;
+    let invalid = |why| Failure::new(format!("--dependency: {why}"));
+    let wanted = dependencies(list).map_err(invalid)?;
+    let (ids, mut after): (Vec<_>, Vec<After>) =
+        (wanted.iter().map(|(_, id)| *id).collect(), Vec::new());
+    for ((kind, _), found) in wanted.iter().zip(rows::find(client, &ids).await?) {
+        let new = rule(kind, &found).map_err(invalid)?;
+        after.extend(Some(new).filter(|new| !after.contains(new)));
+    }
     if list.split(',').any(|one| one == "singleton") {
         let request = ListSlurmJobsRequest {
             names: vec![name.to_owned()],
@@ -42,41 +47,40 @@ pub(super) async fn after(
         // The earlier ones of a long chain have ended before the later ones start.
         for job in rows::list(client, request).await?.iter().rev() {
             if after.len() < AFTER_MAX && after.iter().all(|known| known.run.0 != job.run) {
-                after.push(After { run: RunId(job.run), rule: Rule::AllDone });
+                after.push(After { run: RunId(job.run), rule: Rule::AllDone, or_start: false });
             }
         }
     }
     Ok(after)
 }
 
-fn dependencies(list: &str) -> Result<Vec<After>, String> {
-    let mut after = Vec::<After>::new();
-    for one in list.split(',').filter(|one| !one.is_empty() && *one != "singleton") {
-        let (kind, ids) = one.split_once(':').unwrap_or(("afterany", one));
-        let rule = match kind {
-            "afterok" => Rule::AllSuccess,
-            "afterany" => Rule::AllDone,
-            "afternotok" => Rule::AllFailed,
-            _ => {
-                return Err(format!(
-                    "`{kind}` is not supported; there are afterok, afterany, afternotok and singleton"
-                ));
-            }
-        };
-        if ids.contains(['?', '+']) {
-            return Err("`?` and `+` are not supported".to_owned());
-        }
-        for id in ids.split(':') {
-            let selector = ids::parse(id)?;
-            let RunSelector::Id(run) = selector.run else { continue };
-            // For `afterany` that only means a longer wait.
-            if selector.indices.is_some() && rule != Rule::AllDone {
-                return Err(format!("a job can only wait for a whole array; write `{kind}:{run}`"));
-            }
-            after.extend(Some(After { run, rule }).filter(|new| !after.contains(new)));
-        }
+/// Each id with its kind of dependency.
+fn dependencies(list: &str) -> Result<Vec<(&str, &str)>, String> {
+    if list.contains(['?', '+']) {
+        return Err("`?` and `+` are not supported".to_owned());
     }
-    Ok(after)
+    let all = list.split(',').filter(|one| !one.is_empty() && *one != "singleton");
+    let all = all.map(|one| one.split_once(':').unwrap_or(("afterany", one)));
+    Ok(all.flat_map(|(kind, ids)| ids.split(':').map(move |id| (kind, id))).collect())
+}
+
+fn rule(kind: &str, id: &Selector) -> Result<After, String> {
+    let rule = match kind {
+        "afterok" | "aftercorr" => Rule::AllSuccess,
+        "afterany" | "after" => Rule::AllDone,
+        "afternotok" => Rule::AllFailed,
+        _ => {
+            return Err(format!(
+                "`{kind}` is not supported; there are after, afterok, afterany, afternotok, aftercorr and singleton"
+            ));
+        }
+    };
+    let RunSelector::Id(run) = id.run else { return Err(format!("Invalid job id: {id}")) };
+    // For `afterany` that only means a longer wait.
+    if id.indices.is_some() && kind != "afterany" {
+        return Err(format!("a job can only wait for a whole array; write `{kind}:{run}`"));
+    }
+    Ok(After { run, rule, or_start: kind == "after" })
 }
 
 /// The alerts for `--mail-type`; none if the cluster has no server for mail.
@@ -130,15 +134,23 @@ mod tests {
 
     #[test]
     fn dependencies_become_rules_for_whole_runs() {
-        let found = dependencies("afterok:1:2:1,singleton,afternotok:3,afterany:4_1,5").unwrap();
-        let found: Vec<_> =
-            found.iter().map(|after| format!("{} {}", after.run, after.rule)).collect();
+        let rules = |list| -> Result<Vec<_>, String> {
+            let one = |(kind, id)| rule(kind, &crate::forms::ids::parse(id)?);
+            let shown = |after: After| format!("{} {} {}", after.run, after.rule, after.or_start);
+            dependencies(list)?.into_iter().map(|both| one(both).map(shown)).collect()
+        };
         assert_eq!(
-            found,
-            ["1 all_success", "2 all_success", "3 all_failed", "4 all_done", "5 all_done"]
+            rules("afterok:1:2,singleton,afternotok:3,afterany:4_1,after:5").unwrap(),
+            [
+                "1 all_success false",
+                "2 all_success false",
+                "3 all_failed false",
+                "4 all_done false",
+                "5 all_done true"
+            ]
         );
-        for list in ["after:1", "afterok:", "afterok:1?afterok:2", "afterok:4_1", "aftercorr:1"] {
-            assert!(dependencies(list).is_err(), "{list}");
+        for list in ["before:1", "afterok:", "afterok:1?afterok:2", "afterok:4_1", "after:1+5"] {
+            assert!(rules(list).is_err(), "{list}");
         }
     }
 }

@@ -79,7 +79,13 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
     if graph.begun_ms.is_none() {
         let waited =
             run.spec.graph.after.iter().filter(|after| !graph.after.contains_key(&after.run));
-        let names = some_of(waited.map(|after| format!("run {} (`{}`)", after.run, after.rule)));
+        let names = some_of(waited.map(|after| {
+            format!(
+                "run {} (`{}`)",
+                after.run,
+                if after.or_start { "started" } else { after.rule.name() }
+            )
+        }));
         let text = format!("its run waits for {}", names.unwrap_or_default());
         return Reason::new(
             ReasonCode::After,

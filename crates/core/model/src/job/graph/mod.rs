@@ -134,6 +134,8 @@ pub struct After {
     pub run: RunId,
     /// How it must have ended.
     pub rule: Rule,
+    /// Whether it is enough that its first attempt has started.
+    pub or_start: bool,
 }
 
 /// The attempt that has submitted a child.

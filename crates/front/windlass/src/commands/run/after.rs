@@ -11,21 +11,23 @@ use crate::failure::Failure;
 pub(super) struct After {
     id: String,
     rule: Rule,
+    or_start: bool,
 }
 
 impl After {
     /// Parses `ID` or `ID:RULE`.
     pub(super) fn parse(text: &str) -> Result<After, String> {
         let (id, rule) = text.split_once(':').unwrap_or((text, Rule::default().name()));
-        let rule = rule.parse().map_err(|_| {
+        let or_start = rule == "started";
+        let rule = if or_start { Rule::AllDone.name() } else { rule }.parse().map_err(|_| {
             let names: Vec<_> = Rule::ALL.iter().map(|rule| rule.name()).collect();
-            format!("`{rule}` is not a rule: use one of {}", names.join(", "))
+            format!("`{rule}` is not a rule: use one of {}, started", names.join(", "))
         })?;
         let selector = client::check_id(id).map_err(|failure| failure.message)?;
         if selector.task.is_some() || selector.indices.is_some() || selector.attempt.is_some() {
             return Err("a run can only wait for whole runs, such as `812` or `last`".to_owned());
         }
-        Ok(After { id: id.to_owned(), rule })
+        Ok(After { id: id.to_owned(), rule, or_start })
     }
 }
 
@@ -35,11 +37,11 @@ pub(super) async fn resolve(
     given: &[After],
 ) -> Result<Vec<model::After>, Failure> {
     let mut resolved = Vec::new();
-    for After { id, rule } in given {
+    for After { id, rule, or_start } in given {
         let RunSelector::Id(run) = client::check_id(&client.resolve_id(id).await?)?.run else {
             unreachable!("a resolved id has the number of its run")
         };
-        resolved.push(model::After { run, rule: *rule });
+        resolved.push(model::After { run, rule: *rule, or_start: *or_start });
     }
     Ok(resolved)
 }
@@ -58,7 +60,7 @@ mod tests {
 
     #[test]
     fn a_run_may_have_a_rule() {
-        let after = |id: &str, rule| Ok(After { id: id.to_owned(), rule });
+        let after = |id: &str, rule| Ok(After { id: id.to_owned(), rule, or_start: false });
         assert_eq!(After::parse("812"), after("812", Rule::AllSuccess));
         assert_eq!(After::parse("last:all_done"), after("last", Rule::AllDone));
         assert!(After::parse("812:ok").unwrap_err().contains("use one of all_success, all_done"));

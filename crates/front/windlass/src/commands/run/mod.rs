@@ -111,7 +111,7 @@ pub(crate) struct Args {
     alerts: alerts::AlertArgs,
     /// Wait until run ID has succeeded, or has ended as RULE says
     ///
-    /// Rules are those of `needs`, such as `all_done` and `any_failed`. The flag can be repeated.
+    /// Rules are those of `needs`, such as `all_done` and `any_failed`; `started` waits only for its start. The flag can be repeated.
     #[arg(long, value_name = "ID[:RULE]", value_parser = after::After::parse, value_delimiter = ',')]
     #[arg(conflicts_with = "cron", hide_short_help = true)]
     after: Vec<after::After>,

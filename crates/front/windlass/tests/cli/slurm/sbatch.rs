@@ -192,3 +192,12 @@ fn the_ids_of_elements_are_the_numbers_after_their_array() {
     site.out("scancel 1");
     site.until("sacct -nP -j 4 -o jobid,state", "1_30|CANCELLED\n");
 }
+
+#[test]
+fn a_job_can_wait_for_the_start_of_another() {
+    let site = Site::new();
+    site.out("sbatch -Q -H --wrap 'sleep 600'; sbatch -Q -d after:1 --wrap true");
+    assert_eq!(site.out("squeue -h -j 2 -o %r; scontrol release 1"), "Dependency\n");
+    site.until("sacct -nP -o state", "RUNNING\nCOMPLETED\n");
+    site.out("sbatch -QW -d after:1 --wrap true");
+}
