@@ -7,6 +7,16 @@ pub const NODES: &str = "WINDLASS_GANG_NODES";
 /// Where these are reached.
 pub const HOSTS: &str = "WINDLASS_GANG_HOSTS";
 
+/// The members for Open MPI 5, as `NAME:SLOTS,…`. Version 5.0 knows this variable, but reads only the next one.
+pub const MEMBERS: &str = "PRTE_MCA_prte_default_dash_host";
+/// The path of a file with what [`hostfile`] makes of them.
+pub const HOSTFILE: &str = "PRTE_MCA_prte_default_hostfile";
+
+/// The value of [`MEMBERS`] as a hostfile.
+pub fn hostfile(members: &str) -> String {
+    members.split(',').map(|member| member.replace(':', " slots=") + "\n").collect()
+}
+
 /// A member of a gang.
 pub struct Member<'a> {
     /// Its rank.
@@ -58,16 +68,23 @@ impl Member<'_> {
             ("OMPI_MCA_orte_default_dash_host", &members),
             ("OMPI_MCA_plm_rsh_no_tree_spawn", "1"),
             ("OMPI_MCA_hwloc_base_binding_policy", "none"),
+            // The same for Open MPI 5.
+            (MEMBERS, &members),
+            ("PRTE_MCA_plm_ssh_no_tree_spawn", "1"),
+            ("PRTE_MCA_hwloc_default_binding_policy", "none"),
         ])
     }
 }
 
-/// The variable that lets Open MPI start its processes with `windlass rsh`, given those [`crate::to_call_node`].
+/// The variables that let Open MPI 4 and 5 start their processes with `windlass rsh`, given those [`crate::to_call_node`].
 /// The task may have a `PATH` of its own, so it has the whole path, unless Open MPI would split that.
-pub fn remote_shell(to_call_node: &[Variable]) -> Option<Variable> {
+pub fn remote_shell(to_call_node: &[Variable]) -> Option<[Variable; 2]> {
     let (_, path) = to_call_node.iter().find(|(name, _)| name == "PATH")?;
     let directory = path.rsplit(':').next().filter(|directory| !directory.contains(' '));
     let program =
         directory.map_or("windlass".to_owned(), |directory| format!("{directory}/windlass"));
-    Some(("OMPI_MCA_plm_rsh_agent".to_owned(), format!("{program} rsh")))
+    Some(
+        ["OMPI_MCA_plm_rsh_agent", "PRTE_MCA_plm_ssh_agent"]
+            .map(|name| (name.to_owned(), format!("{program} rsh"))),
+    )
 }

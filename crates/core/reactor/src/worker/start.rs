@@ -21,7 +21,8 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
     if let Some(spec) = spec.as_mut().filter(|spec| spec.calls_node()) {
         let shell = task_variables::gang::remote_shell(&config.children_env);
         let shell = shell.filter(|_| spec.is_plain_gang());
-        for (name, value) in config.children_env.iter().cloned().chain(shell) {
+        for (name, value) in config.children_env.iter().cloned().chain(shell.into_iter().flatten())
+        {
             // A container has programs of its own.
             let applies = name != "PATH" || spec.container.is_none() && !spec.exports("PATH");
             if applies && spec.env.iter().all(|set| set.name != name) {
