@@ -7,25 +7,13 @@ use client::failure::Failure;
 use crate::command::parse;
 
 #[derive(clap::Args, Debug)]
-struct Sacctmgr {
-    /// Print no header
-    #[arg(short, long)]
-    noheader: bool,
-    /// Also the associations
-    #[arg(short = 's', long)]
-    associations: bool,
+pub(crate) struct Sacctmgr {
     /// `list user NAME format=account`, which prints nothing
     words: Vec<String>,
 }
 
 #[derive(clap::Args, Debug)]
-struct Sshare {
-    /// Print no header
-    #[arg(short, long)]
-    noheader: bool,
-    /// Only users
-    #[arg(short = 'U', long = "Users")]
-    users: bool,
+pub(crate) struct Sshare {
     /// `Account`, of which there is none
     #[arg(short = 'o', long, value_name = "FIELDS")]
     format: Option<String>,

@@ -12,8 +12,10 @@ use client::{Client, Target};
 use task_variables::slurm::ALLOCATION;
 use tonic::Status;
 
+use crate::manual;
+
 /// Clients choose their flags by this.
-const VERSION: &str = "slurm 22.05.8";
+pub(crate) const VERSION: &str = "slurm 22.05.8";
 /// The name that the cluster has in Slurm's variables.
 pub(crate) const CLUSTER: &str = "windlass";
 /// What `sbatch` and `srun` exit with after a flag that they cannot read.
@@ -63,21 +65,24 @@ pub(crate) async fn call<T>(
     }
 }
 
-/// Reads flags as `getopt_long` does: by unique prefixes, with any word as a value, and the last one counts.
+/// Reads the flags that variables stand for, and then those of the command line.
 pub(crate) fn parse<A: Args>(name: &'static str, words: &[OsString]) -> Result<A, Failure> {
-    Ok(parse_with_matches(name, words)?.0)
+    let mut all = manual::of(name).flags_of_variables(|_, _| true);
+    all.extend_from_slice(words);
+    Ok(parse_with_matches(name, &all)?.0)
 }
 
-/// The same, and which flags were given. It exits after `--help` and `--version`.
-pub(crate) fn parse_with_matches<A: Args>(
-    name: &'static str,
-    words: &[OsString],
-) -> Result<(A, ArgMatches), Failure> {
+/// It reads flags as `getopt_long` does: by unique prefixes, with any word as a value, and the last one counts.
+pub(crate) fn parser<A: Args>(name: &'static str) -> Command {
     let takes_word = |arg: &Arg| {
         !arg.is_positional() && arg.get_action().takes_values() && !arg.is_require_equals_set()
     };
     let command = A::augment_args(Command::new(name))
-        .mut_args(|arg| if takes_word(&arg) { arg.allow_hyphen_values(true) } else { arg })
+        .args(manual::of(name).args())
+        .mut_args(|arg| if takes_word(&arg) { arg.allow_hyphen_values(true) } else { arg });
+    let short_help = command.get_arguments().all(|arg| arg.get_short() != Some('h')).then_some('h');
+    let version = Arg::new("version").short('V').long("version").action(ArgAction::Version);
+    command
         .arg(
             Arg::new("clusters")
                 .short('M')
@@ -85,25 +90,34 @@ pub(crate) fn parse_with_matches<A: Args>(
                 .value_name("NAME")
                 .help("Accepted: there is one cluster"),
         )
-        .arg(Arg::new("help").long("help").action(ArgAction::Help).help("Print help"))
         .arg(
-            Arg::new("version")
-                .short('V')
-                .long("version")
-                .action(ArgAction::Version)
-                .help("Print the version of Slurm that this follows"),
+            Arg::new("help")
+                .short(short_help)
+                .long("help")
+                .alias("usage")
+                .action(ArgAction::Help)
+                .help("Print help"),
         )
+        .arg(version.help("Print the version of Slurm that this follows"))
         .version(VERSION)
         .about(format!("Slurm's {name}, answered by Windlass; see `windlass help sbatch`"))
         .disable_help_flag(true)
         .disable_version_flag(true)
         .no_binary_name(true)
         .infer_long_args(true)
-        .args_override_self(true);
-    let parsed = command
+        .args_override_self(true)
+}
+
+/// Reads only these words, and tells which flags were given. It exits after `--help` and `--version`.
+pub(crate) fn parse_with_matches<A: Args>(
+    name: &'static str,
+    words: &[OsString],
+) -> Result<(A, ArgMatches), Failure> {
+    let exit = if matches!(name, "sbatch" | "srun" | "salloc") { USAGE_EXIT } else { 1 };
+    let parsed = parser::<A>(name)
         .try_get_matches_from(words)
         .and_then(|matches| Ok((A::from_arg_matches(&matches)?, matches)));
-    parsed.map_err(|error| {
+    let (flags, matches) = parsed.map_err(|error| {
         let message = match (error.kind(), error.get(ContextKind::InvalidArg)) {
             (ErrorKind::DisplayHelp, _) => error.exit(),
             (ErrorKind::DisplayVersion, _) => {
@@ -117,12 +131,28 @@ pub(crate) fn parse_with_matches<A: Args>(
                 first.split_whitespace().collect::<Vec<_>>().join(" ")
             }
         };
-        let exit = if matches!(name, "sbatch" | "srun") { USAGE_EXIT } else { 1 };
         Failure {
             exit,
             ..Failure::new(message).hint(format!("`{name} --help` lists what Windlass supports"))
         }
-    })
+    })?;
+    manual::of(name).check(&matches).map_err(|failure| Failure { exit, ..failure })?;
+    Ok((flags, matches))
+}
+
+/// Prints what `show` returns, and with `seconds` again and again.
+pub(crate) async fn iterate(
+    seconds: Option<u32>,
+    mut show: impl AsyncFnMut() -> Result<String, Failure>,
+) -> Result<u8, Failure> {
+    let Some(seconds) = seconds else { return print(&show().await?) };
+    loop {
+        let text = show().await? + "\n";
+        if io::stdout().write_all(text.as_bytes()).is_err() {
+            return Ok(0);
+        }
+        tokio::time::sleep(std::time::Duration::from_secs(seconds.max(1).into())).await;
+    }
 }
 
 /// Writes to stdout, and returns the exit code of a success. A reader that has had enough is no failure.

@@ -8,9 +8,13 @@ mod accounts;
 mod command;
 mod forms;
 mod job;
+mod manual;
 mod partitions;
+#[cfg(test)]
+mod reference;
 mod rows;
 mod sacct;
+mod salloc;
 mod sbatch;
 mod scancel;
 mod scontrol;
@@ -27,8 +31,10 @@ use client::failure::Failure;
 pub use command::Context;
 
 /// The names of the commands.
-pub const COMMANDS: [&str; 9] =
-    ["sbatch", "squeue", "sacct", "scancel", "scontrol", "sinfo", "srun", "sacctmgr", "sshare"];
+pub const COMMANDS: [&str; 10] = [
+    "sbatch", "squeue", "sacct", "scancel", "scontrol", "sinfo", "srun", "salloc", "sacctmgr",
+    "sshare",
+];
 
 /// Runs the command that the first of `words` names; `None` if it is none of Slurm's. `context` is
 /// called only by commands that need a node.
@@ -47,6 +53,7 @@ pub fn start(words: &[OsString], context: fn() -> Result<Context, Failure>) -> O
             "scontrol" => scontrol::execute(words, context).await,
             "sinfo" => sinfo::execute(words, context).await,
             "srun" => srun::execute(words, context).await,
+            "salloc" => salloc::execute(words, context).await,
             "sacctmgr" => accounts::sacctmgr(words),
             "sshare" => accounts::sshare(words),
             _ => step::execute(),

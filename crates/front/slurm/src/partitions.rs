@@ -9,7 +9,7 @@ use proto::api::{ListNodesRequest, NodeStatus};
 
 use crate::command::call;
 
-const LABEL: &str = "partition";
+pub(crate) const LABEL: &str = "partition";
 /// The partition of nodes without the label, and of jobs that name none.
 pub(crate) const DEFAULT: &str = "main";
 
@@ -25,6 +25,11 @@ pub(crate) async fn nodes(client: &mut Client) -> Result<Vec<NodeStatus>, Failur
 
 pub(crate) fn of(node: &NodeStatus) -> &str {
     node.labels.get(LABEL).map_or(DEFAULT, String::as_str)
+}
+
+/// The one that is shown as the default.
+pub(crate) fn usual(nodes: &[NodeStatus]) -> &str {
+    nodes.iter().map(of).min_by_key(|name| (*name != DEFAULT, *name)).unwrap_or(DEFAULT)
 }
 
 /// What keeps a job within a list of partitions. While no node has one, any name stands for all

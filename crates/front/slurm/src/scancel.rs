@@ -11,7 +11,7 @@ use proto::job::SignalTarget;
 
 use crate::command::{GetContext, call, parse, report};
 use crate::forms::ids;
-use crate::rows::{self, PENDING};
+use crate::rows::{self, Filter, PENDING, Row};
 use crate::squeue;
 
 /// Ids that one request may name.
@@ -19,7 +19,7 @@ const IDS_MAX: usize = 100;
 const KILL: u8 = 9;
 
 #[derive(clap::Args, Debug)]
-struct Flags {
+pub(crate) struct Flags {
     /// Only jobs with these names
     #[arg(short, long, alias = "jobname", value_name = "NAMES")]
     name: Vec<String>,
@@ -29,6 +29,21 @@ struct Flags {
     /// Only your jobs
     #[arg(long)]
     me: bool,
+    /// Only jobs and elements in this state: `PENDING` or `RUNNING`
+    #[arg(short = 't', long, value_name = "STATE")]
+    state: Vec<String>,
+    /// Only jobs in this partition
+    #[arg(short, long, value_name = "NAME")]
+    partition: Vec<String>,
+    /// Only jobs with this account
+    #[arg(short = 'A', long, value_name = "NAME")]
+    account: Vec<String>,
+    /// Only jobs with this value of `--qos`
+    #[arg(short, long, value_name = "NAME")]
+    qos: Vec<String>,
+    /// Only jobs and elements on these nodes
+    #[arg(short = 'w', long, value_name = "NODES")]
+    nodelist: Option<String>,
     /// Say nothing about jobs that have ended
     #[arg(short = 'Q', long)]
     quiet: bool,
@@ -49,7 +64,13 @@ struct Flags {
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let flags: Flags = parse("scancel", words)?;
     let given = ids::split(&flags.ids);
-    let has_filter = !flags.name.is_empty() || !flags.user.is_empty() || flags.me;
+    let filter = Filter::new(
+        &flags.state,
+        [&flags.partition, &flags.account, &flags.qos],
+        flags.nodelist.as_deref(),
+    )?;
+    let has_filter =
+        !filter.is_empty() || !flags.name.is_empty() || !flags.user.is_empty() || flags.me;
     if given.is_empty() && !has_filter {
         return Err(Failure::new("No job identification provided"));
     }
@@ -65,17 +86,10 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     };
     let jobs = rows::list(&mut client, request).await?;
     let signal = flags.signal.filter(|signal| *signal != KILL || flags.batch || flags.full);
-    let found = rows::rows(&jobs).filter(|row| signal.is_none() || row.state() != PENDING);
-    let runs: BTreeSet<u64> = found.map(|row| row.job.run).collect();
-    let is_found = |id: &String| {
-        Selector::parse(id)
-            .is_ok_and(|id| matches!(id.run, RunSelector::Id(run) if runs.contains(&run.0)))
-    };
-    let (mut ids, missing): (Vec<_>, Vec<_>) =
-        rows::resolve(&given, &jobs)?.iter().map(Selector::to_string).partition(is_found);
-    if given.is_empty() {
-        ids.extend(runs.iter().map(u64::to_string));
-    }
+    let found = rows::rows(&jobs)
+        .filter(|row| filter.allows(row) && (signal.is_none() || row.state() != PENDING));
+    let (ids, missing) =
+        targets(&found.collect::<Vec<_>>(), rows::resolve(&given, &jobs)?, filter.is_empty())?;
     let Some(signal) = signal else { return cancel(&mut client, &ids, &context.actor()).await };
     let to = match (flags.full, flags.batch) {
         (true, _) => SignalTarget::All,
@@ -103,6 +117,26 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         }
     }
     Ok(exit)
+}
+
+/// The ids to act on, and those that were given and have no row. Unless `is_whole`, a filter has left out rows.
+fn targets(
+    found: &[Row<'_>],
+    given: Vec<Selector>,
+    is_whole: bool,
+) -> Result<(Vec<String>, Vec<String>), Failure> {
+    let runs: BTreeSet<u64> = found.iter().map(|row| row.job.run).collect();
+    if !is_whole {
+        let ids: Vec<_> = found.iter().map(|row| row.id()).collect();
+        return Ok((rows::selectors(&Vec::from_iter(ids.iter().map(String::as_str)))?, Vec::new()));
+    }
+    if given.is_empty() {
+        return Ok((runs.iter().map(u64::to_string).collect(), Vec::new()));
+    }
+    let (ids, missing): (Vec<_>, Vec<_>) = given
+        .into_iter()
+        .partition(|id| matches!(id.run, RunSelector::Id(run) if runs.contains(&run.0)));
+    Ok([ids, missing].map(|some| some.iter().map(Selector::to_string).collect()).into())
 }
 
 /// A node refuses all ids of a request for one of them, so those are then tried one by one.

@@ -89,7 +89,7 @@ fn start(order: &Order) -> mpsc::Sender<Vec<u8>> {
     system::limits::adopt(&order.limits);
     for task in &order.tasks {
         let rank = task.rank;
-        match command(order, task).and_then(|mut command| command.spawn()) {
+        match spawn(order, task) {
             Ok(mut child) => {
                 running().insert(child.id().cast_signed());
                 inputs.extend(child.stdin.take());
@@ -122,7 +122,21 @@ fn start(order: &Order) -> mpsc::Sender<Vec<u8>> {
     sender
 }
 
-fn command(order: &Order, task: &Task) -> io::Result<Command> {
+fn spawn(order: &Order, task: &Task) -> io::Result<Child> {
+    let stream = |name: &str| match name {
+        "" => Ok(Stdio::piped()),
+        name => {
+            let path = Path::new(OsStr::from_bytes(&order.cwd)).join(name);
+            File::options().create(true).append(true).open(path).map(Stdio::from)
+        }
+    };
+    let mut command = command(order, task);
+    command.process_group(0).stdout(stream(&task.output)?).stderr(stream(&task.error)?);
+    command.stdin(if order.has_stdin { Stdio::piped() } else { Stdio::null() }).spawn()
+}
+
+/// The command of a task, with the streams of this process.
+pub(crate) fn command(order: &Order, task: &Task) -> Command {
     let mut words = order.words.iter().map(|word| OsStr::from_bytes(word));
     let cwd = Path::new(OsStr::from_bytes(&order.cwd));
     let program = words.next().unwrap_or_default();
@@ -132,7 +146,7 @@ fn command(order: &Order, task: &Task) -> io::Result<Command> {
         !program.as_bytes().contains(&b'/') && cwd.join(program).is_file() && !is_in_path();
     let mut command =
         Command::new(if is_here { cwd.join(program).into() } else { program.to_owned() });
-    command.args(words).current_dir(cwd).process_group(0).env_clear();
+    command.args(words).current_dir(cwd).env_clear();
     for variable in order.env.iter().map(Vec::as_slice).chain(task.env.iter().map(String::as_bytes))
     {
         if let Some(at) = variable.iter().position(|byte| *byte == b'=') {
@@ -140,9 +154,10 @@ fn command(order: &Order, task: &Task) -> io::Result<Command> {
         }
     }
     command.envs(std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"WINDLASS_")));
+    let gpus = if task.gpus.is_empty() { &order.gpus } else { &task.gpus };
     for name in GPU_VARIABLES {
         let Ok(all) = std::env::var(name) else { continue };
-        let is_own = |(_, at): &(&str, u32)| order.gpus.is_empty() || order.gpus.contains(at);
+        let is_own = |(_, at): &(&str, u32)| gpus.is_empty() || gpus.contains(at);
         // With AMD, CUDA's variable counts within what that of ROCr has left.
         let is_relative = name == "CUDA_VISIBLE_DEVICES"
             && std::env::var(task_variables::gpus::VENDOR)
@@ -150,15 +165,13 @@ fn command(order: &Order, task: &Task) -> io::Result<Command> {
         let own = all.split(',').zip(0..).filter(is_own).zip(0..).map(|((id, _), at): (_, u32)| {
             if is_relative { at.to_string() } else { id.to_owned() }
         });
-        command.env(name, own.collect::<Vec<_>>().join(","));
+        let own = own.collect::<Vec<_>>().join(",");
+        if name == task_variables::gpus::IDS {
+            command.env("SLURM_STEP_GPUS", &own);
+        }
+        command.env(name, own);
     }
-    let stream = |name: &str| match name {
-        "" => Ok(Stdio::piped()),
-        name => File::options().create(true).append(true).open(cwd.join(name)).map(Stdio::from),
-    };
-    command.stdout(stream(&task.output)?).stderr(stream(&task.error)?);
-    command.stdin(if order.has_stdin { Stdio::piped() } else { Stdio::null() });
-    Ok(command)
+    command
 }
 
 fn path(order: &Order) -> &OsStr {

@@ -15,6 +15,9 @@ use crate::Client;
 use crate::failure::Failure;
 use crate::retry::Retry;
 
+/// In place of the default. A shell ignores SIGTERM, so a cancel takes all of it.
+const GRACE_MS: u64 = 3_000;
+
 /// A run at the caller's terminal.
 pub struct Session {
     start: TerminalStart,
@@ -35,8 +38,14 @@ impl Session {
         idempotency_key: String,
     ) -> Result<Session, Failure> {
         client.require_level(model::level::TERMINALS).await?;
+        let mut job = job.clone();
+        for task in
+            job.tasks.iter_mut().filter(|task| task.grace_ms == model::TaskSpec::GRACE_MS_DEFAULT)
+        {
+            task.grace_ms = GRACE_MS;
+        }
         let (job, term) =
-            (proto::encode_job(job).into(), std::env::var("TERM").unwrap_or_default());
+            (proto::encode_job(&job).into(), std::env::var("TERM").unwrap_or_default());
         let start = TerminalStart { job, idempotency_key, size: Some(size()), term };
         Ok(Session { call: Call::repeat(client, &start).await?, start })
     }

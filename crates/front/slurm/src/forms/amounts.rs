@@ -25,6 +25,13 @@ pub(crate) struct Count {
     pub(crate) count: u64,
 }
 
+impl std::fmt::Display for Count {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.kind.iter().try_for_each(|kind| write!(f, "{kind}:"))?;
+        write!(f, "{}", self.count)
+    }
+}
+
 /// Parses `2` or `a100:2`.
 pub(crate) fn gpus(text: &str) -> Result<Count, String> {
     let (kind, count) =
@@ -50,6 +57,18 @@ pub(crate) fn gres(text: &str) -> Result<Vec<(String, Count)>, String> {
         .filter(|one| !one.is_empty() && !one.eq_ignore_ascii_case("none"))
         .map(one)
         .collect()
+}
+
+/// `gpu:2,license:1`, with `prefix` before each; `None` if there are none.
+pub(crate) fn shown_gres(resources: &proto::job::Resources, prefix: &str) -> Option<String> {
+    let shown = resources.counted.iter().map(|one| {
+        format!(
+            "{prefix}{}:{}",
+            model::counted::shown_name(&one.name),
+            model::counted::shown_amount(&one.name, one.amount)
+        )
+    });
+    shown.reduce(|all, one| format!("{all},{one}"))
 }
 
 /// `2(x3),1`

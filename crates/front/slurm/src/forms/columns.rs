@@ -1,5 +1,7 @@
 //! Columns of a fixed width, and the formats of `squeue` and `sinfo` that describe them.
 
+use client::failure::Failure;
+
 /// Slurm's clients ask for at most 256.
 const WIDTH_MAX: usize = 4_096;
 
@@ -48,9 +50,9 @@ impl Width {
 }
 
 /// Parses `%.18i|%T`, in which only the letters that have a heading may be used.
-pub(crate) fn parse(
+fn parse(
     format: &str,
-    heading: fn(char) -> Option<&'static str>,
+    heading: impl Fn(char) -> Option<&'static str>,
 ) -> Result<Vec<Piece>, String> {
     let (mut pieces, mut rest) = (Vec::new(), format);
     while let Some((before, after)) = rest.split_once('%') {
@@ -72,6 +74,102 @@ pub(crate) fn parse(
     }
     pieces.push(Piece::Text(rest.to_owned()));
     Ok(pieces)
+}
+
+/// The fields of a command: the letter of each in `-o`, its name in `-O`, and its heading. A field that Slurm gives no
+/// letter has one here that is not ASCII.
+pub(crate) struct Fields(pub(crate) &'static [(char, &'static str, &'static str)]);
+
+impl Fields {
+    pub(crate) fn heading(&self, letter: char) -> Option<&'static str> {
+        self.0.iter().find(|(own, ..)| *own == letter).map(|(.., heading)| *heading)
+    }
+
+    /// Each as `%i JobArrayID`.
+    pub(crate) fn names(&self) -> Vec<String> {
+        let name = |(letter, name, _): &(char, &str, &str)| match letter.is_ascii() {
+            true => format!("%{letter} {name}").trim_end().to_owned(),
+            false => (*name).to_owned(),
+        };
+        self.0.iter().map(name).collect()
+    }
+
+    /// Parses the value of `-O`, or else that of `-o`.
+    pub(crate) fn parse(
+        &self,
+        by_name: Option<&str>,
+        by_letter: &str,
+    ) -> Result<Vec<Piece>, Failure> {
+        let pieces = match by_name {
+            Some(fields) => self.by_name(fields),
+            None => parse(by_letter, |letter| self.heading(letter).filter(|_| letter.is_ascii())),
+        };
+        pieces
+            .map_err(|why| Failure::new(why).hint(format!("there are {}", self.names().join(", "))))
+    }
+
+    /// Parses `Name,State:.10|`. A column without a suffix ends with a space, and one without a width is not cut, since
+    /// programs split these lines.
+    fn by_name(&self, fields: &str) -> Result<Vec<Piece>, String> {
+        let mut pieces = Vec::new();
+        for field in fields.split(',').filter(|field| !field.is_empty()) {
+            let (name, rest) =
+                field.split_once(':').map_or((field, None), |(name, rest)| (name, Some(rest)));
+            let suffix = rest
+                .unwrap_or_default()
+                .trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+            let width = rest.map(|rest| Width::parse(&rest[..rest.len() - suffix.len()]));
+            let letter =
+                self.0.iter().find(|(_, own, _)| !own.is_empty() && own.eq_ignore_ascii_case(name));
+            pieces.push(match (letter.map(|(letter, ..)| *letter), width) {
+                (Some(letter), None) => Piece::Padded(letter, 19),
+                (Some(letter), Some(Some(width))) => Piece::Field(letter, width),
+                _ => return Err(format!("the field `{field}` is not supported")),
+            });
+            pieces.push(Piece::Text(if suffix.is_empty() { " " } else { suffix }.to_owned()));
+        }
+        Ok(pieces)
+    }
+
+    /// Sorts by the letters of `--sort`, such as `P,-i`.
+    pub(crate) fn sort<T>(
+        &self,
+        rows: &mut [T],
+        keys: &str,
+        value: impl Fn(&T, char) -> String,
+    ) -> Result<(), Failure> {
+        for key in keys.rsplit(',').filter(|key| !key.is_empty()) {
+            let letter = key.chars().last().filter(|letter| self.heading(*letter).is_some());
+            let letter = letter.ok_or_else(|| {
+                Failure::new(format!("--sort: the field `{key}` is not supported"))
+            })?;
+            // A longer number or time is a larger one.
+            let order = |row: &T| {
+                let value = value(row, letter);
+                (
+                    if value.starts_with(|c: char| c.is_ascii_digit()) {
+                        value.split('_').next().map_or(0, str::len)
+                    } else {
+                        usize::MAX
+                    },
+                    value,
+                )
+            };
+            match key.starts_with('-') {
+                true => rows.sort_by_cached_key(|row| std::cmp::Reverse(order(row))),
+                false => rows.sort_by_cached_key(order),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The letters of the fields among these pieces.
+pub(crate) fn letters(pieces: &[Piece]) -> impl Iterator<Item = char> {
+    pieces.iter().filter_map(|piece| match piece {
+        Piece::Field(letter, _) | Piece::Padded(letter, _) => Some(*letter),
+        Piece::Text(_) => None,
+    })
 }
 
 /// Appends a line with these values.

@@ -49,6 +49,15 @@ pub(crate) fn shown(ms: u64, zone: &Zone) -> String {
     }
 }
 
+/// The line above a long listing: `Sun Dec 27 11:35:22 2026`.
+pub(crate) fn date_line(ms: u64, zone: &Zone) -> String {
+    let shown = shown(ms, zone);
+    let [month, day]: [usize; 2] = [5, 8].map(|at| shown[at..at + 2].parse().unwrap_or(1));
+    let weekday = &"ThuFriSatSunMonTueWed"[(local(ms, zone) / DAY_MS % 7) as usize * 3..][..3];
+    let month = &"JanFebMarAprMayJunJulAugSepOctNovDec"[(month - 1) * 3..][..3];
+    format!("{weekday} {month} {day:02} {} {}\n", &shown[11..], &shown[..4])
+}
+
 fn local(ms: u64, zone: &Zone) -> u64 {
     ms.saturating_add_signed(i64::from(zone.offset_s(ms)) * 1_000)
 }
@@ -114,6 +123,7 @@ mod tests {
         };
         check("now+90", true, "2026-12-26T00:31:30");
         check("now-2days", false, "2026-12-24T00:30:00");
+        assert_eq!(date_line(now_ms, &zone), "Sat Dec 26 00:30:00 2026\n");
         check("today", false, "2026-12-26T00:00:00");
         check("00:10", false, "2026-12-26T00:10:00");
         check("00:10", true, "2026-12-27T00:10:00");

@@ -1,9 +1,10 @@
-//! The flags that describe a job, which `sbatch` and `srun` share.
+//! The flags that describe a job, which `sbatch`, `srun` and `salloc` share.
 
 use model::{SignalTarget, Warn};
 
 use crate::forms::amounts::{self, Count};
-use crate::forms::time;
+use crate::forms::binding::Binding;
+use crate::forms::{hosts, time};
 
 /// More than any cluster has, and little enough for products of them.
 const COUNT_MAX: i64 = 1_000_000;
@@ -42,9 +43,39 @@ pub(crate) struct JobFlags {
     /// The number of nodes; of MIN-MAX, the minimum
     #[arg(short = 'N', long, value_name = "N", value_parser = nodes)]
     pub(crate) nodes: Option<u32>,
-    /// Reserve all CPUs of each node
-    #[arg(long)]
-    pub(crate) exclusive: bool,
+    /// Reserve all CPUs of each node; with `=user` or `=mcs`, and in a step, it has no effect
+    #[arg(long, value_name = "WHO", num_args = 0..=1, require_equals = true, default_missing_value = "all", value_parser = ["all", "user", "mcs"])]
+    exclusive: Option<String>,
+    /// Reserve at least this many CPUs on each node
+    #[arg(long, value_name = "N", value_parser = count())]
+    pub(crate) mincpus: Option<u32>,
+    /// Let the tasks on a node share the CPUs of one
+    #[arg(short = 'O', long)]
+    pub(crate) overcommit: bool,
+    /// How ranks are laid over nodes: `block` (default) or `cyclic`
+    #[arg(short = 'm', long, value_name = "HOW", value_parser = distribution)]
+    pub(crate) distribution: Option<String>,
+    /// Which GPUs of its step a task sees: `none` for all, `single:TASKS`, `per_task:GPUS`, `map_gpu:0,1`
+    #[arg(long, value_name = "HOW", value_parser = |text: &str| Binding::parse(text).map(|_| text.to_owned()))]
+    pub(crate) gpu_bind: Option<String>,
+    /// Lower the priority from 50 by one for each 100 (default: 100)
+    #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "100", allow_negative_numbers = true)]
+    pub(crate) nice: Option<i32>,
+    /// Hold locks while it runs: `matlab:2,db`
+    #[arg(short = 'L', long, value_name = "LIST")]
+    pub(crate) licenses: Option<String>,
+    /// Prefer nodes with these labels
+    #[arg(long, value_name = "LABELS")]
+    pub(crate) prefer: Option<String>,
+    /// Run on the nodes that FILE lists
+    #[arg(short = 'F', long, value_name = "FILE", value_parser = |path: &str| std::fs::read_to_string(path))]
+    nodefile: Option<String>,
+    /// Only sets `SLURM_NTASKS_PER_CORE`: a CPU is a core here
+    #[arg(long, value_name = "N", value_parser = count())]
+    pub(crate) ntasks_per_core: Option<u32>,
+    /// Only sets `SLURM_THREADS_PER_CORE`
+    #[arg(long, value_name = "N", value_parser = count())]
+    pub(crate) threads_per_core: Option<u32>,
     /// Reserve this much memory on each node, and use no more; 0 for all
     #[arg(long, value_name = "SIZE", value_parser = amounts::memory, overrides_with_all = ["mem_per_cpu", "mem_per_gpu"])]
     pub(crate) mem: Option<u64>,
@@ -75,7 +106,7 @@ pub(crate) struct JobFlags {
     /// The time limit: M, M:S, H:M:S, D-H, D-H:M or D-H:M:S
     #[arg(short, long, value_parser = time::limit)]
     pub(crate) time: Option<u64>,
-    /// Wait for jobs: `afterok:ID:ID`, `afterany:ID`, `afternotok:ID`, `singleton`
+    /// Wait for jobs: `afterok:ID:ID`, `afterany:ID`, `afternotok:ID`, `after:ID`, `aftercorr:ID`, `singleton`
     #[arg(short, long, value_name = "LIST")]
     pub(crate) dependency: Option<String>,
     /// Only nodes whose label `partition` is one of NAMES
@@ -86,7 +117,7 @@ pub(crate) struct JobFlags {
     pub(crate) constraint: Option<String>,
     /// Run on these nodes
     #[arg(short = 'w', long, value_name = "NODES")]
-    pub(crate) nodelist: Option<String>,
+    nodelist: Option<String>,
     /// Do not run on these nodes
     #[arg(short = 'x', long, value_name = "NODES")]
     pub(crate) exclude: Option<String>,
@@ -108,17 +139,22 @@ pub(crate) struct JobFlags {
     /// Whom to send it to
     #[arg(long, value_name = "ADDRESSES")]
     pub(crate) mail_user: Option<String>,
-    /// Recorded as a label, without effect, as the next five are
+    /// Recorded as a label of the run, without effect
     #[arg(short = 'A', long, value_name = "NAME")]
     pub(crate) account: Option<String>,
+    /// The same
     #[arg(short, long, value_name = "NAME")]
     pub(crate) qos: Option<String>,
+    /// The same
     #[arg(long, value_name = "NAME")]
     pub(crate) wckey: Option<String>,
+    /// The same
     #[arg(long, value_name = "NAME")]
     pub(crate) reservation: Option<String>,
+    /// The same
     #[arg(long, value_name = "HINT")]
     pub(crate) hint: Option<String>,
+    /// The same
     #[arg(long, alias = "cpu_bind", value_name = "TYPE")]
     pub(crate) cpu_bind: Option<String>,
     /// Which limits of this shell to pass on: `ALL` (default), `NONE`, or `STACK,NOFILE`
@@ -127,6 +163,20 @@ pub(crate) struct JobFlags {
 }
 
 impl JobFlags {
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.exclusive.as_deref() == Some("all")
+    }
+
+    /// The nodes of `--nodelist` or `--nodefile`, each once.
+    pub(crate) fn named_nodes(&self) -> Result<Vec<String>, String> {
+        let mut names = hosts::expand(
+            self.nodelist.as_deref().or(self.nodefile.as_deref()).unwrap_or_default(),
+        )?;
+        let mut seen = std::collections::BTreeSet::new();
+        names.retain(|name| seen.insert(name.clone()));
+        Ok(names)
+    }
+
     /// The limits of this process that are passed on.
     pub(crate) fn limits(&self) -> String {
         let wanted = self.propagate.as_deref().unwrap_or("ALL");
@@ -141,6 +191,15 @@ fn limits(text: &str) -> Result<String, String> {
         .all(is_known)
         .then(|| text.clone())
         .ok_or(format!("write ALL, NONE, or some of {}", names.join(",")))
+}
+
+/// Only its first part is about nodes.
+fn distribution(text: &str) -> Result<String, String> {
+    match text.split([':', ',']).next().unwrap_or_default() {
+        "block" | "*" | "" | "Pack" | "NoPack" => Ok("block".to_owned()),
+        "cyclic" => Ok("cyclic".to_owned()),
+        _ => Err("only `block` and `cyclic` are supported".to_owned()),
+    }
 }
 
 fn count() -> clap::builder::RangedI64ValueParser<u32> {

@@ -36,8 +36,7 @@ pub(super) async fn after(
     let (ids, mut after): (Vec<_>, Vec<After>) =
         (wanted.iter().map(|(_, id)| *id).collect(), Vec::new());
     for ((kind, _), found) in wanted.iter().zip(rows::find(client, &ids).await?) {
-        let new = rule(kind, &found).map_err(invalid)?;
-        after.extend(Some(new).filter(|new| !after.contains(new)));
+        add(&mut after, rule(kind, &found).map_err(invalid)?).map_err(invalid)?;
     }
     if list.split(',').any(|one| one == "singleton") {
         let request = ListSlurmJobsRequest {
@@ -52,6 +51,20 @@ pub(super) async fn after(
         }
     }
     Ok(after)
+}
+
+/// Of two rules for one run, the one that asks for more counts.
+fn add(all: &mut Vec<After>, new: After) -> Result<(), String> {
+    let demand = |after: &After| (after.rule != Rule::AllDone, !after.or_start);
+    match all.iter_mut().find(|known| known.run == new.run) {
+        None => all.push(new),
+        Some(known) if demand(known) < demand(&new) => *known = new,
+        Some(known) if demand(known) == demand(&new) && known.rule != new.rule => {
+            return Err(format!("job {} cannot both succeed and fail", new.run));
+        }
+        Some(_) => {}
+    }
+    Ok(())
 }
 
 /// Each id with its kind of dependency.
@@ -149,6 +162,12 @@ mod tests {
                 "5 all_done true"
             ]
         );
+        let merged = |kinds: &[&str]| {
+            let (mut all, id) = (Vec::new(), crate::forms::ids::parse("1")?);
+            kinds.iter().try_for_each(|kind| add(&mut all, rule(kind, &id)?)).map(|()| all)
+        };
+        assert_eq!(merged(&["after", "afterok", "afterany", "afterok"]), merged(&["afterok"]));
+        assert!(merged(&["afterok", "afternotok"]).is_err());
         for list in ["before:1", "afterok:", "afterok:1?afterok:2", "afterok:4_1", "after:1+5"] {
             assert!(rules(list).is_err(), "{list}");
         }

@@ -1,9 +1,12 @@
 //! Makes a run of what `sbatch` or `srun` is told, and submits it.
 
+pub(crate) mod attended;
 pub(crate) mod export;
 mod flags;
 mod links;
 mod shape;
+pub(crate) mod trial;
+mod variables;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
@@ -19,12 +22,12 @@ use proto::api::SubmitRequest;
 use rustix::fs::Mode;
 use shape::Shape;
 
-use crate::command::{CLUSTER, Context, call};
-use crate::forms::{amounts, time};
+use crate::command::{Context, call};
+use crate::forms::time;
 use crate::partitions;
 
 /// The flags that fields of a job come from, for errors.
-const FLAGS: [(&str, &str); 13] = [
+const FLAGS: [(&str, &str); 14] = [
     ("labels", "--job-name, or a flag that is recorded"),
     ("description", "--comment"),
     ("after", "--dependency"),
@@ -36,6 +39,7 @@ const FLAGS: [(&str, &str); 13] = [
     ("tasks[0].resources.counted", "--gres and --gpus"),
     ("tasks[0].nodes.constraints", "--constraint, --partition or the type of GPU"),
     ("tasks[0].nodes.names", "--nodelist"),
+    ("tasks[0].locks", "--licenses"),
     ("tasks[0].gang", "--nodes"),
     ("tasks[0].limits", "--mem"),
 ];
@@ -123,7 +127,12 @@ fn task(
         }
     };
     let nodes = shape.tasks.len() as u32;
-    task.env = variables(flags, &shape, work.array.as_ref(), (name, here.unwrap_or(&task.cwd)));
+    task.env = variables::at_submission(
+        flags,
+        &shape,
+        work.array.as_ref(),
+        (name, here.unwrap_or(&task.cwd)),
+    );
     task.env.push((task_variables::slurm::LIMITS.to_owned(), flags.limits()));
     match work.array {
         Some(_) if nodes > 1 => {
@@ -144,6 +153,16 @@ fn task(
     }
     (task.resources, task.counted, task.nodes) =
         (shape.resources, shape.counted, shape.nodes.into());
+    let lower_by = flags
+        .nice
+        .map_or(0, |nice| nice.signum() * nice.unsigned_abs().div_ceil(100).min(50).cast_signed());
+    task.priority = task.priority.saturating_add_signed(-lower_by);
+    let lock = |one: &str| {
+        model::job::parse_lock(&one.replace(':', "="))
+            .map_err(|why| Failure::new(format!("--licenses: {why}")))
+    };
+    task.locks =
+        flags.licenses.iter().flat_map(|all| all.split(',')).map(lock).collect::<Result<_, _>>()?;
     task.timeout_ms = flags.time.unwrap_or(0);
     task.warn = flags.signal.filter(|_| task.timeout_ms > 0);
     let umask = rustix::process::umask(Mode::empty());
@@ -185,74 +204,26 @@ fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, Strin
     Ok((names, all))
 }
 
-/// Those of Slurm's variables that are known at the submission. The node adds the others.
-fn variables(
-    flags: &JobFlags,
-    shape: &Shape,
-    array: Option<&Indices>,
-    (name, directory): (&str, &str),
-) -> Vec<(String, String)> {
-    let (nodes, cpus) = (shape.tasks.len(), (shape.resources.cpu_milli / 1_000) as u32);
-    let asks_for_tasks = flags.ntasks.or(flags.ntasks_per_node).or(flags.ntasks_per_gpu).is_some();
-    let tasks = asks_for_tasks.then(|| shape.tasks.iter().sum::<u32>().to_string());
-    let (text, bounds) =
-        (|value: &dyn ToString| Some(value.to_string()), array.map(Indices::bounds));
-    let mebibytes = |bytes: u64| bytes.div_ceil(1 << 20).to_string();
-    let all = [
-        ("JOB_NAME", text(&name)),
-        ("JOB_PARTITION", text(&flags.partition.as_deref().unwrap_or(partitions::DEFAULT))),
-        ("JOB_ACCOUNT", flags.account.clone()),
-        ("JOB_QOS", flags.qos.clone()),
-        ("CLUSTER_NAME", text(&CLUSTER)),
-        ("SUBMIT_DIR", text(&directory)),
-        ("SUBMIT_HOST", text(&rustix::system::uname().nodename().to_string_lossy())),
-        ("JOB_NUM_NODES", text(&nodes)),
-        ("NNODES", text(&nodes)),
-        ("CPUS_ON_NODE", text(&cpus)),
-        ("JOB_CPUS_PER_NODE", text(&amounts::by_node(&vec![cpus; nodes]))),
-        ("TASKS_PER_NODE", text(&amounts::by_node(&shape.tasks))),
-        ("PROCID", text(&0)),
-        ("LOCALID", text(&0)),
-        ("NODEID", text(&0)),
-        ("NTASKS", tasks.clone()),
-        ("NPROCS", tasks),
-        ("NTASKS_PER_NODE", flags.ntasks_per_node.map(|tasks| tasks.to_string())),
-        ("CPUS_PER_TASK", flags.cpus_per_task.map(|cpus| cpus.to_string())),
-        ("MEM_PER_NODE", flags.mem.map(|_| mebibytes(shape.resources.memory_bytes))),
-        ("MEM_PER_CPU", flags.mem_per_cpu.map(mebibytes)),
-        ("GPUS", flags.gpus.as_ref().map(|gpus| gpus.count.to_string())),
-        (
-            "GPUS_ON_NODE",
-            Some(shape.counted.get(model::gpus::NAME) / model::gpus::WHOLE)
-                .filter(|gpus| *gpus > 0)
-                .map(|gpus| gpus.to_string()),
-        ),
-        ("OPEN_MODE", flags.open_mode.as_ref().map(|mode| mode[..1].to_owned())),
-        ("ARRAY_TASK_MIN", bounds.map(|array| array.first.to_string())),
-        ("ARRAY_TASK_MAX", array.map(|array| array.index(array.count() - 1).to_string())),
-        ("ARRAY_TASK_STEP", bounds.map(|array| array.step.to_string())),
-        ("ARRAY_TASK_COUNT", array.map(|array| array.count().to_string())),
-    ];
-    all.into_iter().filter_map(|(name, value)| Some((format!("SLURM_{name}"), value?))).collect()
+/// Refuses a job that is invalid in any cluster.
+pub(crate) fn check(job: &JobSpec) -> Result<(), Failure> {
+    let faults = job.faults();
+    if faults.is_empty() { Ok(()) } else { Err(by_flags(&faults)) }
+}
+
+/// The failure of a submission, with flags in place of fields.
+pub(crate) fn with_flags(failure: Failure) -> Failure {
+    if failure.faults.is_empty() { failure } else { by_flags(&failure.faults) }
 }
 
 /// Submits a job exactly once, and returns the number of its run.
 pub(crate) async fn submit(client: &mut Client, job: &JobSpec) -> Result<u64, Failure> {
-    let faults = job.faults();
-    if !faults.is_empty() {
-        return Err(by_flags(&faults));
-    }
+    check(job)?;
     client.require_level(level::SLURM).await?;
     let idempotency_key = format!("slurm-{}", uuid::Uuid::new_v4());
     let request =
         SubmitRequest { job: Some(proto::encode_job(job)), idempotency_key, registered: None };
-    match call(client, "submit the job", async |client| client.rpc.submit(request.clone()).await)
-        .await
-    {
-        Ok(answer) => Ok(answer.into_inner().run),
-        Err(failure) if failure.faults.is_empty() => Err(failure),
-        Err(failure) => Err(by_flags(&failure.faults)),
-    }
+    let submit = async |client: &mut Client| client.rpc.submit(request.clone()).await;
+    Ok(call(client, "submit the job", submit).await.map_err(with_flags)?.into_inner().run)
 }
 
 fn by_flags(faults: &[Fault]) -> Failure {

@@ -24,7 +24,7 @@ pub(super) struct Shape {
 /// Whether the shape depends on the nodes that the cluster has.
 pub(super) fn needs_nodes(flags: &JobFlags) -> bool {
     let may_spread = flags.nodes.is_none() && (flags.ntasks > Some(1) || flags.gpus.is_some());
-    let wants_all = flags.exclusive || flags.mem == Some(0) || flags.mem_per_cpu == Some(0);
+    let wants_all = flags.is_exclusive() || flags.mem == Some(0) || flags.mem_per_cpu == Some(0);
     may_spread || wants_all || flags.partition.is_some() || flags.exclude.is_some()
 }
 
@@ -77,7 +77,8 @@ pub(super) fn new(flags: &JobFlags, cluster: &[NodeStatus]) -> Result<Shape, Str
         amounts.sort_by(|a, b| b.cmp(a));
         amounts.get(nodes as usize - 1).copied().unwrap_or(0)
     };
-    let cpu_milli = (cpus * 1_000).max(if flags.exclusive { all(|own| own.cpu_milli) } else { 0 });
+    let cpu_milli =
+        (cpus * 1_000).max(if flags.is_exclusive() { all(|own| own.cpu_milli) } else { 0 });
     cpus = cpu_milli / 1_000;
     let memory_bytes = match (flags.mem, flags.mem_per_cpu, flags.mem_per_gpu) {
         (Some(0), ..) | (_, Some(0), _) => all(|own| own.memory_bytes),
@@ -121,7 +122,9 @@ fn on_nodes(flags: &JobFlags, nodes: u32, on_node: Option<&Count>) -> (Vec<u32>,
         .or(for_tasks.map(u64::from))
         .unwrap_or(0)
         .max(per_task * u64::from(tasks[0]));
-    let cpus = u64::from(tasks[0]) * u64::from(flags.cpus_per_task.unwrap_or(1));
+    let at_once = if flags.overcommit { 1 } else { tasks[0] };
+    let cpus = (u64::from(at_once) * u64::from(flags.cpus_per_task.unwrap_or(1)))
+        .max(flags.mincpus.unwrap_or(0).into());
     (tasks, cpus.max(gpus.min(1 << 20) * u64::from(flags.cpus_per_gpu.unwrap_or(0))), gpus)
 }
 
@@ -136,20 +139,9 @@ fn selection(
         Some(list) => partitions::constraints(list, cluster)?,
     };
     constraints.extend(gpu_kind.map(|kind| Constraint::Is(gpus::SHORT_NAME.to_owned(), kind)));
-    for label in flags
-        .constraint
-        .iter()
-        .flat_map(|all| all.split(['&', ',']))
-        .filter(|label| !label.is_empty())
-    {
-        if label.contains(['|', '[', '(', '*']) {
-            return Err("--constraint: only labels that are joined by `&` are supported".to_owned());
-        }
-        constraints
-            .push(Constraint::parse(label).map_err(|invalid| format!("--constraint: {invalid}"))?);
-    }
-    let expand = |list: &Option<String>| hosts::expand(list.as_deref().unwrap_or_default());
-    let (mut names, excluded) = (expand(&flags.nodelist)?, expand(&flags.exclude)?);
+    constraints.extend(labels("--constraint", flags.constraint.as_deref())?);
+    let (mut names, excluded) =
+        (flags.named_nodes()?, hosts::expand(flags.exclude.as_deref().unwrap_or_default())?);
     let named = names.len() as u32;
     if cluster.iter().any(|node| excluded.contains(&node.name)) {
         if names.is_empty() {
@@ -160,10 +152,25 @@ fn selection(
             return Err("--exclude: no node is left".to_owned());
         }
     }
-    Ok((NodeSelection { constraints, prefer: Vec::new(), names }, named))
+    Ok((
+        NodeSelection { constraints, prefer: labels("--prefer", flags.prefer.as_deref())?, names },
+        named,
+    ))
 }
 
-fn is_suitable(node: &NodeStatus, selection: &NodeSelection) -> bool {
+fn labels(flag: &str, list: Option<&str>) -> Result<Vec<Constraint>, String> {
+    let label = |label: &str| match label.contains(['|', '[', '(', '*']) {
+        true => Err(format!("{flag}: only labels that are joined by `&` are supported")),
+        false => Constraint::parse(label).map_err(|invalid| format!("{flag}: {invalid}")),
+    };
+    list.iter()
+        .flat_map(|all| all.split(['&', ',']))
+        .filter(|label| !label.is_empty())
+        .map(label)
+        .collect()
+}
+
+pub(crate) fn is_suitable(node: &NodeStatus, selection: &NodeSelection) -> bool {
     let labels: BTreeMap<_, _> = node.labels.clone().into_iter().collect();
     let is_named = selection.names.is_empty() || selection.names.contains(&node.name);
     is_named && selection.constraints.iter().all(|constraint| constraint.is_met(&labels))

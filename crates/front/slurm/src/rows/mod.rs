@@ -1,5 +1,8 @@
 //! The rows of `squeue` and `sacct`: jobs and elements, with Slurm's words for their states.
 
+mod details;
+mod filter;
+
 use client::Client;
 use client::failure::Failure;
 use model::job::slurm::{ElementNumbers, element_id};
@@ -9,6 +12,8 @@ use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 use crate::command::{Context, call};
 use crate::forms::ids;
 use crate::partitions;
+pub(crate) use details::or_null;
+pub(crate) use filter::Filter;
 
 /// States that filters may name, although no job has them.
 const OTHER_STATES: &str = "CF CONFIGURING RF REQUEUE_FED RH REQUEUE_HOLD RQ REQUEUED SE SPECIAL_EXIT S SUSPENDED RS RESIZING \

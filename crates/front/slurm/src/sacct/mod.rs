@@ -1,50 +1,24 @@
 //! `sacct`: jobs that run or have ended, each with its latest attempt. Steps have no rows.
 
+pub(crate) mod fields;
+
 use std::ffi::OsString;
 
-use calendar::Zone;
 use client::failure::Failure;
+use fields::{Column, column, in_unit, value};
 use proto::api::ListSlurmJobsRequest;
 
 use crate::command::{GetContext, parse, print};
-use crate::forms::columns::Width;
-use crate::forms::{amounts, ids, time};
-use crate::rows::{self, COMPLETING, RUNNING, Row};
+use crate::forms::{ids, time};
+use crate::rows::{self, Filter};
 use crate::squeue;
 
+const BRIEF_FORMAT: &str = "JobID,State,ExitCode";
+const LONG_FORMAT: &str = "JobID,JobIDRaw,JobName,Partition,MaxRSS,AllocCPUS,Elapsed,TotalCPU,State,ExitCode,ReqMem,ReqTRES,AllocTRES";
 const FORMAT: &str = "JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode";
 
-/// Each field with its width; a negative one aligns left.
-const FIELDS: [(&str, isize); 22] = [
-    ("JobID", -12),
-    ("JobIDRaw", -12),
-    ("JobName", 10),
-    ("Partition", 10),
-    ("Account", 10),
-    ("AllocCPUS", 10),
-    ("State", 10),
-    ("ExitCode", 8),
-    ("NodeList", 15),
-    ("Reason", 22),
-    ("Comment", 14),
-    ("Submit", 19),
-    ("Start", 19),
-    ("End", 19),
-    ("Elapsed", 10),
-    ("Timelimit", 10),
-    ("TotalCPU", 10),
-    ("NNodes", 8),
-    ("NCPUS", 10),
-    ("MaxRSS", 10),
-    ("ReqMem", 10),
-    ("User", 9),
-];
-
 #[derive(clap::Args, Debug)]
-struct Flags {
-    /// Accepted: steps never have rows
-    #[arg(short = 'X', long)]
-    allocations: bool,
+pub(crate) struct Flags {
     /// Print no header
     #[arg(short, long)]
     noheader: bool,
@@ -61,7 +35,7 @@ struct Flags {
     #[arg(long, value_name = "NAMES")]
     name: Vec<String>,
     /// Only jobs of these owners (default: yours, or for root and with `--jobs` all)
-    #[arg(short, long, value_name = "USERS", value_delimiter = ',')]
+    #[arg(short, long, alias = "uid", value_name = "USERS", value_delimiter = ',')]
     user: Vec<String>,
     /// Jobs of all owners
     #[arg(short, long)]
@@ -73,14 +47,61 @@ struct Flags {
     #[arg(short = 'E', long, value_name = "TIME")]
     endtime: Option<String>,
     /// The fields, such as `JobID,State%20`
-    #[arg(short = 'o', long, alias = "fields", value_name = "FIELDS", default_value = FORMAT)]
-    format: String,
+    #[arg(short = 'o', long, alias = "fields", value_name = "FIELDS")]
+    format: Option<String>,
+    /// Only id, state and exit code
+    #[arg(short, long)]
+    brief: bool,
+    /// Also what they have reserved and used
+    #[arg(short, long)]
+    long: bool,
+    /// List the fields
+    #[arg(short = 'e', long)]
+    helpformat: bool,
+    /// Only jobs in these states
+    #[arg(short, long, value_name = "STATES", value_delimiter = ',')]
+    state: Vec<String>,
+    /// Only jobs in these partitions
+    #[arg(short = 'r', long, value_name = "NAMES", value_delimiter = ',')]
+    partition: Vec<String>,
+    /// Only jobs with these accounts
+    #[arg(short = 'A', long, value_name = "NAMES", value_delimiter = ',')]
+    accounts: Vec<String>,
+    /// Only jobs with these values of `--qos`
+    #[arg(short, long, value_name = "NAMES", value_delimiter = ',')]
+    qos: Vec<String>,
+    /// Only jobs on these nodes
+    #[arg(short = 'N', long, value_name = "NODES")]
+    nodelist: Option<String>,
+    /// What joins the fields in place of `|`
+    #[arg(long, value_name = "TEXT", default_value = "|")]
+    delimiter: String,
+    /// Show memory in this unit
+    #[arg(long, value_name = "UNIT", value_parser = ["K", "M", "G", "T"], ignore_case = true)]
+    units: Option<String>,
 }
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let flags: Flags = parse("sacct", words)?;
+    if flags.helpformat {
+        return print(&fields::names().map(|name| name.to_owned() + "\n").collect::<String>());
+    }
+    let filter = Filter::new(
+        &flags.state,
+        [&flags.partition, &flags.accounts, &flags.qos],
+        flags.nodelist.as_deref(),
+    )?;
+    let usual = if flags.brief {
+        BRIEF_FORMAT
+    } else if flags.long {
+        LONG_FORMAT
+    } else {
+        FORMAT
+    };
     let columns = flags
         .format
+        .as_deref()
+        .unwrap_or(usual)
         .split(',')
         .filter(|field| !field.is_empty())
         .map(column)
@@ -114,77 +135,27 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
             flags.write(&mut text, &columns, |(_, width)| "-".repeat(width.chars));
         }
     }
-    for row in rows::rows(&jobs) {
-        flags.write(&mut text, &columns, |(name, _)| value(row, name, now_ms, &context.zone));
+    for row in rows::rows(&jobs).filter(|row| filter.allows(row)) {
+        flags.write(&mut text, &columns, |(name, _)| {
+            in_unit(name, value(row, name, now_ms, &context.zone), flags.units.as_deref())
+        });
     }
     print(&text)
 }
-
-type Column = (&'static str, Width);
 
 impl Flags {
     fn write(&self, text: &mut String, columns: &[Column], value: impl Fn(Column) -> String) {
         for (at, column) in columns.iter().enumerate() {
             if self.parsable || self.parsable2 {
                 text.push_str(&value(*column));
-                text.extend((self.parsable || at + 1 < columns.len()).then_some('|'));
+                text.extend(
+                    (self.parsable || at + 1 < columns.len()).then_some(self.delimiter.as_str()),
+                );
             } else {
                 column.1.write(text, &value(*column), "+");
                 text.push(' ');
             }
         }
         text.push('\n');
-    }
-}
-
-/// Parses `state`, `state%20` or `nodelist%-12`.
-fn column(field: &str) -> Result<Column, Failure> {
-    let (name, width) =
-        field.split_once('%').map_or((field, None), |(name, width)| (name, Some(width)));
-    let found =
-        FIELDS.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).and_then(|(name, usual)| {
-            let width =
-                width.map_or(Some(*usual), |width| width.parse::<i16>().ok().map(isize::from))?;
-            Some((*name, Width { chars: width.unsigned_abs(), is_right: width > 0 }))
-        });
-    found.ok_or_else(|| {
-        Failure::new(format!("Invalid field requested: \"{field}\""))
-            .hint(format!("there are {}", FIELDS.map(|(name, _)| name).join(" ")))
-    })
-}
-
-fn value(row: Row<'_>, field: &str, now_ms: u64, zone: &Zone) -> String {
-    let Row { job, element } = row;
-    match field {
-        // With the number of the run here, Snakemake would give all elements the state of one.
-        "JobID" | "JobIDRaw" => row.id(),
-        "JobName" => rows::one_line(&job.name),
-        "Partition" => rows::one_line(row.partition()),
-        "Account" => rows::one_line(&job.account),
-        "Comment" => rows::one_line(&job.description),
-        "User" => job.owner.clone(),
-        "AllocCPUS" | "NCPUS" => row.cpus().to_string(),
-        "State" if row.state() == COMPLETING => RUNNING.1.to_owned(),
-        "State" => row.state().1.to_owned(),
-        "ExitCode" => row.exit_code(),
-        "NodeList" if element.nodes.is_empty() => "None assigned".to_owned(),
-        "NodeList" => element.nodes.join(","),
-        "Reason" => row.reason().to_owned(),
-        "Submit" => time::shown(job.submitted_ms, zone),
-        "Start" => time::shown(element.started_ms, zone),
-        "End" => time::shown(element.ended_ms, zone),
-        "Elapsed" => time::long(row.elapsed_ms(now_ms)),
-        "Timelimit" if job.timeout_ms == 0 => "UNLIMITED".to_owned(),
-        "Timelimit" => time::long(job.timeout_ms),
-        "TotalCPU" => match element.cpu_us / 1_000 {
-            ms @ 1..3_600_000 => {
-                format!("{:02}:{:02}.{:03}", ms / 60_000, ms / 1_000 % 60, ms % 1_000)
-            }
-            ms => time::long(ms),
-        },
-        "NNodes" => job.nodes.to_string(),
-        "MaxRSS" if element.memory_peak_bytes == 0 => String::new(),
-        "MaxRSS" => format!("{}K", element.memory_peak_bytes >> 10),
-        _ => amounts::shown_memory(row.memory_bytes().saturating_mul(job.nodes.into())),
     }
 }

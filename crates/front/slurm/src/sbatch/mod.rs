@@ -1,5 +1,6 @@
 //! `sbatch`: submits a script as a run.
 
+mod pbs;
 mod script;
 
 use std::ffi::OsString;
@@ -15,38 +16,8 @@ use model::{Indices, OnLost};
 use crate::command::{GetContext, parse, parse_with_matches, print};
 use crate::job::{self, JobFlags, Work};
 
-/// The variables `SBATCH_*` and the flags that they stand for. Those that end in `=` take the value.
-const VARIABLES: [(&str, &str); 26] = [
-    ("ACCOUNT", "account="),
-    ("ARRAY_INX", "array="),
-    ("CLUSTERS", "clusters="),
-    ("CONSTRAINT", "constraint="),
-    ("CPUS_PER_GPU", "cpus-per-gpu="),
-    ("ERROR", "error="),
-    ("EXCLUSIVE", "exclusive"),
-    ("EXPORT", "export="),
-    ("GPUS", "gpus="),
-    ("GPUS_PER_NODE", "gpus-per-node="),
-    ("GPUS_PER_TASK", "gpus-per-task="),
-    ("GRES", "gres="),
-    ("JOB_NAME", "job-name="),
-    ("MEM_PER_CPU", "mem-per-cpu="),
-    ("MEM_PER_GPU", "mem-per-gpu="),
-    ("MEM_PER_NODE", "mem="),
-    ("NO_REQUEUE", "no-requeue"),
-    ("OPEN_MODE", "open-mode="),
-    ("OUTPUT", "output="),
-    ("PARTITION", "partition="),
-    ("QOS", "qos="),
-    ("REQUEUE", "requeue"),
-    ("RESERVATION", "reservation="),
-    ("SIGNAL", "signal="),
-    ("TIMELIMIT", "time="),
-    ("WCKEY", "wckey="),
-];
-
 #[derive(clap::Args, Debug)]
-struct Flags {
+pub(crate) struct Flags {
     /// Run TEXT with `/bin/sh` instead of a script
     #[arg(long, value_name = "TEXT", conflicts_with = "script")]
     wrap: Option<OsString>,
@@ -68,6 +39,15 @@ struct Flags {
     /// Wait for its end, and exit with its code
     #[arg(short = 'W', long)]
     wait: bool,
+    /// Print where it could run, and do not submit it
+    #[arg(long)]
+    test_only: bool,
+    /// Do not read `#PBS` lines
+    #[arg(long)]
+    ignore_pbs: bool,
+    /// Only `/dev/null`; for another file, write `exec < FILE` in the script
+    #[arg(short, long, value_name = "FILE", value_parser = ["/dev/null", "none"])]
+    input: Option<String>,
     #[command(flatten)]
     job: JobFlags,
     /// The script and its arguments (default: a script from standard input)
@@ -89,13 +69,16 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         Some(_) => Default::default(),
         None => read(given.script.first().map(Path::new))?,
     };
-    let variables = VARIABLES.iter().filter_map(|(name, flag)| {
-        let value = std::env::var(format!("SBATCH_{name}")).ok()?;
-        let is_set = flag.ends_with('=') || !matches!(value.as_str(), "0" | "no");
-        is_set.then(|| format!("--{flag}{}", if flag.ends_with('=') { &value } else { "" }).into())
-    });
-    let all: Vec<OsString> =
+    let variables = crate::manual::of("sbatch").flags_of_variables(|_, _| true);
+    let mut all: Vec<OsString> =
         directives.into_iter().chain(variables).chain(words.iter().cloned()).collect();
+    if !parse_with_matches::<Flags>("sbatch", &all)?.0.ignore_pbs {
+        // Slurm refuses none of them.
+        let is_valid = |flag: &OsString| {
+            parse_with_matches::<Flags>("sbatch", std::slice::from_ref(flag)).is_ok()
+        };
+        all.splice(..0, pbs::flags(&script).into_iter().map(OsString::from).filter(is_valid));
+    }
     let (flags, matches) = parse_with_matches::<Flags>("sbatch", &all)?;
     let (name, command) = match (flags.wrap, flags.script.first()) {
         (Some(text), _) => ("wrap".into(), vec!["/bin/sh".into(), "-c".into(), text]),
@@ -122,6 +105,10 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         OutputFiles { stdout, stderr, append: flags.job.open_mode.as_deref() == Some("append") };
     if flags.no_requeue {
         (task.on_lost, task.at_most_once) = (OnLost::Fail, true);
+    }
+    if flags.test_only {
+        eprintln!("sbatch: {}", job::trial::describe(&mut client, &context, &job).await?);
+        return Ok(0);
     }
     let run = job::submit(&mut client, &job).await?;
     print(&match (matches.get_one::<String>("clusters"), flags.parsable) {
@@ -154,7 +141,7 @@ fn read(path: Option<&Path>) -> Result<(Vec<u8>, Vec<OsString>), Failure> {
         return Err(Failure::new("the script is larger than 4 MiB"));
     }
     let directives = script::directives(&script).map_err(Failure::new)?;
-    let own: Flags = parse("sbatch", &directives)?;
+    let (own, _) = parse_with_matches::<Flags>("sbatch", &directives)?;
     let stray = own.script.first().cloned().or(own.wrap.map(|_| "--wrap".into()));
     match stray {
         Some(word) => Err(Failure::new(format!(

@@ -1,28 +1,28 @@
-//! `scontrol`: lists of hosts, single jobs, holding and requeueing.
+//! `scontrol`: lists of hosts, records of jobs and nodes, and changes of jobs.
 
+mod records;
+mod update;
+
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-use client::Client;
 use client::failure::Failure;
-use model::job::output::Placeholders;
-use model::job::slurm::{INDICES_MAX, NO_INDEX};
+use model::job::slurm::INDICES_MAX;
 use proto::api::{
-    GetRunRequest, HoldRunsRequest, ListSlurmJobsRequest, ReleaseRunsRequest,
-    RequeueElementsRequest,
+    HoldRunsRequest, ListSlurmJobsRequest, ReleaseRunsRequest, RequeueElementsRequest,
 };
-use proto::job::Task;
 
-use crate::command::{CLUSTER, Context, GetContext, call, parse, print};
-use crate::forms::{hosts, ids, time};
-use crate::rows::{self, Row};
-use crate::squeue::ENDED_SECONDS;
+use crate::command::{CLUSTER, Context, GetContext, VERSION, parse, print};
+use crate::forms::{hosts, ids};
+use crate::squeue::{ENDED_SECONDS, UNKNOWN_JOB};
+use crate::{partitions, rows};
 
-const SUPPORTED: &str = "there are `show hostnames [LIST]`, `show config`, `show job [ID]`, `hold ID`, `release ID` and `requeue ID`";
+const SUPPORTED: &str = "there are `show job|node|partition|hostnames|hostlist|config`, `hold ID`, `release ID`, `requeue ID`, `update JobId=ID TimeLimit=TIME`, `ping` and `version`";
 
 #[derive(clap::Args, Debug)]
 #[command(after_help = format!("Of its commands, {SUPPORTED}."))]
-struct Flags {
-    /// Show each job on one line
+pub(crate) struct Flags {
+    /// Show each record on one line
     #[arg(short, long)]
     oneliner: bool,
     #[arg(value_name = "COMMAND")]
@@ -31,6 +31,13 @@ struct Flags {
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let Flags { oneliner, words } = parse("scontrol", words)?;
+    // As in `show job=7`.
+    let words: Vec<String> = match &words[..] {
+        [show, what] if show == "show" => {
+            [show.as_str()].into_iter().chain(what.splitn(2, '=')).map(str::to_owned).collect()
+        }
+        _ => words,
+    };
     let lower: Vec<String> = words.iter().take(2).map(|word| word.to_ascii_lowercase()).collect();
     match lower.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["show", "hostname" | "hostnames"] => {
@@ -49,9 +56,26 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
             "ClusterName             = {CLUSTER}\nMaxArraySize            = {INDICES_MAX}\nMinJobAge               = {ENDED_SECONDS} sec\n"
         )),
         ["show", "job" | "jobs" | "jobid"] => {
-            show(&context()?, &ids::split(&words[2..]), oneliner).await
+            show_jobs(&context()?, &ids::split(&words[2..]), oneliner).await
         }
-        [verb @ ("hold" | "release" | "requeue"), _] => {
+        ["show", "hostlist" | "hostlistsorted"] => {
+            let mut names = hosts::expand(&words[2..].join(",")).map_err(Failure::new)?;
+            if lower[1] == "hostlistsorted" {
+                names.sort();
+            }
+            print(&(names.join(",") + "\n"))
+        }
+        ["show", what @ ("node" | "nodes" | "partition" | "partitions" | "part")] => {
+            show_nodes(&context()?, what.starts_with('n'), &words[2..], oneliner).await
+        }
+        ["update", _] => update::execute(&context()?, &words[1..]).await,
+        ["version"] => print(&format!("{VERSION}\n")),
+        ["ping"] => {
+            let mut client = context()?.connect().await?;
+            partitions::nodes(&mut client).await?;
+            print(&format!("Slurmctld(primary) at {} is UP\n", client.addr))
+        }
+        [verb @ ("hold" | "uhold" | "release" | "requeue"), _] => {
             change(&context()?, verb, &ids::split(&words[1..])).await
         }
         _ => Err(Failure::new(format!("`{}` is not supported", words.join(" "))).hint(SUPPORTED)),
@@ -64,7 +88,7 @@ async fn change(context: &Context, verb: &str, ids: &[&str]) -> Result<u8, Failu
         let id = id.to_string();
         let (reason, actor) = (String::new(), context.actor());
         let done = match verb {
-            "hold" => client
+            "hold" | "uhold" => client
                 .rpc
                 .hold_runs(HoldRunsRequest { ids: vec![id], reason, actor })
                 .await
@@ -85,75 +109,57 @@ async fn change(context: &Context, verb: &str, ids: &[&str]) -> Result<u8, Failu
     Ok(0)
 }
 
-async fn show(context: &Context, ids: &[&str], is_one_line: bool) -> Result<u8, Failure> {
-    let mut client = context.connect().await?;
+async fn show_jobs(context: &Context, ids: &[&str], is_one_line: bool) -> Result<u8, Failure> {
     let request = ListSlurmJobsRequest {
         ids: rows::selectors(ids)?,
         ended_since_ms: (!ids.is_empty()).then_some(0),
+        with_starts: true,
         ..Default::default()
     };
-    let jobs = rows::list(&mut client, request).await?;
+    let jobs = rows::list(&mut context.connect().await?, request).await?;
     if jobs.is_empty() && !ids.is_empty() {
-        eprintln!("slurm_load_jobs error: Invalid job id specified");
+        eprintln!("{UNKNOWN_JOB}");
         return Ok(1);
     }
-    let mut text = String::new();
-    for job in &jobs {
-        let request =
-            GetRunRequest { id: job.run.to_string(), limit: 1, ..GetRunRequest::default() };
-        let get = async |client: &mut Client| client.rpc.get_run(request.clone()).await;
-        let spec = call(&mut client, "show a job", get).await?.into_inner().job.unwrap_or_default();
-        let task = spec.tasks.into_iter().next().unwrap_or_default();
-        for element in &job.elements {
-            let lines = lines(Row { job, element }, &task, &spec.run_as, context)
-                .map(|line| rows::one_line(&line));
-            text +=
-                &if is_one_line { lines.join(" ") + "\n" } else { lines.join("\n   ") + "\n\n" };
-        }
-    }
-    print(&text)
+    show(rows::rows(&jobs).map(|row| records::job(row, &context.zone)), is_one_line)
 }
 
-fn lines(row: Row<'_>, task: &Task, run_as: &str, context: &Context) -> [String; 10] {
-    let Row { job, element } = row;
-    let (index, id) = (row.index(), row.number());
-    let values = Placeholders {
-        id,
-        run: job.run,
-        index: index.unwrap_or(NO_INDEX),
-        name: &job.name,
-        user: if run_as.is_empty() { &job.owner } else { run_as },
-        node: element.nodes.first().map_or("%N", String::as_str),
-        ..Placeholders::default()
+/// Nodes, or else partitions; all of them unless some are named.
+async fn show_nodes(
+    context: &Context,
+    are_nodes: bool,
+    named: &[String],
+    is_one_line: bool,
+) -> Result<u8, Failure> {
+    let nodes = partitions::nodes(&mut context.connect().await?).await?;
+    let known: BTreeSet<&str> = match are_nodes {
+        true => nodes.iter().map(|node| node.name.as_str()).collect(),
+        false => nodes.iter().map(partitions::of).chain([partitions::usual(&nodes)]).collect(),
     };
-    let process = task.process.clone().unwrap_or_default();
-    let file = |pattern: &str| match values.expand(pattern).unwrap_or_default() {
-        name if name.is_empty() => "(null)".to_owned(),
-        name => std::path::Path::new(&task.cwd).join(name).display().to_string(),
-    };
-    let array = match element.indices.as_str() {
-        "" => String::new(),
-        indices => format!(" ArrayJobId={} ArrayTaskId={indices}", job.run),
-    };
-    let limit =
-        if job.timeout_ms == 0 { "UNLIMITED".to_owned() } else { time::long(job.timeout_ms) };
-    let [submitted, started, ended] = [job.submitted_ms, element.started_ms, element.ended_ms]
-        .map(|ms| time::shown(ms, &context.zone));
-    let nodes =
-        if element.nodes.is_empty() { "(null)".to_owned() } else { element.nodes.join(",") };
-    [
-        format!("JobId={id}{array} JobName={}", job.name),
-        format!("UserId={} Partition={}", job.owner, row.partition()),
-        format!("JobState={} Reason={}", row.state().1, row.reason()),
-        format!("Requeue={} ExitCode={}", u8::from(!task.at_most_once), row.exit_code()),
-        format!("RunTime={} TimeLimit={limit}", time::long(row.elapsed_ms(system::now_ms()))),
-        format!("SubmitTime={submitted} StartTime={started} EndTime={ended}"),
-        format!("NodeList={nodes} NumNodes={} NumCPUs={}", job.nodes, row.cpus()),
-        format!("WorkDir={}", task.cwd),
-        format!(
-            "StdErr={}",
-            file(if process.error.is_empty() { &process.output } else { &process.error })
+    let named = hosts::expand(&named.join(",")).map_err(Failure::new)?;
+    if let Some(unknown) = named.iter().find(|name| !known.contains(name.as_str())) {
+        print(&format!("{} {unknown} not found\n", if are_nodes { "Node" } else { "Partition" }))?;
+        return Ok(1);
+    }
+    let is_wanted = |name: &str| named.is_empty() || named.iter().any(|one| one == name);
+    match are_nodes {
+        true => {
+            show(nodes.iter().filter(|node| is_wanted(&node.name)).map(records::node), is_one_line)
+        }
+        false => show(
+            known
+                .iter()
+                .filter(|name| is_wanted(name))
+                .map(|name| records::partition(name, &nodes)),
+            is_one_line,
         ),
-        format!("StdOut={}", file(&process.output)),
-    ]
+    }
+}
+
+fn show(records: impl Iterator<Item = Vec<String>>, is_one_line: bool) -> Result<u8, Failure> {
+    let (between, end) = if is_one_line { (" ", "\n") } else { ("\n   ", "\n\n") };
+    let record = |lines: Vec<String>| {
+        lines.iter().map(|line| rows::one_line(line)).collect::<Vec<_>>().join(between) + end
+    };
+    print(&records.map(record).collect::<String>())
 }

@@ -1,41 +1,29 @@
 //! `squeue`: the jobs that have not ended.
 
+pub(crate) mod fields;
+
 use std::ffi::OsString;
 
+use client::Client;
 use client::failure::Failure;
+use fields::{FIELDS, value};
 use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 
-use crate::command::{GetContext, parse, print};
-use crate::forms::columns::{self, Piece, Width};
-use crate::forms::{amounts, ids, time};
-use crate::rows::{self, COMPLETING, PENDING, RUNNING, Row};
+use crate::command::{Context, GetContext, iterate, parse};
+use crate::forms::columns::{self, Piece};
+use crate::forms::{ids, time};
+use crate::rows::{self, COMPLETING, Filter, PENDING, RUNNING};
 
 /// How long `-t all` shows a job after its end: Slurm's `MinJobAge`.
 pub(crate) const ENDED_SECONDS: u64 = 300;
 const FORMAT: &str = "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R";
-
-/// The letter of each field in `-o`, its name in `-O`, and its heading.
-const FIELDS: [(char, &str, &str); 16] = [
-    ('i', "JobArrayID", "JOBID"),
-    ('j', "Name", "NAME"),
-    ('t', "StateCompact", "ST"),
-    ('T', "State", "STATE"),
-    ('u', "UserName", "USER"),
-    ('P', "Partition", "PARTITION"),
-    ('M', "TimeUsed", "TIME"),
-    ('L', "TimeLeft", "TIME_LEFT"),
-    ('l', "TimeLimit", "TIME_LIMIT"),
-    ('D', "NumNodes", "NODES"),
-    ('C', "NumCPUs", "CPUS"),
-    ('m', "MinMemory", "MIN_MEMORY"),
-    ('b', "tres-per-node", "TRES_PER_NODE"),
-    ('N', "NodeList", "NODELIST"),
-    ('r', "Reason", "REASON"),
-    ('R', "ReasonList", "NODELIST(REASON)"),
-];
+const LONG_FORMAT: &str = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R";
+const START_FORMAT: &str = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R";
+/// What Slurm prints for a single job that it does not know, or no longer.
+pub(crate) const UNKNOWN_JOB: &str = "slurm_load_jobs error: Invalid job id specified";
 
 #[derive(clap::Args, Debug)]
-struct Flags {
+pub(crate) struct Flags {
     /// Print no header
     #[arg(short = 'h', long)]
     noheader: bool,
@@ -43,7 +31,7 @@ struct Flags {
     #[arg(short, long, value_name = "IDS")]
     jobs: Vec<String>,
     /// Only jobs of these owners; your login name stands for yours
-    #[arg(short, long, value_name = "USERS", value_delimiter = ',')]
+    #[arg(short, long, alias = "users", value_name = "USERS", value_delimiter = ',')]
     user: Vec<String>,
     /// Only your jobs
     #[arg(long)]
@@ -60,63 +48,107 @@ struct Flags {
     /// Give each waiting element a row
     #[arg(short = 'r', long)]
     array: bool,
-    /// The fields, from %i %j %t %T %u %P %M %L %l %D %C %m %b %N %r %R; `%.9i` has a width
+    /// The fields, such as `%i %j %T`; `%.9i` has a width
     #[arg(short = 'o', long, value_name = "FORMAT", overrides_with = "fields")]
     format: Option<String>,
     /// The same by name, such as `JobArrayID,StateCompact:5,Reason`
-    #[arg(short = 'O', long = "Format", value_name = "FIELDS")]
+    #[arg(short = 'O', long = "Format", value_name = "FIELDS", overrides_with = "format")]
     fields: Option<String>,
-    /// Accepted: every query is cheap
+    /// Only jobs with these accounts
+    #[arg(short = 'A', long, value_name = "NAMES", value_delimiter = ',')]
+    account: Vec<String>,
+    /// Only jobs with these values of `--qos`
+    #[arg(short, long, value_name = "NAMES", value_delimiter = ',')]
+    qos: Vec<String>,
+    /// Only jobs on these nodes
+    #[arg(short = 'w', long, value_name = "NODES")]
+    nodelist: Option<String>,
+    /// Also the time limit, and the states in full
+    #[arg(short, long)]
+    long: bool,
+    /// The waiting jobs, with the expected start of those for which room is kept
     #[arg(long)]
-    only_job_state: bool,
+    start: bool,
+    /// Sort by these fields: `P,-i`
+    #[arg(short = 'S', long, value_name = "FIELDS")]
+    sort: Option<String>,
+    /// Print it again every so often
+    #[arg(short, long, value_name = "SECONDS")]
+    iterate: Option<u32>,
 }
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let flags: Flags = parse("squeue", words)?;
-    let pieces = match &flags.fields {
-        Some(fields) => by_name(fields),
-        None => columns::parse(flags.format.as_deref().unwrap_or(FORMAT), heading),
+    let usual = if flags.start {
+        START_FORMAT
+    } else if flags.long {
+        LONG_FORMAT
+    } else {
+        FORMAT
     };
-    let pieces =
-        pieces.map_err(|why| Failure::new(why).hint("`squeue --help` lists the fields"))?;
+    let pieces = FIELDS.parse(flags.fields.as_deref(), flags.format.as_deref().unwrap_or(usual))?;
+    let context = context()?;
+    let mut client = context.connect().await?;
+    match iterate(flags.iterate, async || show(&mut client, &context, &flags, &pieces).await).await
+    {
+        Err(failure) if failure.message == UNKNOWN_JOB => {
+            eprintln!("{UNKNOWN_JOB}");
+            Ok(1)
+        }
+        shown => shown,
+    }
+}
+
+async fn show(
+    client: &mut Client,
+    context: &Context,
+    flags: &Flags,
+    pieces: &[Piece],
+) -> Result<String, Failure> {
     let unfinished = [PENDING, RUNNING, COMPLETING];
-    let states =
-        if flags.states.is_empty() { unfinished.into() } else { rows::states(&flags.states)? };
-    let (context, now_ms, ids) = (context()?, system::now_ms(), ids::split(&flags.jobs));
+    let mut filter = Filter::new(
+        &flags.states,
+        [&flags.partition, &flags.account, &flags.qos],
+        flags.nodelist.as_deref(),
+    )?;
+    let states = filter
+        .states
+        .get_or_insert_with(|| if flags.start { vec![PENDING] } else { unfinished.into() });
     let has_ended = states.iter().any(|state| !unfinished.contains(state));
+    let (now_ms, ids) = (system::now_ms(), ids::split(&flags.jobs));
+    let is_only_id = ids.len() == 1 && flags.name.is_empty() && flags.user.is_empty() && !flags.me;
     let request = ListSlurmJobsRequest {
         ids: rows::selectors(&ids)?,
         names: names(&flags.name),
-        ended_since_ms: has_ended.then(|| now_ms - ENDED_SECONDS * 1_000),
-        ..rows::of_users(&context, &flags.user, flags.me)
+        ended_since_ms: (has_ended || is_only_id).then(|| now_ms - ENDED_SECONDS * 1_000),
+        with_starts: columns::letters(pieces).any(|letter| matches!(letter, 'S' | 'e')),
+        ..rows::of_users(context, &flags.user, flags.me)
     };
-    let is_only_id =
-        ids.len() == 1 && request.names.is_empty() && request.owners.is_empty() && !request.mine;
-    let mut jobs = rows::list(&mut context.connect().await?, request).await?;
-    if is_only_id && jobs.is_empty() {
-        eprintln!("slurm_load_jobs error: Invalid job id specified");
-        return Ok(1);
+    let mut jobs = rows::list(client, request).await?;
+    // Clients take this failure for the end of a job that has left no other trace.
+    if is_only_id && rows::rows(&jobs).next().is_none() {
+        return Err(Failure::new(UNKNOWN_JOB));
     }
     if flags.array {
         jobs.iter_mut().for_each(split_elements);
     }
-    let is_in_partition = |row: &Row<'_>| {
-        flags.partition.is_empty()
-            || row.partition().split(',').any(|own| flags.partition.iter().any(|name| name == own))
-    };
-    let mut found: Vec<_> = rows::rows(&jobs)
-        .filter(|row| states.contains(&row.state()))
-        .filter(is_in_partition)
-        .collect();
+    let mut found: Vec<_> = rows::rows(&jobs).filter(|row| filter.allows(row)).collect();
     found.sort_by_cached_key(|row| unfinished.iter().position(|state| *state == row.state()));
+    let keys = flags.sort.as_deref().unwrap_or(if flags.start { "S" } else { "" });
+    FIELDS.sort(&mut found, keys, |row, letter| value(*row, letter, now_ms, &context.zone))?;
     let mut text = String::new();
     if !flags.noheader {
-        columns::write(&mut text, &pieces, |letter| heading(letter).unwrap_or_default().to_owned());
+        text.extend(
+            (flags.long || flags.iterate.is_some()).then(|| time::date_line(now_ms, &context.zone)),
+        );
+        columns::write(&mut text, pieces, |letter| {
+            FIELDS.heading(letter).unwrap_or_default().to_owned()
+        });
     }
-    found
-        .into_iter()
-        .for_each(|row| columns::write(&mut text, &pieces, |letter| value(row, letter, now_ms)));
-    print(&text)
+    for row in found {
+        columns::write(&mut text, pieces, |letter| value(row, letter, now_ms, &context.zone));
+    }
+    Ok(text)
 }
 
 /// The names in lists. A name may have a comma itself, so each list counts as one too.
@@ -138,63 +170,4 @@ fn split_elements(job: &mut SlurmJob) {
             None => job.elements.push(element),
         }
     }
-}
-
-fn heading(letter: char) -> Option<&'static str> {
-    FIELDS.iter().find(|(own, ..)| *own == letter).map(|(.., heading)| *heading)
-}
-
-/// Each column ends with a space, and one without a width of its own is not cut, since programs split these lines.
-fn by_name(fields: &str) -> Result<Vec<Piece>, String> {
-    let mut pieces = Vec::new();
-    for field in fields.split(',') {
-        let (name, width) =
-            field.split_once(':').map_or((field, None), |(name, width)| (name, Some(width)));
-        let name = if name.eq_ignore_ascii_case("JobID") { FIELDS[0].1 } else { name };
-        let letter = FIELDS
-            .iter()
-            .find(|(_, own, _)| own.eq_ignore_ascii_case(name))
-            .map(|(letter, ..)| *letter);
-        pieces.push(match (letter, width.map(Width::parse)) {
-            (Some(letter), None) => Piece::Padded(letter, 19),
-            (Some(letter), Some(Some(width))) => Piece::Field(letter, width),
-            _ => return Err(format!("the field `{field}` is not supported")),
-        });
-        pieces.push(Piece::Text(" ".to_owned()));
-    }
-    Ok(pieces)
-}
-
-fn value(row: Row<'_>, letter: char, now_ms: u64) -> String {
-    let Row { job, element } = row;
-    match letter {
-        'i' => row.id(),
-        'j' => rows::one_line(&job.name),
-        't' => row.state().0.to_owned(),
-        'T' => row.state().1.to_owned(),
-        'u' => job.owner.clone(),
-        'P' => rows::one_line(row.partition()),
-        'M' => time::short(row.elapsed_ms(now_ms)),
-        'L' | 'l' if job.timeout_ms == 0 => "UNLIMITED".to_owned(),
-        'L' => time::short(job.timeout_ms.saturating_sub(row.elapsed_ms(now_ms))),
-        'l' => time::short(job.timeout_ms),
-        'D' => job.nodes.to_string(),
-        'C' => row.cpus().to_string(),
-        'm' => amounts::shown_memory(row.memory_bytes()),
-        'b' => generic_resources(job),
-        'r' => row.reason().to_owned(),
-        'R' if row.state() == PENDING || row.reason() != "None" => format!("({})", row.reason()),
-        _ => element.nodes.join(","),
-    }
-}
-
-fn generic_resources(job: &SlurmJob) -> String {
-    let counted = job.resources.iter().flat_map(|own| &own.counted).map(|one| {
-        let (name, amount) = (
-            model::counted::shown_name(&one.name),
-            model::counted::shown_amount(&one.name, one.amount),
-        );
-        format!("gres:{name}:{amount}")
-    });
-    counted.reduce(|all, one| format!("{all},{one}")).unwrap_or_else(|| "N/A".to_owned())
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use task_variables::slurm::{ALLOCATION, SEPARATOR};
 
+use crate::forms::binding::Binding;
 use crate::forms::{amounts, hosts};
 use crate::job::JobFlags;
 
@@ -23,9 +24,11 @@ pub(super) struct Allocation {
 pub(super) struct Step {
     /// The number of tasks on each of its nodes.
     pub(super) tasks: Vec<u32>,
-    pub(super) cpus_per_task: u32,
-    /// On each node.
-    gpus: u32,
+    /// 0 if they share CPUs with anything.
+    cpus_per_task: u32,
+    /// On each of its nodes; 0 for all of them, which other steps may use too.
+    gpus: Vec<u32>,
+    pub(super) binding: Binding,
     /// The nodes that it may use, by their position in the job.
     candidates: Vec<usize>,
 }
@@ -60,24 +63,90 @@ impl Allocation {
         self.variables.get(name)?.parse().ok()
     }
 
-    /// The step for these flags, unless it could never start.
-    pub(super) fn step(&self, flags: &JobFlags) -> Result<Step, String> {
-        let find = |name: &String| {
-            let at = [&self.hosts, &self.names]
+    /// The nodes that a step may use, and whether they were named.
+    fn candidates(&self, flags: &JobFlags, relative: usize) -> Result<(Vec<usize>, bool), String> {
+        let position = |name: &String| {
+            [&self.hosts, &self.names]
                 .into_iter()
-                .find_map(|all| all.iter().position(|own| own == name));
-            at.ok_or_else(|| format!("--nodelist: `{name}` is not among the nodes of the job"))
+                .find_map(|all| all.iter().position(|own| own == name))
         };
-        let mut candidates = hosts::expand(flags.nodelist.as_deref().unwrap_or_default())?
-            .iter()
-            .map(find)
-            .collect::<Result<Vec<_>, _>>()?;
+        let find = |name| {
+            position(name)
+                .ok_or_else(|| format!("--nodelist: `{name}` is not among the nodes of the job"))
+        };
+        let names = flags.named_nodes()?;
+        let mut candidates = names.iter().map(find).collect::<Result<Vec<_>, _>>()?;
         candidates.sort_unstable();
         candidates.dedup();
-        let asked = flags.nodes.or((!candidates.is_empty()).then_some(candidates.len() as u32));
-        if candidates.is_empty() {
-            candidates.extend(0..self.hosts.len());
+        if names.is_empty() {
+            candidates.extend(relative..self.hosts.len());
         }
+        let excluded = hosts::expand(flags.exclude.as_deref().unwrap_or_default())?;
+        candidates.retain(|at| !excluded.iter().any(|name| position(name) == Some(*at)));
+        match candidates.is_empty() {
+            true => Err("Requested node configuration is not available".to_owned()),
+            false => Ok((candidates, !names.is_empty())),
+        }
+    }
+
+    /// The GPUs that a step needs on each of its nodes, and which of them its tasks see.
+    fn gpus(&self, flags: &JobFlags, tasks: &[u32]) -> Result<(Vec<u32>, Binding), String> {
+        let of_gres = amounts::gres(flags.gres.as_deref().unwrap_or_default())?
+            .into_iter()
+            .find(|(name, _)| name == "gpu");
+        let shared = flags.gpus.as_ref().map(|all| all.count.div_ceil(tasks.len() as u64));
+        let on_node = shared
+            .or(flags.gpus_per_node.as_ref().map(|own| own.count))
+            .or(of_gres.map(|(_, own)| own.count));
+        let is_own = on_node.is_some()
+            || flags.gres.is_some()
+            || flags.gpus_per_task.is_some()
+            || flags.ntasks_per_gpu.is_some();
+        let inherited = |name| {
+            self.variables
+                .get(name)
+                .filter(|_| !is_own)
+                .and_then(|text| amounts::gpus(text).ok())
+                .map(|own| own.count)
+        };
+        let per_task = flags
+            .gpus_per_task
+            .as_ref()
+            .map(|own| own.count)
+            .or_else(|| inherited("GPUS_PER_TASK"))
+            .filter(|count| *count > 0);
+        let per_gpu = flags
+            .ntasks_per_gpu
+            .map(u64::from)
+            .or_else(|| inherited("NTASKS_PER_GPU"))
+            .filter(|count| *count > 0);
+        let needed = |tasks: &u32| {
+            let by_tasks = per_task
+                .map(|each| each * u64::from(*tasks))
+                .or(per_gpu.map(|each| u64::from(*tasks).div_ceil(each)));
+            on_node.max(by_tasks).unwrap_or(0).try_into().unwrap_or(u32::MAX)
+        };
+        let binding = match (&flags.gpu_bind, per_task, per_gpu) {
+            (Some(text), ..) => Binding::parse(text)?,
+            (_, Some(gpus), _) => Binding::PerTask(gpus as usize),
+            (.., tasks) => tasks.map_or(Binding::None, |tasks| Binding::Single(tasks as usize)),
+        };
+        Ok((tasks.iter().map(needed).collect(), binding))
+    }
+
+    /// Whether the job has the memory that a step asks for on a node. Steps do not wait for each other's.
+    fn has_memory(&self, flags: &JobFlags, cpus: u32) -> bool {
+        let per_cpu =
+            || self.number::<u64>("MEM_PER_CPU")?.checked_mul(self.number("CPUS_ON_NODE")?);
+        let wanted = flags.mem.or(flags.mem_per_cpu.map(|bytes| bytes.saturating_mul(cpus.into())));
+        let mebibytes = self.number("MEM_PER_NODE").or_else(per_cpu).filter(|own| *own > 0);
+        mebibytes.is_none_or(|own| wanted.unwrap_or(0) >> 20 <= own)
+    }
+
+    /// The step for these flags, unless it could never start.
+    pub(super) fn step(&self, flags: &JobFlags, relative: usize) -> Result<Step, String> {
+        let (candidates, are_named) = self.candidates(flags, relative)?;
+        let asked = flags.nodes.or(are_named.then_some(candidates.len() as u32));
         let nodes = asked.unwrap_or(candidates.len() as u32);
         let per_node = flags.ntasks_per_node.or(self.number("NTASKS_PER_NODE"));
         let of_job = self
@@ -100,27 +169,19 @@ impl Allocation {
         let inherited = self
             .number::<u32>("CPUS_PER_TASK")
             .filter(|each| each.saturating_mul(tasks[0]) <= cpus);
-        let of_gres = amounts::gres(flags.gres.as_deref().unwrap_or_default())?
-            .into_iter()
-            .find(|(name, _)| name == "gpu");
-        let gpus = flags
-            .gpus
-            .as_ref()
-            .map(|all| all.count.div_ceil(nodes.into()))
-            .or(of_gres.map(|(_, own)| own.count));
-        let gpus = gpus.unwrap_or(0).try_into().unwrap_or(u32::MAX);
-        let step = Step {
-            tasks,
-            cpus_per_task: flags.cpus_per_task.or(inherited).unwrap_or(1),
-            gpus,
-            candidates,
-        };
+        let cpus_per_task = flags.cpus_per_task.or(inherited).unwrap_or(1);
+        if !self.has_memory(flags, cpus_per_task.saturating_mul(tasks[0])) {
+            return Err("Memory required by task is not available".to_owned());
+        }
+        let (gpus, binding) = self.gpus(flags, &tasks)?;
+        let cpus_per_task = if flags.overcommit { 0 } else { cpus_per_task };
+        let step = Step { tasks, cpus_per_task, gpus, binding, candidates };
         match self.place(&step, &[]) {
             Some(_) => Ok(step),
             None if nodes as usize > step.candidates.len() => {
                 Err("Requested node configuration is not available".to_owned())
             }
-            None if gpus > self.number("GPUS_ON_NODE").unwrap_or(0) => {
+            None if step.gpus[0] > self.number("GPUS_ON_NODE").unwrap_or(0) => {
                 Err("More GPUs requested than the job has".to_owned())
             }
             None => Err("More processors requested than permitted".to_owned()),
@@ -134,18 +195,18 @@ impl Allocation {
             self.number("GPUS_ON_NODE").unwrap_or(0),
         );
         let mut candidates = step.candidates.iter();
-        let share = |tasks: &u32| {
+        let share = |(tasks, needed): (&u32, &u32)| {
             let wanted = tasks.checked_mul(step.cpus_per_task)?;
             candidates.find_map(|node| {
                 let others = || taken.iter().filter(|(own, ..)| own == node);
                 let is_free = |gpu: &u32| others().all(|(.., own)| !own.contains(gpu));
-                let own: Vec<u32> = (0..gpus).filter(is_free).take(step.gpus as usize).collect();
+                let own: Vec<u32> = (0..gpus).filter(is_free).take(*needed as usize).collect();
                 let has_cpus =
                     wanted <= cpus.saturating_sub(others().map(|(_, cpus, _)| cpus).sum());
-                (has_cpus && own.len() == step.gpus as usize).then_some((*node, wanted, own))
+                (has_cpus && own.len() == *needed as usize).then_some((*node, wanted, own))
             })
         };
-        step.tasks.iter().map(share).collect()
+        step.tasks.iter().zip(&step.gpus).map(share).collect()
     }
 }
 
@@ -159,7 +220,7 @@ mod tests {
         let text =
             "JOB_NODELIST=10.0.0.1,10.0.0.2 CPUS_ON_NODE=4 NTASKS=4 CPUS_PER_TASK=2 GPUS_ON_NODE=2";
         let job = Allocation::new(&text.replace(' ', &SEPARATOR.to_string()), Some("a,b"));
-        Ok(job.place(&job.step(&parse("srun", &words(line)).unwrap())?, taken))
+        Ok(job.place(&job.step(&parse("srun", &words(line)).unwrap(), 0)?, taken))
     }
 
     #[test]
@@ -173,6 +234,8 @@ mod tests {
             ("--ntasks-per-node=1", &[(0, 2), (1, 2)]),
             ("--ntasks-per-node=1 --nodes=1 --nodelist=10.0.0.2 --ntasks=1", &[(1, 2)]),
             ("-N1 -n1 -w b", &[(1, 2)]),
+            ("-x a", &[(1, 4)]),
+            ("-n20 -O", &[(0, 0), (1, 0)]),
         ] {
             let found: Vec<_> = place(line, &[])
                 .unwrap()

@@ -4,32 +4,13 @@ use std::ffi::OsString;
 
 use crate::job::JobFlags;
 
-/// The flags of a job that a step can have too.
-pub(super) const OF_STEPS: [&str; 15] = [
-    "ntasks",
-    "nodes",
-    "cpus_per_task",
-    "nodelist",
-    "ntasks_per_node",
-    "gpus",
-    "gres",
-    "output",
-    "error",
-    "open_mode",
-    "export",
-    "chdir",
-    "exclusive",
-    "cpu_bind",
-    "job_name",
-];
-
 #[derive(clap::Args, Debug)]
-pub(super) struct Flags {
+pub(crate) struct Flags {
     /// Begin each line with the rank of its task
     #[arg(short, long)]
     pub(super) label: bool,
-    /// Who gets standard input: `all` tasks (default), or `none`
-    #[arg(short, long, value_name = "WHO", value_parser = ["all", "none"])]
+    /// Who gets standard input: `all` tasks (default) or `none`; or a file for all
+    #[arg(short, long, value_name = "WHO", value_parser = input)]
     pub(super) input: Option<String>,
     /// Kill all tasks as soon as one fails
     #[arg(short = 'K', long, num_args = 0..=1, require_equals = true, default_missing_value = "1", value_name = "0|1", value_parser = ["0", "1"])]
@@ -37,23 +18,38 @@ pub(super) struct Flags {
     /// Share CPUs with other steps instead of waiting for them
     #[arg(long)]
     pub(super) overlap: bool,
-    /// Only `none`; start programs for MPI with `mpirun`
+    /// Only `none`, which lets each task of a program for MPI run by itself; `mpirun` makes one world
     #[arg(long, value_name = "TYPE", value_parser = mpi)]
-    mpi: Option<String>,
-    /// Accepted: output is never held back, except to keep lines apart
-    #[arg(short, long)]
-    unbuffered: bool,
-    /// Accepted: a step takes only the CPUs of its tasks
+    pub(super) mpi: Option<String>,
+    /// The same as `--mpi=none`, for `mpirun`
     #[arg(long)]
-    exact: bool,
-    /// Accepted, for `mpirun`
+    pub(super) external_launcher: bool,
+    /// Give the first task your terminal, and start no others
     #[arg(long)]
-    external_launcher: bool,
+    pub(super) pty: bool,
+    /// Kill all tasks this long after the first one has ended; 0 for never
+    #[arg(short = 'W', long, value_name = "SECONDS")]
+    pub(super) wait: Option<u32>,
+    /// Only the job that this is called in
+    #[arg(long, value_name = "ID")]
+    pub(super) jobid: Option<String>,
+    /// Begin at this node of the job, counted from 0
+    #[arg(short, long, value_name = "N")]
+    pub(super) relative: Option<usize>,
+    #[command(flatten)]
+    pub(super) waiting: crate::job::attended::Waiting,
     #[command(flatten)]
     pub(super) job: JobFlags,
     /// The command and its arguments
     #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
     pub(super) command: Vec<OsString>,
+}
+
+fn input(text: &str) -> Result<String, String> {
+    match text.parse::<u32>() {
+        Ok(_) => Err("a single task is not supported; write `all`, `none` or a file".to_owned()),
+        Err(_) => Ok(text.to_owned()),
+    }
 }
 
 fn mpi(text: &str) -> Result<String, String> {

@@ -2,15 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
+use std::os::unix::process::CommandExt;
+use std::time::Duration;
 
 use client::failure::Failure;
-use proto::step::{FromStep, from_step, to_step};
+use proto::step::{FromStep, Order, from_step, to_step};
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 
 use super::allocation::Allocation;
 use super::flags::Flags;
-use super::link::Link;
+use super::link::{Event, Link};
 use super::{order, step_file};
 use crate::command::{GetContext, failed};
 use crate::step;
@@ -34,18 +38,23 @@ struct Tasks {
 
 pub(super) async fn execute(
     job: Allocation,
-    flags: Flags,
+    mut flags: Flags,
     context: GetContext,
 ) -> Result<u8, Failure> {
     let id: u64 = job.number("JOB_ID").unwrap_or(0);
+    // A shell takes no CPUs from the steps that are started in it.
+    flags.overlap |= flags.pty;
     let step = job
-        .step(&flags.job)
+        .step(&flags.job, flags.relative.unwrap_or(0))
         .map_err(|why| Failure::new(format!("Unable to create step for job {id}: {why}")))?;
     let (number, shares) =
         step_file::enter(&job, &step, flags.overlap).await.map_err(failed("note the step"))?;
     let orders = order::all(&job, &step, (number, &shares), &flags)?;
     let variable = |name| std::env::var(name).unwrap_or_default();
     let own: usize = variable("WINDLASS_GANG_RANK").parse().unwrap_or(0);
+    if flags.pty {
+        return Err(at_terminal(&orders[0], shares[0].0 == own));
+    }
     let client = match shares.iter().all(|(node, ..)| *node == own) {
         true => None,
         false => Some(context()?.connect().await?),
@@ -70,18 +79,34 @@ pub(super) async fn execute(
         kills_on_failure: flags.kill_on_bad_exit.as_deref() == Some("1"),
         exit_code: 0,
     };
-    let mut stdin = read_stdin(flags.input.as_deref() != Some("none"));
-    while tasks.nodes.iter().any(|(.., ranks)| !ranks.is_empty()) {
-        tokio::select! {
-            Some((at, event)) = events.recv() => tasks.handle(at, event),
-            Some(signal) = signals.recv() => tasks.send(&to_step::Kind::Signal(signal)),
-            Some(piece) = stdin.recv(), if tasks.reading.is_empty() => {
-                tasks.send(&to_step::Kind::Stdin(piece));
-                tasks.reading.extend((0..tasks.nodes.len()).filter(|at| !tasks.nodes[*at].2.is_empty()));
-            }
+    let place = format!("STEP {id}.{number} ON {}", job.names[own.min(job.names.len() - 1)]);
+    tasks.attend(&flags, &place, (&mut events, &mut signals)).await;
+    Ok(tasks.exit_code)
+}
+
+/// Becomes the first task, which so has the terminal. Returns only if that fails.
+fn at_terminal(order: &Order, is_here: bool) -> Failure {
+    if !is_here {
+        return Failure::new("--pty: the task would not run on this node of the job")
+            .hint("`windlass exec 'ID/main[N]'` opens a shell on another");
+    }
+    let mut command = step::command(order, &order.tasks[0]);
+    let error = command.exec();
+    failed(&format!("execute `{}`", command.get_program().display()))(error)
+}
+
+/// A terminal stops a process that reads it from the background, as `srun … &` would.
+fn wait_for_input() {
+    let stdin = io::stdin();
+    while rustix::termios::tcgetpgrp(&stdin).is_ok() {
+        let _ = poll(&mut [PollFd::new(&stdin, PollFlags::IN)], None);
+        if rustix::termios::tcgetpgrp(&stdin).is_ok_and(|front| front != rustix::process::getpgrp())
+        {
+            std::thread::sleep(Duration::from_millis(200));
+        } else {
+            return;
         }
     }
-    Ok(tasks.exit_code)
 }
 
 /// The pieces of standard input, of which the last one is empty.
@@ -90,6 +115,7 @@ fn read_stdin(is_wanted: bool) -> mpsc::Receiver<Vec<u8>> {
     let read = move || {
         let mut buffer = vec![0; 32 << 10];
         loop {
+            wait_for_input();
             let length = io::stdin().read(&mut buffer).unwrap_or(0);
             if sender.blocking_send(buffer[..length].to_vec()).is_err() || length == 0 {
                 return;
@@ -101,6 +127,44 @@ fn read_stdin(is_wanted: bool) -> mpsc::Receiver<Vec<u8>> {
 }
 
 impl Tasks {
+    /// Passes streams and signals on until all have ended, and ends them at the limits of the step.
+    async fn attend(
+        &mut self,
+        flags: &Flags,
+        place: &str,
+        (events, signals): (&mut mpsc::Receiver<Event>, &mut mpsc::UnboundedReceiver<u32>),
+    ) {
+        let mut stdin = read_stdin(flags.input.as_deref() != Some("none"));
+        let left = |tasks: &Tasks| tasks.nodes.iter().map(|(.., ranks)| ranks.len()).sum::<usize>();
+        let after =
+            |ms: u64| Instant::now().checked_add(Duration::from_millis(ms)).filter(|_| ms > 0);
+        let (count, mut limit, mut kill) = (left(self), flags.job.time.and_then(after), None);
+        let at = |time: Option<Instant>| sleep_until(time.unwrap_or_else(Instant::now));
+        let mut wait = flags.wait;
+        while left(self) > 0 {
+            if let Some(seconds) = wait.take_if(|_| left(self) < count) {
+                kill = kill.or(after(u64::from(seconds) * 1_000));
+            }
+            tokio::select! {
+                Some((at, event)) = events.recv() => self.handle(at, event),
+                Some(signal) = signals.recv() => self.send(&to_step::Kind::Signal(signal)),
+                Some(piece) = stdin.recv(), if self.reading.is_empty() => {
+                    self.send(&to_step::Kind::Stdin(piece));
+                    self.reading.extend((0..self.nodes.len()).filter(|at| !self.nodes[*at].2.is_empty()));
+                }
+                () = at(limit), if limit.is_some() => {
+                    let _ = writeln!(io::stderr(), "slurmstepd: error: *** {place} CANCELLED DUE TO TIME LIMIT ***");
+                    self.send(&to_step::Kind::Signal(Signal::TERM.as_raw().unsigned_abs()));
+                    (limit, kill) = (None, after(model::TaskSpec::GRACE_MS_DEFAULT));
+                }
+                () = at(kill), if kill.is_some() => {
+                    self.send(&to_step::Kind::Signal(Signal::KILL.as_raw().unsigned_abs()));
+                    kill = None;
+                }
+            }
+        }
+    }
+
     fn send(&self, kind: &to_step::Kind) {
         self.nodes.iter().for_each(|(_, link, _)| link.send(kind.clone()));
     }

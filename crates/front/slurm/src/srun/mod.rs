@@ -9,32 +9,56 @@ mod outside;
 mod step_file;
 
 use std::ffi::OsString;
+use std::fs::File;
 
 use allocation::Allocation;
-use clap::Args;
 use client::failure::Failure;
-use flags::{Flags, OF_STEPS};
+pub(crate) use flags::Flags;
 
-use crate::command::{GetContext, parse_with_matches};
-use crate::job::JobFlags;
-use crate::step;
+use crate::command::{GetContext, failed, parse_with_matches};
+use crate::job::attended;
+use crate::{manual, step};
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
-    let (mut flags, matches) = parse_with_matches::<Flags>("srun", words)?;
-    let Some(job) = Allocation::current() else { return outside::execute(flags, context()?).await };
-    let of_jobs = JobFlags::augment_args(clap::Command::new("srun"));
-    let is_given =
-        |id: &str| matches.value_source(id) == Some(clap::parser::ValueSource::CommandLine);
-    let mut others =
-        of_jobs.get_arguments().filter(|arg| !OF_STEPS.contains(&arg.get_id().as_str()));
-    if let Some(flag) =
-        others.find(|arg| is_given(arg.get_id().as_str())).and_then(clap::Arg::get_long)
-    {
-        return Err(Failure::new(format!("--{flag} is not supported inside of a job"))
-            .hint("give it to `sbatch`"));
+    let job = Allocation::current();
+    let mut flags = parse(words, job.as_ref())?;
+    if let Some(path) = flags.input.take_if(|who| !matches!(who.as_str(), "all" | "none")) {
+        let file = File::open(&path).map_err(failed(&format!("read `{path}`")))?;
+        rustix::stdio::dup2_stdin(file).map_err(|error| failed("read its input")(error.into()))?;
     }
-    let variable = std::env::var("SRUN_CPUS_PER_TASK").ok().and_then(|cpus| cpus.parse().ok());
-    flags.job.cpus_per_task = flags.job.cpus_per_task.or(variable).filter(|cpus| *cpus > 0);
+    if flags.pty && !client::terminal::is_there() {
+        eprintln!("srun: error: Not using a pseudo-terminal, disregarding --pty option");
+        flags.pty = false;
+    }
+    let own = |name| job.as_ref().and_then(|job| job.variables.get(name));
+    if let Some(id) =
+        flags.jobid.as_ref().filter(|id| ![own("JOB_ID"), own("ARRAY_JOB_ID")].contains(&Some(id)))
+    {
+        return Err(Failure::new("--jobid: a step can only be started inside of its job")
+            .hint(format!("`windlass exec {id}` opens a shell there")));
+    }
+    let Some(job) = job else { return outside::execute(flags, context()?).await };
+    if flags.job.dependency.is_some() || flags.job.begin.is_some() || flags.job.hold {
+        return Err(Failure::new(
+            "--dependency, --begin and --hold are not supported inside of a job",
+        )
+        .hint("give them to `sbatch`"));
+    }
     step::name_process();
     inside::execute(job, flags, context).await
+}
+
+/// A variable that only repeats the size of the job is no flag: a step that names some of its nodes has their tasks.
+fn parse(words: &[OsString], job: Option<&Allocation>) -> Result<Flags, Failure> {
+    let counts = |name: &str, value: &str| {
+        let name = name.trim_start_matches("SLURM_");
+        let is_size =
+            ["N", "JOB_", "GPUS", "MEM_", "CPUS_"].iter().any(|prefix| name.starts_with(prefix));
+        !is_size || job.and_then(|job| job.variables.get(name)).is_none_or(|own| own != value)
+    };
+    let mut all = manual::of("srun").flags_of_variables(counts);
+    all.extend(words.iter().map(attended::with_equals));
+    let (mut flags, _) = parse_with_matches::<Flags>("srun", &all)?;
+    flags.command = words[words.len() - flags.command.len()..].to_vec();
+    Ok(flags)
 }

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::Path;
 
 use client::failure::Failure;
 use model::job::output::Placeholders;
@@ -36,10 +37,20 @@ pub(super) fn all(
     let text = |name: &str| job.variables.get(name).map_or("", String::as_str);
     let appends =
         flags.job.open_mode.as_deref().map_or(text("OPEN_MODE") == "a", |mode| mode == "append");
-    let (id, mut ranks, mut orders) = (job.number("JOB_ID").unwrap_or(0), 0.., Vec::new());
-    for (((node, _, gpus), tasks), node_rank) in shares.iter().zip(&step.tasks).zip(0..) {
+    let (id, mut orders) = (job.number("JOB_ID").unwrap_or(0), Vec::new());
+    let ranks = ranks(&step.tasks, flags.job.distribution.as_deref() == Some("cyclic"));
+    for (((node, _, gpus), ranks), node_rank) in shares.iter().zip(ranks).zip(0..) {
         let mut order = Order { gpus: gpus.clone(), ..shared.clone() };
-        for (local, rank) in (0..*tasks).zip(&mut ranks) {
+        let gpus = if gpus.is_empty() {
+            (0..job.number("GPUS_ON_NODE").unwrap_or(0)).collect()
+        } else {
+            gpus.clone()
+        };
+        order.env.push(
+            format!("SLURM_GTIDS={}", Vec::from_iter(ranks.iter().map(u32::to_string)).join(","))
+                .into(),
+        );
+        for (local, rank) in ranks.into_iter().enumerate() {
             let values = Placeholders {
                 id,
                 run: job.number("ARRAY_JOB_ID").unwrap_or(id),
@@ -51,21 +62,7 @@ pub(super) fn all(
                 rank,
                 step: Some(number),
             };
-            let file = |pattern: Option<&String>| {
-                let name = match pattern.map(String::as_str) {
-                    None => return Ok(String::new()),
-                    Some("none") => return Ok("/dev/null".to_owned()),
-                    Some(pattern) => values
-                        .expand(pattern)
-                        .map_err(|invalid| Failure::new(invalid.to_string()))?,
-                };
-                let opened = File::options()
-                    .write(true)
-                    .create(true)
-                    .truncate(!appends)
-                    .open(cwd.join(&name));
-                opened.map_err(failed(&format!("write output to `{name}`"))).map(|_| name)
-            };
+            let file = |pattern| file(pattern, &values, (&cwd, appends));
             let (output, error) = (
                 file(flags.job.output.as_ref())?,
                 file(flags.job.error.as_ref().or(flags.job.output.as_ref()))?,
@@ -76,11 +73,67 @@ pub(super) fn all(
                 format!("SLURM_NODEID={node_rank}"),
                 format!("SLURMD_NODENAME={}", job.hosts[*node]),
             ];
-            order.tasks.push(Task { rank, env, output, error });
+            order.tasks.push(Task {
+                rank,
+                env,
+                output,
+                error,
+                gpus: step.binding.of_task(&gpus, local),
+            });
         }
         orders.push(order);
     }
     Ok(orders)
+}
+
+/// The ranks on each node: one node after the other, or one task on each in turn.
+fn ranks(tasks: &[u32], is_cyclic: bool) -> Vec<Vec<u32>> {
+    let mut places = Vec::from_iter(
+        tasks
+            .iter()
+            .enumerate()
+            .flat_map(|(node, count)| (0..*count).map(move |local| (local, node))),
+    );
+    if is_cyclic {
+        places.sort_unstable();
+    }
+    let mut ranks = vec![Vec::new(); tasks.len()];
+    places.into_iter().zip(0..).for_each(|((_, node), rank)| ranks[node].push(rank));
+    ranks
+}
+
+/// The name of a file for output, once it is there; empty for none.
+fn file(
+    pattern: Option<&String>,
+    values: &Placeholders<'_>,
+    (cwd, appends): (&Path, bool),
+) -> Result<String, Failure> {
+    let name = match pattern.map(String::as_str) {
+        None => return Ok(String::new()),
+        Some("none") => return Ok("/dev/null".to_owned()),
+        Some(pattern) => {
+            values.expand(pattern).map_err(|invalid| Failure::new(invalid.to_string()))?
+        }
+    };
+    let opened = File::options().write(true).create(true).truncate(!appends).open(cwd.join(&name));
+    opened.map_err(failed(&format!("write output to `{name}`"))).map(|_| name)
+}
+
+/// Without PMI, each task of a program for MPI would take itself for all of it, and succeed. With these variables Open
+/// MPI and MPICH fail in `MPI_Init` instead, and print their values. Nothing else reads them.
+fn against_lone_ranks(step: &Step, flags: &Flags) -> impl Iterator<Item = String> {
+    let program = Path::new(&flags.command[0]).file_name().unwrap_or_default().to_string_lossy();
+    let is_launcher = ["mpirun", "mpiexec", "hydra_", "orted", "prted"]
+        .iter()
+        .any(|name| program.starts_with(name));
+    let applies = step.tasks.iter().sum::<u32>() > 1
+        && flags.mpi.is_none()
+        && !flags.external_launcher
+        && !is_launcher;
+    ["OMPI_MCA_pml", "PMI_PORT"]
+        .into_iter()
+        .filter(move |_| applies)
+        .map(|name| format!("{name}=srun_has_no_PMI_use_mpirun"))
 }
 
 /// Those of the job, then the exported ones, then those of the step. A later one replaces an earlier one.
@@ -115,8 +168,30 @@ fn variables(
     let of_step = of_step.into_iter().map(|(name, value)| format!("SLURM_{name}={value}"));
     let cpus = flags.job.cpus_per_task.map(|cpus| format!("SLURM_CPUS_PER_TASK={cpus}"));
     let allocation = std::env::var(ALLOCATION).ok().map(|text| format!("{ALLOCATION}={text}"));
+    let here = std::env::var(task_variables::gang::HOSTS).unwrap_or_default();
+    let rank = std::env::var("WINDLASS_GANG_RANK").ok().and_then(|rank| rank.parse().ok());
+    let here = rank.and_then(|rank| here.split(',').nth(rank)).unwrap_or("127.0.0.1");
+    let launcher =
+        ["LAUNCH_NODE_IPADDR", "SRUN_COMM_HOST"].map(|name| format!("SLURM_{name}={here}"));
     of_job
         .chain(exported)
-        .chain(of_step.chain(cpus).chain(allocation).map(String::into_bytes))
+        .filter(|variable| !variable.starts_with(b"SLURM_TASK_PID="))
+        .chain(
+            of_step
+                .chain(launcher)
+                .chain(against_lone_ranks(step, flags))
+                .chain(cpus)
+                .chain(allocation)
+                .map(String::into_bytes),
+        )
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn ranks_fill_node_after_node_or_go_round() {
+        assert_eq!(super::ranks(&[3, 2], false), [vec![0, 1, 2], vec![3, 4]]);
+        assert_eq!(super::ranks(&[3, 2], true), [vec![0, 2, 4], vec![1, 3]]);
+    }
 }

@@ -2,16 +2,13 @@
 
 use client::Client;
 use client::terminal::{self, Session};
-use model::{JobSpec, TaskSpec};
+use model::JobSpec;
 
 use super::follow;
 use crate::commands::queue_reporter::QueueReporter;
 use crate::commands::wait::exit_code;
 use crate::failure::Failure;
 use crate::show::out;
-
-/// A shell ignores SIGTERM, so a cancel takes all of its grace period.
-const GRACE_MS: u64 = 3_000;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct TerminalArgs {
@@ -42,12 +39,9 @@ pub(super) fn require() -> Result<(), Failure> {
 /// Returns the exit code, and the run unless a signal has ended this first.
 pub(super) async fn run(
     client: &mut Client,
-    mut job: JobSpec,
+    job: JobSpec,
     key: String,
 ) -> Result<(u8, Option<u64>), Failure> {
-    for task in job.tasks.iter_mut().filter(|task| task.grace_ms == TaskSpec::GRACE_MS_DEFAULT) {
-        task.grace_ms = GRACE_MS;
-    }
     client.discover_other_nodes();
     let (mut session, mut reporter) =
         (Session::submit(client, &job, key).await?, QueueReporter::new());

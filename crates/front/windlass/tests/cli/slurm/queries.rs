@@ -56,7 +56,7 @@ fn squeue_shows_what_has_not_ended() {
         );
     }
     refused(site.sh("squeue -j 99"), "Invalid job id specified");
-    refused(site.sh("squeue -o %Z"), "`%Z` is not supported");
+    refused(site.sh("squeue -o %G"), "`%G` is not supported");
 }
 
 #[test]
@@ -114,11 +114,11 @@ fn sacct_shows_each_job_and_element_once() {
 fn scancel_takes_ids_and_filters_and_is_silent_about_what_has_ended() {
     let site = busy();
     site.out("sbatch -H -J other --wrap true; scancel 1 99 1000000050000000 '5_[2-3]'; scancel -Q 1; scancel --name nothing");
-    site.until("squeue -h -o %i | xargs", "5_[5-6,8-9%2] 6 5_1 5_4\n");
+    site.until("squeue -h -o %i | xargs", "5_[5-6,8-9%2] 16 5_1 5_4\n");
     site.out("scancel --name 'nf-A_(1)'");
-    site.until("squeue -h -o %i", "6\n");
+    site.until("squeue -h -o %i", "16\n");
     assert_eq!(
-        site.out("scancel --me; sacct -nP -j 6,5_1 -o state,exitcode"),
+        site.out("scancel --me; sacct -nP -j 16,5_1 -o state,exitcode"),
         "CANCELLED|0:0\nCANCELLED|0:0\n"
     );
     refused(site.sh("scancel"), "No job identification provided");

@@ -29,7 +29,7 @@ fn what_is_not_supported_is_refused_by_name_and_nothing_is_submitted() {
     let site = Site::new();
     for (words, exit, why) in [
         ("--bogus --wrap true", 255, "unrecognized option '--bogus'"),
-        ("--test-only --wrap true", 255, "--test-only"),
+        ("--reboot --wrap true", 255, "--reboot is not supported"),
         ("-t 1h --wrap true", 255, "--time"),
         ("<<< 'echo hi'", 1, "does not look like a batch script"),
         (
@@ -37,7 +37,7 @@ fn what_is_not_supported_is_refused_by_name_and_nothing_is_submitted() {
             1,
             "Invalid directive found in batch script: words",
         ),
-        ("<<< $'#!/bin/sh\\n#SBATCH --nice=5'", 255, "--nice"),
+        ("<<< $'#!/bin/sh\\n#SBATCH --nicer=5'", 255, "--nicer"),
         ("missing.sh", 1, "Unable to open file missing.sh"),
         ("-c 999 --wrap true", 1, "--cpus-per-task: no node has"),
         ("-C nope --wrap true", 1, "--constraint"),
@@ -63,8 +63,8 @@ fn a_job_has_slurms_variables_and_each_element_an_id_that_the_commands_take() {
     write(&site, "job.sh", &format!("#!/bin/sh\n{show}; squeue -h -j $SLURM_JOB_ID -o '%i %t'"));
     site.out("sbatch -W -a 3-7:2 -n1 -c 2 --mem 100 job.sh");
     let element = "SLURMD_NODENAME=n1 SLURM_ARRAY_JOB_ID=2 SLURM_ARRAY_TASK_COUNT=3 SLURM_ARRAY_TASK_ID=5 SLURM_ARRAY_TASK_MAX=7 \
-        SLURM_ARRAY_TASK_MIN=3 SLURM_ARRAY_TASK_STEP=2 SLURM_CPUS_ON_NODE=2 SLURM_CPUS_PER_TASK=2 SLURM_JOBID=1000000020000005 \
-        SLURM_JOB_ID=1000000020000005 SLURM_JOB_NAME=job.sh SLURM_JOB_NODELIST=n1 SLURM_JOB_NUM_NODES=1 SLURM_MEM_PER_NODE=100 \
+        SLURM_ARRAY_TASK_MIN=3 SLURM_ARRAY_TASK_STEP=2 SLURM_CPUS_ON_NODE=2 SLURM_CPUS_PER_TASK=2 SLURM_JOBID=4 \
+        SLURM_JOB_ID=4 SLURM_JOB_NAME=job.sh SLURM_JOB_NODELIST=n1 SLURM_JOB_NUM_NODES=1 SLURM_MEM_PER_NODE=100 \
         SLURM_NPROCS=1 SLURM_NTASKS=1 SLURM_TASKS_PER_NODE=1\n2_5 R\n";
     assert_eq!(read(&site, "slurm-2_5.out"), element);
     let task = &line(&site, "status 2 --json").json()["job"]["tasks"][0];
@@ -73,8 +73,8 @@ fn a_job_has_slurms_variables_and_each_element_an_id_that_the_commands_take() {
         [100 << 20; 2]
     );
     done(line(&site, "rerun 2[5]"));
-    done(line(&site, "wait 3"));
-    assert!(read(&site, "slurm-3_5.out").contains("SLURM_JOB_ID=1000000030000005"));
+    done(line(&site, "wait 6"));
+    assert!(read(&site, "slurm-6_5.out").contains("SLURM_JOB_ID=8 "));
     assert!(!done(line(&site, "run -- env")).contains("SLURM"));
 }
 

@@ -37,7 +37,9 @@ fn the_signal_before_the_time_limit_goes_to_the_steps_or_with_b_to_the_script() 
 fn a_job_requeues_itself_under_the_same_id_although_it_exits_at_once() {
     let site = Site::new();
     let script = "trap '' TERM; echo $SLURM_JOB_ID ${SLURM_RESTART_COUNT-none}; test \"$SLURM_RESTART_COUNT\" = 2 || { scontrol requeue $SLURM_JOB_ID; exit 9; }";
-    assert_eq!(site.batch("", script), "1 none\n1 1\n1 2\n");
+    let shown = site.batch("", script);
+    let own = shown.lines().filter(|line| !line.ends_with("DUE TO JOB REQUEUE ***"));
+    assert_eq!(Vec::from_iter(own), ["1 none", "1 1", "1 2"]);
     assert_eq!(site.out("sacct -nP -o jobid,state"), "1|COMPLETED\n");
     site.out("sbatch --no-requeue -o out --wrap 'scontrol requeue $SLURM_JOB_ID; echo $?'");
     done(line(&site, "wait 2"));

@@ -16,7 +16,7 @@ fn a_step_has_the_tasks_of_its_job_even_without_slurms_variables() {
         srun -n1 sh -c 'kill -9 $$' 2>&-; echo $?
         srun -K sh -c 'test $SLURM_PROCID = 0 && sleep 600' 2>&-; echo $?
         srun -n1 nosuchprogram 2>&-; echo $?
-        srun -n 9 true; srun --mpi=pmix true 2>&1 | grep -c mpirun; srun --mem 1G true; squeue -h -o %i"#;
+        srun -n 9 true; srun --mpi=pmix true 2>&1 | grep -c mpirun; srun --multi-prog true; squeue -h -o %i"#;
     insta::assert_snapshot!(site.batch("-n2", script), @r"
     0: 0 0 0 0 2 1
     1: 1 1 0 0 2 1
@@ -35,8 +35,8 @@ fn a_step_has_the_tasks_of_its_job_even_without_slurms_variables() {
     2
     srun: error: Unable to create step for job 1: More processors requested than permitted
     1
-    srun: error: --mem is not supported inside of a job
-    srun: hint: give it to `sbatch`
+    srun: error: --multi-prog is not supported
+    srun: hint: start a script that chooses its program by `$SLURM_PROCID`
     1
     ");
 }

@@ -1,0 +1,221 @@
+//! A job that its caller waits for, with its output or at a terminal: that of `salloc`, or of `srun` outside of a job.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal, Read, Write};
+
+use client::Client;
+use client::failure::Failure;
+use client::retry::Retry;
+use client::terminal::Session;
+use model::job::limits::STDIN_BYTES_MAX;
+use model::{JobSpec, OnLost, TaskState};
+use proto::api::upload_request::Part;
+use proto::api::{LogsRequest, OutputChunk, UploadRequest, WhyRequest};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use tonic::Status;
+
+use crate::command::{Context, call, failed};
+use crate::{scancel, step};
+
+/// How long a pipe may be silent before that is mentioned, or taken for one that is not meant for the job.
+const SILENCE: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
+/// How long a job at a terminal may wait before that is mentioned.
+const PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// The flags about the wait for its room.
+#[derive(clap::Args, Debug, Default)]
+pub(crate) struct Waiting {
+    /// Give up unless it has room within this time (default: 1)
+    #[arg(short = 'I', long, value_name = "SECONDS", num_args = 0..=1, require_equals = true, default_missing_value = "1")]
+    immediate: Option<u32>,
+    /// Say nothing about the job but errors
+    #[arg(short = 'Q', long)]
+    quiet: bool,
+}
+
+/// How the caller attends it.
+pub(crate) enum Streams {
+    Terminal,
+    Pipes { has_stdin: bool },
+}
+
+/// Turns `-K1` into `-K=1`. The parser takes the value of such a flag only after a sign.
+pub(crate) fn with_equals(word: &OsString) -> OsString {
+    match word.to_str().and_then(|word| word.split_at_checked(2)) {
+        Some((flag @ ("-K" | "-I"), value)) if value.parse::<u32>().is_ok() => {
+            format!("{flag}={value}").into()
+        }
+        _ => word.clone(),
+    }
+}
+
+/// Submits the job, attends it, and returns its exit code. It is canceled if the caller leaves.
+pub(crate) async fn run(
+    client: &mut Client,
+    context: &Context,
+    mut job: JobSpec,
+    (streams, waiting): (Streams, &Waiting),
+) -> Result<u8, Failure> {
+    let (name, task) = (job.origin.clone(), &mut job.tasks[0]);
+    // Its caller has had the output.
+    (task.on_lost, task.at_most_once) = (OnLost::Fail, true);
+    task.pending_timeout_ms =
+        waiting.immediate.map_or(0, |seconds| u64::from(seconds.max(1)) * 1_000);
+    let say = |text: String| {
+        _ = (!waiting.quiet).then(|| eprintln!("{name}: {}", text.replace(char::is_control, "?")))
+    };
+    let granted =
+        |run| _ = (name == "salloc").then(|| say(format!("Granted job allocation {run}")));
+    let (run, signal) = match streams {
+        Streams::Terminal => at_terminal(client, &job, (&say, &granted)).await?,
+        Streams::Pipes { has_stdin } => {
+            if has_stdin {
+                task.process.stdin = upload(client, read_stdin()?).await?;
+            }
+            with_pipes(client, context, &job, &granted).await?
+        }
+    };
+    if let Some(signal) = signal {
+        return Ok(128 | signal as u8);
+    }
+    let end = client.end_of(run).await?;
+    if end.run.is_some_and(|run| {
+        !matches!(run.state.parse(), Ok(TaskState::Succeeded | TaskState::Failed))
+    }) {
+        eprintln!("{name}: error: job {run}: {}", end.summary.replace(char::is_control, "?"));
+    }
+    if name == "salloc" {
+        say(format!("Relinquishing job allocation {run}"));
+    }
+    Ok(end.exit_code.try_into().unwrap_or(1))
+}
+
+/// Returns the run, and the signal that has ended this first.
+async fn at_terminal(
+    client: &mut Client,
+    job: &JobSpec,
+    (say, granted): (&impl Fn(String), &impl Fn(u64)),
+) -> Result<(u64, Option<i32>), Failure> {
+    super::check(job)?;
+    let key = format!("slurm-{}", uuid::Uuid::new_v4());
+    let mut session = Session::submit(client, job, key).await.map_err(super::with_flags)?;
+    let (run, mut rpc) = (session.submitted().run, client.rpc.clone());
+    let explain = async {
+        tokio::time::sleep(PATIENCE).await;
+        let groups =
+            rpc.why(WhyRequest { id: run.to_string() }).await.map(|why| why.into_inner().groups);
+        let reason =
+            groups.ok().and_then(|groups| groups.into_iter().next()?.reasons.into_iter().next());
+        say(format!(
+            "job {run} queued and waiting for resources: {}",
+            reason.unwrap_or_default().text
+        ));
+        std::future::pending().await
+    };
+    let node = tokio::select! {
+        node = session.started(client) => node?,
+        never = explain => never,
+    };
+    if node.is_none() {
+        return Ok((run, None));
+    }
+    granted(run);
+    Ok((run, session.pass(client).await?))
+}
+
+async fn with_pipes(
+    client: &mut Client,
+    context: &Context,
+    job: &JobSpec,
+    granted: &impl Fn(u64),
+) -> Result<(u64, Option<i32>), Failure> {
+    let mut signals = step::catch_signals().map_err(failed("handle signals"))?;
+    let (run, mut other) = (super::submit(client, job).await?, client.clone());
+    granted(run);
+    let cancel = async {
+        let signal = signals.recv().await.unwrap_or(0);
+        scancel::cancel(&mut other, &[run.to_string()], &context.actor()).await?;
+        Ok((run, Some(signal.cast_signed())))
+    };
+    tokio::select! {
+        followed = follow(client, run) => followed.map(|()| (run, None)),
+        canceled = cancel => canceled,
+    }
+}
+
+/// All of standard input. A terminal gives none, and neither does a silent pipe that is the caller's own too.
+fn read_stdin() -> Result<Vec<u8>, Failure> {
+    let (stdin, mut bytes) = (io::stdin(), Vec::new());
+    if stdin.is_terminal() {
+        return Ok(bytes);
+    }
+    let of = |process: &str| std::fs::read_link(format!("/proc/{process}/fd/0")).ok();
+    let is_inherited = of(&std::os::unix::process::parent_id().to_string()) == of("self");
+    if poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&SILENCE)) == Ok(0) {
+        if is_inherited {
+            eprintln!(
+                "srun: standard input is silent, so the job gets none; `--input none` saves this wait"
+            );
+            return Ok(bytes);
+        }
+        eprintln!(
+            "srun: the job starts when standard input has ended; `--input none` gives it none"
+        );
+    }
+    stdin
+        .take(STDIN_BYTES_MAX + 1)
+        .read_to_end(&mut bytes)
+        .map_err(failed("read standard input"))?;
+    match bytes.len() as u64 > STDIN_BYTES_MAX {
+        true => {
+            Err(Failure::new("standard input is larger than 4 MiB")
+                .hint("let the command read a file"))
+        }
+        false => Ok(bytes),
+    }
+}
+
+async fn upload(client: &mut Client, bytes: Vec<u8>) -> Result<Option<[u8; 32]>, Failure> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    let pieces = bytes.chunks(256 << 10).map(|piece| Part::Data(piece.to_vec()));
+    let parts = [Part::Kind(proto::job::items::Kind::File.into())].into_iter().chain(pieces);
+    let parts: Vec<_> = parts.map(|part| UploadRequest { part: Some(part) }).collect();
+    let upload =
+        async |client: &mut Client| client.rpc.upload(tokio_stream::iter(parts.clone())).await;
+    Ok(call(client, "upload standard input", upload).await?.into_inner().blob.try_into().ok())
+}
+
+/// Prints the output of a run until it has ended, each byte once.
+async fn follow(client: &mut Client, run: u64) -> Result<(), Failure> {
+    client.discover_other_nodes();
+    let (mut backoff, mut printed) = (Retry::new(), BTreeMap::<_, u64>::new());
+    loop {
+        let followed = async {
+            let mut chunks = client
+                .rpc
+                .logs(LogsRequest { id: run.to_string(), follow: true, ..Default::default() })
+                .await?
+                .into_inner();
+            backoff.stream_opened();
+            while let Some(OutputChunk { index, attempt, stream, offset, data, .. }) =
+                chunks.message().await?
+            {
+                let printed = printed.entry((index, attempt, stream)).or_default();
+                let new = data.get(printed.saturating_sub(offset) as usize..).unwrap_or_default();
+                *printed = (offset + data.len() as u64).max(*printed);
+                let _ = match stream {
+                    1 => io::stdout().write_all(new).and_then(|()| io::stdout().flush()),
+                    _ => io::stderr().write_all(new),
+                };
+            }
+            Ok::<_, Status>(())
+        };
+        match followed.await {
+            Ok(()) => return Ok(()),
+            Err(status) => backoff.wait(client, &format!("follow job {run}"), &status).await?,
+        }
+    }
+}

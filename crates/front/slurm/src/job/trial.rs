@@ -1,0 +1,52 @@
+//! `sbatch --test-only`: where a job could run, without submitting it.
+
+use client::Client;
+use client::failure::Failure;
+use model::{Counted, JobSpec, NodeState};
+use proto::api::NodeStatus;
+
+use crate::command::Context;
+use crate::forms::time;
+use crate::partitions;
+
+/// Slurm's line. The start is `Unknown` unless the job has room now.
+pub(crate) async fn describe(
+    client: &mut Client,
+    context: &Context,
+    job: &JobSpec,
+) -> Result<String, Failure> {
+    super::check(job)?;
+    let task = &job.tasks[0];
+    let holds = |node: &NodeStatus, beside: &proto::job::Resources| {
+        let has = node.capacity.clone().unwrap_or_default();
+        let (counted, taken) = (Counted::from(&has), Counted::from(beside));
+        has.cpu_milli >= beside.cpu_milli + task.resources.cpu_milli
+            && has.memory_bytes >= beside.memory_bytes + task.resources.memory_bytes
+            && task
+                .counted
+                .iter()
+                .all(|(name, amount)| counted.get(name) >= taken.get(name) + amount)
+    };
+    let has_room = |node: &NodeStatus| {
+        node.state.parse() == Ok(NodeState::Ready)
+            && holds(node, &node.reserved.clone().unwrap_or_default())
+    };
+    let mut nodes = partitions::nodes(client).await?;
+    nodes.retain(|node| {
+        super::shape::is_suitable(node, &task.nodes) && holds(node, &Default::default())
+    });
+    nodes.sort_by_key(|node| !has_room(node));
+    let count = task.at_once();
+    let nodes = nodes.get(..count as usize).ok_or_else(|| {
+        Failure::new("allocation failure: Requested node configuration is not available")
+    })?;
+    let start_ms =
+        if nodes.iter().all(has_room) { system::now_ms().max(job.graph.not_before_ms) } else { 0 };
+    Ok(format!(
+        "Job 0 to start at {} using {} processors on nodes {} in partition {}",
+        time::shown(start_ms, &context.zone),
+        count * task.resources.cpu_milli / 1_000,
+        nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(","),
+        partitions::of(&nodes[0]),
+    ))
+}

@@ -1,0 +1,126 @@
+//! What `scontrol show` prints of a job, a node and a partition: lines of `Key=Value`.
+
+use calendar::Zone;
+use proto::api::NodeStatus;
+
+use crate::forms::{amounts, time};
+use crate::partitions;
+use crate::rows::{Row, or_null};
+use crate::sinfo::fields::{cpus, of_node, state};
+use crate::squeue::fields::value;
+
+pub(super) fn job(row: Row<'_>, zone: &Zone) -> Vec<String> {
+    let (Row { job, element }, now_ms) = (row, system::now_ms());
+    let field = |letter| value(row, letter, now_ms, zone);
+    let array = match element.indices.as_str() {
+        "" => String::new(),
+        indices => format!(" ArrayJobId={} ArrayTaskId={indices}", job.run),
+    };
+    let limit =
+        if job.timeout_ms == 0 { "UNLIMITED".to_owned() } else { time::long(job.timeout_ms) };
+    let [submitted, started, ended] =
+        [job.submitted_ms, row.start_ms(), row.end_ms()].map(|ms| time::shown(ms, zone));
+    let [output, error] = row.files();
+    let lines = [
+        Some(format!("JobId={}{array} JobName={}", row.number(), job.name)),
+        Some(format!("UserId={} Partition={}", job.owner, row.partition())),
+        Some(format!(
+            "Priority={} Nice={} Account={} QOS={}",
+            job.priority,
+            field('y'),
+            field('a'),
+            row.qos()
+        )),
+        Some(format!(
+            "JobState={} Reason={} Dependency={}",
+            row.state().1,
+            row.reason(),
+            field('E')
+        )),
+        Some(format!("Requeue={} ExitCode={}", u8::from(!job.at_most_once), row.exit_code())),
+        Some(format!("RunTime={} TimeLimit={limit}", time::long(row.elapsed_ms(now_ms)))),
+        Some(format!("SubmitTime={submitted} StartTime={started} EndTime={ended}")),
+        Some(format!("NodeList={}", or_null(&element.nodes.join(",")))),
+        element.nodes.first().map(|first| format!("BatchHost={first}")),
+        Some(format!(
+            "NumNodes={} NumCPUs={} NumTasks={} CPUs/Task={}",
+            job.nodes,
+            row.cpus(),
+            row.tasks(),
+            row.cpus_per_task()
+        )),
+        Some(format!("TRES={}", row.trackable().join(","))),
+        Some(format!("MinMemoryNode={} Features={}", field('m'), field('f'))),
+        Some(format!("Command={}", row.command())),
+        Some(format!("WorkDir={}", job.directory)),
+        (!job.description.is_empty()).then(|| format!("Comment={}", job.description)),
+        Some(format!("StdErr={error}")),
+        Some("StdIn=/dev/null".to_owned()),
+        Some(format!("StdOut={output}")),
+        row.generic_resources().map(|all| format!("TresPerNode={all}")),
+    ];
+    lines.into_iter().flatten().collect()
+}
+
+pub(super) fn node(node: &NodeStatus) -> Vec<String> {
+    let (field, [reserved, all]) = (|letter| of_node(node, letter).unwrap_or_default(), cpus(node));
+    let state = match state(node)[1] {
+        "draining" => "MIXED+DRAIN".to_owned(),
+        "drained" => "IDLE+DRAIN".to_owned(),
+        other => other.to_ascii_uppercase(),
+    };
+    let trackable = |cpus: u64, of: &Option<proto::job::Resources>| {
+        let of = of.clone().unwrap_or_default();
+        let gres =
+            amounts::shown_gres(&of, "gres/").map(|all| format!(",{}", all.replace(':', "=")));
+        format!(
+            "cpu={cpus},mem={}{}",
+            amounts::shown_memory(of.memory_bytes),
+            gres.unwrap_or_default()
+        )
+    };
+    let mut lines = vec![
+        format!("NodeName={} CoresPerSocket=1", node.name),
+        format!("CPUAlloc={reserved} CPUEfctv={all} CPUTot={all} CPULoad={}", field('O')),
+        format!("AvailableFeatures={}", field('f')),
+        format!("ActiveFeatures={}", field('b')),
+        format!("Gres={}", field('G')),
+        format!("NodeHostName={} Version={}", node.name, node.version),
+        format!(
+            "RealMemory={} AllocMem={} FreeMem={} Sockets={all} Boards=1",
+            field('m'),
+            field('α'),
+            field('e')
+        ),
+        format!("State={state} ThreadsPerCore=1 TmpDisk=0 Weight=1"),
+        format!("Partitions={}", partitions::of(node)),
+        format!("CfgTRES={}", trackable(all, &node.capacity)),
+        format!(
+            "AllocTRES={}",
+            if reserved > 0 { trackable(reserved, &node.reserved) } else { String::new() }
+        ),
+    ];
+    lines.extend((!node.reason.is_empty()).then(|| format!("Reason={}", node.reason)));
+    lines
+}
+
+/// `nodes` are those of the cluster.
+pub(super) fn partition(name: &str, nodes: &[NodeStatus]) -> Vec<String> {
+    let own: Vec<_> = nodes.iter().filter(|node| partitions::of(node) == name).collect();
+    let names = own.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(",");
+    let cpus: u64 = own.iter().map(|node| cpus(node)[1]).sum();
+    vec![
+        format!("PartitionName={name}"),
+        "AllowGroups=ALL AllowAccounts=ALL AllowQos=ALL".to_owned(),
+        format!(
+            "AllocNodes=ALL Default={} QoS=N/A",
+            if name == partitions::usual(nodes) { "YES" } else { "NO" }
+        ),
+        "DefaultTime=NONE Hidden=NO".to_owned(),
+        "MaxNodes=UNLIMITED MaxTime=UNLIMITED MinNodes=0 MaxCPUsPerNode=UNLIMITED".to_owned(),
+        format!("Nodes={}", or_null(&names)),
+        "PriorityJobFactor=1 PriorityTier=1 RootOnly=NO OverSubscribe=NO".to_owned(),
+        format!("State=UP TotalCPUs={cpus} TotalNodes={}", own.len()),
+        "DefMemPerNode=UNLIMITED MaxMemPerNode=UNLIMITED".to_owned(),
+    ]
+}
