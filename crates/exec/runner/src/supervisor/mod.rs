@@ -20,6 +20,7 @@ mod event_loop;
 mod guard;
 mod held;
 mod host_state;
+mod hostfile;
 mod lease;
 mod leftovers;
 mod lock;

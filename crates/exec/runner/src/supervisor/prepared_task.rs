@@ -14,9 +14,9 @@ use sha2::{Digest, Sha256};
 use super::contained::ContainerTask;
 use super::mask::Masks;
 use super::port::Port;
-use super::prologue;
 use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
+use super::{hostfile, prologue};
 use crate::containment::Settings;
 use crate::spawn::ProcessTemplate;
 use crate::user::{self, User};
@@ -88,6 +88,7 @@ impl PreparedTask {
         let port = options.port.then(Port::take).transpose()?.inspect(|port| port.fill(&mut spec));
         let order = prologue::order(&spec, &mut options, (&user, changes), &host.script_dirs)
             .map(|order| Prologue { task: start.task, ..order });
+        hostfile::add(&mut spec, &host.script_dirs, changes);
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
         let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use model::NodeId;
+use sha2::{Digest, Sha256};
 
 use crate::spawn::ResultFiles;
 use crate::user::User;
@@ -63,11 +64,28 @@ impl ResultDirs {
         dir.into()
     }
 
-    fn make(&self, dir: &Path, user: &User) -> io::Result<()> {
-        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        for above in self.of_others.ancestors().take(2) {
-            fs::set_permissions(above, Permissions::from_mode(0o711))?;
+    /// A file with this text, which the tasks of the supervisor's own user or of all others can read and not change.
+    pub(super) fn share(&self, text: &str, with_others: bool) -> io::Result<PathBuf> {
+        let dir: &Path = if with_others { &self.of_others } else { &self.own };
+        let name: String = Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
+        let path = dir.join(name);
+        if fs::read(&path).ok().as_deref() != Some(text.as_bytes()) {
+            with_others.then(|| self.make_shared()).transpose()?;
+            fs::write(&path, text)?;
+            fs::set_permissions(&path, Permissions::from_mode(0o444))?;
         }
+        Ok(path)
+    }
+
+    fn make_shared(&self) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.of_others)?;
+        let mut above = self.of_others.ancestors().take(2);
+        above.try_for_each(|dir| fs::set_permissions(dir, Permissions::from_mode(0o711)))
+    }
+
+    fn make(&self, dir: &Path, user: &User) -> io::Result<()> {
+        self.make_shared()?;
+        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         std::os::unix::fs::chown(dir, Some(user.uid), Some(user.gid))
     }
 
