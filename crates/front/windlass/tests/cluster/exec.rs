@@ -1,7 +1,8 @@
-//! Commands inside of a task on another node.
+//! Commands inside of a task on another node, its terminal and its ports.
 
 use testkit::{text, until};
 
+use crate::gangs::until_ready;
 use crate::harness::Harness;
 
 #[test]
@@ -27,4 +28,72 @@ pub(crate) fn every_node_reaches_a_task_on_every_other() {
             assert_eq!(text(&ran.stdout), format!("{on}\n"), "{}", text(&ran.stderr));
         }
     }
+}
+
+/// A server of tmux with one window, which ends when this is dropped.
+struct Tmux<'a>(&'a Harness);
+
+impl Tmux<'_> {
+    fn call(&self, words: &[&str]) -> String {
+        let mut tmux = testkit::command("tmux".as_ref(), &self.0.path(""));
+        text(
+            &tmux.env("SHELL", "/bin/sh").args(["-S", "tmux"]).args(words).output().unwrap().stdout,
+        )
+    }
+
+    fn until_shown(&self, wanted: &str) {
+        testkit::find(|| {
+            let shown = self.call(&["capture-pane", "-p"]);
+            if shown.contains(wanted) { Ok(()) } else { Err(shown) }
+        });
+    }
+
+    fn enter(&self, line: &str, wanted: &str) {
+        self.call(&["send-keys", line, "Enter"]);
+        self.until_shown(wanted);
+    }
+}
+
+impl Drop for Tmux<'_> {
+    fn drop(&mut self) {
+        self.call(&["kill-server"]);
+    }
+}
+
+#[test]
+fn shells_in_tmux_reach_a_worker_through_a_follower_and_end_with_their_window() {
+    testkit::needs::programs(&["tmux"]);
+    let harness = Harness::with_lease(2 * testkit::PATIENCE);
+    let [_leader, other, _third] = harness.three();
+    let _worker = harness.join("w", &other, "worker");
+    until_ready(&harness, &other, 4);
+    assert!(harness.ask(&other, &["slurm", "link", "links"]).status.success());
+    let tmux = Tmux(&harness);
+    tmux.call(&["new-session", "-d", "-x", "100", "-y", "40", "/bin/sh"]);
+    let (links, binary) = (harness.path("links"), testkit::binary());
+    tmux.enter(
+        &format!("export WINDLASS_NODE={} PATH={}:$PATH; echo set$?", other.api(), links.display()),
+        "set0",
+    );
+    for (number, start) in [
+        (1, "srun -w w --pty env PS1=in1''1: sh".to_owned()),
+        (2, "salloc -w w -n2 env PS1=in2''2: sh".to_owned()),
+        (3, format!("{} run -it --on w -- env PS1=in3''3: sh", binary.display())),
+    ] {
+        tmux.enter(&format!("clear; {start}; echo code $?"), &format!("in{number}{number}:"));
+        tmux.enter("echo on $WINDLASS_NODE_NAME $(stty size)", "on w 40 100");
+        if number == 2 {
+            tmux.enter("echo ranks $(srun printenv SLURM_PROCID | sort)", "ranks 0 1");
+            tmux.enter("srun sleep 1 & wait $!; echo behind $?", "behind 0");
+        }
+        if number < 3 {
+            tmux.enter("exit 5", "code 5");
+        }
+    }
+    tmux.call(&["resize-window", "-x", "90", "-y", "30"]);
+    tmux.enter("until [ \"$(stty size)\" = '30 90' ]; do :; done; echo resized$?", "resized0");
+    drop(tmux);
+    until("it has ended", || {
+        harness.json(&other, &["status", "3"]).filter(|it| it["run"]["state"] == "canceled")
+    });
 }
