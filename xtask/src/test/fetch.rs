@@ -46,11 +46,30 @@ pub(super) fn kernel(dir: &Path, _: &str) -> Result<()> {
     debian::unpack(&[package.with_context(|| format!("apt does not know `{LATEST}`"))?], dir)
 }
 
+/// Installing it would start services.
+pub(super) fn slurm(dir: &Path, _: &str) -> Result<()> {
+    debian::make_with(include_str!("slurm.sh"), &[], dir)
+}
+
+/// Installing it would start a service.
+pub(super) fn sshd(dir: &Path, _: &str) -> Result<()> {
+    debian::unpack(&["openssh-server", "libwrap0"], dir)
+}
+
 /// Debian does not have it.
 pub(super) fn minio(dir: &Path, _: &str) -> Result<()> {
+    from_conda_forge(dir, &["minio-server=2025.01.20.14.49.07"])
+}
+
+/// Debian 12 has Open MPI 4.1, which behaves otherwise.
+pub(super) fn open_mpi_5(dir: &Path, _: &str) -> Result<()> {
+    from_conda_forge(dir, &["openmpi=5.0", "mpi4py"])
+}
+
+fn from_conda_forge(dir: &Path, packages: &[&str]) -> Result<()> {
     let mut micromamba = Command::new("micromamba");
     micromamba.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]);
-    let made = debian::run(micromamba.arg(dir).arg("minio-server=2025.01.20.14.49.07"));
+    let made = debian::run(micromamba.arg(dir).args(packages));
     made.context("it comes from conda-forge, with `micromamba`")
 }
 

@@ -37,9 +37,11 @@ const PURE_PACKAGES: [&str; 16] = [
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one
 /// by one.
-const LONG: [(&str, &str); 11] = [
+const LONG: [(&str, &str); 13] = [
     ("tests/seeds.rs", "invariants_hold_in_the_second_half"),
     ("tests/chaos/main.rs", "storm::"),
+    ("tests/chaos/main.rs", "lab::"),
+    ("tests/cluster/main.rs", "beside_slurm::debians"),
     ("tests/cluster/main.rs", "schedules::for_two_minutes"),
     ("tests/cluster/main.rs", "on_etcd::"),
     ("tests/cluster/main.rs", "forwarding::s3::a_million"),

@@ -13,7 +13,7 @@ use super::{debian, fetch};
 use crate::workspace;
 
 /// Programs with their Debian packages.
-const PROGRAMS: [(&str, &str); 21] = [
+const PROGRAMS: [(&str, &str); 23] = [
     // The examples of REST, and uploads from a repository.
     ("curl", "curl"),
     ("git", "git"),
@@ -37,6 +37,9 @@ const PROGRAMS: [(&str, &str); 21] = [
     ("zstd", "zstd"),
     ("xz", "xz-utils"),
     ("bzip2", "bzip2"),
+    // Terminals, and what a forwarded port is measured beside.
+    ("tmux", "tmux"),
+    ("ssh", "openssh-client"),
     // Gangs.
     ("mpirun", "openmpi-bin"),
     // The dashboard.
@@ -56,19 +59,20 @@ const fn python(dir: &'static str, list: &'static str) -> Fetched {
     Fetched { dir, list, make: fetch::python }
 }
 
-/// The one that only long tests use.
-const FOR_LONG_TESTS: &str = "python/workflows";
+/// Those that only long tests and benchmarks use.
+const FOR_LONG_TESTS: [&str; 5] = ["python/lab", "python/workflows", "slurm", "open-mpi-5", "sshd"];
 
-const FETCHED: [Fetched; 17] = [
+const FETCHED: [Fetched; 21] = [
     python("python/client", "docs/examples/python/requirements.txt"),
     python("python/etcd3", "xtask/src/test/etcd3.txt"),
+    python("python/lab", "xtask/src/test/lab.txt"),
     python("python/moto", "xtask/src/test/moto.txt"),
     python("python/otlp", "xtask/src/test/otlp.txt"),
     python("python/package", "xtask/src/test/package.txt"),
     python("python/smtp", "xtask/src/test/smtp.txt"),
     python("python/strangers", "xtask/src/test/requirements.txt"),
     python("python/submitit", "xtask/src/test/submitit.txt"),
-    python(FOR_LONG_TESTS, "xtask/src/test/workflows.txt"),
+    python("python/workflows", "xtask/src/test/workflows.txt"),
     Fetched { dir: "npm", list: "crates/front/dashboard/package-lock.json", make: fetch::npm },
     Fetched { dir: "kernel", list: "", make: fetch::kernel },
     Fetched { dir: "criu", list: "", make: fetch::criu },
@@ -77,6 +81,9 @@ const FETCHED: [Fetched; 17] = [
     Fetched { dir: "ldap", list: "", make: fetch::ldap },
     Fetched { dir: "nginx", list: "", make: fetch::nginx },
     Fetched { dir: "minio", list: "", make: fetch::minio },
+    Fetched { dir: "slurm", list: "", make: fetch::slurm },
+    Fetched { dir: "open-mpi-5", list: "", make: fetch::open_mpi_5 },
+    Fetched { dir: "sshd", list: "", make: fetch::sshd },
 ];
 
 impl Fetched {
@@ -100,7 +107,7 @@ impl Fetched {
 
 /// Everything, as tests name it.
 pub(super) fn all(with_long: bool) -> Vec<String> {
-    let fetched = FETCHED.iter().filter(|it| with_long || it.dir != FOR_LONG_TESTS);
+    let fetched = FETCHED.iter().filter(|it| with_long || !FOR_LONG_TESTS.contains(&it.dir));
     let programs = PROGRAMS.iter().map(|(program, _)| (*program).to_owned());
     programs.chain(fetched.map(|it| format!("target/{}", it.dir))).collect()
 }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod beside_slurm;
 mod certificates;
 mod checkpoints;
 mod clocks;

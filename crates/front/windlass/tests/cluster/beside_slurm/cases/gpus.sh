@@ -1,0 +1,4 @@
+batch -n2 --gpus-per-task=1 <<< 'srun -l printenv CUDA_VISIBLE_DEVICES | sort'
+batch -n2 --gres=gpu:2 <<< 'srun -l printenv CUDA_VISIBLE_DEVICES | sort; srun -n1 --gpus=1 printenv CUDA_VISIBLE_DEVICES'
+batch -n4 --ntasks-per-gpu=2 <<< 'srun -l printenv CUDA_VISIBLE_DEVICES | sort | cut -d" " -f2 | sort | xargs'
+batch -N1 --gpus-per-node=2 <<< 'echo $SLURM_GPUS_PER_NODE $SLURM_GPUS_ON_NODE $SLURM_JOB_GPUS $CUDA_VISIBLE_DEVICES'
