@@ -283,7 +283,7 @@ mod tests {
         };
         assert_eq!(
             (args(Extent::Usual), args(Extent::All)),
-            (vec!["--skip".into(), "storm::".into()], vec![])
+            (["--skip", "storm::", "--skip", "lab::"].map(Into::into).into(), vec![])
         );
     }
 

@@ -30,6 +30,8 @@ pub(crate) struct Machine {
     dir: PathBuf,
     /// Where its journal is, unless that is the built-in one.
     pub(crate) journal: Option<String>,
+    /// More flags for its node.
+    pub(crate) flags: Vec<String>,
     daemon: Mutex<Daemon>,
     /// The data directory, if it is a disk of its own.
     disk: Option<Mount>,
@@ -42,7 +44,17 @@ impl Machine {
         std::fs::create_dir(&dir).unwrap();
         let daemon = Mutex::new(Daemon::new(dir.join("data")));
         let listens = roles.contains("control");
-        Machine { name, host, roles, listens, dir, journal: None, daemon, disk: None }
+        Machine {
+            name,
+            host,
+            roles,
+            listens,
+            dir,
+            journal: None,
+            flags: Vec::new(),
+            daemon,
+            disk: None,
+        }
     }
 
     /// Gives it a disk that drops what was not synced when the power is lost.
@@ -89,6 +101,7 @@ impl Machine {
             command.args(["--peer", &self.peer()]);
         }
         command.args(self.journal.iter().flat_map(|journal| ["--journal", journal]));
+        command.args(&self.flags);
         self.host.within(|| self.daemon().spawn(&mut command)).unwrap();
     }
 

@@ -21,6 +21,7 @@ mod verdict;
 mod work;
 
 mod gossip;
+mod lab;
 mod nat;
 mod power;
 mod storm;
