@@ -6,6 +6,7 @@
 
 mod array;
 mod bare;
+mod by_hand;
 mod chain;
 mod cluster;
 mod containers;
@@ -87,6 +88,7 @@ const SCALE: &[Work] = &[
     Work { name: "masking", rows: masking::rows },
     Work { name: "slurm", rows: slurm::rows },
     Work { name: "people", rows: people::rows },
+    Work { name: "by-hand", rows: by_hand::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
     Work { name: "ecs", rows: ecs::rows },
