@@ -22,7 +22,11 @@ const LEFT_OUT: [(&str, &str); 4] = [
 const USUAL: &str = "127.0.0.1:7400";
 
 /// Blocks of other languages with lines that look like commands, and why they are not run.
-const NOT_RUN: [(&str, &str); 10] = [
+const NOT_RUN: [(&str, &str); 11] = [
+    (
+        "docs/guides/lab.md",
+        "it takes three machines and a terminal; `by_hand` and `tests/chaos/lab` give the same commands",
+    ),
     (
         "docs/guides/pools.md",
         "it takes an account at AWS; `tests/cluster` gives the same commands to a mock",
