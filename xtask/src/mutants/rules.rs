@@ -127,7 +127,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "worker never requests tasks",
         file: "crates/core/reactor/src/worker/mod.rs",
-        from: "self.epoch = Some(welcome.epoch);\n                self.offers.schedule(now.steady_ms);",
+        from: "self.epoch = Some(welcome.epoch);\n        self.offers.schedule(now.steady_ms);",
         to: "self.epoch = Some(welcome.epoch);",
     },
     Rule {

@@ -4,7 +4,7 @@ use model::{ScheduleId, level};
 use proto::record::{Batch, command::Kind};
 
 use crate::answer::{Answer, Refusal};
-use crate::command::{self, alert, pool, sharing};
+use crate::command::{self, alert, drain_node, pool, reject_unplaceable, sharing};
 use crate::context::Context;
 use crate::drain::Ask;
 use crate::event::{Event, JobChange};
@@ -107,16 +107,12 @@ impl State {
             Some(Kind::LoseNode(lose)) => command::lose_node::apply(self, context, lose),
             Some(Kind::Recover(recover)) => command::recover::begin(self, context, recover),
             Some(Kind::EndRecovery(end)) => command::recover::end(self, context, end),
-            Some(Kind::DrainNode(drain)) => {
-                command::drain_node::drain(self, context, drain, Ask::All)
-            }
-            Some(Kind::ResumeNode(resume)) => command::drain_node::resume(self, context, resume),
+            Some(Kind::DrainNode(drain)) => drain_node::drain(self, context, drain, Ask::All),
+            Some(Kind::ResumeNode(resume)) => drain_node::resume(self, context, resume),
             Some(Kind::RemoveNode(remove)) => command::remove_node::apply(self, context, remove),
             Some(Kind::SubmitJob(submit)) => command::submit_job::apply(self, context, submit),
             Some(Kind::Place(place)) => command::place::apply(self, context, place),
-            Some(Kind::RejectUnplaceable(reject)) => {
-                command::reject_unplaceable::apply(self, context, reject)
-            }
+            Some(Kind::RejectUnplaceable(of)) => reject_unplaceable::apply(self, context, of),
             Some(Kind::Report(report)) => command::report::apply(self, context, report),
             Some(Kind::Cancel(cancel)) => command::cancel::apply(self, context, cancel),
             Some(Kind::MoveElements(moved)) => command::move_elements::apply(self, context, moved),

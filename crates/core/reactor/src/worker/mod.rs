@@ -295,29 +295,26 @@ impl Worker {
         effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 
+    fn on_welcome(&mut self, now: Now, welcome: Welcome, effects: &mut Vec<Effect>) {
+        let current = self.supervisor.as_ref().map(|supervisor| &supervisor.supervisor_id);
+        let latest = welcome.hello_number == self.last_hello;
+        if current != Some(&welcome.supervisor_id) || !latest {
+            return; // This answers an older hello, perhaps of a supervisor that is gone.
+        }
+        if !self.lease.accepts_term(welcome.term, now.steady_ms) {
+            return; // That leader was deposed.
+        }
+        self.leave_session();
+        self.epoch = Some(welcome.epoch);
+        self.offers.schedule(now.steady_ms);
+        self.recovered.clear();
+        let lease = self.lease.registered(welcome.hello_number, welcome.lease_ms, now.steady_ms);
+        effects.extend(lease.map(|lease| to_supervisor(to_supervisor::Kind::Lease(lease))));
+    }
+
     fn on_control_message(&mut self, now: Now, message: ToWorker, effects: &mut Vec<Effect>) {
         match message.kind {
-            Some(to_worker::Kind::Welcome(welcome)) => {
-                let current = self.supervisor.as_ref().map(|supervisor| &supervisor.supervisor_id);
-                let latest = welcome.hello_number == self.last_hello;
-                if current != Some(&welcome.supervisor_id) || !latest {
-                    return; // This answers an older hello, perhaps of a supervisor that is gone.
-                }
-                if !self.lease.accepts_term(welcome.term, now.steady_ms) {
-                    return; // That leader was deposed.
-                }
-                self.leave_session();
-                self.epoch = Some(welcome.epoch);
-                self.offers.schedule(now.steady_ms);
-                self.recovered.clear();
-                let Welcome { hello_number, lease_ms, .. } = welcome;
-                let lease_update = self.lease.registered(hello_number, lease_ms, now.steady_ms);
-                effects.extend(
-                    lease_update.map(|lease_update| {
-                        to_supervisor(to_supervisor::Kind::Lease(lease_update))
-                    }),
-                );
-            }
+            Some(to_worker::Kind::Welcome(welcome)) => self.on_welcome(now, welcome, effects),
             Some(to_worker::Kind::Assign(assign)) if self.epoch == Some(assign.epoch) => {
                 self.offers.schedule(now.steady_ms); // The assignment has used up the offer.
                 for assignment in assign.assignments {

@@ -87,6 +87,13 @@ impl ProcessTemplate {
         Ok(())
     }
 
+    /// The same with files for its results.
+    #[must_use]
+    pub fn with_results(mut self, results: ResultFiles) -> Self {
+        self.results = Some(results);
+        self
+    }
+
     /// Runs the shim of a container instead.
     pub fn through_shim(&mut self) -> Result<(), NulError> {
         // They are for the task, which may have fewer rights than the shim.

@@ -78,8 +78,7 @@ impl PreparedTask {
         stdin_files: &mut StdinFiles,
     ) -> Result<PreparedTask, NotStarted> {
         let mut spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
-        let masks = masks(&spec)?;
-        let noop = spec.runner() == Runner::Noop;
+        let (masks, noop) = (masks(&spec)?, spec.runner() == Runner::Noop);
         let found = staged.user.take().or(start.user);
         let (user, changes) = user::resolve(&start.run_as, &host.user, found).map_err(refused)?;
         let options =
@@ -106,16 +105,7 @@ impl PreparedTask {
         let template = if spec.container.is_some() || checkpoint.is_some_and(|own| own.criu) {
             let (task, launch) =
                 ContainerTask::new(&host.containers, &spec, &options, (&user, changes), staged);
-            let (node_id, weight) = (host.node_id.to_string(), settings.weight);
-            let shared_memory_bytes = shared_memory_bytes(&spec, host);
-            let launch = Launch {
-                node_id,
-                run: start.run,
-                task: start.task,
-                weight,
-                shared_memory_bytes,
-                ..launch
-            };
+            let launch = complete(launch, (start.run, start.task), settings.weight, &spec, host);
             let all = of_job.chain(pairs(of_daemon));
             let env = match spec.container {
                 // Its image has the defaults.
@@ -133,26 +123,18 @@ impl PreparedTask {
             let (user, has_items) =
                 (changes.then_some(user), spec.graph.is_some_and(|graph| graph.writes_items));
             let results = host.result_dirs.files(user.as_ref(), has_items);
-            ProcessTemplate::new(&spec.command, &env, &spec.cwd, user, fence, &options).map(
-                |mut template| {
-                    template.results = Some(results);
-                    template
-                },
-            )
+            let template =
+                ProcessTemplate::new(&spec.command, &env, &spec.cwd, user, fence, &options);
+            template.map(|template| template.with_results(results))
         };
         let mut template =
             template.map_err(|_| refused("command, environment or directory have a NUL byte"))?;
         let prologue =
             order.as_ref().map(|order| Box::new(Prologue { script: Vec::new(), ..order.clone() }));
-        set_stdin(
-            &mut template,
-            options.stdin.map(|sha256| (sha256, start.stdin)),
-            order,
-            stdin_files,
-        )?;
+        let stdin = options.stdin.map(|sha256| (sha256, start.stdin));
+        set_stdin(&mut template, stdin, order, stdin_files)?;
         let some_us = |ms: u64| (ms > 0).then(|| ms.saturating_mul(1000));
         let timeout_us = some_us(spec.timeout_ms);
-        let warn = spec.warn.and_then(Warn::new);
         Ok(PreparedTask {
             template,
             settings,
@@ -161,7 +143,7 @@ impl PreparedTask {
             // A start that takes longer than the run itself may is of no use either.
             start_timeout_us: some_us(spec.start_timeout_ms).into_iter().chain(timeout_us).min(),
             timeout_us,
-            warn,
+            warn: spec.warn.and_then(Warn::new),
             checkpoint,
             masks,
             prologue,
@@ -192,6 +174,19 @@ fn close_gpus(
             devices.iter().map(|device| (device.major, device.minor)).collect();
         of_daemon.extend(env);
     }
+}
+
+/// Adds what only the supervisor knows.
+fn complete(
+    launch: Launch,
+    (run, task): (u64, u32),
+    weight: u64,
+    spec: &Task,
+    host: &Host,
+) -> Launch {
+    let (node_id, shared_memory_bytes) =
+        (host.node_id.to_string(), shared_memory_bytes(spec, host));
+    Launch { node_id, run, task, weight, shared_memory_bytes, ..launch }
 }
 
 /// Engines give 64 MB, which the data loaders of PyTorch fill at once. What is used counts towards a limit anyway.

@@ -60,6 +60,10 @@ pub(super) struct BackgroundTasks {
 
 type TraceRecords = mpsc::Receiver<traces::Record>;
 
+fn applied_index(views: watch::Receiver<Arc<View>>) -> Box<dyn Fn() -> u64 + Send + Sync> {
+    Box::new(move || views.borrow().state.applied())
+}
+
 /// Builds the parts and starts the control part.
 pub(super) fn build_parts(
     config: &Config,
@@ -76,8 +80,7 @@ pub(super) fn build_parts(
     let dropped = &metrics.traces.dropped;
     let (traces, traced) = config.traced.map(|sample| Traces::new(sample, dropped.clone())).unzip();
     let (views_tx, views) = watch::channel(Arc::new(View::default()));
-    let applied_views = views.clone();
-    journal.track_applied(Box::new(move || applied_views.borrow().state.applied()));
+    journal.track_applied(applied_index(views.clone()));
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
     let (health, callers) = spawn_health_monitor(&this_node, &leader, &clock, &stores.disk);
     let (sessions, local_sessions) = session_server(&this_node, &leader, &inputs, &stores);
