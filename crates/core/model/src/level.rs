@@ -102,6 +102,8 @@ levels! {
         /// The capacity provider, the disk and the endpoint for logs of a node in a cloud, and how long the
         /// machines of a pool wait for their cluster.
         CLOUD_OPTIONS,
+        /// Tasks that run on each node. Only control nodes need to know them.
+        EACH_NODE,
         /// An array of `sbatch` takes a number from the sequence of runs for each element.
         ELEMENT_NUMBERS,
         /// The order of any value and an empty text is false.
@@ -119,6 +121,8 @@ levels! {
         NARROWING,
         /// Attempts keep since when they have their room, and since when they share CPUs.
         OCCUPANCY,
+        /// Tasks that are repeated until they succeed. Only control nodes need to know them.
+        POLLS,
         /// Tasks with a port of their own, and forwarding of ports.
         PORTS,
         /// A task waits for the directory of users for as long as that is away.

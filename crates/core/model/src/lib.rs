@@ -60,11 +60,11 @@ pub use ids::{
 pub use job::graph::{After, Approvers, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
 pub use job::narrowing::{Details, Narrowing, Observer, Sight};
 pub use job::{
-    ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, Gang, Indices, IoLimit, Items,
-    ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy,
-    ProcessOptions, Pull, RawWord, Requirements, Retention, Retries, Rootfs, Runner, Secret,
-    SecretRef, SignalTarget, Source, Sweep, TaskFiles, TaskSpec, Ulimit, UlimitResource, Upload,
-    Volume, Warn, WhenFull,
+    ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, EachNode, Gang, Indices,
+    IoLimit, Items, ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom,
+    Placement, Policy, ProcessOptions, Pull, RawWord, Requirements, Retention, Retries, Rootfs,
+    Runner, Secret, SecretRef, SignalTarget, Source, Sweep, TaskFiles, TaskSpec, Ulimit,
+    UlimitResource, Upload, Volume, Warn, WhenFull,
 };
 pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,

@@ -131,6 +131,9 @@ pub struct AppliedJob {
 /// Why a command was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
+    /// The run cannot be made as the cluster is now.
+    #[error("{0}")]
+    CannotStart(String),
     /// A processor would have the name of another node.
     #[error("another node has that name")]
     NodeNameTaken,

@@ -60,7 +60,7 @@ impl State {
         // effect: the tick may have run, and the next run id may have been used.
         let first = batch.commands.first().and_then(|command| command.kind.as_ref());
         if !matches!(first, Some(Kind::Recover(_))) {
-            self.settle(&mut context);
+            scheduling::settle_all(self, &mut context);
         }
         let answers =
             (batch.commands.iter()).map(|c| self.apply_command(&mut context, c.kind.as_ref()));
@@ -164,19 +164,8 @@ impl State {
             Some(Kind::ReportPool(report)) => pool::report(self, report),
             None => Err(Refusal::Invalid(proto::InvalidField("command"))),
         };
-        self.settle(context);
+        scheduling::settle_all(self, context);
         answer.unwrap_or_else(Answer::Refused)
-    }
-
-    /// Lets graphs and schedules follow up on what has ended. Each may give the other more to do.
-    fn settle(&mut self, context: &mut Context) {
-        loop {
-            graph::settle(self, context);
-            scheduling::settle(self, context);
-            if context.unsettled.is_empty() {
-                return;
-            }
-        }
     }
 }
 

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use model::{Actor, Cause, RangeSet, RunId, StopCause, TaskPosition, TaskState, text};
 
-use crate::command;
 use crate::context::Context;
 use crate::drain;
 use crate::end;
 use crate::state::State;
 use crate::termination::{self, Termination};
 use crate::timers::{TaskTimer, Timer};
+use crate::{command, each_node};
 
 /// The maximum number of timers that one batch fires; the rest are left to the next batch.
 const TIMERS_MAX: usize = 1024;
@@ -28,6 +28,7 @@ pub(crate) fn due(state: &mut State, context: &mut Context) {
                 TaskTimer::Approval => approval(state, context, run, task),
                 TaskTimer::Pending => pending(state, context, run, task),
                 TaskTimer::Total => total(state, context, run, task),
+                TaskTimer::Absence => each_node::wait_is_over(state, context, run, task),
                 TaskTimer::Run => run_limit(state, context, run),
                 TaskTimer::Begin => _ = context.unsettled.insert(run),
             },

@@ -2,7 +2,7 @@
 //! validation of jobs and the explanations for users all ask here.
 
 use model::{
-    Amounts, By, Capabilities, Constraint, Controllers, Counted, GpuSet, GpuUse, JobSpec,
+    Amounts, By, Capabilities, Constraint, Controllers, Counted, GpuSet, GpuUse, JobSpec, NodeId,
     Placement, Requirements, Resources, TaskSpec, gpus,
 };
 use proto::foreign;
@@ -19,6 +19,8 @@ pub struct Demand<'a> {
     pub placement: Placement,
     /// Everything else; `None` for nothing, as for most tasks.
     pub requirements: Option<&'a Requirements>,
+    /// The one node that may run it, if its task runs on each.
+    pub only: Option<NodeId>,
     /// What the node must be able to do. That depends on its job too, so nothing outside of this
     /// crate can make a demand without one.
     pub(crate) capabilities: Capabilities,
@@ -148,6 +150,7 @@ impl<'a> Demand<'a> {
             wants: task.resources,
             placement: task.placement,
             requirements,
+            only: None,
             capabilities: foreign::needs(job, task),
         }
     }
@@ -157,6 +160,11 @@ impl<'a> Demand<'a> {
         Demand { wants: task.resources_at(bytes), ..self }
     }
 
+    /// The same on one node only.
+    pub fn on(self, node: NodeId) -> Demand<'a> {
+        Demand { only: Some(node), ..self }
+    }
+
     /// The demand of all tasks of a shape.
     pub fn of(shape: &'a Shape) -> Demand<'a> {
         let requirements = shape.requirements.as_deref();
@@ -164,6 +172,7 @@ impl<'a> Demand<'a> {
             wants: shape.wants,
             placement: shape.placement,
             requirements,
+            only: None,
             capabilities: shape.capabilities,
         }
     }
@@ -231,6 +240,9 @@ impl<'a> Room<'a> {
 
     /// How many elements fit, at most `most`, or why none does.
     pub fn fit(&self, demand: &Demand<'_>, most: u64) -> Result<u64, Misfit> {
+        if demand.only.is_some_and(|only| only != self.node.id) {
+            return Err(Misfit::OtherNode);
+        }
         let (capacity, wants) = (self.node.capacity, demand.wants);
         let limit = demand.placement.limit(capacity);
         let mut most = most;
@@ -294,7 +306,7 @@ impl<'a> Room<'a> {
 
 impl Node {
     /// Whether the job names this node, if it names any, and whether its constraints are met.
-    fn accepts(&self, requirements: &Requirements) -> Result<(), Misfit> {
+    pub(crate) fn accepts(&self, requirements: &Requirements) -> Result<(), Misfit> {
         let nodes = &requirements.nodes;
         let is_named = |name: &String| *name == self.name || name.parse() == Ok(self.id);
         if !nodes.names.is_empty() && !nodes.names.iter().any(is_named) {

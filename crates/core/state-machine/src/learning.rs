@@ -42,9 +42,10 @@ impl State {
         });
         let Some(run) = run else { return };
         let spec = &run.spec.tasks[task.1 as usize];
-        if self.queue.remove(&Shape::of(&run.spec, spec, before.rounded_ms()), task) {
+        if self.queue.remove(&Shape::of(&run.spec, spec, before.rounded_ms()).in_queue(task), task)
+        {
             self.queue.insert(
-                Shape::of(&run.spec, spec, times.rounded_ms()),
+                Shape::of(&run.spec, spec, times.rounded_ms()).in_queue(task),
                 task,
                 timeout_ms(spec),
             );

@@ -16,6 +16,7 @@ pub mod change;
 mod command;
 mod context;
 mod drain;
+pub mod each_node;
 mod end;
 pub mod event;
 mod fire;

@@ -37,7 +37,8 @@ pub(crate) fn insert(
         state.sharing.run_times.begin_run(id, &run.spec);
     }
     let index_entry = RunIndexEntry::new(&run);
-    if run.graph.is_none() && run.rerun_of.is_none() {
+    let has_nodes = run.spec.tasks.iter().any(|task| task.each_node.is_some());
+    if run.graph.is_none() && run.rerun_of.is_none() && !has_nodes {
         state.insert_run(id, StoredRun::fresh(context.now_ms, encoded), &index_entry);
         state.runs.set_latest(id, run);
     } else {

@@ -26,6 +26,8 @@ pub struct Shape {
     pub ran_ms: Option<u64>,
     /// The gang, if its elements have to be placed at once.
     pub gang: Option<Gang>,
+    /// The task, if it runs on each node: no other is placed like it.
+    pub each_node: Option<QueuedTask>,
     /// The resources each element needs.
     pub wants: Resources,
     /// The placement policy.
@@ -37,6 +39,12 @@ pub struct Shape {
 }
 
 impl Shape {
+    /// The shape under which this task is in the queue.
+    #[must_use]
+    pub(crate) fn in_queue(self, task: QueuedTask) -> Shape {
+        Shape { each_node: self.each_node.map(|_| task), ..self }
+    }
+
     /// The shape of a task of this job.
     pub fn of(job: &model::JobSpec, spec: &TaskSpec, ran_ms: Option<u64>) -> Shape {
         Shape {
@@ -44,6 +52,7 @@ impl Shape {
             owner: job.owner.as_str().into(),
             ran_ms,
             gang: spec.gang,
+            each_node: spec.each_node.as_ref().map(|_| (RunId(0), 0)),
             wants: spec.resources,
             placement: spec.placement,
             requirements: spec.requirements(),

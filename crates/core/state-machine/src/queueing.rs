@@ -9,11 +9,8 @@ use crate::state::State;
 impl State {
     /// The shape that a task of this run has in the queue.
     pub fn shape(&self, run: &Run, task: QueuedTask) -> Shape {
-        Shape::of(
-            &run.spec,
-            &run.spec.tasks[task.1 as usize],
-            self.sharing.run_times.rounded_ms(task),
-        )
+        let spec = &run.spec.tasks[task.1 as usize];
+        Shape::of(&run.spec, spec, self.sharing.run_times.rounded_ms(task)).in_queue(task)
     }
 
     /// Whether a task exists, and has elements that can be placed.

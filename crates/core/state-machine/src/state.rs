@@ -417,7 +417,11 @@ impl State {
         self.runs.insert(id, run);
         for (shape, task, timeout_ms) in &index_entry.queued {
             let ran_ms = self.sharing.run_times.rounded_ms((id, *task));
-            self.queue.insert(Shape { ran_ms, ..shape.clone() }, (id, *task), *timeout_ms);
+            self.queue.insert(
+                Shape { ran_ms, ..shape.clone() }.in_queue((id, *task)),
+                (id, *task),
+                *timeout_ms,
+            );
         }
     }
 

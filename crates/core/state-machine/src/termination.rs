@@ -184,12 +184,14 @@ pub(crate) fn if_too_many_failed(
     task.max_failed_exceeded = true;
     let reason = format!("more than {most} of its elements failed");
     let wanted = spec.ordinals(None);
+    // A server is not left in the middle of a change.
+    let stop = spec.each_node.is_none().then_some(StopCause::Cancel);
     let termination = Termination {
         run: run_id,
         task: position,
         wanted: &wanted,
         state: TaskState::Canceled,
-        stop: Some(StopCause::Cancel),
+        stop,
         because: &Arc::new(Cause::new(Actor::MaxFailed, reason)),
         failure: (Outcome::CANCELED_EXIT_CODE, "canceled: too many others failed"),
     };

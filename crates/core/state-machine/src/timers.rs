@@ -66,6 +66,8 @@ pub enum TaskTimer {
     Run,
     /// The time before which the run does not begin.
     Begin,
+    /// The wait for nodes that are away, of a task that runs on each.
+    Absence,
 }
 
 impl Timer {
@@ -192,6 +194,14 @@ pub(crate) fn approvals(level: u32, id: RunId, run: &Run) -> impl Iterator<Item 
     })
 }
 
+/// The end of the wait for nodes that are away, once the task has begun to wait.
+pub(crate) fn absence(id: RunId, task: TaskPosition, run: &Run) -> Option<Timer> {
+    let wait_ms = run.spec.tasks[task as usize].each_node.as_ref()?.wait_ms;
+    let at_ms =
+        run.ready_ms(task)?.saturating_add(wait_ms).max(run.tasks[task as usize].absence_ms);
+    Some(Timer::Task { at_ms, run: id, task, purpose: TaskTimer::Absence })
+}
+
 /// The time limit that applies to a graph now.
 pub(crate) fn run_limit(id: RunId, run: &Run) -> Option<Timer> {
     let (graph, limits) = (run.graph.as_ref()?, &run.spec.graph);
@@ -212,5 +222,12 @@ pub(crate) fn of_run(level: u32, id: RunId, run: &Run) -> impl Iterator<Item = T
     let at_ms = run.spec.graph.not_before_ms;
     let begin = Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Begin };
     let begin = (at_ms > run.submitted_ms).then_some(begin);
-    of_tasks.flatten().chain(approvals(level, id, run)).chain(run_limit(id, run)).chain(begin)
+    let absences =
+        (0..run.tasks.len() as TaskPosition).filter_map(move |task| absence(id, task, run));
+    of_tasks
+        .flatten()
+        .chain(absences)
+        .chain(approvals(level, id, run))
+        .chain(run_limit(id, run))
+        .chain(begin)
 }

@@ -180,6 +180,9 @@ impl<'a, 'b> Converter<'a, 'b> {
         if object.name == "Task" && fields.contains_key("script") {
             fields.insert(HAS_SCRIPT.to_owned(), true.into());
         }
+        if object.name == "Task" {
+            expand_each_node(&mut fields);
+        }
         spelling::expand(object.name, &mut fields, &mut |key, problem| {
             faults.add(&field(key), problem)
         });
@@ -216,6 +219,19 @@ impl<'a, 'b> Converter<'a, 'b> {
         }
         self.faults.add_at_key(&self.path, "there is no such field", hint);
     }
+}
+
+/// `true` stands for the defaults, and a task that names `requeue` means it.
+fn expand_each_node(task: &mut Map<String, Value>) {
+    let mut each = match task.remove("each_node") {
+        Some(Value::Bool(true)) => json!({}),
+        Some(each @ Value::Object(_)) => each,
+        _ => return,
+    };
+    if task.get("on_lost").is_some_and(|what| what == "requeue") {
+        each["repeat_lost"] = true.into();
+    }
+    task.insert("each_node".to_owned(), each);
 }
 
 /// An empty object in place of a faulty value, if the schema allows one.

@@ -17,6 +17,7 @@ mod checkpoint;
 mod cluster;
 mod container;
 mod dependencies;
+mod each_node;
 mod ecs;
 mod element;
 mod etcd;

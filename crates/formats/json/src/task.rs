@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 use crate::checkpoint::Checkpoint;
 use crate::container::Container;
 use crate::dependencies::{self, Approval, Rule};
+use crate::each_node::EachNode;
 use crate::files::Upload;
 use crate::format::text;
 use crate::limits::{Limits, OnOom};
@@ -105,6 +106,9 @@ pub struct Task {
     /// Runs it on several machines at once. Responses leave it out if it is no gang.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gang: Option<Gang>,
+    /// Runs it once on each node that may run it. Responses leave it out otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub each_node: Option<EachNode>,
     /// Which nodes may run it, and which should. Responses leave it out if any node may.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<NodeSelection>,
@@ -128,6 +132,10 @@ pub struct Task {
     pub success_codes: Vec<u8>,
     /// How often and when failed attempts are retried.
     pub retries: Retries,
+    /// Repeats the command after this pause until it succeeds or `total_timeout_ms` has passed. The attempts before that
+    /// are no failures. Responses leave it out otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub poll_ms: Option<u64>,
     /// How often an attempt may be lost, or fail to start because of a temporary shortage, before
     /// the element ends.
     pub losses_max: u32,
@@ -236,6 +244,8 @@ impl From<&TaskSpec> for Task {
             priority: task.priority,
             preemptible: task.preemptible,
             gang: task.gang.map(Gang::from),
+            each_node: task.each_node.as_deref().map(EachNode::from),
+            poll_ms: time(task.poll_ms),
             nodes: task.nodes.get().map(NodeSelection::from),
             placement: task.placement.into(),
             pending_timeout_ms: time(task.pending_timeout_ms),
@@ -261,6 +271,11 @@ impl From<&TaskSpec> for Task {
                 .each
                 .as_ref()
                 .map(|each| each.parallel_max)
+                .or(task
+                    .each_node
+                    .as_ref()
+                    .filter(|_| task.lacks_nodes())
+                    .map(|each| each.parallel_max))
                 .filter(|most| *most > 0),
             approval: Approval::of(graph),
             children: graph.children,
@@ -274,6 +289,7 @@ impl Task {
         let mut fault = |field: &str, problem: &str| {
             faults.push(Fault { field: format!("{at}.{field}"), problem: problem.to_owned() });
         };
+        let each_node = self.each_node.take().map(|each| each.into_spec(self.max_parallel.take()));
         let (sweep, indices) = self.take_sweep(&mut fault);
         let graph = self.take_graph(indices.is_some(), &mut fault).into();
         let limits = self.limits.unwrap_or_default().into_spec(self.on_oom, &mut fault);
@@ -312,6 +328,8 @@ impl Task {
             priority: self.priority,
             preemptible: self.preemptible,
             gang: self.gang.map(Into::into),
+            each_node,
+            poll_ms: self.poll_ms.unwrap_or_default(),
             nodes: self.nodes.map(|nodes| nodes.into_spec(&mut fault)).into(),
             placement: self.placement.into(),
             pending_timeout_ms: self.pending_timeout_ms.unwrap_or_default(),

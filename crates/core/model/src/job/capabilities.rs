@@ -169,6 +169,8 @@ impl Capabilities {
             on_lost: _,
             at_most_once: _,
             preemptible: _,
+            each_node: _,
+            poll_ms: _,
         } = task;
         // Uploads and artifacts give it a directory.
         let TaskFiles { has_directory, uploads: _, artifacts: _, optional_count: _ } = &**files;

@@ -17,6 +17,12 @@ impl JobSpec {
         if self.tasks.iter().any(|task| task.graph.approvers.is_some()) {
             return of_tasks.max(level::APPROVERS);
         }
+        if self.tasks.iter().any(|task| task.each_node.is_some()) {
+            return of_tasks.max(level::EACH_NODE);
+        }
+        if self.tasks.iter().any(|task| task.poll_ms > 0) {
+            return of_tasks.max(level::POLLS);
+        }
         if self.graph.after.iter().any(|after| after.or_start) {
             return of_tasks.max(level::AFTER_START);
         }

@@ -9,6 +9,7 @@ mod capabilities;
 mod cgroup;
 mod checkpoint;
 mod container;
+mod each_node;
 mod faults;
 mod files;
 mod for_placement;
@@ -48,6 +49,7 @@ pub use capabilities::Capabilities;
 pub use cgroup::{IoLimit, Limits, OnOom};
 pub use checkpoint::Checkpoint;
 pub use container::{Container, Pull, Rootfs, Volume};
+pub use each_node::EachNode;
 pub(crate) use faults::Faults;
 pub use faults::{Fault, is_name, is_simple_name, other_language_position, script_position};
 pub use files::{TaskFiles, Upload, normal_path};
@@ -150,6 +152,8 @@ pub struct TaskSpec {
     pub preemptible: bool,
     /// Whether its elements run all at once.
     pub gang: Option<Gang>,
+    /// Whether it has an element for each node that may run it.
+    pub each_node: Option<Box<EachNode>>,
     /// Which nodes may run it.
     pub nodes: Rare<NodeSelection>,
     /// How a node is chosen, and what happens if none has room.
@@ -172,6 +176,8 @@ pub struct TaskSpec {
     pub success_codes: Vec<u8>,
     /// When failed attempts are retried.
     pub retries: Rare<Retries>,
+    /// The pause after an attempt that does not succeed, in milliseconds, if that is no failure; otherwise 0.
+    pub poll_ms: u64,
     /// How often an attempt may be lost, or refused because of a temporary shortage, before the
     /// element ends. Such attempts do not count against `retries`.
     pub losses_max: u32,
@@ -328,6 +334,8 @@ impl TaskSpec {
             priority: Self::PRIORITY_DEFAULT,
             preemptible: false,
             gang: None,
+            each_node: None,
+            poll_ms: 0,
             nodes: Rare::default(),
             placement: Placement::default(),
             pending_timeout_ms: 0,

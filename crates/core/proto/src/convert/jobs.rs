@@ -2,7 +2,7 @@
 
 use model::job::{Conditions, FailureClass};
 use model::{
-    Counted, Items, ItemsKind, JobGraph, JobSpec, Keep, MaxFailed, NodeSelection, OnLost,
+    Counted, EachNode, Items, ItemsKind, JobGraph, JobSpec, Keep, MaxFailed, NodeSelection, OnLost,
     Placement, ProcessOptions, Retention, Retries, Runner, Secret, TaskGraph, TaskSpec, Warn,
 };
 
@@ -94,6 +94,8 @@ impl From<&TaskSpec> for job::Task {
             } as i32,
             at_most_once: task.at_most_once,
             preemptible: task.preemptible,
+            each_node: task.each_node.as_deref().copied().map(Into::into),
+            poll_ms: task.poll_ms,
             gang: task.gang.map(Into::into),
             pending_timeout_ms: task.pending_timeout_ms,
             start_timeout_ms: task.start_timeout_ms,
@@ -167,6 +169,8 @@ impl TryFrom<job::Task> for TaskSpec {
             on_lost,
             at_most_once: task.at_most_once,
             preemptible: task.preemptible,
+            each_node: task.each_node.map(|each| Box::new(each.into())),
+            poll_ms: task.poll_ms,
             gang: task.gang.map(Into::into),
             pending_timeout_ms: task.pending_timeout_ms,
             start_timeout_ms: task.start_timeout_ms,
@@ -372,6 +376,21 @@ impl From<job::Retention> for Retention {
             keep.map_or_else(Keep::default, |keep| Keep { days: keep.days, runs: keep.runs })
         };
         Retention { success: keep(retention.success), failure: keep(retention.failure) }
+    }
+}
+
+impl From<EachNode> for job::EachNode {
+    fn from(EachNode { wait_ms, allow_absent, repeat_lost, parallel_max }: EachNode) -> Self {
+        job::EachNode { wait_ms, allow_absent, repeat_lost, parallel_max }
+    }
+}
+
+impl From<job::EachNode> for EachNode {
+    fn from(
+        job::EachNode { wait_ms, allow_absent, repeat_lost, parallel_max }: job::EachNode,
+    ) -> Self {
+        let wait_ms = if wait_ms == 0 { EachNode::default().wait_ms } else { wait_ms };
+        EachNode { wait_ms, allow_absent, repeat_lost, parallel_max }
     }
 }
 

@@ -1,17 +1,19 @@
 //! Places elements of one task, as far as its run, its locks and its owner's quota allow.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::RunId;
-use proto::record::{Pick, PlaceGang, RejectUnplaceable};
+use model::{NodeId, RunId};
+use proto::record::{Pick, PlaceGang, Range, RejectUnplaceable};
 use state_machine::queue::QueuedTask;
-use state_machine::{Run, Shape, State};
+use state_machine::{Demand, Run, Shape, State};
 
+use super::candidate::Candidate;
 use super::candidates::Candidates;
 use super::chunks::Chunks;
 use super::guess::Lasts;
 use super::input::PlacementInput;
 use super::limits::Limits;
+use super::ranked::Slot;
 use super::request::{KeptRoom, Request};
 use super::{distribute, gang, when_full};
 
@@ -70,6 +72,8 @@ pub(super) struct Picks<'a> {
     /// How many more elements may be placed of the runs that have a limit, as far as examined.
     room_in_runs: BTreeMap<RunId, u64>,
     cursors: BTreeMap<QueuedTask, Cursor>,
+    /// The placed elements of tasks that run on each node, which do not follow a cursor.
+    on_their_nodes: BTreeSet<(QueuedTask, u32)>,
     /// How many more elements may be placed.
     pub(super) left: u64,
     /// How many more tasks may be examined.
@@ -87,6 +91,7 @@ impl<'a> Picks<'a> {
             limits: Limits::new(state),
             room_in_runs: BTreeMap::new(),
             cursors: BTreeMap::new(),
+            on_their_nodes: BTreeSet::new(),
             left: ELEMENTS_MAX.max(ELEMENTS_MAX_PER_NODE * candidates.nodes.ids.len() as u64),
             tasks_left: TASKS_MAX,
             candidates,
@@ -142,6 +147,7 @@ impl<'a> Picks<'a> {
                 false
             }
             Some(members) => gang::lacking(&self.candidates, &request, members) == 0,
+            None if request.shape.each_node.is_some() => self.candidates.can_allocate(&request),
             None => distribute::has_room(&self.candidates, &request),
         }
     }
@@ -161,6 +167,9 @@ impl<'a> Picks<'a> {
 
     /// The request for the next element of a task, which may need more than its shape.
     pub(super) fn next_request(&self, queued: Queued<'a>) -> Request<'a> {
+        if let Some((ordinal, _, node)) = self.unplaced_with_nodes(queued).into_iter().next() {
+            return self.request_on(queued, ordinal, node);
+        }
         let (from, run) = (self.cursor(queued.task).from, self.state.runs().touched(queued.task.0));
         let first =
             run.and_then(|run| Chunks::new(&run.tasks[queued.task.1 as usize], from).next(1));
@@ -177,6 +186,9 @@ impl<'a> Picks<'a> {
     pub(super) fn place(&mut self, queued: Queued<'a>, most: u64, kept_room: KeptRoom) -> Placed {
         let Queued { task, shape, .. } = queued;
         self.tasks_left -= usize::from(!self.cursors.contains_key(&task) && self.tasks_left > 0);
+        if shape.each_node.is_some() {
+            return self.place_on_each_node(queued, most, kept_room);
+        }
         let request = Request { kept_room, ..self.next_request(queued) };
         // Most tasks that cannot start are turned away before their run is decoded.
         if !self.cursors.entry(task).or_default().skips_raised {
@@ -199,6 +211,63 @@ impl<'a> Picks<'a> {
         let result = self.place_chunks(&run, queued, kept_room, waiting.min(most).min(self.left));
         let has_more = self.placed(task) - before == most && most < waiting;
         result.unwrap_or(if has_more { Placed::Turn } else { Placed::All })
+    }
+
+    /// The elements of a task that runs on each node, with their nodes, if those take work and could ever run them.
+    fn unplaced_with_nodes(
+        &self,
+        Queued { task, shape, .. }: Queued<'a>,
+    ) -> Vec<(u32, Slot, NodeId)> {
+        let Some(run) = shape.each_node.and_then(|_| self.state.run(task.0)) else {
+            return Vec::new();
+        };
+        let suits =
+            |(_, one): &(Slot, &Candidate)| one.empty_room().fit(&Demand::of(shape), 1).is_ok();
+        let nodes = self
+            .candidates
+            .all()
+            .filter(suits)
+            .map(|(slot, one)| (one.node.name.as_str(), (slot, one.id)));
+        let (nodes, spec) = (BTreeMap::from_iter(nodes), &run.spec.tasks[task.1 as usize]);
+        let with_node =
+            |ordinal| nodes.get(spec.node_of(ordinal)?).map(|(slot, id)| (ordinal, *slot, *id));
+        let queued = run.tasks[task.1 as usize].queued.iter();
+        queued
+            .filter(|ordinal| !self.on_their_nodes.contains(&(task, *ordinal)))
+            .filter_map(with_node)
+            .collect()
+    }
+
+    fn request_on(&self, queued: Queued<'a>, ordinal: u32, node: NodeId) -> Request<'a> {
+        let request = self.request(queued, ordinal);
+        Request { demand: request.demand.on(node), may_prefetch: false, overflows: true, ..request }
+    }
+
+    /// A node without room does not hold up the others.
+    fn place_on_each_node(&mut self, queued: Queued<'a>, most: u64, kept_room: KeptRoom) -> Placed {
+        let (task, mut placed, mut end) = (queued.task, 0, Placed::All);
+        let Some(run) = self.state.run(task.0) else { return end };
+        self.cursors.entry(task).or_default();
+        let waiting = self.waiting(&run, task).min(self.left);
+        for (ordinal, slot, node) in self.unplaced_with_nodes(queued) {
+            let request = Request { kept_room, ..self.request_on(queued, ordinal, node) };
+            if placed == waiting.min(most) {
+                return if placed < waiting { Placed::Turn } else { Placed::All };
+            } else if self.allowed(&request) == 0 {
+                return Placed::Limited;
+            } else if self.candidates.allocatable(slot, &request) == 0 {
+                end = Placed::NoRoom;
+                continue;
+            }
+            self.candidates.allocate(slot, &request, 1);
+            let ordinals = vec![Range { first: ordinal, last: ordinal }];
+            self.candidates
+                .push(slot, Pick { run: task.0.0, task: task.1, ordinals, ..Pick::default() });
+            self.on_their_nodes.insert((task, ordinal));
+            self.count(&request, 1);
+            placed += 1;
+        }
+        end
     }
 
     /// Rejects elements that fit on no node and must not wait. Returns whether the next task of the
@@ -283,7 +352,8 @@ impl<'a> Picks<'a> {
             lasts: Lasts::of(self.state, self.candidates.now_ms, shape, (task, timeout_ms)),
             kept_room: KeptRoom::Passed,
             // On a node it would wait without its reservation, or once more after it was taken back from one.
-            may_prefetch: self.state.sharing().reservation(task).is_none()
+            may_prefetch: shape.each_node.is_none()
+                && self.state.sharing().reservation(task).is_none()
                 && tried.is_none_or(|tried| tried.failures > 0)
                 && run.is_none_or(|run| run.allows_prefetch(task.1)),
             overflows: false,

@@ -205,6 +205,11 @@ fn check(
     if node.drain.is_some() {
         return Err(PickRefusal::Draining);
     }
+    let mut ordinals = proto::element_ranges(&pick.ordinals).flatten();
+    if spec.each_node.is_some() && ordinals.any(|ordinal| spec.node_of(ordinal) != Some(&node.name))
+    {
+        return Err(PickRefusal::Invalid);
+    }
     let requirements = spec.requirements();
     let mut demand = Demand::new(&run.spec, spec, requirements.as_deref());
     if context.level < level::NEEDS_OF_JOBS {

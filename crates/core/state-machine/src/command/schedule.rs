@@ -9,8 +9,9 @@ use super::job::owned;
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
+use crate::each_node;
 use crate::jobs::{PendingTick, Schedule};
-use crate::scheduling::Scheduler;
+use crate::scheduling::{self, Scheduler};
 use crate::state::State;
 
 /// Records the ticks of each schedule that has got exactly as far as the leader assumed. So no tick
@@ -18,6 +19,9 @@ use crate::state::State;
 pub(crate) fn record(state: &mut State, context: &mut Context, record: &RecordTicks) -> Answer {
     for due in &record.schedules {
         let Some((id, position, ticks)) = current(state, due) else { continue };
+        if ticks.iter().any(|(_, outcome, _)| outcome.is_none()) {
+            make_way(state, context, &id, position);
+        }
         Scheduler::with(state, context, &id, position, |scheduler| {
             let has_backlog = !scheduler.schedule.waiting.is_empty();
             for (pending, outcome, sent) in ticks {
@@ -33,6 +37,18 @@ pub(crate) fn record(state: &mut State, context: &mut Context, record: &RecordTi
         });
     }
     Answer::Done
+}
+
+/// A node that is away does not hold up the next tick.
+fn make_way(state: &mut State, context: &mut Context, id: &JobId, position: usize) {
+    let Some(schedule) = state.jobs.get(id).map(|job| job.schedules[position].clone()) else {
+        return;
+    };
+    if context.level >= level::EACH_NODE && schedule.paused.is_none() && !schedule.active.is_empty()
+    {
+        schedule.running().for_each(|(run, _)| each_node::make_way(state, context, run));
+        scheduling::settle_all(state, context);
+    }
 }
 
 type Decoded<'a> = Vec<(PendingTick, Option<TickOutcome>, &'a DueTick)>;

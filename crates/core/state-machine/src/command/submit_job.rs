@@ -11,9 +11,9 @@ use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::graph::admission;
 use crate::keys::{IdempotencyKeys, KeyAnswer, KeyHash, PayloadHash};
-use crate::new_run;
 use crate::run::{Failure, Run, TaskResults};
 use crate::state::State;
+use crate::{each_node, new_run};
 
 pub(crate) fn apply(
     state: &mut State,
@@ -49,6 +49,10 @@ pub(crate) fn apply(
         if !job.starts_with(&submit.job) {
             *job = proto::encode_job(&spec).into();
         }
+    }
+    if spec.tasks.iter().any(model::TaskSpec::lacks_nodes) {
+        each_node::fill(state, &mut spec).map_err(Refusal::CannotStart)?;
+        staged = Some(proto::encode_job(&spec).into());
     }
     let spec = Arc::new(spec);
     let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;
@@ -109,7 +113,7 @@ fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
             let state: TaskState = count.state.parse().map_err(|()| invalid())?;
             task.add_ended(state, count.count);
         }
-        task.carried_over_failed = task.failed_count();
+        task.uncounted_failed = task.failed_count();
         task.first_failure = from.failure.as_ref().map(|failure| Failure {
             ordinal: failure.ordinal,
             exit_code: failure.exit_code,

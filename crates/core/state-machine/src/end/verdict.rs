@@ -62,9 +62,12 @@ pub(super) fn verdict(
     let reported_as_cancel = drained && outcome.stopped == Some(StopCause::Cancel);
     let returned = outcome.is_transient() || reported_as_cancel;
     if let Some(state) = outcome.state(&spec.success_codes).filter(|_| !returned) {
+        let goes_on = !stopped && !task.max_failed_exceeded;
+        if spec.poll_ms > 0 && goes_on && matches!(state, TaskState::Failed | TaskState::TimedOut) {
+            return Verdict::Retry { failures, losses, delay_ms: spec.poll_ms };
+        }
         let retry = !matches!(state, TaskState::Succeeded | TaskState::Canceled)
-            && !stopped
-            && !task.max_failed_exceeded
+            && goes_on
             && failures < spec.retries.attempts
             && spec.retries.applies_to(outcome);
         return match retry {

@@ -63,12 +63,14 @@ fn make_ready(
     ordinals: &RangeSet,
 ) {
     let Some(run) = state.runs.get_mut(id) else { return };
+    let is_first = run.tasks[task as usize].ready_ms.is_none();
+    run.tasks[task as usize].ready_ms.get_or_insert(context.now_ms);
+    let absence = timers::absence(id, task, run);
     let (of, spec) = (&mut run.tasks[task as usize], &run.spec.tasks[task as usize]);
-    if of.ready_ms.is_none() {
-        of.ready_ms = Some(context.now_ms);
+    if is_first {
         let deadlines = timers::deadlines(spec, context.now_ms, id, task);
         let approval = timers::approval(state.level, (id, task), of, spec);
-        deadlines.chain(approval).for_each(|timer| state.timers.set(timer));
+        deadlines.chain(approval).chain(absence).for_each(|timer| state.timers.set(timer));
     }
     match &of.approved {
         None if spec.graph.approval.is_some() => {}

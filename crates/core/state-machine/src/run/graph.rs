@@ -209,7 +209,10 @@ impl Run {
     /// the end of the task that waits for it, and a preemptible task take room that is made for another.
     pub fn allows_prefetch(&self, task: TaskPosition) -> bool {
         let spec = &self.spec.tasks[task as usize];
-        let is_plain = !spec.graph.children && !spec.preemptible && spec.gang.is_none();
+        let is_plain = !spec.graph.children
+            && !spec.preemptible
+            && spec.gang.is_none()
+            && spec.each_node.is_none();
         is_plain && self.spec.graph.parent.is_none()
     }
 }

@@ -73,8 +73,11 @@ pub struct TaskRun {
     pub progress: TaskProgress,
     /// The number of ended elements by final state.
     pub ended: BTreeMap<TaskState, u64>,
-    /// How many of the failures in `ended` were carried over from the run that this one repeats.
-    pub carried_over_failed: u64,
+    /// How many of the failures in `ended` do not count for `max_failed`: those that were carried over from the run that
+    /// this one repeats, and those whose node was away.
+    pub uncounted_failed: u64,
+    /// When elements whose node is away end next, Unix milliseconds; 0 until that has been looked at once.
+    pub absence_ms: u64,
     /// The failure with the lowest ordinal.
     pub first_failure: Option<Failure>,
     /// Whether the task was ended because too many elements had failed.
@@ -203,7 +206,7 @@ impl TaskRun {
                 && !matches!(state, TaskState::Canceled | TaskState::UpstreamFailed)
         };
         self.ended.iter().filter(|(state, _)| failed(state)).map(|(_, count)| count).sum::<u64>()
-            - self.carried_over_failed
+            - self.uncounted_failed
     }
 
     /// How many more elements may be placed under the array's limit `parallel_max`.

@@ -29,12 +29,12 @@ use proto::record::DueTick;
 use crate::context::Context;
 use crate::event::Event;
 use crate::jobs::{JobVersion, PendingTick, Schedule};
-use crate::new_run;
 use crate::runs::Runs;
 use crate::state::State;
+use crate::{each_node, new_run};
 
 pub(crate) use dispatch::enqueue;
-pub(crate) use results::{follow_rights, mark_restored, pause_unauthorized, settle};
+pub(crate) use results::{follow_rights, mark_restored, pause_unauthorized, settle_all};
 
 /// Changes one schedule.
 pub(crate) struct Scheduler<'a> {
@@ -213,6 +213,7 @@ fn with_authors_rights(
     if let Some(why) = state.sharing.refuses(&job, state.owner_run_count(&job.owner)) {
         return Err(why);
     }
+    each_node::fill(state, &mut job)?;
     job.set_alert_author(&version.alert_author(&job.owner));
     let (actor, origin) = (Actor::Schedule.to_string(), "schedule".to_owned());
     Ok(JobSpec { actor, origin, source: Some(Box::new(source)), ..job })

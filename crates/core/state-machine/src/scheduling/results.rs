@@ -12,11 +12,22 @@ use crate::jobs::{RegisteredJob, Schedule, Succession};
 use crate::run::Run;
 use crate::state::State;
 
+/// Lets graphs and schedules follow up on what has ended. Each may give the other more to do.
+pub(crate) fn settle_all(state: &mut State, context: &mut Context) {
+    loop {
+        crate::graph::settle(state, context);
+        settle(state, context);
+        if context.unsettled.is_empty() {
+            return;
+        }
+    }
+}
+
 /// Tells the schedules about the runs that have ended since the last call, and raises their alerts.
 ///
 /// This follows each command, and is not part of the end of a run: a schedule may end a run itself,
 /// in the middle of its own change.
-pub(crate) fn settle(state: &mut State, context: &mut Context) {
+fn settle(state: &mut State, context: &mut Context) {
     while let Some(event) = context.events.get(context.settled) {
         context.settled += 1;
         let Event::RunEnded { run, last, .. } = event else { continue };

@@ -306,6 +306,7 @@ impl StateBuilder {
             SnapshotTimer { of_run: true, .. } => TaskTimer::Run,
             SnapshotTimer { of_begin: true, .. } => TaskTimer::Begin,
             SnapshotTimer { of_approval: true, .. } => TaskTimer::Approval,
+            SnapshotTimer { of_absence: true, .. } => TaskTimer::Absence,
             SnapshotTimer { total: true, .. } => TaskTimer::Total,
             _ => TaskTimer::Pending,
         };

@@ -253,7 +253,8 @@ fn task<'a>(
             summary: failure.summary.clone(),
         }),
         max_failed_exceeded: of.max_failed_exceeded,
-        carried_over_failed: of.carried_over_failed,
+        carried_over_failed: of.uncounted_failed,
+        absence_ms: of.absence_ms,
         unsuccessful,
         blocked: proto::ranges(&of.blocked),
         ready_ms: of.ready_ms,
@@ -317,7 +318,9 @@ fn overdue(state: &State) -> impl Iterator<Item = Kind> + '_ {
         let (of_approval, of_begin) =
             (*purpose == TaskTimer::Approval, *purpose == TaskTimer::Begin);
         let (at_ms, run, task) = (*at_ms, run.0, *task);
-        let timer = SnapshotTimer { at_ms, run, task, total, of_run, of_approval, of_begin };
+        let of_absence = *purpose == TaskTimer::Absence;
+        let timer =
+            SnapshotTimer { at_ms, run, task, total, of_run, of_approval, of_begin, of_absence };
         (*purpose != TaskTimer::Retry).then_some(Kind::Timer(timer))
     })
 }

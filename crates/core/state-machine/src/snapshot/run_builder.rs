@@ -79,7 +79,7 @@ impl RunBuilder {
         if item.carried_over_failed > task.failed_count() {
             return Err("more failures were carried over than there are".to_owned());
         }
-        task.carried_over_failed = item.carried_over_failed;
+        (task.uncounted_failed, task.absence_ms) = (item.carried_over_failed, item.absence_ms);
         Ok(())
     }
 

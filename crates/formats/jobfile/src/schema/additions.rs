@@ -150,6 +150,9 @@ fn job(types: &mut Value) {
 }
 
 fn task(task: &mut Value) {
+    let each_node = json!({ "anyOf": [{ "type": "boolean" }, reference("EachNode")] });
+    task["each_node"] =
+        described(each_node, "Runs it once on each node that may run it: `true`, or how.");
     task["cwd"] = json!({
         "type": ["string", "null"],
         "description": "The working directory, absolute or relative to the default one; `null` for `/`. In a job with `files` or `artifacts`, the default and `null` are the directory of the attempt.",

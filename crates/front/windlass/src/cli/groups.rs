@@ -37,7 +37,8 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     ),
     (
         "Many at once",
-        "array matrix each-line each-row separator each-item fields null replace parallel max-failed",
+        "array matrix each-line each-row separator each-item fields null replace each-node absent-wait allow-absent \
+         parallel max-failed",
     ),
     (
         "Variables and files",
@@ -54,7 +55,7 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     (
         "Timeouts and retries",
         "timeout grace warn warn-to pending-timeout start-timeout total-timeout retries retry-backoff \
-         retry-on no-retry-on success-codes on-lost losses-max at-most-once",
+         retry-on no-retry-on poll success-codes on-lost losses-max at-most-once",
     ),
     (
         "Schedules and alerts",

@@ -213,6 +213,8 @@ pub(crate) fn prefix(chunk: &OutputChunk) -> String {
     match (chunk.many, chunk.task_name.as_str()) {
         (false, _) => String::new(),
         (true, task) if chunk.without_index => format!("[{task}] "),
+        (true, "" | "main") if !chunk.node.is_empty() => format!("[{}] ", chunk.node),
+        (true, task) if !chunk.node.is_empty() => format!("[{task} {}] ", chunk.node),
         (true, "" | "main") => format!("[{}] ", chunk.index),
         (true, task) => format!("[{task} {}] ", chunk.index),
     }

@@ -27,7 +27,6 @@ const CHUNKS_MAX: usize = 64;
 pub struct Logs {
     chunks: mpsc::Receiver<Result<(Chunk, BufferPermit), Refused>>,
     spec: Arc<JobSpec>,
-    is_graph: bool,
     many: bool,
     merged: bool,
 }
@@ -49,11 +48,17 @@ impl Logs {
         self.spec.tasks.get(task as usize).map_or("", |task| &task.name)
     }
 
-    /// Whether lines of a task are marked with its name alone. Programs rely on the index in jobs that
-    /// are not graphs.
+    /// Whether lines of a task are marked with its name alone.
     pub fn omits_index(&self, task: TaskPosition) -> bool {
         let is_single = |task: &TaskSpec| task.array.is_none() && task.graph.each.is_none();
-        self.is_graph && self.spec.tasks.get(task as usize).is_some_and(is_single)
+        self.spec.tasks.get(task as usize).is_some_and(is_single)
+    }
+
+    /// The node of an element, if its task runs on each.
+    pub fn node_of(&self, element: model::Element) -> &str {
+        let task = self.spec.tasks.get(element.task as usize);
+        task.and_then(|task| task.node_of(task.indices().ordinal(element.index)?))
+            .unwrap_or_default()
     }
 
     /// Whether the run has several elements, so that lines need a prefix.
@@ -84,7 +89,7 @@ pub fn start(context: ReaderContext, resolved: Resolved, options: LogsRequest) -
             let _ = sender.send(Err(refused)).await; // The client may have disconnected.
         }
     });
-    Logs { chunks, is_graph: spec.is_graph(), spec, many: elements > 1, merged }
+    Logs { chunks, spec, many: elements > 1, merged }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 mod answer;
 mod blocked;
 mod context;
+mod each_node;
 mod ended;
 mod holders;
 mod locks;

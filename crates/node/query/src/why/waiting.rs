@@ -44,7 +44,8 @@ pub(super) fn groups(
     if !delayed.is_empty() {
         answers.push(backoff(context, task_run, task, &delayed));
     }
-    let queued = overlap(&task_run.queued, ordinals);
+    let mut queued = overlap(&task_run.queued, ordinals);
+    super::each_node::take_absent(context, run, task, &mut queued, answers);
     if queued.is_empty() {
         return;
     }
@@ -119,7 +120,10 @@ fn obstacles(
     // The first in line may need more than the others, after `on_oom`.
     let resources =
         spec.resources_at(of.queued.first().map_or(0, |first| of.raised_memory_bytes(first)));
-    let spec = model::TaskSpec { resources, ..spec.clone() };
+    let mut spec = model::TaskSpec { resources, ..spec.clone() };
+    if spec.each_node.is_some() {
+        spec.nodes.names = super::each_node::present(context, whole, task);
+    }
     let (obstacles, pools) = (context.obstacles(&spec), context.suitable_pools(&spec));
     if context.view.state.nodes().is_empty() && pools.is_empty() {
         let text = "there is no node that could run it";
@@ -241,6 +245,13 @@ fn backoff(context: &Context<'_>, of: &TaskRun, task: TaskPosition, delayed: &Ra
             wait(last_ms),
         ),
     };
+    if context.spec(task).poll_ms > 0 && first.losses < first.attempts {
+        text = format!(
+            "it waits for its command to succeed: it has looked {}, last on node {node}, and looks again in {}",
+            count_of(first.attempts.into(), "time"),
+            wait(first.due_ms),
+        );
+    }
     if let Some(why) = why_not_started(context, task, delayed) {
         text.push_str(&format!("; {why}"));
     }

@@ -38,7 +38,12 @@ fn problems(task: &TaskSpec, has_params: bool) -> impl Iterator<Item = (&'static
         let blank = task.sweep.name_in(file).map(|name| format!("{{{name}}}")).or(replace.cloned())?;
         Some((field, format!("`{blank}` is only replaced in arguments and variables; `%a` gives each element a file of its own")))
     });
-    of_files.chain(value_in_script(task, has_params).map(|problem| ("command", problem)))
+    let has_list = task.each_node.is_some() && !task.lacks_nodes();
+    let of_nodes = has_list
+        .then(|| ("each_node", "cannot be used with `each`; `nodes` chooses the nodes".to_owned()));
+    of_files
+        .chain(of_nodes)
+        .chain(value_in_script(task, has_params).map(|problem| ("command", problem)))
 }
 
 fn value_in_script(task: &TaskSpec, has_params: bool) -> Option<String> {

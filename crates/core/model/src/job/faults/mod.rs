@@ -8,6 +8,7 @@ mod graph;
 mod if_new;
 mod process;
 mod prologue;
+mod repeats;
 mod sharing;
 mod sweep;
 mod terminal;
@@ -78,6 +79,8 @@ impl JobSpec {
             faults.terminal(task, self.tasks.len());
             faults.checkpoint(task, &self.run_as);
             faults.sharing(task, self.graph.parallel_max);
+            faults.each_node(task, self);
+            faults.poll(task);
             for fault in &mut faults.0[known..] {
                 fault.field = format!("{}.{}", super::task_field(at, main), fault.field);
             }

@@ -82,6 +82,7 @@ impl Offsets {
             offset: self.advance(&chunk),
             data: chunk.data,
             many: logs.is_many(),
+            node: logs.node_of(element).to_owned(),
             without_index: logs.omits_index(element.task),
         }
     }

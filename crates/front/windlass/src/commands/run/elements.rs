@@ -69,6 +69,11 @@ fn matrix(text: &str) -> Result<(String, Vec<String>), String> {
 }
 
 impl ElementArgs {
+    /// How many elements may run at once; 0 for all.
+    pub(super) fn parallel(&self) -> u32 {
+        self.parallel.unwrap_or(0)
+    }
+
     /// The list that has to be uploaded.
     pub(super) fn list(&self) -> Option<Source<'_>> {
         let kind = if self.null { ItemsKind::NulSeparated } else { ItemsKind::Lines };

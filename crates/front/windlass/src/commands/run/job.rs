@@ -17,6 +17,7 @@ use super::limits::LimitArgs;
 use super::nodes::NodeArgs;
 use super::policy::PolicyArgs;
 use super::process::ProcessArgs;
+use super::repeats::RepeatArgs;
 use super::secret::SecretArgs;
 use super::sharing::SharingArgs;
 use super::{flag_names, words};
@@ -85,9 +86,10 @@ pub(super) struct JobArgs {
     #[arg(hide_short_help = true)]
     success_codes: Vec<u8>,
     /// What to do if its node is lost: `requeue` (default), `fail` or `wait`
-    #[arg(long, value_name = "WHAT", default_value = "requeue", hide_default_value = true)]
-    #[arg(hide_possible_values = true, hide_short_help = true)]
-    on_lost: OnLostArg,
+    #[arg(long, value_name = "WHAT", hide_possible_values = true, hide_short_help = true)]
+    on_lost: Option<OnLostArg>,
+    #[command(flatten)]
+    repeats: RepeatArgs,
     /// Never restart an element whose outcome is unknown
     #[arg(long, hide_short_help = true)]
     at_most_once: bool,
@@ -238,10 +240,12 @@ impl JobArgs {
         task.success_codes = self.success_codes.clone();
         task.at_most_once = self.at_most_once;
         task.on_lost = match self.on_lost {
-            OnLostArg::Requeue => OnLost::Requeue,
-            OnLostArg::Fail => OnLost::Fail,
-            OnLostArg::Wait => OnLost::Wait,
+            None | Some(OnLostArg::Requeue) => OnLost::Requeue,
+            Some(OnLostArg::Fail) => OnLost::Fail,
+            Some(OnLostArg::Wait) => OnLost::Wait,
         };
+        self.repeats.fill(&mut task, matches!(self.on_lost, Some(OnLostArg::Requeue)));
+        task.each_node.iter_mut().for_each(|each| each.parallel_max = self.elements.parallel());
         let user = user::name();
         Ok(JobSpec {
             namespace: "default".to_owned(),

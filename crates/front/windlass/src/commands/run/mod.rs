@@ -17,6 +17,7 @@ mod nodes;
 pub(crate) mod policy;
 mod process;
 mod program;
+mod repeats;
 mod rows;
 mod schedule;
 mod secret;

@@ -2,7 +2,7 @@
 
 use model::job::{Conditions, Keep, Retries};
 use model::outcome::signal_name;
-use model::text::{cpus, size};
+use model::text::{cpus, exact_duration_ms, size};
 use model::{
     By, Constraint, JobGraph, JobId, JobSpec, Limits, MaxFailed, NodeSelection, OnOom, Placement,
     ProcessOptions, Rule, Source, TaskSpec, Ulimit, WhenFull,
@@ -47,6 +47,13 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         tell("retries", retries(&task.retries).into_iter().collect());
         tell("timeouts", timeouts(task));
         tell("max failed", task.max_failed.map(max_failed).into_iter().collect());
+        tell("each node", task.each_node.as_deref().map(each_node).unwrap_or_default());
+        tell(
+            "poll",
+            Vec::from_iter(
+                (task.poll_ms > 0).then(|| format!("every {}", exact_duration_ms(task.poll_ms))),
+            ),
+        );
         tell("gang", task.gang.map(gang).unwrap_or_default());
         tell(
             "gives way",
@@ -82,6 +89,11 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         },
     );
     facts
+}
+
+fn each_node(each: &model::EachNode) -> Vec<String> {
+    let end = if each.allow_absent { "is skipped" } else { "fails" };
+    vec![format!("one that is away {end} after {}", exact_duration_ms(each.wait_ms))]
 }
 
 fn gang(model::Gang { size, share_nodes, first_only }: model::Gang) -> Vec<String> {

@@ -106,8 +106,8 @@ fn a_registered_graph_is_started_shown_and_approved_over_rest() {
 }
 
 #[test]
-fn lines_of_independent_tasks_keep_their_index() {
+fn lines_of_independent_tasks_have_no_index() {
     let node = Home::new().up();
     let job = "tasks: [{name: a, script: echo hello}, {name: b, script: exit 0}]";
-    assert_eq!(done(super::run(&node, job)), "[a 0] hello\n");
+    assert_eq!(done(super::run(&node, job)), "[a] hello\n");
 }

@@ -1,0 +1,47 @@
+//! Tasks that run once on each node.
+//!
+//! When its run is made, such a task becomes an array whose items are the names of the nodes.
+
+use super::{OnLost, TaskSpec};
+
+/// How a task runs on each node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EachNode {
+    /// How long elements wait for a node that is away, in milliseconds.
+    pub wait_ms: u64,
+    /// Whether such an element is skipped then, and does not fail the run.
+    pub allow_absent: bool,
+    /// Whether an attempt that is lost is repeated.
+    pub repeat_lost: bool,
+    /// On how many nodes it runs at once; 0 for all.
+    pub parallel_max: u32,
+}
+
+impl Default for EachNode {
+    fn default() -> EachNode {
+        EachNode { wait_ms: 300_000, allow_absent: false, repeat_lost: false, parallel_max: 0 }
+    }
+}
+
+impl TaskSpec {
+    /// The name of the node that this element belongs to, if it runs on each node.
+    pub fn node_of(&self, ordinal: u32) -> Option<&str> {
+        self.each_node.as_ref()?;
+        self.sweep.list.get(ordinal as usize).map(String::as_str)
+    }
+
+    /// Whether it runs on each node, and does not have its nodes yet.
+    pub fn lacks_nodes(&self) -> bool {
+        self.each_node.is_some() && self.sweep.list.is_empty()
+    }
+
+    /// Gives it an element for each of these names.
+    pub fn set_nodes(&mut self, names: Vec<String>) {
+        let Some(each) = self.each_node.as_deref().copied() else { return };
+        self.sweep.list = names;
+        self.array = self.sweep.array(each.parallel_max);
+        if self.on_lost == OnLost::Requeue && !each.repeat_lost {
+            self.on_lost = OnLost::Fail;
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Tasks that run on each node: which nodes those are, and what becomes of elements whose node is away.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::job::Sweep;
+use model::{Actor, Cause, JobSpec, RangeSet, RunId, TaskPosition, TaskSpec, TaskState};
+
+use crate::context::Context;
+use crate::fit::{Demand, Misfit, Room};
+use crate::node::Node;
+use crate::state::State;
+use crate::termination::{self, Termination};
+use crate::{end, timers};
+
+impl State {
+    /// The nodes by their names. Of several with one name, it is one that is not lost.
+    pub fn nodes_by_name(&self) -> BTreeMap<&str, &Node> {
+        let mut nodes = Vec::from_iter(self.nodes.values());
+        nodes.sort_by_key(|node| !node.is_lost);
+        nodes.into_iter().map(|node| (node.name.as_str(), &**node)).collect()
+    }
+
+    /// The names of the nodes that a task would get now. Processors and the machines of pools have to be named.
+    pub fn nodes_for_each(&self, task: &TaskSpec) -> BTreeSet<&str> {
+        let requirements = task.requirements().unwrap_or_default();
+        let is_machine = |node: &Node| {
+            node.labels.get(model::pool::LABEL).is_some_and(|pool| self.pools.get(pool).is_some())
+        };
+        let takes_part = |node: &&Arc<Node>| {
+            node.accepts(&requirements).is_ok()
+                && (!task.nodes.names.is_empty() || !node.has_driver() && !is_machine(node))
+        };
+        self.nodes.values().filter(takes_part).map(|node| node.name.as_str()).collect()
+    }
+}
+
+/// Why an element cannot run on its node, however long it waits for room; it continues "node NAME".
+pub fn absence(job: &JobSpec, task: &TaskSpec, node: Option<&Node>) -> Option<&'static str> {
+    let Some(node) = node else { return Some("is no longer in the cluster") };
+    let requirements = task.requirements();
+    match Room::empty(node).fit(&Demand::new(job, task, requirements.as_deref()), 1) {
+        _ if node.is_lost => Some("is away"),
+        _ if node.drain.is_some() => Some("is drained"),
+        Ok(_) => None,
+        Err(Misfit::Constraint(_)) => Some("no longer meets the constraints"),
+        Err(Misfit::TooSmall | Misfit::TooSmallForHeadroom | Misfit::TooFew(_)) => {
+            Some("is too small for it")
+        }
+        Err(_) => Some("cannot run such a task"),
+    }
+}
+
+/// Gives the tasks of a new run their nodes.
+pub(crate) fn fill(state: &State, job: &mut JobSpec) -> Result<(), String> {
+    for task in job.tasks.iter_mut().filter(|task| task.lacks_nodes()) {
+        let names = state.nodes_for_each(task);
+        match names.len() {
+            0 => return Err(format!("`{}` runs on each node, and no node matches", task.name)),
+            ..=Sweep::VALUES_MAX => task.set_nodes(names.into_iter().map(str::to_owned).collect()),
+            _ => return Err(format!("`{}` would run on more than 10,000 nodes", task.name)),
+        }
+    }
+    Ok(())
+}
+
+/// The wait of a task is over. Elements that go on are looked at again after as long.
+pub(crate) fn wait_is_over(
+    state: &mut State,
+    context: &mut Context,
+    id: RunId,
+    task: TaskPosition,
+) {
+    let Some(run) = state.run_mut(id) else { return };
+    let Some(each) = run.spec.tasks[task as usize].each_node.as_deref().copied() else { return };
+    if !run.tasks[task as usize].has_ended() {
+        run.tasks[task as usize].absence_ms = context.now_ms.saturating_add(each.wait_ms);
+        let timer = timers::absence(id, task, run);
+        timer.into_iter().for_each(|timer| state.timers.set(timer));
+        let when = format!("after a wait of {}", model::text::exact_duration_ms(each.wait_ms));
+        end_absent(state, context, (id, task), &when);
+        end::remove_run_if_ended(state, context, id);
+    }
+}
+
+/// Ends the elements of a run that waits for nothing but nodes that are away, since its next tick has come.
+pub(crate) fn make_way(state: &mut State, context: &mut Context, id: RunId) {
+    let Some(run) =
+        state.run(id).filter(|run| run.spec.tasks.iter().any(|task| task.each_node.is_some()))
+    else {
+        return;
+    };
+    let tasks = 0..run.tasks.len() as TaskPosition;
+    let only_waits = |task| {
+        let of = &run.tasks[task as usize];
+        of.live.is_empty() && of.waiting() == absent(state, id, task).len() as u64
+    };
+    if tasks.clone().all(only_waits) {
+        tasks.for_each(|task| end_absent(state, context, (id, task), "when the next tick comes"));
+        end::remove_run_if_ended(state, context, id);
+    }
+}
+
+/// The queued elements that cannot run on their nodes, each with the reason.
+fn absent(state: &State, id: RunId, task: TaskPosition) -> Vec<(u32, String)> {
+    let Some(run) = state.run(id).filter(|run| run.held.is_none()) else { return Vec::new() };
+    let spec = &run.spec.tasks[task as usize];
+    let Some(nodes) = spec.each_node.as_ref().map(|_| state.nodes_by_name()) else {
+        return Vec::new();
+    };
+    let reason = |ordinal| {
+        let name = spec.node_of(ordinal)?;
+        Some((
+            ordinal,
+            format!("node {name} {}", absence(&run.spec, spec, nodes.get(name).copied())?),
+        ))
+    };
+    run.tasks[task as usize].queued.iter().filter_map(reason).collect()
+}
+
+fn end_absent(
+    state: &mut State,
+    context: &mut Context,
+    (run, task): (RunId, TaskPosition),
+    when: &str,
+) {
+    for (ordinal, why) in absent(state, run, task) {
+        let Some(of) = state.run_mut(run) else { return };
+        let is_allowed =
+            of.spec.tasks[task as usize].each_node.as_ref().is_some_and(|each| each.allow_absent);
+        let (end, why) = (
+            if is_allowed { TaskState::Skipped } else { TaskState::Dead },
+            format!("{why} {when}"),
+        );
+        of.tasks[task as usize].uncounted_failed += u64::from(!is_allowed);
+        let termination = Termination {
+            run,
+            task,
+            wanted: &RangeSet::from_iter([ordinal]),
+            state: end,
+            stop: None,
+            because: &Arc::new(Cause::new(Actor::Timeout, &why)),
+            failure: (125, &format!("{end}: {why}")),
+        };
+        termination::terminate_elements(state, context, &termination);
+    }
+}

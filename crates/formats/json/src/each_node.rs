@@ -1,0 +1,42 @@
+//! Tasks that run on each node.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// How a task runs on each node. Its `max_parallel` says on how many at once.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct EachNode {
+    /// How long elements wait for a node that is away or drained.
+    pub wait_ms: u64,
+    /// Whether such an element is skipped then. Otherwise the run fails.
+    pub allow_absent: bool,
+    /// Whether an attempt that is lost with its node is repeated. Otherwise `on_lost: requeue` counts as `fail`.
+    pub repeat_lost: bool,
+}
+
+impl Default for EachNode {
+    fn default() -> EachNode {
+        (&model::EachNode::default()).into()
+    }
+}
+
+impl From<&model::EachNode> for EachNode {
+    fn from(
+        &model::EachNode { wait_ms, allow_absent, repeat_lost, .. }: &model::EachNode,
+    ) -> EachNode {
+        EachNode { wait_ms, allow_absent, repeat_lost }
+    }
+}
+
+impl EachNode {
+    pub(crate) fn into_spec(self, parallel_max: Option<u32>) -> Box<model::EachNode> {
+        let EachNode { wait_ms, allow_absent, repeat_lost } = self;
+        Box::new(model::EachNode {
+            wait_ms,
+            allow_absent,
+            repeat_lost,
+            parallel_max: parallel_max.unwrap_or(0),
+        })
+    }
+}

@@ -1,0 +1,34 @@
+//! Flags of `run` for a command that runs on each node, or until it succeeds.
+
+use model::{EachNode, TaskSpec, text};
+
+#[derive(clap::Args, Debug)]
+pub(super) struct RepeatArgs {
+    /// Run once on each node
+    ///
+    /// `--constraint` and `--on` choose the nodes, `--parallel` says on how many at once, and `--max-failed` when the rest is left out. See `windlass help servers`.
+    #[arg(long, conflicts_with_all = ["array", "matrix", "list", "gang"])]
+    each_node: bool,
+    /// Wait this long for a node that is away or drained (default: 5m)
+    #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, requires = "each_node", hide_short_help = true)]
+    absent_wait: Option<u64>,
+    /// Skip such a node after that; otherwise the run fails
+    #[arg(long, requires = "each_node", hide_short_help = true)]
+    allow_absent: bool,
+    /// Repeat the command after TIME until it succeeds
+    ///
+    /// `--total-timeout` says for how long. It holds no room in between, and its attempts are no failures.
+    #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, hide_short_help = true)]
+    poll: Option<u64>,
+}
+
+impl RepeatArgs {
+    pub(super) fn fill(&self, task: &mut TaskSpec, repeat_lost: bool) {
+        let (usual, allow_absent) = (EachNode::default(), self.allow_absent);
+        let wait_ms = self.absent_wait.unwrap_or(usual.wait_ms);
+        task.each_node = self
+            .each_node
+            .then(|| Box::new(EachNode { wait_ms, allow_absent, repeat_lost, ..usual }));
+        task.poll_ms = self.poll.map_or(0, |ms| ms.max(1));
+    }
+}

@@ -1,0 +1,49 @@
+//! Explains the elements of a task that runs on each node, if their nodes are away.
+
+use model::{RangeSet, TaskPosition, TaskState};
+use state_machine::Run;
+use state_machine::each_node::absence;
+
+use super::answer::{Reason, ReasonCode, Why};
+use super::context::Context;
+
+/// More elements than this are left to the general reasons.
+const GROUPS_MAX: usize = 100;
+
+/// Moves those elements from `queued` to groups of their own.
+pub(super) fn take_absent(
+    context: &Context<'_>,
+    run: &Run,
+    task: TaskPosition,
+    queued: &mut RangeSet,
+    answers: &mut Vec<Why>,
+) {
+    let (spec, of) = (context.spec(task), &run.tasks[task as usize]);
+    let Some(each) = &spec.each_node else { return };
+    let nodes = context.view.state.nodes_by_name();
+    let absent = |ordinal| {
+        let name = spec.node_of(ordinal)?;
+        Some((ordinal, name, absence(&run.spec, spec, nodes.get(name).copied())?))
+    };
+    for (ordinal, name, why) in Vec::from_iter(queued.iter().filter_map(absent).take(GROUPS_MAX)) {
+        queued.remove(ordinal);
+        let end = if each.allow_absent { "is skipped" } else { "fails" };
+        let change =
+            format!("the node can take it; otherwise the element {end} when its wait is over");
+        let mut reason =
+            Reason::new(ReasonCode::NodeNotReady, format!("its node {name} {why}"), change);
+        reason.until_ms =
+            of.absence_ms.max(run.ready_ms(task).unwrap_or(0).saturating_add(each.wait_ms));
+        let mut group = context.group(task, &RangeSet::from_iter([ordinal]), TaskState::Queued);
+        group.reasons.push(reason);
+        answers.push(group);
+    }
+}
+
+/// The nodes of the other queued elements.
+pub(super) fn present(context: &Context<'_>, run: &Run, task: TaskPosition) -> Vec<String> {
+    let (spec, nodes) = (context.spec(task), context.view.state.nodes_by_name());
+    let names = run.tasks[task as usize].queued.iter().filter_map(|ordinal| spec.node_of(ordinal));
+    let is_there = |name: &&str| absence(&run.spec, spec, nodes.get(name).copied()).is_none();
+    names.filter(is_there).take(GROUPS_MAX).map(str::to_owned).collect()
+}
