@@ -17,7 +17,7 @@ const REDACTED: &[&str] = &[
 ];
 
 /// All files but those of the protocols between nodes and of `srun`.
-const FILES: [&str; 25] = [
+const FILES: [&str; 26] = [
     "windlass/job/v1/job.proto",
     "windlass/job/v1/definition.proto",
     "windlass/job/v1/pool.proto",
@@ -30,6 +30,7 @@ const FILES: [&str; 25] = [
     "windlass/record/v1/sharing.proto",
     "windlass/record/v1/snapshot.proto",
     "windlass/record/v1/source.proto",
+    "windlass/record/v1/triggers.proto",
     "windlass/session/v1/session.proto",
     "windlass/supervisor/v1/supervisor.proto",
     "windlass/v1/windlass.proto",
@@ -67,6 +68,14 @@ const AS_JSON: [(&str, &str); 17] = [
     ("WhoAmIResponse", "WhoAmI"),
 ];
 
+/// The messages with a job that stays encoded, and its field.
+const ENCODED_JOBS: [(&str, &str); 4] = [
+    ("SubmitRequest", "job"),
+    ("RerunRequest", "job"),
+    ("TouchedRun", "job"),
+    ("JobToRegister", "definition"),
+];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(FILES, ["proto"])?;
@@ -77,13 +86,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let with_peers =
         FILES.into_iter().chain(["windlass/peer/v1/peer.proto", "windlass/step/v1/step.proto"]);
     let mut descriptors = protox::compile(with_peers, ["proto"])?;
-    let jobs = [
-        ("SubmitRequest", "job"),
-        ("RerunRequest", "job"),
-        ("TouchedRun", "job"),
-        ("JobToRegister", "definition"),
-    ];
-    for (message, field) in jobs {
+    for (message, field) in ENCODED_JOBS {
         leave_encoded(&mut descriptors, message, field).ok_or("a message lacks its job")?;
     }
     let mut config = tonic_prost_build::Config::new();
@@ -109,6 +112,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".windlass.record.v1.SnapshotItem.kind.alerts")
         .boxed(".windlass.record.v1.Command.kind.set_quota")
         .boxed(".windlass.record.v1.SnapshotItem.kind.sharing")
+        .boxed(".windlass.record.v1.Command.kind.change_triggers")
+        .boxed(".windlass.record.v1.SnapshotItem.kind.triggers")
         .boxed(".windlass.record.v1.Command.kind.change_access")
         .boxed(".windlass.record.v1.SnapshotItem.kind.access")
         .boxed(".windlass.job.v1.Job.narrowing")

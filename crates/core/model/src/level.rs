@@ -135,5 +135,7 @@ levels! {
         SWEEPS_WITH_ANY_NAMES,
         /// Tasks with a terminal.
         TERMINALS,
+        /// Webhooks and watches that start runs.
+        TRIGGERS,
     }
 }

@@ -108,6 +108,8 @@ pub enum Answer {
     TickDecided(Box<TickRecord>),
     /// The requested tick waits for the end of another run.
     TickWaits,
+    /// What has become of a delivery to a webhook.
+    Delivered(Box<proto::job::TriggerEvent>),
     /// The backfill was added, or canceled.
     Backfilled {
         /// How many ticks were dropped.

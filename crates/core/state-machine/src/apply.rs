@@ -142,6 +142,7 @@ impl State {
             Some(Kind::PauseSchedule(pause)) => command::schedule::pause(self, context, pause),
             Some(Kind::RunSchedule(run)) => command::schedule::run(self, context, run),
             Some(Kind::BackfillSchedule(fill)) => command::schedule::backfill(self, context, fill),
+            Some(Kind::ChangeTriggers(change)) => crate::triggers::apply(self, context, change),
             Some(Kind::EndWebhook(end)) => Ok(command::webhook::end(self, context, end)),
             Some(Kind::FailWebhook(fail)) => Ok(command::webhook::fail(self, context, fail)),
             Some(Kind::SetReceiver(set)) => alert::set_receiver(self, context, set),
@@ -190,6 +191,7 @@ fn level_of(kind: &Kind) -> u32 {
             level::MAX_TIME
         }
         Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
+        Kind::ChangeTriggers(_) => level::TRIGGERS,
         Kind::SetTimeout(_) => level::SET_TIMEOUT,
         Kind::RotateToken(_) | Kind::ChangeAccess(_) => level::NARROWING,
         Kind::CreateToken(create)

@@ -94,6 +94,12 @@ model::named_enum! {
         RemoveSecret = "remove-secret",
         /// The size of a lock was set.
         SetLock = "set-lock",
+        /// The webhook and the watch of a job were paused.
+        PauseTriggers = "pause-triggers",
+        /// They were resumed.
+        ResumeTriggers = "resume-triggers",
+        /// A watch was told to forget the keys that it no longer prints.
+        ForgetKeys = "forget-keys",
         /// A pool was added, or has got other settings.
         AddPool = "add-pool",
         /// A pool was removed.

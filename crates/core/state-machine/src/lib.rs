@@ -47,6 +47,7 @@ pub mod state;
 mod termination;
 pub mod timers;
 pub mod token;
+pub mod triggers;
 mod withdrawal;
 
 pub use answer::{Answer, AppliedJob, Refusal};

@@ -28,6 +28,7 @@ mod schedules;
 mod script;
 mod shell_code;
 mod tasks;
+mod triggers;
 mod unknown_key;
 mod yaml;
 mod zone;

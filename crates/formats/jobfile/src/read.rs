@@ -20,7 +20,7 @@ use crate::faults::{Faults, Noted};
 use crate::locate::{Place, find};
 use crate::options::Options;
 use crate::tasks::Tasks;
-use crate::{convert, params, schedules};
+use crate::{convert, params, schedules, triggers};
 
 const LIMITS: Limits = Limits { bytes_max: JOB_BYTES_MAX, values_max: PART_VALUES_MAX };
 
@@ -155,12 +155,21 @@ fn draft(
     let definition = || {
         let params = params::read(&job.remove("params").unwrap_or_default());
         let (schedules, alerts) = schedules::read(&mut job, &mut faults);
+        let (webhook, watch) =
+            (triggers::take_webhook(&mut job), triggers::take_watch(&mut job, &mut faults));
         let has_references = !params.is_empty() || !schedules.is_empty();
         let job = tasks.into_job(job, has_references, &mut faults, &mut unplaced)?;
         if options.needs_name && job.name.is_empty() {
             faults.add("name", "is missing; a job needs one to be registered");
         }
-        Some(JobDefinition { job: model::JobSpec { alerts, ..job }, params, schedules })
+        Some(JobDefinition {
+            source: String::new(),
+            job: model::JobSpec { alerts, ..job },
+            params,
+            schedules,
+            webhook,
+            watch,
+        })
     };
     let definition = definition();
     Draft { definition, noted: faults.into_noted(), unplaced }

@@ -31,7 +31,9 @@ pub(crate) fn read(
     {
         faults.add_at_key(key, "is for schedules, and the job has no `schedule`", None);
     }
-    let covers_all = schedules.is_empty() || on["runs"] == "all";
+    let covers_all = schedules.is_empty()
+        || on["runs"] == "all"
+        || on["runs"].is_null() && crate::triggers::are_in(job);
     let is_of_runs = |alert: &Alert| covers_all && AlertKind::OF_RUNS.contains(&alert.on);
     let (of_runs, of_ticks): (Vec<_>, _) =
         alerts::read("", &on, &[], faults).into_iter().partition(is_of_runs);

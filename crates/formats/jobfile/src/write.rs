@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use similar::{Algorithm, TextDiff};
 
 use crate::schema::{self, alternatives};
-use crate::{alerts, params, schedules, spelling, tasks, yaml};
+use crate::{alerts, params, schedules, spelling, tasks, triggers, yaml};
 
 /// A job file with short spellings and without defaults. Who submitted or owns the job is left
 /// out, and the values of secrets are `null`.
@@ -23,6 +23,8 @@ pub fn to_value(definition: &JobDefinition) -> Value {
     let mut job = json!(job);
     job["params"] = params::write(&definition.params);
     job["schedule"] = schedules::write(&definition.schedules);
+    definition.webhook.iter().for_each(|webhook| job["webhook"] = triggers::write_webhook(webhook));
+    definition.watch.iter().for_each(|watch| job["watch"] = triggers::write_watch(watch));
     if !definition.job.alerts.is_empty() {
         job["on"] = alerts::write(&definition.job.alerts);
         job["on"]["runs"] = (!definition.schedules.is_empty()).then_some("all").into();

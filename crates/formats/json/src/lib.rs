@@ -67,6 +67,7 @@ mod task;
 mod tests;
 mod token;
 mod tree;
+mod trigger;
 mod value;
 mod verify;
 mod why;
@@ -156,6 +157,7 @@ pub use summary::{
 pub use task::Task;
 pub use token::{CreateToken, CreatedToken, Revoke, RevokedToken, RotateToken, Token, Tokens};
 pub use tree::ParseError;
+pub use trigger::{Trigger, TriggerEvent, Triggers};
 pub use value::ParamValue;
 pub use verify::{Verified, VerifiedNode};
 pub use why::{Expected, Holder, Reason, Why, Whys};

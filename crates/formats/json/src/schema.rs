@@ -9,7 +9,7 @@ use crate::{
     CreatedToken, Ends, Event, HeldRuns, History, Import, JobDetail, JoinToken, Ledger, Line, Lock,
     Locks, Node, NodeDetail, Nodes, PrioritySet, Purged, RegisteredJob, RegisteredJobs,
     ReleasedRuns, Removed, RequestedTick, Resumed, RunPage, RunStatus, SchedulePreview, Schedules,
-    Secret, Secrets, Settings, Submitted, Tokens, Versions, Whys,
+    Secret, Secrets, Settings, Submitted, Tokens, Trigger, Triggers, Versions, Whys,
 };
 
 /// The prefix of references to types in OpenAPI, and in a self-contained schema.
@@ -127,6 +127,11 @@ fn of_jobs() -> Vec<CommandSchema> {
         one("alert rm", schema::<crate::AlertSettings>("alert rm")),
         one("alert mail-server", schema::<crate::AlertSettings>("alert mail-server")),
         one("artifact ls", schema::<crate::Artifacts>("artifact ls")),
+        one("trigger ls", schema::<Triggers>("trigger ls")),
+        one("trigger history", schema::<Trigger>("trigger history")),
+        one("trigger pause", schema::<Trigger>("trigger pause")),
+        one("trigger resume", schema::<Trigger>("trigger resume")),
+        one("trigger forget", schema::<Trigger>("trigger forget")),
         one("lock ls", schema::<Locks>("lock ls")),
         one("lock set", schema::<Lock>("lock set")),
         one("schedule backfill", schema::<Backfilled>("schedule backfill")),

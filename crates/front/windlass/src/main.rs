@@ -33,7 +33,7 @@ use commands::{
     events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
     move_elements, node, plan, pool, port_forward, priority, ps, purge, quota, release, requeue,
     rerun, results, rsh, run, schedule, secret, share, signal, simulate, status, tasks, timeout,
-    token, top, ui, up, usage, version, wait, whoami, why,
+    token, top, trigger, ui, up, usage, version, wait, whoami, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -135,6 +135,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Secret(args) => client(secret::execute(args, target)),
         Command::Results(args) => client(results::execute(args, target)),
         Command::Alert(args) => client(alert::execute(args, target)),
+        Command::Trigger(args) => client(trigger::execute(args, target)),
         Command::Lock(args) => client(lock::execute(args, target)),
         Command::Share(args) => client(share::execute(args, target)),
         Command::Quota(args) => client(quota::execute(args, target)),

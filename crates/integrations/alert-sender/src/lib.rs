@@ -16,7 +16,7 @@ use std::time::Duration;
 use http::{HeaderName, StatusCode};
 
 pub use message::Message;
-pub use signature::is_standard_secret;
+pub use signature::{is_standard_secret, standard_key};
 
 /// How long a request may take, from looking up the host to the status of the response.
 const TIMEOUT: Duration = Duration::from_secs(15);

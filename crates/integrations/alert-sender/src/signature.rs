@@ -21,7 +21,8 @@ pub fn is_standard_secret(secret: &str) -> bool {
     standard_key(secret).is_some_and(|key| !key.is_empty())
 }
 
-fn standard_key(secret: &str) -> Option<Vec<u8>> {
+/// The key in a secret of the form that Standard Webhooks describes.
+pub fn standard_key(secret: &str) -> Option<Vec<u8>> {
     STANDARD.decode(secret.strip_prefix("whsec_")?).ok()
 }
 

@@ -233,6 +233,7 @@ fn is_idempotent(command: &Kind) -> bool {
         Kind::SubmitJob(submit) => !submit.idempotency_key.is_empty(),
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
         Kind::DrainNode(_) | Kind::ResumeNode(_) | Kind::AddProcessor(_) => true,
+        Kind::ChangeTriggers(_) => true,
         Kind::Approve(_) | Kind::StageTasks(_) | Kind::ChangeAccess(_) => true,
         Kind::SetPool(_) | Kind::SetShares(_) | Kind::SetQuota(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) | Kind::SetTimeout(_) => true,
@@ -264,6 +265,7 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::OwnerIsPerson { .. }
         | Refusal::Pool { .. }
         | Refusal::Quota(_)
+        | Refusal::CannotStart(_)
         | Refusal::OtherVersion { .. }
         | Refusal::AuthorRevoked { .. }
         | Refusal::NotAwaitingApproval { .. }

@@ -44,6 +44,7 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
             Sent::JobsApplied(JobsApplied { jobs: jobs.iter().map(job).collect() })
         }
         Answer::TickDecided(ref record) => Sent::TickDecided((&**record).into()),
+        Answer::Delivered(ref event) => Sent::Delivered((**event).clone()),
         Answer::TickWaits => simple(Simple::TickWaits),
         Answer::Backfilled { dropped } => Sent::Backfilled(dropped),
         Answer::Done => simple(Simple::Done),
@@ -92,6 +93,7 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
             Answer::JobsApplied(jobs.into_iter().map(job).collect())
         }
         Sent::TickDecided(record) => Answer::TickDecided(Box::new(record.try_into().ok()?)),
+        Sent::Delivered(event) => Answer::Delivered(Box::new(event)),
         Sent::Backfilled(dropped) => Answer::Backfilled { dropped },
         Sent::Simple(simple) => match Simple::try_from(simple).ok()? {
             Simple::TokenRevoked => Answer::TokenRevoked,

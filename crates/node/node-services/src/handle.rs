@@ -41,6 +41,7 @@ use crate::sharing::Sharing;
 use crate::snapshots::Snapshots;
 use crate::submit::{Admission, Submissions};
 use crate::tokens::Tokens;
+use crate::triggers::Triggers;
 use crate::uploads::Uploads;
 
 /// How long shutdown waits for its audit entry to be committed.
@@ -159,6 +160,15 @@ impl Handle {
             node,
             secrets: &self.parts.stores.secrets,
             provider: &self.parts.provider,
+        }
+    }
+
+    /// Takes deliveries to webhooks, and lists and pauses triggers.
+    pub fn triggers(&self) -> Triggers<'_> {
+        Triggers {
+            state: &self.state,
+            committer: &self.committer,
+            secrets: &self.parts.stores.secrets,
         }
     }
 

@@ -41,6 +41,7 @@ pub mod submit;
 mod tasks_to_run;
 pub mod token_uses;
 pub mod tokens;
+pub mod triggers;
 pub mod uploads;
 mod worker_handle;
 

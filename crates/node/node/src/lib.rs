@@ -19,6 +19,7 @@ mod publish;
 pub mod recovery;
 mod start;
 mod upkeep;
+mod watches;
 
 #[cfg(feature = "noop-workers")]
 pub use config::NoopWorkers;

@@ -289,6 +289,7 @@ impl Outline for JobDefinition {
             job: job(&self.job, sight),
             params: if sight == Sight::Use { self.params } else { Vec::new() },
             schedules: self.schedules.into_iter().map(schedule).collect(),
+            ..JobDefinition::default()
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use history::{History, Lookup, RunFilter, RunHead};
+use model::definition::LOOK_LABEL;
 use model::selector::{RunSelector, TaskSelector};
 use model::{JobSpec, Missing, RangeSet, Refused, RunId, Selector, TaskPosition};
 
@@ -198,15 +199,26 @@ fn find_run(view: &View, history: &History, selector: &Selector) -> Result<RunId
 /// purge deletes runs.
 fn last_run(view: &View, history: &History) -> Result<RunId, Refused> {
     let last = view.state.last_run();
-    if view.state.run(last).is_some() || !matches!(history.head(last), Lookup::NotFound) {
+    // The looks of watches come and go.
+    let has_looks = !view.state.triggers().is_empty();
+    if !has_looks
+        && (view.state.run(last).is_some() || !matches!(history.head(last), Lookup::NotFound))
+    {
         return Ok(last);
     }
     if history.is_copy_pending() {
         return Err(copy_pending_error());
     }
-    let live = view.state.runs().ids().next_back();
-    let ended = history.list(&RunFilter::default(), RunId(u64::MAX), 1);
-    let ended = ended.heads.first().map(|head| head.run);
+    let is_look = |labels: &[(String, String)]| labels.iter().any(|(key, _)| key == LOOK_LABEL);
+    let live = view
+        .state
+        .runs()
+        .ids()
+        .rev()
+        .find(|id| view.state.run(*id).is_some_and(|run| !is_look(&run.spec.labels)));
+    let ended =
+        history.list(&RunFilter::default(), RunId(u64::MAX), 1 + 2 * view.state.triggers().len());
+    let ended = ended.heads.iter().find(|head| !is_look(&head.profile.labels)).map(|head| head.run);
     live.max(ended).ok_or_else(|| Refused::NotFound(Missing::Run, "there is no run yet".to_owned()))
 }
 

@@ -53,9 +53,13 @@ impl JobDefinition {
             faults.check(names.insert(&schedule.name), &field("name"), &problem);
         }
         // Otherwise every task would repeat that a variable is set twice.
-        if are_distinct {
-            faults.instances(self, has_blanks);
+        match &self.watch {
+            _ if !are_distinct => {}
+            None => faults.instances(self, has_blanks),
+            // So that its task is checked too, and all keep their positions.
+            Some(_) => faults.instances(&JobDefinition { watch: None, ..self.clone() }, has_blanks),
         }
+        faults.triggers(self);
         faults.into()
     }
 }

@@ -8,6 +8,7 @@ pub mod limits;
 mod params;
 mod references;
 mod schedule;
+mod triggers;
 
 pub use crate::job::alerts::{Alert, AlertKind, AlertTarget};
 pub use crate::job::id::{InvalidId, JobId, ScheduleId};
@@ -16,6 +17,7 @@ pub use references::escape;
 pub use schedule::{
     CatchUp, CatchUpPolicy, Deadline, DstGap, DstOverlap, Overlap, ScheduleSpec, Timing,
 };
+pub use triggers::{IncomingWebhook, LOOK_LABEL, Watch};
 
 use crate::job::{Fault, JobSpec, SecretRef, TaskSpec, alerts};
 use crate::level;
@@ -30,6 +32,10 @@ pub struct JobDefinition {
     pub params: Vec<ParamSpec>,
     /// When it runs by itself.
     pub schedules: Vec<ScheduleSpec>,
+    /// How requests from outside start it.
+    pub webhook: Option<Box<IncomingWebhook>>,
+    /// The task whose output starts it.
+    pub watch: Option<Box<Watch>>,
 }
 
 /// The moment that a run is for: a tick of a schedule, or the time of a request.
@@ -63,6 +69,7 @@ impl JobDefinition {
     ) -> Result<JobSpec, Vec<Fault>> {
         let params = params::resolve(&self.params, given, moment)?;
         let mut job = self.job.clone();
+        job.tasks.retain(|task| !Watch::is_look(self.watch.as_deref(), task));
         if self.has_blanks() {
             references::fill_job(&mut job, &Values { params: &params, moment })?;
         }
@@ -76,7 +83,9 @@ impl JobDefinition {
         moment: Moment,
     ) -> Result<JobSpec, Vec<Fault>> {
         let params = params::resolve(&self.params, given, moment)?;
-        if self.has_blanks() {
+        let has_blanks = self.has_blanks();
+        self.job.tasks.retain(|task| !Watch::is_look(self.watch.as_deref(), task));
+        if has_blanks {
             references::fill_job(&mut self.job, &Values { params: &params, moment })?;
         }
         Ok(self.job)
@@ -116,6 +125,9 @@ impl JobDefinition {
     /// The named secrets that its tasks and its alerts use, each with the field that names it.
     pub fn named_secrets(&mut self) -> Vec<(String, &mut SecretRef)> {
         let mut secrets = self.job.all_named_secrets();
+        secrets.extend(
+            self.webhook.as_mut().map(|hook| ("webhook.secret".to_owned(), &mut hook.secret)),
+        );
         for (at, schedule) in self.schedules.iter_mut().enumerate() {
             secrets
                 .extend(alerts::named_secrets(&format!("schedule[{at}]."), &mut schedule.alerts));
@@ -167,7 +179,12 @@ impl JobDefinition {
 
     /// The level that every control node has to support to register it.
     pub fn level(&self) -> u32 {
-        self.job.level().max(if self.needs_alerts_level() { level::ALERTS } else { 0 })
+        let levels =
+            [(self.needs_alerts_level(), level::ALERTS), (self.has_triggers(), level::TRIGGERS)];
+        levels
+            .into_iter()
+            .filter(|(is_needed, _)| *is_needed)
+            .fold(self.job.level(), |all, (_, one)| all.max(one))
     }
 
     /// The schedule with this name.

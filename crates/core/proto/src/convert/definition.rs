@@ -31,10 +31,20 @@ pub fn split_definition(bytes: &[u8]) -> Result<(JobDefinition, Vec<u8>), Invali
         params: Vec<job::Param>,
         #[prost(message, repeated, tag = "3")]
         schedules: Vec<job::Schedule>,
+        #[prost(message, optional, tag = "4")]
+        webhook: Option<job::IncomingWebhook>,
+        #[prost(message, optional, tag = "5")]
+        watch: Option<job::Watch>,
     }
-    let Definition { job, params, schedules } =
+    let Definition { job, params, schedules, webhook, watch } =
         Definition::decode(bytes).map_err(|_| InvalidField("definition"))?;
-    let rest = job::Definition { job: job.first().map(|_| Default::default()), params, schedules };
+    let rest = job::Definition {
+        job: job.first().map(|_| Default::default()),
+        params,
+        schedules,
+        webhook,
+        watch,
+    };
     Ok((rest.try_into()?, job.concat()))
 }
 
@@ -65,6 +75,8 @@ fn with_job(definition: &JobDefinition, job: job::Job) -> job::Definition {
         job: Some(job),
         params: definition.params.iter().map(job::Param::from).collect(),
         schedules: definition.schedules.iter().map(job::Schedule::from).collect(),
+        webhook: definition.webhook.as_deref().map(Into::into),
+        watch: definition.watch.as_deref().map(Into::into),
     }
 }
 
@@ -95,6 +107,8 @@ impl TryFrom<job::Definition> for JobDefinition {
         };
         Ok(JobDefinition {
             job: JobSpec::try_from(required(definition.job, "job")?)?,
+            webhook: definition.webhook.map(|webhook| Box::new(webhook.into())),
+            watch: definition.watch.map(|watch| Box::new(watch.into())),
             params: definition
                 .params
                 .into_iter()
@@ -276,6 +290,18 @@ mod tests {
             description: "which".into(),
         };
         let definition = JobDefinition {
+            webhook: Some(Box::new(model::definition::IncomingWebhook {
+                secret: model::SecretRef::new("hook"),
+                params: vec![("day".into(), "${body.day}".into())],
+                condition: "${body.ref} == main".into(),
+            })),
+            watch: Some(Box::new(model::definition::Watch {
+                task: "list".into(),
+                param: "day".into(),
+                every_ms: 5_000,
+                skip_existing: true,
+                alert_after_failures: 2,
+            })),
             job: JobSpec { tasks: vec![task], ..JobSpec::default() },
             params: vec![day],
             schedules: vec![

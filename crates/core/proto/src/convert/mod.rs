@@ -16,6 +16,7 @@ mod references;
 pub(crate) mod resources;
 mod sharing;
 mod sweep;
+mod triggers;
 
 use std::ops::RangeInclusive;
 

@@ -161,6 +161,7 @@ fn add_version(
     };
     let positions = if before.is_some() { 0..job.schedules.len() } else { 0..0 };
     state.jobs.insert(id.clone(), job);
+    state.define_triggers(definition);
     for position in positions {
         Scheduler::with(state, context, &id, position, |scheduler| {
             if scheduler.schedule.paused.as_ref().is_some_and(|pause| pause.is_for_token()) {
@@ -229,6 +230,7 @@ pub(crate) fn remove(
         });
     }
     state.jobs.remove(&id);
+    state.triggers.remove(&id);
     let because = remove.because.clone().unwrap_or_default();
     context.events.push(Event::job(&id, JobChange::Removed, &Cause::from(because.clone())));
     let on = id.to_string();
@@ -237,7 +239,7 @@ pub(crate) fn remove(
 }
 
 /// The job, if it still has the owner for whom the caller's rights were checked.
-pub(super) fn owned(
+pub(crate) fn owned(
     state: &State,
     job: &str,
     owner: &str,

@@ -1,15 +1,19 @@
 //! Passes an alert to its receivers: as a message for the leader to send, or as a run of a job.
 
+use std::collections::BTreeMap;
+
 use model::definition::{AlertKind, AlertTarget};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
 use model::{
-    Actor, Cause, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskState, instant, level,
+    Actor, Cause, JobDefinition, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskState,
+    instant, level,
 };
 use proto::record::Webhook;
 
 use super::with_authors_rights;
 use crate::context::Context;
 use crate::event::{Event, JobChange};
+use crate::jobs::JobVersion;
 use crate::new_run;
 use crate::run::Run;
 use crate::state::State;
@@ -52,6 +56,30 @@ pub(super) fn run_ended(state: &mut State, context: &mut Context, run: RunId, la
         // The outcome is kept with those of all alerts.
         let _ = outgoing.send(state, context, &alert.target);
     }
+}
+
+/// Tells all receivers of a job's failures about one that belongs to no run.
+pub(crate) fn job_failed(
+    state: &mut State,
+    context: &mut Context,
+    (version, definition): (&JobVersion, &JobDefinition),
+    summary: String,
+) {
+    let (job, raised_ms) = (&definition.job, context.now_ms);
+    let (kind, owner) = (AlertKind::Failed.to_string(), job.owner.clone());
+    let message = Webhook {
+        job: definition.id().to_string(),
+        kind,
+        raised_ms,
+        summary,
+        owner,
+        ..Webhook::default()
+    };
+    let outgoing = Outgoing { message: &message, job, author: &version.alert_author(&job.owner) };
+    let failed = definition.alerts().filter(|(_, alert)| alert.on == AlertKind::Failed);
+    let targets: BTreeMap<_, _> =
+        failed.map(|(_, alert)| (alert.target.receiver(), &alert.target)).collect();
+    targets.values().for_each(|target| _ = outgoing.send(state, context, target));
 }
 
 fn id_of(job: &JobSpec) -> Option<JobId> {

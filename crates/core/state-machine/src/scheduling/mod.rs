@@ -33,7 +33,7 @@ use crate::runs::Runs;
 use crate::state::State;
 use crate::{each_node, new_run};
 
-pub(crate) use dispatch::enqueue;
+pub(crate) use dispatch::{enqueue, job_failed};
 pub(crate) use results::{follow_rights, mark_restored, pause_unauthorized, settle_all};
 
 /// Changes one schedule.
@@ -198,7 +198,7 @@ impl Scheduler<'_> {
 }
 
 /// The job as the cluster itself starts it for the author of its version, or why it may not.
-fn with_authors_rights(
+pub(crate) fn with_authors_rights(
     state: &State,
     version: &JobVersion,
     mut job: JobSpec,

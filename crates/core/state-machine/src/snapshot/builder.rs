@@ -66,6 +66,7 @@ impl StateBuilder {
             Kind::Version(version) => jobs::add_version(&mut self.state, version),
             Kind::Schedule(schedule) => jobs::add_schedule(&mut self.state, schedule),
             Kind::Webhook(webhook) => jobs::add_webhook(&mut self.state, webhook),
+            Kind::Triggers(item) => crate::triggers::snapshot::add(&mut self.state, *item),
             Kind::Alerts(item) => jobs::add_alerts(&mut self.state, *item),
             Kind::Secret(secret) => jobs::add_secret(&mut self.state, secret),
             Kind::Lock(lock) => jobs::add_lock(&mut self.state, &lock),

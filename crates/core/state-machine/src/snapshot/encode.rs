@@ -55,6 +55,7 @@ pub fn encode_with_unsuccessful<'a>(
         .chain(crate::access::snapshot::items(&state.access))
         .chain(members(state))
         .chain(jobs::items(state))
+        .chain(crate::triggers::snapshot::items(state))
         .chain(crate::pools::snapshot::items(&state.pools))
         .chain(crate::sharing::snapshot::items(&state.sharing))
         .chain(

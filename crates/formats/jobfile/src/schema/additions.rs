@@ -19,6 +19,7 @@ pub(super) fn add(types: &mut Value) {
     catch_up(types);
     alerts(types);
     param(types);
+    triggers(types);
     let amount = json!({ "title": "amount", "type": ["string", "number"] });
     types["Resources"]["properties"]["counted"]["additionalProperties"] = amount;
     types[TIMEOUTS] = object("The time limits of a task, in one place.", json!({}));
@@ -242,7 +243,7 @@ fn alerts(types: &mut Value) {
         "failed": receivers("A run has failed."),
         "recovered": receivers("A run has succeeded, for the first time after `missed`, `late` or `failed`."),
         "succeeded": receivers("A run has succeeded."),
-        "runs": one_of(&["ticks", "all"], "Whether `failed` and `succeeded` are about the runs of ticks, or about all. If omitted, `ticks` in a job with a schedule."),
+        "runs": one_of(&["ticks", "all"], "Whether `failed` and `succeeded` are about the runs of ticks, or about all. If omitted, `ticks` in a job with a schedule and without a webhook or a watch."),
     });
     types["Alerts"] = object("The receivers for each kind of alert.", properties);
     types.as_object_mut().into_iter().for_each(|types| _ = types.remove("RunAlerts"));
@@ -258,4 +259,35 @@ fn param(types: &mut Value) {
         "description": with_default(text("What it is for."), ""),
     });
     types["Param"] = object("A parameter of a job.", properties);
+}
+
+fn triggers(types: &mut Value) {
+    let job = &mut types["Job"]["properties"];
+    job["webhook"] =
+        described(reference("IncomingWebhook"), "Lets signed requests to `/hooks/NAME` start it.");
+    job["watch"] = described(
+        reference("Watch"),
+        "Lets each new line that one of its tasks prints start the others.",
+    );
+    let params =
+        "Values of its parameters, which may refer to `${body.PATH}` and `${header.NAME}`.";
+    let properties = json!({
+        "secret": text("The named secret that requests are signed with."),
+        "params": { "type": "object", "additionalProperties": { "type": "string" }, "default": {}, "description": params },
+        "if": with_default(text("A condition with the same references. Requests for which it is false are ignored."), ""),
+    });
+    types["IncomingWebhook"] = object("How requests from outside start a job.", properties);
+    types["IncomingWebhook"]["required"] = json!(["secret"]);
+    let failures =
+        count("After how many failed looks in a row the receivers of `failed` are told.");
+    let properties = json!({
+        "task": text("The task that prints keys, one on each line. It is no part of the job's runs."),
+        "param": text("The parameter that gets a key."),
+        "every": text("The time from the end of one look to the next, such as `30s`."),
+        "skip_existing": flag("Whether the keys of the first look are only noted."),
+        "alert_after_failures": with_default(failures, model::definition::Watch::ALERT_AFTER_DEFAULT),
+    });
+    types["Watch"] =
+        object("A task that is run every so often, and whose new keys start runs.", properties);
+    types["Watch"]["required"] = json!(["task", "param", "every"]);
 }

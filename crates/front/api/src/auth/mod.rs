@@ -55,7 +55,12 @@ const PUBLIC: [&str; 5] = [
 pub(crate) const PUBLIC_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) fn is_public(uri: &http::Uri) -> bool {
-    PUBLIC.contains(&uri.path())
+    PUBLIC.contains(&uri.path()) || is_webhook(uri)
+}
+
+/// Its route checks a signature, and bounds the body itself.
+fn is_webhook(uri: &http::Uri) -> bool {
+    uri.path().starts_with("/hooks/")
 }
 
 /// Checks the callers of one listener.
@@ -233,6 +238,7 @@ pub(crate) async fn authenticate(
             .iter()
             .try_for_each(|names| check_host_and_origin(names, request.uri(), request.headers()));
         return match checked {
+            Ok(()) if is_webhook(request.uri()) => next.run(request).await,
             Ok(()) => {
                 next.run(request.map(|body| Body::new(Limited::new(body, PUBLIC_BYTES_MAX)))).await
             }

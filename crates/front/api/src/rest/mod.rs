@@ -23,6 +23,7 @@ mod events;
 mod files;
 mod graph;
 mod hold;
+mod hooks;
 mod job_file;
 mod jobs;
 mod lists;
@@ -52,6 +53,7 @@ mod query;
 mod request;
 mod sse;
 mod state;
+mod triggers;
 mod warnings;
 
 use crate::reply::problem::Problem;

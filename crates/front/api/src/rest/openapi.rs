@@ -12,7 +12,7 @@ use utoipa::{Modify, OpenApi as _};
 use super::{
     access, alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks,
     logins, members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security,
-    sharing, signals, submit, summary,
+    sharing, signals, submit, summary, triggers,
 };
 use crate::reply::problem::PROBLEM;
 
@@ -31,6 +31,7 @@ use crate::reply::problem::PROBLEM;
         graph::get, graph::approve, moves::move_elements, signals::signal, signals::requeue,
         hold::hold, hold::release, hold::set_priority, hold::set_timeout,
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
+        triggers::list, triggers::get, triggers::pause, triggers::resume, triggers::forget,
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,
         alerts::list, alerts::test, alerts::settings, alerts::set_receiver, alerts::remove_receiver,

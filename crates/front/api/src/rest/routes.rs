@@ -15,9 +15,9 @@ use model::Role;
 use super::limiter::{self, Limiter};
 use super::state::Rest;
 use super::{
-    access, alerts, audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists,
-    locks, logins, members, moves, negotiate, nodes, openapi, output, pools, runs, schedules,
-    scripts, secrets, security, sharing, signals, submit, summary, warnings,
+    access, alerts, audit, elements, events, fallback, files, graph, hold, hooks, job_file, jobs,
+    lists, locks, logins, members, moves, negotiate, nodes, openapi, output, pools, runs,
+    schedules, scripts, secrets, security, sharing, signals, submit, summary, triggers, warnings,
 };
 use crate::auth::caller::Caller;
 use crate::calls::Service;
@@ -78,6 +78,11 @@ fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/schedules/{schedule}/resume", post(schedules::resume)),
         ("/v1/schedules/{schedule}/run", post(schedules::run)),
         ("/v1/schedules/{schedule}/backfill", post(schedules::backfill)),
+        ("/v1/triggers", get(triggers::list)),
+        ("/v1/triggers/{job}", get(triggers::get)),
+        ("/v1/triggers/{job}/pause", post(triggers::pause)),
+        ("/v1/triggers/{job}/resume", post(triggers::resume)),
+        ("/v1/triggers/{job}/forget", post(triggers::forget)),
         ("/v1/alerts", get(alerts::list)),
         ("/v1/alerts/test", post(alerts::test)),
         ("/v1/receivers", get(alerts::settings)),
@@ -185,10 +190,11 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
         .with_state(rest)
 }
 
-/// The routes outside of `/v1`, for people and for monitoring.
+/// The routes outside of `/v1`, for people, for monitoring and for the senders of webhooks.
 fn unversioned_routes() -> Router<Rest> {
     Router::new()
         .route("/", get(fallback::welcome))
+        .route("/hooks/{*job}", post(hooks::deliver))
         .route("/healthz", get(nodes::healthz))
         .route("/readyz", get(nodes::readyz))
         .route("/leaderz", get(nodes::leaderz))

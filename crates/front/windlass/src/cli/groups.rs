@@ -19,7 +19,11 @@ const COMMANDS: [(&str, &str, &str); 8] = [
         "ps status logs why results top ui",
         "graph tasks artifact exec port-forward history events",
     ),
-    ("Registered jobs and schedules", "apply plan job schedule secret", "alert import lock"),
+    (
+        "Registered jobs and schedules",
+        "apply plan job schedule secret",
+        "trigger alert import lock",
+    ),
     ("Machines", "node", "pool cluster"),
     ("Sharing a cluster", "", "login logout whoami share quota usage simulate"),
     ("Administration", "", "access token audit purge config"),

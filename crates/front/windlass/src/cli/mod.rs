@@ -10,7 +10,7 @@ use crate::commands::{
     events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
     move_elements, node, plan, pool, port_forward, priority, ps, purge, quota, release, requeue,
     rerun, results, rsh, run, schedule, secret, share, signal, simulate, slurm, status, tasks,
-    timeout, token, top, ui, up, usage, version, wait, whoami, why,
+    timeout, token, top, trigger, ui, up, usage, version, wait, whoami, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -106,6 +106,8 @@ pub(crate) enum Command {
     Import(import::Args),
     /// Set, list and remove named secrets
     Secret(secret::Args),
+    /// List and pause webhooks and watches
+    Trigger(trigger::Args),
     /// List and test alerts, and set their receivers
     Alert(alert::Args),
     /// List locks and set their size

@@ -38,6 +38,8 @@ const TOPICS: &[Topic] = &[
     topic!("placement", "how the node for a task is chosen", "concepts/placement.md"),
     topic!("sharing", "backfill, fair share, quotas, preemption", "concepts/sharing.md"),
     topic!("gangs", "tasks on several machines at once", "guides/several-machines.md"),
+    topic!("servers", "a command on each node, and alerts of the cluster", "guides/servers.md"),
+    topic!("triggers", "webhooks, watches, and tasks that wait", "concepts/triggers.md"),
     topic!("sbatch", "Slurm's commands, and what differs", "reference/slurm.md"),
     topic!("what-if", "simulating other machines and policies", "guides/what-if.md"),
     topic!("limits", "limits of memory, CPUs and disks", "concepts/limits.md"),

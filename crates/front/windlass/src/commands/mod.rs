@@ -57,6 +57,7 @@ pub(crate) mod synonyms;
 pub(crate) mod tasks;
 pub(crate) mod timeout;
 pub(crate) mod top;
+pub(crate) mod trigger;
 pub(crate) mod usage;
 pub(crate) mod version;
 pub(crate) mod wait;

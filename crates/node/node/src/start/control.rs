@@ -27,6 +27,7 @@ use crate::processors;
 use crate::publish::Publish;
 use crate::recovery;
 use crate::upkeep;
+use crate::watches::Watches;
 use node_base::clock::Clock;
 use node_base::data_dir::DataDir;
 use node_base::error::StartError;
@@ -147,6 +148,10 @@ pub(super) async fn start(
     spawn_access(&parts, handle.clone());
     let alerts = Alerts::new(&parts, handle.clone(), config.url());
     spawn_until_stopped(&parts, alerts.run(parts.journal.leadership()));
+    spawn_until_stopped(
+        &parts,
+        Watches::new(&parts, handle.clone()).run(parts.journal.leadership()),
+    );
     let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {

@@ -89,7 +89,7 @@ impl World {
         let count = if self.rng.chance(300) { 2 } else { 1 };
         let schedules =
             NAMES[..count].iter().map(|name| draw_schedule(&mut self.rng, name)).collect();
-        JobDefinition { job, params: Vec::new(), schedules }
+        JobDefinition { schedules, ..JobDefinition::new(job) }
     }
 
     /// Applies another version of a job, usually with the same ticks.
@@ -164,6 +164,7 @@ impl World {
                     because,
                     from,
                     parallel: 0,
+                    params: Vec::new(),
                 })
             }
             19 => remove(job),

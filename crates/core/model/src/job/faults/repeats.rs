@@ -27,10 +27,7 @@ impl Faults {
                 task.placement.when_full == WhenFull::Fail,
                 "`when_full: fail`; use a pending timeout",
             ),
-            (
-                task.graph.writes_items && job.tasks.iter().any(takes_list),
-                "a task whose list another one takes",
-            ),
+            (job.tasks.iter().any(takes_list), "a task whose list another one takes"),
         ] {
             self.check(!is_used, "each_node", &format!("cannot be used with {what}"));
         }

@@ -2,6 +2,7 @@
 
 use proto::api::jobs_server::Jobs;
 use proto::api::*;
+use proto::record::control_triggers::Verb;
 use tonic::{Request, Response, Status};
 
 use crate::calls::Service;
@@ -113,6 +114,35 @@ impl Jobs for Service {
 
     async fn list_locks(&self, request: Request<ListLocksRequest>) -> Answer<ListLocksResponse> {
         respond(Service::list_locks(self, &unpack(request)?.0).await)
+    }
+
+    async fn list_triggers(
+        &self,
+        request: Request<ListTriggersRequest>,
+    ) -> Answer<ListTriggersResponse> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::list_triggers(self, &caller, &request.job).await)
+    }
+
+    async fn pause_triggers(
+        &self,
+        request: Request<ChangeTriggersRequest>,
+    ) -> Answer<TriggerStatus> {
+        let (caller, request) = unpack(request)?;
+        respond(self.change_triggers(&caller, request, Verb::Pause).await)
+    }
+
+    async fn resume_triggers(
+        &self,
+        request: Request<ChangeTriggersRequest>,
+    ) -> Answer<TriggerStatus> {
+        let (caller, request) = unpack(request)?;
+        respond(self.change_triggers(&caller, request, Verb::Resume).await)
+    }
+
+    async fn forget_keys(&self, request: Request<ChangeTriggersRequest>) -> Answer<TriggerStatus> {
+        let (caller, request) = unpack(request)?;
+        respond(self.change_triggers(&caller, request, Verb::Forget).await)
     }
 
     async fn list_alerts(&self, request: Request<ListAlertsRequest>) -> Answer<ListAlertsResponse> {

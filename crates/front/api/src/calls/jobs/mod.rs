@@ -8,6 +8,7 @@ mod receivers;
 mod rights;
 mod schedules;
 mod secrets;
+mod triggers;
 
 use model::job::alerts::{Alert, AlertAuthor};
 use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Source};

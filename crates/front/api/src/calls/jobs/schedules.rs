@@ -40,7 +40,7 @@ impl Service {
         })
     }
 
-    fn sight_of_job(&self, caller: &Caller, job: &str) -> Sight {
+    pub(super) fn sight_of_job(&self, caller: &Caller, job: &str) -> Sight {
         sight_of_job(&self.handle.state().applied_view(), &caller.observer(), job)
     }
 

@@ -1,0 +1,81 @@
+//! A delivery to a webhook starts a run, unless it has had one in the last seven days.
+
+use model::RunId;
+use proto::job::TriggerEvent;
+use proto::record::Delivery;
+
+use super::{Hash, Job};
+use crate::answer::{Answer, Refusal};
+use crate::context::Context;
+use crate::state::State;
+
+/// How long a delivery is known, in milliseconds, and how many are of one job.
+const KNOWN_MS: u64 = 7 * 86_400_000;
+const KNOWN_MAX: usize = 250_000;
+
+pub(super) fn apply(
+    state: &mut State,
+    context: &mut Context,
+    job: &Job,
+    delivery: &Delivery,
+) -> Result<Answer, Refusal> {
+    let key = Hash::try_from(&delivery.key[..]).map_err(|_| proto::InvalidField("key"))?;
+    let mut event = proto::required(delivery.event.clone(), "event")?;
+    if delivery.version != job.version.number {
+        return Err(Refusal::OtherVersion {
+            job: job.id.clone(),
+            current: job.version.number,
+            expected: delivery.version,
+        });
+    }
+    let triggers = state.triggers_mut(&job.id);
+    while let Some((_, old)) =
+        triggers.by_age.front().filter(|(at_ms, _)| at_ms.saturating_add(KNOWN_MS) < context.now_ms)
+    {
+        triggers.deliveries.remove(old);
+        triggers.by_age.pop_front();
+    }
+    let decided = match triggers.deliveries.get(&key) {
+        Some(run) => Some(("repeated", Ok(*run))),
+        None if !event.outcome.is_empty() => None,
+        None => Some(start(state, context, job, (key, delivery))),
+    };
+    if let Some((outcome, run)) = decided {
+        let (run, detail) =
+            (run.as_ref().ok().map(|run| run.0), run.clone().err().unwrap_or_default());
+        event = TriggerEvent { outcome: outcome.to_owned(), run, detail, ..event };
+    }
+    event.at_ms = context.now_ms;
+    state.triggers_mut(&job.id).note(event.clone());
+    Ok(Answer::Delivered(Box::new(event)))
+}
+
+/// Returns the outcome, with the run or the reason.
+fn start(
+    state: &mut State,
+    context: &mut Context,
+    job: &Job,
+    (key, delivery): (Hash, &Delivery),
+) -> (&'static str, Result<RunId, String>) {
+    let triggers = state.triggers_mut(&job.id);
+    if triggers.paused.is_some() {
+        return ("unavailable", Err("the webhook is paused".to_owned()));
+    } else if triggers.deliveries.len() >= KNOWN_MAX {
+        return (
+            "unavailable",
+            Err("the webhook has started 250,000 runs in seven days".to_owned()),
+        );
+    }
+    let params = Vec::from_iter(
+        delivery.params.iter().map(|param| (param.name.clone(), param.value.clone())),
+    );
+    let run = match job.instance(&params, context) {
+        Ok(instance) => job.start(state, context, instance, "webhook"),
+        Err(why) => return ("refused", Err(why)),
+    };
+    let Ok(id) = run else { return ("unavailable", run) };
+    let triggers = state.triggers_mut(&job.id);
+    triggers.deliveries.insert(key, id);
+    triggers.by_age.push_back((context.now_ms, key));
+    ("ran", run)
+}

@@ -1,0 +1,187 @@
+//! Webhooks and watches on a single node, and tasks that wait for their command.
+
+use serde_json::{Value, json};
+
+use super::hook::Hook;
+use super::{apply, done, line, read, refused, set_secret, write};
+use crate::node::{Home, Node, unique_addr, until};
+use crate::rest::client::{Answer, Call};
+
+const DEPLOY: &str = "name: deploy
+params: {commit: {}, who: nobody}
+webhook:
+  secret: hook
+  params: {commit: '${body.after}', who: '${body.pusher.name}'}
+  if: '${body.ref} == refs/heads/main'
+tasks: [{script: 'echo $PARAM_COMMIT $PARAM_WHO'}]";
+
+const LOAD: &str = "name: load
+params: {file: {}}
+watch: {task: list, param: file, every: 1s, alert_after_failures: 2}
+tasks:
+  - {name: list, script: 'echo look >> looks; cat keys'}
+  - {name: work, script: 'echo \"$PARAM_FILE\" >> loaded'}";
+
+/// Sends a delivery as GitLab does, without a token of Windlass.
+fn deliver(node: &Node, id: &str, secret: &str, body: &Value) -> Answer {
+    let call = Call::post(node, "/hooks/deploy", body).header("authorization", "");
+    call.header("x-gitlab-token", secret).header("idempotency-key", id).answer()
+}
+
+fn push(after: &str) -> Value {
+    json!({ "ref": "refs/heads/main", "after": after })
+}
+
+fn with_webhook() -> Node {
+    let node = Home::new().up_at(unique_addr());
+    set_secret(&node, "hook", "open sesame");
+    apply(&node, DEPLOY);
+    node
+}
+
+fn outcomes(node: &Node, job: &str) -> Vec<String> {
+    let history = node.windlass(&["trigger", "history", job, "--json"]).json();
+    history["events"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .rev()
+        .map(|one| one["outcome"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+fn a_delivery_has_one_run_whatever_the_version_and_across_a_crash() {
+    let node = with_webhook();
+    assert_eq!(deliver(&node, "1", "open sesame", &push("$(exit) abc")).with(201)["run"], 1);
+    done(line(&node, "wait 1"));
+    assert_eq!(done(line(&node, "logs 1")), "$(exit) abc nobody\n");
+    apply(&node, &DEPLOY.replace("echo", "printf"));
+    let address = node.api().parse().unwrap();
+    let node = node.crash().up_at(address);
+    assert_eq!(deliver(&node, "1", "open sesame", &push("abc")).with(200)["run"], 1);
+    deliver(&node, "2", "open sesame", &json!({ "ref": "refs/heads/other" })).with(200);
+    deliver(&node, "3", "open sesame", &json!({ "ref": "refs/heads/main" })).with(422);
+    deliver(&node, "4", "guessed", &push("abc")).with(401);
+    assert_eq!(outcomes(&node, "deploy"), ["ran", "repeated", "ignored", "refused"]);
+    assert_eq!(line(&node, "ps --all --json").json()["runs"][0]["run"], 1);
+}
+
+#[test]
+fn a_webhook_that_is_paused_or_over_its_quota_asks_for_the_delivery_again() {
+    let node = with_webhook();
+    done(line(&node, "trigger pause deploy"));
+    deliver(&node, "1", "open sesame", &push("a")).with(503);
+    assert!(done(line(&node, "trigger ls")).contains("paused by"));
+    done(line(&node, "trigger resume deploy"));
+    apply(&node, &DEPLOY.replace("echo", "sleep 600;"));
+    done(line(&node, "quota set --default --runs 1"));
+    deliver(&node, "1", "open sesame", &push("a")).with(201);
+    deliver(&node, "2", "open sesame", &push("b")).with(503);
+    done(line(&node, "cancel 1"));
+    line(&node, "wait 1");
+    assert_eq!(deliver(&node, "2", "open sesame", &push("b")).with(201)["run"], 2);
+}
+
+#[test]
+fn the_example_of_github_starts_a_run() {
+    let node = Home::new().up();
+    set_secret(&node, "hook", "It's a Secret to Everybody");
+    apply(
+        &node,
+        "name: hi\nparams: {text: {}}\nwebhook: {secret: hook, params: {text: '${body}'}}\ntasks: [{script: 'echo $PARAM_TEXT'}]",
+    );
+    let signature = "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";
+    let send = |job: &str, body: &str| {
+        let call = Call::new(&node, "POST", format!("/hooks/{job}")).header("authorization", "");
+        call.header("x-hub-signature-256", signature).body(body).answer()
+    };
+    assert_eq!(
+        send("hi", "Hello, World?").with(401)["detail"],
+        send("none", "").with(401)["detail"]
+    );
+    send("hi", "Hello, World!").with(201);
+    assert_eq!(done(line(&node, "logs -f 1")), "Hello, World!\n");
+}
+
+/// Waits until a whole look has begun and ended after now, and the runs of its keys too.
+fn look(node: &Node) {
+    let before = read(node, "looks").len();
+    until(|| read(node, "looks").len() >= before + 2 * "look\n".len());
+    node.until(&["ps", "--name", "load", "--json"], |listed| listed["runs"] == json!([]));
+}
+
+fn loaded(node: &Node) -> Vec<String> {
+    let mut keys = Vec::from_iter(read(node, "loaded").lines().map(str::to_owned));
+    keys.sort();
+    keys
+}
+
+fn in_home(node: &Node, job: &str) -> String {
+    format!("{job}\ndefaults: {{cwd: '{}'}}", node.home().path().display())
+}
+
+#[test]
+fn each_key_has_one_run_until_it_is_gone_and_forgotten() {
+    let node = Home::new().up();
+    write(&node, "keys", "a b\nc\n\nc\n");
+    apply(&node, &in_home(&node, LOAD));
+    look(&node);
+    assert_eq!(loaded(&node), ["a b", "c"]);
+    done(line(&node, "trigger pause load"));
+    write(&node, "keys", "c\nd\n");
+    done(line(&node, "trigger resume load"));
+    look(&node);
+    assert_eq!(loaded(&node), ["a b", "c", "d"]);
+    done(line(&node, "trigger forget load"));
+    look(&node);
+    write(&node, "keys", "a b\nc\nd\n");
+    look(&node);
+    assert_eq!(loaded(&node), ["a b", "a b", "c", "d"]);
+    done(line(&node, "trigger pause load"));
+    node.until(&["ps", "--all", "--json"], |listed| listed["runs"].as_array().unwrap().len() == 4);
+}
+
+#[test]
+fn a_look_that_fails_starts_nothing_and_raises_an_alert_in_the_end() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    write(&node, "keys", "a\n");
+    let job =
+        LOAD.replace("cat keys", "cat keys more") + &format!("\non: {{failed: '{}'}}", hook.url);
+    apply(&node, &in_home(&node, &job));
+    let text = hook.answer(200).body["text"].to_string();
+    assert!(
+        text.contains("failed 2 times in a row") && text.contains("more: No such file"),
+        "{text}"
+    );
+    assert!(done(line(&node, "trigger ls")).contains("failed looks in a row"));
+    assert_eq!(loaded(&node), [""; 0]);
+    write(&node, "more", "b\n");
+    look(&node);
+    assert_eq!(loaded(&node), ["a", "b"]);
+}
+
+#[test]
+fn the_keys_of_the_first_look_can_be_skipped() {
+    let node = Home::new().up();
+    write(&node, "keys", "old\n");
+    apply(&node, &in_home(&node, &LOAD.replace("every: 1s", "every: 1s, skip_existing: true")));
+    look(&node);
+    write(&node, "keys", "old\nnew\n");
+    look(&node);
+    assert_eq!(loaded(&node), ["new"]);
+}
+
+#[test]
+fn a_task_that_waits_holds_no_room_and_is_explained_by_its_last_look() {
+    let node = Home::new().up_as("alpha", "1", &[]);
+    refused(line(&node, "run --poll 1s -- true"), "needs a total timeout");
+    done(line(&node, "run -d --cpus 1 --poll 300ms --total-timeout 10m -- ls ready"));
+    until(|| done(line(&node, "why 1")).contains("its last look printed: ls: cannot access"));
+    done(line(&node, "run --cpus 1 -- touch ready"));
+    done(line(&node, "wait 1"));
+    assert_eq!(
+        line(&node, "run --poll 100ms --total-timeout 1s -- false").0.status.code(),
+        Some(124)
+    );
+}

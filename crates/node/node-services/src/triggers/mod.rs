@@ -1,0 +1,185 @@
+//! Webhooks and watches: takes deliveries, and lists and pauses both.
+
+mod signature;
+
+use model::{Cause, JobId, Moment, Refused, level};
+use node_base::secrets::Secrets;
+use node_cluster::commit::{Committer, unexpected};
+use node_cluster::read::StateReader;
+use proto::api::{TriggerStatus, WatchStatus};
+use proto::job::{TriggerEvent, Variable};
+use proto::record::control_triggers::Verb;
+use proto::record::{ChangeTriggers, ControlTriggers, Delivery, change_triggers, command};
+use query::View;
+use query::jobs::FoundJob;
+pub use signature::Headers;
+use state_machine::Answer;
+use system::blocking::in_place;
+
+/// The most jobs that are listed.
+const LISTED_MAX: usize = 10_000;
+
+/// Takes deliveries, and lists and pauses triggers.
+#[derive(Clone, Copy)]
+pub struct Triggers<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) secrets: &'a Secrets,
+}
+
+/// The command for a change to the triggers of a job.
+pub fn change(job: &JobId, kind: change_triggers::Kind) -> command::Kind {
+    command::Kind::ChangeTriggers(Box::new(ChangeTriggers {
+        job: job.to_string(),
+        kind: Some(kind),
+    }))
+}
+
+impl Triggers<'_> {
+    /// A job that has a webhook, with the secret of that.
+    fn webhook(&self, view: &View, id: &JobId) -> Option<(FoundJob, String)> {
+        view.state.triggers().get(id)?;
+        let found = FoundJob::find(view, id, None).ok()?;
+        let secret = &found.definition.webhook.as_ref()?.secret;
+        let secret =
+            self.secrets.unseal(&view.state.secrets().sealed(&secret.name, secret)).ok()?;
+        Some((found, secret.value.trim_end_matches(['\r', '\n']).to_owned()))
+    }
+
+    /// Whether a request with these headers could be a delivery to this job. It asks no other node.
+    pub fn may_be_delivery(&self, id: &JobId, header: Headers<'_>) -> bool {
+        self.webhook(&self.state.applied_view(), id)
+            .is_some_and(|(_, secret)| signature::may_be_signed(&secret, header))
+    }
+
+    /// Commits what becomes of a delivery; `None`, and nothing committed, if it is not signed with the job's secret.
+    pub async fn deliver(
+        &self,
+        id: &JobId,
+        header: Headers<'_>,
+        body: &[u8],
+    ) -> Result<Option<TriggerEvent>, Refused> {
+        let read = |view: &View| in_place(|| self.read(view, id, header, body));
+        let Some(delivery) = read(&self.state.applied_view()) else { return Ok(None) };
+        let commit = async |delivery| {
+            self.committer.commit(change(id, change_triggers::Kind::Delivery(delivery))).await
+        };
+        let answer = match commit(delivery).await {
+            // The job has a new version.
+            Err(Refused::Conflict(_)) => match read(&*self.state.view().await?) {
+                Some(delivery) => commit(delivery).await,
+                None => return Ok(None),
+            },
+            answer => answer,
+        };
+        match answer? {
+            Answer::Delivered(event) => Ok(Some(*event)),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    fn read(&self, view: &View, id: &JobId, header: Headers<'_>, body: &[u8]) -> Option<Delivery> {
+        let (found, secret) = self.webhook(view, id)?;
+        let verified = signature::verify(&secret, header, body, system::now_s())?;
+        let checked = |params: Vec<_>| {
+            let job = found
+                .definition
+                .instantiate(&params, Moment { at_ms: system::now_ms(), offset_s: 0 });
+            job.map_or_else(|faults| faults, |job| job.faults())
+                .first()
+                .map_or(Ok(params), |fault| Err(fault.to_string()))
+        };
+        let read = found
+            .definition
+            .webhook
+            .as_ref()?
+            .read(body, header)
+            .and_then(|params| params.map(checked).transpose());
+        let (outcome, detail, params) = match read {
+            Ok(Some(params)) => ("", String::new(), params),
+            Ok(None) => ("ignored", "the condition is false".to_owned(), Vec::new()),
+            Err(why) => ("refused", format!("{why:.300}"), Vec::new()),
+        };
+        let (sender, id) = (verified.sender.to_owned(), format!("{:.100}", verified.id));
+        Some(Delivery {
+            version: found.version.number,
+            key: verified.key.to_vec(),
+            event: Some(TriggerEvent {
+                sender,
+                id,
+                outcome: outcome.to_owned(),
+                detail,
+                ..TriggerEvent::default()
+            }),
+            params: params.into_iter().map(|(name, value)| Variable { name, value }).collect(),
+        })
+    }
+
+    /// The jobs that have triggers, each with its latest event.
+    pub async fn list(&self) -> Result<Vec<TriggerStatus>, Refused> {
+        let view = self.state.view().await?;
+        let of = |id| status(&view, &FoundJob::find(&view, id, None).ok()?, 1);
+        Ok(in_place(|| view.state.triggers().keys().filter_map(of).take(LISTED_MAX).collect()))
+    }
+
+    /// One of them, with all events that are kept.
+    pub async fn get(&self, id: &JobId) -> Result<TriggerStatus, Refused> {
+        let view = self.state.view().await?;
+        status(&view, &FoundJob::find(&view, id, None)?, usize::MAX).ok_or_else(|| has_none(id))
+    }
+
+    /// Pauses or resumes them, or has the watch forget keys.
+    pub async fn control(
+        &self,
+        found: &FoundJob,
+        verb: Verb,
+        because: Cause,
+    ) -> Result<TriggerStatus, Refused> {
+        if !found.definition.has_triggers() {
+            return Err(has_none(&found.id));
+        } else if verb == Verb::Forget && found.definition.watch.is_none() {
+            return Err(Refused::Invalid(format!("`{}` has no watch", found.id)));
+        }
+        self.committer.require_level(level::TRIGGERS).await?;
+        let (owner, because) = (found.job.owner.to_string(), Some(because.into()));
+        let control =
+            ControlTriggers { verb: verb.into(), owner, because, from: self.committer.source() };
+        self.committer
+            .commit_done(change(&found.id, change_triggers::Kind::Control(control)))
+            .await?;
+        self.get(&found.id).await
+    }
+}
+
+fn has_none(id: &JobId) -> Refused {
+    Refused::Invalid(format!(
+        "`{id}` has no webhook and no watch\nhint: `windlass help triggers` shows how a job file gets them"
+    ))
+}
+
+fn status(view: &View, found: &FoundJob, events_max: usize) -> Option<TriggerStatus> {
+    let (id, definition) = (&found.id, &found.definition);
+    let triggers = view.state.triggers().get(id).filter(|_| definition.has_triggers())?;
+    let watch = &triggers.watch;
+    Some(TriggerStatus {
+        job: id.to_string(),
+        owner: found.job.owner.to_string(),
+        webhook: definition.webhook.iter().map(|_| format!("/hooks/{id}")).collect(),
+        watch: definition.watch.as_ref().map(|_| WatchStatus {
+            every_ms: watch.every_ms,
+            keys: triggers.keys.len() as u64,
+            looked_ms: watch.ended_ms,
+            failures: watch.failures,
+            error: watch.error.clone(),
+        }),
+        paused: triggers.paused.clone().map(Into::into),
+        is_authorized: view.state.is_authorized(&found.version),
+        events: triggers
+            .events
+            .iter()
+            .rev()
+            .take(events_max)
+            .map(|event| (**event).clone())
+            .collect(),
+    })
+}

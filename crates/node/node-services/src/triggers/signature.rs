@@ -1,0 +1,173 @@
+//! Checks who has sent a delivery, as GitHub, GitLab and Standard Webhooks describe it.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hmac::{Hmac, Mac};
+use sha2::Sha256;
+use state_machine::triggers::{Hash, hash};
+
+/// How far the time of a delivery of Standard Webhooks may be from ours, in seconds.
+const TOLERANCE_S: u64 = 300;
+
+const STANDARD_SIGNATURE: &str = "webhook-signature";
+const GITHUB_SIGNATURE: &str = "x-hub-signature-256";
+const GITLAB_TOKEN: &str = "x-gitlab-token";
+
+/// Finds a header by its name, in any case.
+pub type Headers<'a> = &'a (dyn Fn(&str) -> Option<String> + Sync);
+
+/// A delivery whose sender knows the secret.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Verified {
+    pub(super) sender: &'static str,
+    /// What the sender calls it; may be empty.
+    pub(super) id: String,
+    /// What its repeats have too.
+    pub(super) key: Hash,
+}
+
+fn mac(key: &[u8], parts: &[&[u8]]) -> Hmac<Sha256> {
+    let mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
+    parts.iter().fold(mac, Mac::chain_update)
+}
+
+/// Takes the same time wherever the two differ.
+fn has_token(secret: &str, header: Headers<'_>) -> bool {
+    let of = |text: &str| mac(secret.as_bytes(), &[text.as_bytes()]);
+    header(GITLAB_TOKEN)
+        .is_some_and(|token| of(&token).verify(&of(secret).finalize().into_bytes()).is_ok())
+}
+
+/// Whether it is worth reading the body.
+pub(super) fn may_be_signed(secret: &str, header: Headers<'_>) -> bool {
+    header(STANDARD_SIGNATURE).or_else(|| header(GITHUB_SIGNATURE)).is_some()
+        || has_token(secret, header)
+}
+
+pub(super) fn verify(
+    secret: &str,
+    header: Headers<'_>,
+    body: &[u8],
+    now_s: u64,
+) -> Option<Verified> {
+    let by_id = |id: &str| hash(format!("id {id}").as_bytes());
+    let standard = || {
+        let (id, time) = (header("webhook-id")?, header("webhook-timestamp")?);
+        (time.parse::<u64>().ok()?.abs_diff(now_s) <= TOLERANCE_S).then_some(())?;
+        let key = alert_sender::standard_key(secret).unwrap_or_else(|| secret.into());
+        let mac = mac(&key, &[format!("{id}.{time}.").as_bytes(), body]);
+        let all = header(STANDARD_SIGNATURE)?;
+        let mut all =
+            all.split(' ').filter_map(|one| STANDARD.decode(one.strip_prefix("v1,")?).ok());
+        all.any(|one| mac.clone().verify_slice(&one).is_ok()).then(|| Verified {
+            sender: "standard",
+            key: by_id(&id),
+            id,
+        })
+    };
+    // The signature does not cover the id, so anybody who has seen a delivery could give it a new one.
+    let github = || {
+        let signature = hex::decode(header(GITHUB_SIGNATURE)?.strip_prefix("sha256=")?).ok()?;
+        mac(secret.as_bytes(), &[body]).verify_slice(&signature).ok()?;
+        Some(Verified {
+            sender: "github",
+            id: header("x-github-delivery").unwrap_or_default(),
+            key: hash(body),
+        })
+    };
+    let gitlab = || {
+        let id = header("idempotency-key").or_else(|| header("x-gitlab-event-uuid"));
+        let key = || id.as_deref().map_or_else(|| hash(body), by_id);
+        has_token(secret, header).then(|| Verified {
+            sender: "gitlab",
+            key: key(),
+            id: id.clone().unwrap_or_default(),
+        })
+    };
+    (!secret.is_empty()).then(|| standard().or_else(github).or_else(gitlab))?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sent(secret: &str, headers: &[(&str, &str)], body: &str, now_s: u64) -> Option<Verified> {
+        let header = |name: &str| {
+            headers
+                .iter()
+                .find(|(own, _)| own.eq_ignore_ascii_case(name))
+                .map(|(_, value)| (*value).to_owned())
+        };
+        let verified = verify(secret, &header, body.as_bytes(), now_s);
+        assert!(verified.is_none() || may_be_signed(secret, &header));
+        verified
+    }
+
+    /// The values are those of "Validating webhook deliveries" in GitHub's documentation.
+    #[test]
+    fn the_example_of_github_is_verified_and_known_by_its_body() {
+        let signature = (
+            "X-Hub-Signature-256",
+            "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17",
+        );
+        let secret = "It's a Secret to Everybody";
+        let key = |id| {
+            sent(secret, &[signature, ("X-GitHub-Delivery", id)], "Hello, World!", 0).unwrap().key
+        };
+        assert_eq!(key("one"), key("another"));
+        assert_eq!(
+            [
+                sent(secret, &[signature], "Hello, World?", 0),
+                sent("other", &[signature], "Hello, World!", 0)
+            ],
+            [None, None]
+        );
+    }
+
+    /// The values are those that the libraries of Standard Webhooks test their signing with.
+    #[test]
+    fn the_example_of_standard_webhooks_is_verified_for_five_minutes() {
+        let signatures = "v1a,AAAA v1,AAAA v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=";
+        let at = |id, now_s| {
+            let headers = [
+                ("webhook-id", id),
+                ("webhook-timestamp", "1614265330"),
+                ("webhook-signature", signatures),
+            ];
+            sent(
+                "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw",
+                &headers,
+                r#"{"test": 2432232314}"#,
+                now_s,
+            )
+            .is_some()
+        };
+        let id = "msg_p5jXN8AQM9LWM0D4loKWxJek";
+        assert_eq!(
+            [
+                at(id, 1_614_265_630),
+                at(id, 1_614_265_631),
+                at(id, 1_614_265_029),
+                at("other", 1_614_265_330)
+            ],
+            [true, false, false, false]
+        );
+    }
+
+    #[test]
+    fn gitlab_sends_the_secret_itself_and_a_key_for_its_repeats() {
+        let key = |id, body| {
+            sent("sesame", &[("X-Gitlab-Token", "sesame"), ("Idempotency-Key", id)], body, 0)
+                .unwrap()
+                .key
+        };
+        assert!(key("1", "a") == key("1", "b") && key("1", "a") != key("2", "a"));
+        assert_eq!(
+            [
+                sent("sesame", &[("X-Gitlab-Token", "sesam")], "", 0),
+                sent("", &[("X-Gitlab-Token", "")], "", 0)
+            ],
+            [None, None]
+        );
+    }
+}

@@ -1,0 +1,103 @@
+//! Compares what a look has printed with the keys that are known. Only the difference goes into the journal.
+
+use std::collections::BTreeSet;
+
+use model::definition::Watch;
+use proto::record::Look;
+use state_machine::triggers::{Hash, Triggers, hash};
+
+/// The keys and the hashes in one command.
+const KEYS_MAX: usize = 250;
+const HASHES_MAX: usize = 20_000;
+
+/// The parts of a look that has succeeded, and after them its last one.
+pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look>, Look) {
+    let (mut printed, mut new, mut last) =
+        (BTreeSet::<Hash>::new(), Vec::new(), Look { is_last: true, ..Look::default() });
+    let lines =
+        output.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+    for (line, number) in lines.zip(1_u64..).filter(|(line, _)| !line.is_empty()) {
+        let hash = hash(line);
+        match str::from_utf8(line)
+            .ok()
+            .filter(|key| key.len() <= Watch::KEY_BYTES_MAX && !key.contains('\0'))
+        {
+            None => {
+                last.refusal = format!(
+                    "line {number} of its output is no key: at most 4 KiB of UTF-8 without NUL"
+                )
+            }
+            Some(key) if printed.insert(hash) && !known.keys.contains(&hash) => {
+                new.push((key, hash))
+            }
+            Some(_) => {}
+        }
+    }
+    let forgets = (1..=known.watch.begun_ms).contains(&known.watch.forget_from_ms);
+    let gone = Vec::from_iter(
+        known.keys.iter().take_while(|_| forgets).filter(|key| !printed.contains(*key)).copied(),
+    );
+    let mut parts = Vec::from_iter(
+        gone.chunks(HASHES_MAX).map(|some| Look { forgotten: some.concat(), ..Look::default() }),
+    );
+    if known.keys.len() - gone.len() + new.len() > Watch::KEYS_MAX {
+        last.error = "it would know more than 1,000,000 keys; `windlass trigger forget` drops those that it no longer prints".to_owned();
+    } else if watch.skip_existing && !known.watch.has_succeeded {
+        let skipped = |some: &[(&str, Hash)]| Look {
+            skipped: some.iter().flat_map(|(_, hash)| *hash).collect(),
+            ..Look::default()
+        };
+        parts.extend(new.chunks(HASHES_MAX).map(skipped));
+    } else {
+        let started = |some: &[(&str, Hash)]| Look {
+            keys: some.iter().map(|(key, _)| (*key).to_owned()).collect(),
+            ..Look::default()
+        };
+        parts.extend(new.chunks(KEYS_MAX).map(started));
+    }
+    (parts, last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn knowing(keys: &[&str]) -> Triggers {
+        let mut known = Triggers::default();
+        known.keys.extend(keys.iter().map(|key| hash(key.as_bytes())));
+        known
+    }
+
+    #[test]
+    fn only_new_keys_are_sent_each_once_and_a_bad_line_does_not_keep_them_back() {
+        let (sent, last) = parts(
+            b"old\r\nnew one\n\n\xff\nnew one\nlast",
+            &knowing(&["old", "gone"]),
+            &Watch::default(),
+        );
+        assert_eq!(
+            sent,
+            [Look { keys: vec!["new one".to_owned(), "last".to_owned()], ..Look::default() }]
+        );
+        assert!(last.error.is_empty() && last.refusal.starts_with("line 4 "), "{last:?}");
+    }
+
+    #[test]
+    fn only_the_first_look_skips_and_only_what_is_not_printed_is_forgotten() {
+        let (watch, mut known) =
+            (Watch { skip_existing: true, ..Watch::default() }, knowing(&["old", "gone"]));
+        assert_eq!(
+            parts(b"old\nnew", &known, &watch).0,
+            [Look { skipped: hash(b"new").into(), ..Look::default() }]
+        );
+        (known.watch.has_succeeded, known.watch.begun_ms, known.watch.forget_from_ms) =
+            (true, 5, 6);
+        assert_eq!(parts(b"old", &known, &watch).0, [], "it has begun before that was asked for");
+        known.watch.forget_from_ms = 5;
+        let (sent, _) = parts(b"old\nnew", &known, &watch);
+        assert_eq!(
+            (&sent[0].forgotten[..], &sent[1].keys[..]),
+            (&hash(b"gone")[..], &["new".to_owned()][..])
+        );
+    }
+}
