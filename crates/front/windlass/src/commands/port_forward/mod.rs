@@ -57,7 +57,7 @@ pub(crate) struct Args {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Ports {
-    /// `None` for the same number if that is free, and 0 for any.
+    /// `None` for the same number if that is safe, and 0 for any.
     local: Option<u16>,
     /// 0 for the one that the task was given.
     remote: u16,
@@ -70,6 +70,9 @@ fn ports(text: &str) -> Result<Ports, String> {
     };
     let (local, remote) =
         text.split_once(':').map_or((None, text), |(local, remote)| (Some(local), remote));
+    if remote == "0" {
+        return Err("write a port from 1 to 65535, or LOCAL:PORT".to_owned());
+    }
     Ok(Ports { local: local.map(number).transpose()?, remote: number(remote)? })
 }
 
@@ -139,10 +142,17 @@ async fn is_waiting(client: &mut Client, id: &str) -> bool {
     first.is_some_and(|first| first.state.parse::<TaskState>().is_ok_and(|state| !state.is_final()))
 }
 
+/// Whether a node runs on this machine. Its task may not listen yet at the port that is meant for it.
+fn has_node() -> bool {
+    std::fs::read("/proc/net/unix")
+        .is_ok_and(|sockets| String::from_utf8_lossy(&sockets).contains(" @windlass/"))
+}
+
 /// The same number as the task's keeps the links working that the task prints.
 async fn listen(local: Option<u16>, remote: u16) -> Result<TcpListener, Failure> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-    let bound = match (bind(local.unwrap_or(remote)).await, local) {
+    let usual = if has_node() { 0 } else { remote };
+    let bound = match (bind(local.unwrap_or(usual)).await, local) {
         (Err(_), None) => bind(0).await,
         (bound, _) => bound,
     };

@@ -138,6 +138,9 @@ fn it_waits_for_the_start_and_says_what_is_missing() {
     done(node.windlass(&[&["run", "--not-before=1s"], &RUN_ECHO[1..]].concat()));
     Forward::start(node.command(&["port-forward", "1"])).until_it_echoes();
     done(node.windlass(&["run", "-d", "--", "sleep", "600"]));
+    let unused = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let early = Forward::start(node.command(&["port-forward", "2", &unused.port().to_string()]));
+    assert_ne!(early.address, unused.to_string(), "the task could not listen there any more");
     refused(node.windlass(&["port-forward", "2"]), "without `--port`");
     refused(node.windlass(&["port-forward", "--stdio", "2", "1"]), "nothing listens at its port 1");
     done(node.windlass(&["cancel", "2"]));
