@@ -113,6 +113,8 @@ levels! {
         /// Nothing stops a task or its children at a periodic checkpoint, and the end of a machine asks for one
         /// only if the task can go on elsewhere.
         IN_PLACE,
+        /// SIGKILL reaches an attempt that is being stopped.
+        KILL_IN_GRACE,
         /// A quota can limit how long an attempt runs.
         MAX_TIME,
         /// `on_oom` asks for no more than a quota allows, and as much as a pool has.

@@ -133,9 +133,9 @@ pub struct AppliedJob {
 /// Why a command was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The run cannot be made as the cluster is now.
+    /// It cannot be done as things are now.
     #[error("{0}")]
-    CannotStart(String),
+    NotNow(String),
     /// A processor would have the name of another node.
     #[error("another node has that name")]
     NodeNameTaken,

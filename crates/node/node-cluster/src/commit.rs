@@ -265,7 +265,7 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::OwnerIsPerson { .. }
         | Refusal::Pool { .. }
         | Refusal::Quota(_)
-        | Refusal::CannotStart(_)
+        | Refusal::NotNow(_)
         | Refusal::OtherVersion { .. }
         | Refusal::AuthorRevoked { .. }
         | Refusal::NotAwaitingApproval { .. }

@@ -9,6 +9,7 @@ use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::event::Event;
+use crate::run::{ActiveAttempt, TaskRun};
 use crate::state::State;
 
 pub(crate) fn apply(
@@ -20,13 +21,22 @@ pub(crate) fn apply(
     let length = |ms| if ms == 0 { u64::MAX } else { ms };
     let gains =
         |task: &TaskSpec| !task.is_gate() && length(set.timeout_ms) > length(task.timeout_ms);
-    if state.run(id).ok_or(Refusal::UnknownRun { run: id })?.spec.tasks.iter().any(gains)
-        && !set.may_raise
-    {
-        return Err(Refusal::Quota(
-            "only an operator may give a run more time than it has".to_owned(),
-        ));
+    let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
+    let refuse = |why: &str| Err(Refusal::NotNow(why.to_owned()));
+    if run.spec.tasks.iter().any(gains) && !set.may_raise {
+        return refuse("only an operator may give a run more time than it has");
     }
+    let is_over = |(task, spec): (&TaskRun, &TaskSpec)| {
+        let has_passed = |live: &&ActiveAttempt| {
+            live.started_ms(context.now_ms)
+                .is_some_and(|ms| context.now_ms - ms > length(spec.timeout_ms))
+        };
+        task.live.values().filter(has_passed).count() as u64 == task.unfinished()
+    };
+    if run.tasks.iter().zip(&run.spec.tasks).all(is_over) {
+        return refuse("it is too late: the timeout has passed, and the task is being stopped");
+    }
+    drop(run);
     // Only a decoded run can leave the queue, which is also ordered by timeouts.
     state.run_mut(id);
     state.remove_from_queue(id);

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::outcome::signal_name;
-use model::{Attempt, Cause, NodeId, RangeSet, RunId, SignalTarget, StopCause, TaskPosition};
+use model::{
+    Attempt, Cause, NodeId, RangeSet, RunId, SignalTarget, StopCause, TaskPosition, level,
+};
 use proto::InvalidField;
 use proto::record::{Range, RequeueElements, SignalElements};
 
@@ -15,13 +17,16 @@ use crate::event::Event;
 use crate::state::State;
 use crate::termination;
 
+const KILL: u32 = 9;
+
 pub(crate) fn signal(
     state: &State,
     context: &mut Context,
     command: &SignalElements,
 ) -> Result<Answer, Refusal> {
     let (id, task, signal) = (RunId(command.run), command.task, command.signal);
-    let (ordinals, name) = placed(state, (id, task), &command.ordinals)?;
+    let cuts_grace = signal == KILL && context.level >= level::KILL_IN_GRACE;
+    let (ordinals, name) = placed(state, (id, task), &command.ordinals, cuts_grace)?;
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
     let first_only = run.spec.tasks[task as usize].gang.is_some_and(|gang| gang.first_only);
     let mut by_node: BTreeMap<(NodeId, SignalTarget), Vec<Attempt>> = BTreeMap::new();
@@ -59,7 +64,7 @@ pub(crate) fn requeue(
     command: &RequeueElements,
 ) -> Result<Answer, Refusal> {
     let (id, task) = (RunId(command.run), command.task);
-    let (mut ordinals, name) = placed(state, (id, task), &command.ordinals)?;
+    let (mut ordinals, name) = placed(state, (id, task), &command.ordinals, false)?;
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
     let spec = &run.spec.tasks[task as usize];
     if spec.at_most_once {
@@ -79,17 +84,19 @@ pub(crate) fn requeue(
     Ok(Answer::Reached { count: ordinals.len() })
 }
 
-/// Those of the elements that are placed and not being ended, and their name in the audit log.
+/// Those of the elements that are placed, by default without those that are being ended, and their name in the audit log.
 fn placed(
     state: &State,
     (id, task): (RunId, TaskPosition),
     wanted: &[Range],
+    with_ending: bool,
 ) -> Result<(RangeSet, String), Refusal> {
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
     let spec = run.spec.tasks.get(task as usize).ok_or(Refusal::UnknownTask { run: id, task })?;
     let ranges = proto::element_ranges(wanted).filter(|range| !range.is_empty());
     let live = ranges.flat_map(|range| run.tasks[task as usize].live.range(range));
-    let live = live.filter(|(_, live)| !live.is_being_ended() && live.succeeded.is_none());
+    let live = live
+        .filter(|(_, live)| (with_ending || !live.is_being_ended()) && live.succeeded.is_none());
     let ordinals: RangeSet = live.map(|(ordinal, _)| *ordinal).collect();
     let only = ordinals.first().filter(|_| ordinals.len() == 1 && spec.array.is_some());
     let index = only.map(|ordinal| format!("[{}]", spec.indices().index(ordinal)));

@@ -51,7 +51,7 @@ pub(crate) fn apply(
         }
     }
     if spec.tasks.iter().any(model::TaskSpec::lacks_nodes) {
-        each_node::fill(state, &mut spec).map_err(Refusal::CannotStart)?;
+        each_node::fill(state, &mut spec).map_err(Refusal::NotNow)?;
         staged = Some(proto::encode_job(&spec).into());
     }
     let spec = Arc::new(spec);

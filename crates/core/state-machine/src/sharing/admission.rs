@@ -66,6 +66,13 @@ fn too_high(quota: &Quota, priority: u32) -> Option<String> {
 }
 
 fn too_long(quota: &Quota, task: &TaskSpec) -> Option<String> {
+    let grace_ms_max = (quota.max_time_ms? / 10).max(TaskSpec::GRACE_MS_DEFAULT);
+    if task.grace_ms > grace_ms_max {
+        let [longest, wanted] = [grace_ms_max, task.grace_ms].map(model::text::duration_ms);
+        return Some(format!(
+            "a grace period of at most {longest}, not {wanted}; give a shorter one"
+        ));
+    }
     let longest = quota.max_time_ms.filter(|longest| task.timeout_ms > *longest)?;
     let [longest, wanted] = [longest, task.timeout_ms].map(model::text::duration_ms);
     Some(format!("a timeout of at most {longest}, not {wanted}; give a shorter one"))

@@ -102,7 +102,7 @@ pub(crate) fn apply(
         .current()
         .clone();
     if !state.triggers.contains_key(&id) {
-        return Err(Refusal::CannotStart(format!("`{id}` has no webhook and no watch")));
+        return Err(Refusal::NotNow(format!("`{id}` has no webhook and no watch")));
     }
     let job = Job { definition: version.definition(), id, version };
     match proto::required(change.kind.as_ref(), "kind")? {

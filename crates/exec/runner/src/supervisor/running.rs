@@ -146,7 +146,9 @@ impl RunningAttempt {
 
     /// Has a signal sent, unless the attempt is ending.
     pub(super) fn signal(&mut self, now: u64, signal: i32, to: SignalTarget) {
-        if self.main_exit.is_none() && self.stopped.is_none() {
+        if self.stopped.is_some() && signal == libc::SIGKILL {
+            self.termination.force_kill(now);
+        } else if self.main_exit.is_none() && self.stopped.is_none() {
             self.signals.push((signal, to));
             self.termination.warn(now);
         }

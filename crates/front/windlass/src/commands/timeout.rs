@@ -56,7 +56,12 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 fn time(text: &str) -> Result<u64, String> {
     match text {
-        "none" => Ok(0),
-        _ => text::parse_duration_ms(text).map_err(|invalid| format!("{invalid}; or give `none`")),
+        "none" | "unlimited" => Ok(0),
+        _ => match text::parse_duration_ms(text) {
+            Ok(0) => {
+                Err("give a time above 0, or `none`; `windlass cancel` ends a run now".to_owned())
+            }
+            parsed => parsed.map_err(|invalid| format!("{invalid}; or give `none`")),
+        },
     }
 }

@@ -37,3 +37,38 @@ fn owners_shorten_a_timeout_and_operators_raise_it_also_while_it_runs() {
     done(node.windlass(&["timeout", "1h", "2"]));
     done(node.windlass(&["wait", "2"]));
 }
+
+#[test]
+fn a_long_grace_period_is_no_way_around_a_time_and_sigkill_ends_it() {
+    let node = Home::new().up();
+    let start = |flags: &[&str]| {
+        node.windlass(
+            &[
+                &["run", "-d", "--grace=1h"],
+                flags,
+                &[
+                    "--",
+                    "sh",
+                    "-c",
+                    "trap 'touch $WINDLASS_RUN' TERM; touch up; while :; do sleep 0.05; done",
+                ],
+            ]
+            .concat(),
+        )
+    };
+    let until_there = |name: &str| {
+        crate::node::until(|| std::fs::remove_file(node.home().path().join(name)).ok())
+    };
+    done(start(&[]));
+    until_there("up");
+    done(node.windlass(&["cancel", "1"]));
+    done(start(&["--timeout=3s"]));
+    ["1", "2"].into_iter().for_each(until_there);
+    crate::node::until(|| node.windlass(&["timeout", "3s", "2"]).to_string().contains("too late"));
+    for (run, code) in [("1", 137), ("2", 124)] {
+        done(node.windlass(&["signal", run, "KILL"]));
+        assert_eq!(node.windlass(&["wait", run]).0.status.code(), Some(code));
+    }
+    done(node.windlass(&["quota", "set", "--default", "--max-time=1h"]));
+    refused(start(&[]), "a grace period of at most 6m");
+}
