@@ -38,6 +38,12 @@ pub(crate) struct Args {
     /// The command and its arguments (default: a shell)
     #[arg(value_name = "COMMAND", last = true)]
     command: Vec<OsString>,
+    /// As in `docker exec -it`, and without effect: it always has your input, and a terminal if you have one
+    #[arg(short = 'i', hide = true)]
+    _interactive: bool,
+    /// The same
+    #[arg(short = 't', hide = true)]
+    _terminal: bool,
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {

@@ -145,6 +145,9 @@ fn reason(
             text.push_str("; it started in a new directory, as each task of a job with `artifacts` or `files` does, and no file was sent along");
             "if it misses its script or its input, name them in `files:`, or with `--upload`, and run the job again".to_owned()
         }
+        _ if spec.process.terminal => {
+            "nothing, it is final; `windlass run -it` opens another terminal".to_owned()
+        }
         true => format!("nothing, it is final; `windlass rerun {run}` repeats it as a new run"),
         false => format!(
             "nothing, it is final; `windlass rerun --failed {run}` repeats what did not succeed as a new run"

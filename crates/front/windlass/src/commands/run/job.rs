@@ -133,6 +133,7 @@ impl JobArgs {
     pub(super) fn default_to(&mut self, command: &[&str]) {
         if self.command.is_empty() && !self.container.is_set() {
             self.command = command.iter().map(OsString::from).collect();
+            self.title.get_or_insert_with(|| "shell".to_owned());
         }
     }
 

@@ -148,6 +148,7 @@ enum Work {
 }
 
 pub(crate) async fn execute(mut args: Args, target: Target, verbose: bool) -> Result<u8, Failure> {
+    args.terminal.check()?;
     if args.terminal.is_set() {
         terminal::require()?;
         args.job.default_to(&client::terminal::SHELL);

@@ -16,16 +16,24 @@ pub(super) struct TerminalArgs {
     ///
     /// Without a command it is a shell. The task runs at most once, and ends with your terminal. What it prints is not
     /// stored.
-    #[arg(short = 't', long, conflicts_with_all = ["detach", "json", "raw", "timing", "file", "words"])]
+    #[arg(short = 't', long, conflicts_with_all = ["detach", "json", "raw", "timing", "file", "words", "stdin", "idempotency_key"])]
     terminal: bool,
     /// The same, as in `docker run -it`
-    #[arg(short = 'i', hide = true, requires = "terminal")]
+    #[arg(short = 'i', hide = true)]
     interactive: bool,
 }
 
 impl TerminalArgs {
     pub(super) fn is_set(&self) -> bool {
         self.terminal
+    }
+
+    pub(super) fn check(&self) -> Result<(), Failure> {
+        match self.interactive && !self.terminal {
+            true => Err(Failure::usage("-i: needs `-t`")
+                .hint("`-it` gives a terminal, and `--stdin` passes a pipe or a file on")),
+            false => Ok(()),
+        }
     }
 }
 
@@ -57,7 +65,10 @@ pub(super) async fn run(
             Ok(None) => {}
             // The end of the run says why, if the cluster can still be asked.
             Err(failure) if failure.exit != client::failure::exit::UNREACHABLE => {
-                out::note(failure.message)
+                eprintln!();
+                out::note(format!(
+                    "the terminal of run {run} is closed; `windlass why {run}` says why"
+                ));
             }
             Err(failure) => return Err(failure.hint(format!("run {run} ends without it"))),
         }
