@@ -87,6 +87,7 @@ pub(crate) fn parser<A: Args>(name: &'static str) -> Command {
             Arg::new("clusters")
                 .short('M')
                 .long("clusters")
+                .alias("cluster")
                 .value_name("NAME")
                 .help("Accepted: there is one cluster"),
         )

@@ -42,6 +42,6 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     let work = Work { origin: "salloc", name, command: &command, script: Vec::new(), array: None };
     let job = job::new(&mut client, &context, &flags.job, work).await?;
     let streams =
-        if terminal::is_there() { Streams::Terminal } else { Streams::Pipes { has_stdin: true } };
+        if terminal::is_there() { Streams::Terminal } else { Streams::Pipes { has_stdin: None } };
     attended::run(&mut client, &context, job, (streams, &flags.waiting)).await
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use history::{History, Lookup, RunFilter, RunHead};
 use model::definition::LOOK_LABEL;
+use model::job::slurm::ElementNumbers;
 use model::selector::{RunSelector, TaskSelector};
 use model::{JobSpec, Missing, RangeSet, Refused, RunId, Selector, TaskPosition};
 
@@ -135,6 +136,16 @@ pub fn ended_run(history: &History, run: RunId) -> Result<Option<RunHead>, Refus
     }
 }
 
+/// The element that has this number as its id. It is one of the last run before that.
+pub(crate) fn element_of(view: &View, history: &History, id: RunId) -> Option<(RunId, u32)> {
+    let next = RunId(id.0.checked_add(1)?);
+    let live = view.state.runs().before(next).next().map(|(run, _)| run);
+    let ended = || history.list(&RunFilter::default(), next, 1).heads.first().map(|head| head.run);
+    let run = if live == Some(id) { live } else { live.max(ended()) }.filter(|run| *run != id)?;
+    let spec = resolve(view, history, &run.to_string()).ok()?.spec;
+    Some((run, ElementNumbers::of(run, &spec)?.index(id.0)?))
+}
+
 /// A node that knows of a gap in its history cannot say that a run has never existed.
 fn no_run(view: &View, history: &History, run: RunId) -> Refused {
     let may_have_existed = run <= view.state.last_run();
@@ -142,6 +153,12 @@ fn no_run(view: &View, history: &History, run: RunId) -> Refused {
         return Refused::Unavailable(format!(
             "run {run} has ended, and this node lacks older history\nhint: start or ask a control node that has it; `windlass cluster status` shows which do"
         ));
+    }
+    if let Some((array, index)) = may_have_existed.then(|| element_of(view, history, run)).flatten()
+    {
+        let hint =
+            format!("it is Slurm's id of an element, which other commands call `{array}[{index}]`");
+        return Refused::NotFound(Missing::Run, format!("there is no run {run}\nhint: {hint}"));
     }
     let is_restored = view.state.cluster().is_some_and(|cluster| cluster.incarnation > 1);
     let gap = match may_have_existed && is_restored {

@@ -102,6 +102,7 @@ impl Fields {
     ) -> Result<Vec<Piece>, Failure> {
         let pieces = match by_name {
             Some(fields) => self.by_name(fields),
+            None if by_letter == "%all" => Err("the field `%all` is not supported".to_owned()),
             None => parse(by_letter, |letter| self.heading(letter).filter(|_| letter.is_ascii())),
         };
         pieces

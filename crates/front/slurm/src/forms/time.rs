@@ -83,12 +83,26 @@ pub(crate) fn instant(text: &str, now_ms: u64, zone: &Zone, is_ahead: bool) -> R
         "noon" => of_day(DAY_MS / 2),
         later if later.starts_with("now+") => now_ms.checked_add(span(&later[4..])?),
         earlier if earlier.starts_with("now-") => now_ms.checked_sub(span(&earlier[4..])?),
+        _ if text.contains('/') || text.bytes().all(|byte| byte.is_ascii_digit()) => {
+            zone.instant_ms(instant::parse_ms(&american(text, &shown(now_ms, zone)[..4])?)?)
+        }
         _ if text.contains('-') => zone.instant_ms(instant::parse_ms(text)?),
         _ => of_day(instant::parse_ms(&format!("1970-01-01T{text}"))?),
     };
     parsed().ok_or_else(|| {
         format!("`{text}` is not a time such as `2026-12-25T11:00`, `16:00`, `now` or `now+1hour`")
     })
+}
+
+/// Turns `MMDD[YY]` and `MM/DD[/YY][-HH:MM]` into the usual form.
+fn american(text: &str, this_year: &str) -> Option<String> {
+    let (date, time) = text.split_once('-').unwrap_or((text, "00:00"));
+    let digits = date.replace('/', "");
+    let year = match digits.get(4..)? {
+        "" => this_year.to_owned(),
+        year => format!("20{year}"),
+    };
+    Some(format!("{year}-{}-{}T{time}", digits.get(..2)?, digits.get(2..4)?))
 }
 
 #[cfg(test)]

@@ -37,7 +37,10 @@ pub(crate) struct Waiting {
 /// How the caller attends it.
 pub(crate) enum Streams {
     Terminal,
-    Pipes { has_stdin: bool },
+    /// `None` if nobody has said whether it gets standard input.
+    Pipes {
+        has_stdin: Option<bool>,
+    },
 }
 
 /// Turns `-K1` into `-K=1`. The parser takes the value of such a flag only after a sign.
@@ -70,8 +73,8 @@ pub(crate) async fn run(
     let (run, signal) = match streams {
         Streams::Terminal => at_terminal(client, &job, (&say, &granted)).await?,
         Streams::Pipes { has_stdin } => {
-            if has_stdin {
-                task.process.stdin = upload(client, read_stdin()?).await?;
+            if has_stdin != Some(false) {
+                task.process.stdin = upload(client, read_stdin(has_stdin.is_some())?).await?;
             }
             with_pipes(client, context, &job, &granted).await?
         }
@@ -145,17 +148,17 @@ async fn with_pipes(
 }
 
 /// All of standard input. A terminal gives none, and neither does a silent pipe that is the caller's own too.
-fn read_stdin() -> Result<Vec<u8>, Failure> {
+fn read_stdin(is_asked_for: bool) -> Result<Vec<u8>, Failure> {
     let (stdin, mut bytes) = (io::stdin(), Vec::new());
     if stdin.is_terminal() {
         return Ok(bytes);
     }
     let of = |process: &str| std::fs::read_link(format!("/proc/{process}/fd/0")).ok();
-    let is_inherited = of(&std::os::unix::process::parent_id().to_string()) == of("self");
+    let is_inherited = !is_asked_for && of(&caller()) == of("self");
     if poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&SILENCE)) == Ok(0) {
         if is_inherited {
             eprintln!(
-                "srun: standard input is silent, so the job gets none; `--input none` saves this wait"
+                "srun: standard input is silent, so the job gets none; `--input all` waits for it, and `--input none` saves this second"
             );
             return Ok(bytes);
         }
@@ -173,6 +176,21 @@ fn read_stdin() -> Result<Vec<u8>, Failure> {
                 .hint("let the command read a file"))
         }
         false => Ok(bytes),
+    }
+}
+
+/// The process that has started this one, through programs such as `timeout`.
+fn caller() -> String {
+    let mut process = std::os::unix::process::parent_id().to_string();
+    loop {
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+        let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+        match (field("Name:"), field("PPid:")) {
+            (Some("timeout" | "time" | "sudo" | "flock"), Some(parent)) => {
+                process = parent.to_owned()
+            }
+            _ => return process,
+        }
     }
 }
 

@@ -167,6 +167,12 @@ impl JobFlags {
         self.exclusive.as_deref() == Some("all")
     }
 
+    /// Whether it says so. A step that says nothing sees those of its job.
+    pub(crate) fn wants_no_gpus(&self) -> bool {
+        matches!(self.gres.as_deref(), Some("none" | "gpu:0"))
+            || self.gpus.as_ref().is_some_and(|gpus| gpus.count == 0)
+    }
+
     /// The nodes of `--nodelist` or `--nodefile`, each once.
     pub(crate) fn named_nodes(&self) -> Result<Vec<String>, String> {
         let mut names = hosts::expand(

@@ -143,7 +143,12 @@ fn selection(
     let (mut names, excluded) =
         (flags.named_nodes()?, hosts::expand(flags.exclude.as_deref().unwrap_or_default())?);
     let named = names.len() as u32;
-    if cluster.iter().any(|node| excluded.contains(&node.name)) {
+    if let Some(unknown) =
+        excluded.iter().find(|name| cluster.iter().all(|node| node.name != **name))
+    {
+        return Err(format!("--exclude: Invalid node name specified: {unknown}"));
+    }
+    if !excluded.is_empty() {
         if names.is_empty() {
             names.extend(cluster.iter().map(|node| node.name.clone()));
         }

@@ -197,7 +197,10 @@ impl Row<'_> {
 
     /// `CODE:SIGNAL`
     pub(crate) fn exit_code(self) -> String {
-        format!("{}:{}", self.element.exit_code, self.element.signal)
+        match self.element.exceeded_memory {
+            true => "0:125".to_owned(),
+            false => format!("{}:{}", self.element.exit_code, self.element.signal),
+        }
     }
 }
 

@@ -76,15 +76,21 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     all().map(|(name, _)| name)
 }
 
-/// Parses `state`, `state%20` or `nodelist%-12`.
+/// Parses `time`, `state%20` or `nodelist%-12`.
 pub(super) fn column(field: &str) -> Result<Column, Failure> {
     let (name, width) =
         field.split_once('%').map_or((field, None), |(name, width)| (name, Some(width)));
-    let found = all().find(|(own, _)| own.eq_ignore_ascii_case(name)).and_then(|(name, usual)| {
-        let width =
-            width.map_or(Some(usual), |width| width.parse::<i16>().ok().map(isize::from))?;
-        Some((name, Width { chars: width.unsigned_abs(), is_right: width > 0 }))
-    });
+    let begins = |(own, _): &(&str, isize)| {
+        name.len() > 3 && own.get(..name.len()).is_some_and(|own| own.eq_ignore_ascii_case(name))
+    };
+    let found = all()
+        .find(|(own, _)| own.eq_ignore_ascii_case(name))
+        .or_else(|| all().find(begins))
+        .and_then(|(name, usual)| {
+            let width =
+                width.map_or(Some(usual), |width| width.parse::<i16>().ok().map(isize::from))?;
+            Some((name, Width { chars: width.unsigned_abs(), is_right: width > 0 }))
+        });
     found.ok_or_else(|| {
         Failure::new(format!("Invalid field requested: \"{field}\""))
             .hint(format!("there are {}", names().collect::<Vec<_>>().join(" ")))

@@ -65,6 +65,7 @@ fn array(text: &str) -> Result<Indices, String> {
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let given: Flags = parse("sbatch", words)?;
+    one_kind_of_memory(&words[..words.len() - given.script.len()])?;
     let (script, directives) = match given.wrap {
         Some(_) => Default::default(),
         None => read(given.script.first().map(Path::new))?,
@@ -124,6 +125,17 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     }
 }
 
+/// A flag of the command line replaces another kind in the script, but one place may have only one kind.
+fn one_kind_of_memory(flags: &[OsString]) -> Result<(), Failure> {
+    let is_given = |name: &&str| {
+        flags.iter().any(|flag| flag.to_string_lossy().split('=').next() == Some(name))
+    };
+    match ["--mem", "--mem-per-cpu", "--mem-per-gpu"].into_iter().filter(is_given).count() {
+        0 | 1 => Ok(()),
+        _ => Err(Failure::new("--mem, --mem-per-cpu, and --mem-per-gpu are mutually exclusive")),
+    }
+}
+
 /// The script and the flags in it. It is read now, since its writer may remove it at once.
 fn read(path: Option<&Path>) -> Result<(Vec<u8>, Vec<OsString>), Failure> {
     let (mut script, most) = (Vec::new(), SCRIPT_BYTES_MAX as u64 + 1);
@@ -141,6 +153,7 @@ fn read(path: Option<&Path>) -> Result<(Vec<u8>, Vec<OsString>), Failure> {
         return Err(Failure::new("the script is larger than 4 MiB"));
     }
     let directives = script::directives(&script).map_err(Failure::new)?;
+    one_kind_of_memory(&directives)?;
     let (own, _) = parse_with_matches::<Flags>("sbatch", &directives)?;
     let stray = own.script.first().cloned().or(own.wrap.map(|_| "--wrap".into()));
     match stray {

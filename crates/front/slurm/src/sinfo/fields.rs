@@ -87,7 +87,11 @@ pub(crate) fn of_node(node: &NodeStatus, letter: char) -> Option<String> {
         't' => state(node)[0].to_owned(),
         'T' => state(node)[1].to_owned(),
         'E' if node.reason.is_empty() => "none".to_owned(),
-        'E' => one_line(&node.reason),
+        'E' => {
+            let of_drain =
+                node.reason.strip_prefix("drained by ").and_then(|rest| rest.split_once(": "));
+            one_line(of_drain.map_or(&node.reason, |(_, reason)| reason))
+        }
         'c' | 'X' => cpus(node)[1].to_string(),
         'z' => format!("{}:1:1", cpus(node)[1]),
         'O' => load(&|load| format!("{:.2}", load.busy_cpu_milli as f64 / 1e3)),

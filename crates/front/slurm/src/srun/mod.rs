@@ -34,8 +34,12 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     if let Some(id) =
         flags.jobid.as_ref().filter(|id| ![own("JOB_ID"), own("ARRAY_JOB_ID")].contains(&Some(id)))
     {
-        return Err(Failure::new("--jobid: a step can only be started inside of its job")
-            .hint(format!("`windlass exec {id}` opens a shell there")));
+        return Err(Failure::new("--jobid: a step can only be started inside of its job").hint(
+            format!(
+                "`windlass exec '{}'` opens a shell there",
+                crate::forms::ids::parse(id).map_or(id.clone(), |id| id.to_string())
+            ),
+        ));
     }
     let Some(job) = job else { return outside::execute(flags, context()?).await };
     if flags.job.dependency.is_some() || flags.job.begin.is_some() || flags.job.hold {

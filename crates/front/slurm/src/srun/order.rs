@@ -16,6 +16,9 @@ use crate::command::failed;
 use crate::forms::amounts;
 use crate::job::export;
 
+/// The position of no GPU of any job.
+const NO_GPU: u32 = u32::MAX;
+
 /// One for each share. The files for output are emptied now, unless they are to be appended to.
 pub(super) fn all(
     job: &Allocation,
@@ -78,7 +81,11 @@ pub(super) fn all(
                 env,
                 output,
                 error,
-                gpus: step.binding.of_task(&gpus, local),
+                gpus: if flags.job.wants_no_gpus() {
+                    vec![NO_GPU]
+                } else {
+                    step.binding.of_task(&gpus, local)
+                },
             });
         }
         orders.push(order);

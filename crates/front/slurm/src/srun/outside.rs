@@ -27,7 +27,7 @@ pub(super) async fn execute(flags: Flags, context: Context) -> Result<u8, Failur
     let job = job::new(&mut client, &context, &flags.job, work).await?;
     let streams = match flags.pty {
         true => Streams::Terminal,
-        false => Streams::Pipes { has_stdin: flags.input.as_deref() != Some("none") },
+        false => Streams::Pipes { has_stdin: flags.input.as_ref().map(|who| who != "none") },
     };
     attended::run(&mut client, &context, job, (streams, &flags.waiting)).await
 }

@@ -14,7 +14,7 @@ use state_machine::Run;
 
 use crate::element::statuses;
 use crate::live::ended_of;
-use crate::resolve::{Resolved, resolve};
+use crate::resolve::{Resolved, element_of, resolve};
 use crate::runs::summary;
 use crate::status::AttemptStatus;
 use crate::view::View;
@@ -272,16 +272,6 @@ impl Listing {
             _ => "Resources",
         }
     }
-}
-
-/// The element that has this number as its id. It is one of the last run before that.
-fn element_of(view: &View, history: &History, id: RunId) -> Option<(RunId, u32)> {
-    let next = RunId(id.0.checked_add(1)?);
-    let live = view.state.runs().before(next).next().map(|(run, _)| run);
-    let ended = || history.list(&RunFilter::default(), next, 1).heads.first().map(|head| head.run);
-    let run = if live == Some(id) { live } else { live.max(ended()) }.filter(|run| *run != id)?;
-    let spec = resolve(view, history, &run.to_string()).ok()?.spec;
-    Some((run, ElementNumbers::of(run, &spec)?.index(id.0)?))
 }
 
 fn ended_runs(

@@ -72,6 +72,7 @@ fn a_job_has_slurms_variables_and_each_element_an_id_that_the_commands_take() {
         [&task["resources"]["memory_bytes"], &task["limits"]["memory_bytes"]],
         [100 << 20; 2]
     );
+    refused(line(&site, "status 4"), "call `2[5]`");
     done(line(&site, "rerun 2[5]"));
     done(line(&site, "wait 6"));
     assert!(read(&site, "slurm-6_5.out").contains("SLURM_JOB_ID=8 "));

@@ -21,3 +21,4 @@ END
 echo in | srun -Q -n2 cat; srun -Q sh -c 'exit 7' 2>/dev/null < /dev/null; echo $?
 salloc -n2 -N1 sh -c 'srun printenv SLURM_PROCID | sort; exit 5' 2> said < /dev/null; echo $?
 grep -E 'Granted|Relinq' said | tr -d 0-9; rm said
+(sleep 2; echo late) | timeout 100 srun -Q cat 2> /dev/null
