@@ -1,10 +1,10 @@
-//! Finds what has failed in the run of an alert, and what it has last written to stderr.
+//! Finds what has failed in the run of an alert, and what it has last written: to stderr, or else to stdout.
 
 use std::time::Duration;
 
 use model::TaskState;
 use model::job::alerts::AlertKind;
-use node_services::query::{ElementStatus, Item};
+use node_services::query::{ElementStatus, Item, RunDetail};
 use node_services::{Handle, Streams};
 use proto::record::Webhook;
 
@@ -34,22 +34,48 @@ pub(super) async fn find(handle: &Handle, alert: &Webhook) -> Cause {
 
 async fn fill(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()> {
     let run = handle.runs().get(&alert.run.to_string(), &FAILED, 20).await.ok()?;
-    if alert.job.is_empty() {
-        cause.details.push(format!("command: {:.100}", run.summary.command));
-    }
     let task = |element: &ElementStatus| &run.spec.tasks[element.element.task as usize];
     let failed = run.elements.iter().min_by_key(|element| task(element).graph.allow_failure);
-    let failed = failed.filter(|_| alert.kind == AlertKind::Failed)?;
-    let place = failed.attempts.last().map(|last| format!(" on {}", last.node));
-    cause.details.push(format!("element: {}{}", failed.id, place.unwrap_or_default()));
-    let item = failed.item.clone().and_then(Item::into_text);
-    cause
-        .details
-        .extend(item.map(|item| format!("item: {}", model::results::describe_item(&item))));
+    let failed = failed.filter(|_| alert.kind == AlertKind::Failed);
+    cause.details = details(&run, failed, alert.job.is_empty());
 
+    let failed = failed?;
     let id = format!("{}#{}", failed.id, failed.attempts.last()?.number);
-    let streams = if task(failed).process.merge_output { Streams::Both } else { Streams::Stderr };
-    let end = handle.runs().end_of_output(&id, streams, BYTES_MAX).await.ok()?;
-    cause.output = String::from_utf8_lossy(&end).into_owned();
+    for streams in [Streams::Stderr, Streams::Both] {
+        let end = handle.runs().end_of_output(&id, streams, BYTES_MAX).await.ok()?;
+        cause.output = String::from_utf8_lossy(&end).into_owned();
+        if !cause.output.trim().is_empty() {
+            break;
+        }
+    }
     Some(())
+}
+
+/// A message has little room for them, so each is cut, and the most telling come first.
+fn details(run: &RunDetail, failed: Option<&ElementStatus>, has_no_name: bool) -> Vec<String> {
+    let mut details = Vec::new();
+    let all: u64 = run.counts.iter().flat_map(|counts| counts.values()).sum();
+    if failed.is_some() && all > 1 {
+        let failures: u64 = run
+            .counts
+            .iter()
+            .flat_map(|counts| FAILED.iter().filter_map(|state| counts.get(state)))
+            .sum();
+        details.push(format!("{failures} of {all} elements failed"));
+    }
+    let params =
+        Vec::from_iter(run.spec.params().iter().map(|(name, value)| format!("{name}={value}")));
+    if !params.is_empty() {
+        details.push(format!("parameters: {:.100}", params.join(" ")));
+    }
+    if let Some(failed) = failed {
+        let place = failed.attempts.last().map(|last| format!(" on {}", last.node));
+        details.push(format!("element: {}{}", failed.id, place.unwrap_or_default()));
+        let item = failed.item.clone().and_then(Item::into_text);
+        details.extend(item.map(|item| format!("item: {}", model::results::describe_item(&item))));
+    }
+    if has_no_name {
+        details.insert(0, format!("command: {:.100}", run.summary.command));
+    }
+    details
 }
