@@ -119,6 +119,8 @@ levels! {
         MAX_TIME,
         /// `on_oom` asks for no more than a quota allows, and as much as a pool has.
         MEMORY_OF_POOLS,
+        /// Alerts about the cluster and about approvals, and only after several failures.
+        MORE_ALERTS,
         /// Tokens can be narrowed, and get a new text.
         NARROWING,
         /// Attempts keep since when they have their room, and since when they share CPUs.

@@ -34,7 +34,9 @@ pub(crate) fn read(
     let covers_all = schedules.is_empty()
         || on["runs"] == "all"
         || on["runs"].is_null() && crate::triggers::are_in(job);
-    let is_of_runs = |alert: &Alert| covers_all && AlertKind::OF_RUNS.contains(&alert.on);
+    let is_of_runs = |alert: &Alert| {
+        alert.on == AlertKind::Approval || covers_all && AlertKind::OF_RUNS.contains(&alert.on)
+    };
     let (of_runs, of_ticks): (Vec<_>, _) =
         alerts::read("", &on, &[], faults).into_iter().partition(is_of_runs);
     let mut top = Reader { path: String::new(), faults };
@@ -92,6 +94,9 @@ impl Reader<'_, '_> {
                 max: count(&value["catch_up"]["max"]).unwrap_or(defaults.catch_up.max),
             },
             pause_after_failures: count(&value["pause_after_failures"]).unwrap_or_default(),
+            alert_after_failures: count(&value["alert_after_failures"])
+                .filter(|count| *count > 1)
+                .unwrap_or_default(),
             deadline: self
                 .parse("deadline", &value["deadline"], Deadline::parse)
                 .or(defaults.deadline),
@@ -193,6 +198,7 @@ fn write_one(at: usize, schedule: &ScheduleSpec) -> Value {
         "overlap": schedule.overlap.to_string(),
         "catch_up": { "policy": policy.name(), "window_ms": window_ms, "max": max },
         "pause_after_failures": schedule.pause_after_failures,
+        "alert_after_failures": schedule.alert_after_failures.max(1),
         "deadline": schedule.deadline.map(|deadline| deadline.to_string()),
         "on": alerts::write(&schedule.alerts),
         "from": schedule.from_ms.map(instant::rfc3339_seconds),

@@ -16,6 +16,9 @@ pub struct RunAlerts {
     pub failed: Vec<Receiver>,
     /// If it has succeeded.
     pub succeeded: Vec<Receiver>,
+    /// When one of its tasks begins to wait for an approval. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub approval: Vec<Receiver>,
 }
 
 /// The receiver of an alert. It has one of the fields from `webhook` to `job`.
@@ -164,16 +167,17 @@ impl Receiver {
 impl RunAlerts {
     /// These alerts as anybody may see them; `None` if there are none.
     pub(crate) fn public(alerts: &[Alert]) -> Option<RunAlerts> {
-        let [failed, succeeded] = AlertKind::OF_RUNS.map(|kind| {
+        let [failed, succeeded, approval] = AlertKind::OF_RUNS.map(|kind| {
             let of_kind = alerts.iter().filter(|alert| alert.on == kind);
             of_kind.map(|alert| (&alert.target.public()).into()).collect()
         });
-        (!alerts.is_empty()).then_some(RunAlerts { failed, succeeded })
+        (!alerts.is_empty()).then_some(RunAlerts { failed, succeeded, approval })
     }
 
     /// The alerts of the field `on`, or why they cannot be converted.
     pub fn into_spec(self) -> Result<Vec<Alert>, Vec<Fault>> {
-        let lists = AlertKind::OF_RUNS.into_iter().zip([self.failed, self.succeeded]);
+        let lists =
+            AlertKind::OF_RUNS.into_iter().zip([self.failed, self.succeeded, self.approval]);
         let all =
             lists.flat_map(|(on, list)| list.into_iter().enumerate().map(move |one| (on, one)));
         all.map(|(on, (at, one))| Ok(Alert::new(on, one.into_spec(&format!("on.{on}[{at}]"))?)))

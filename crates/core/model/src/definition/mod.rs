@@ -179,8 +179,11 @@ impl JobDefinition {
 
     /// The level that every control node has to support to register it.
     pub fn level(&self) -> u32 {
-        let levels =
-            [(self.needs_alerts_level(), level::ALERTS), (self.has_triggers(), level::TRIGGERS)];
+        let levels = [
+            (self.needs_alerts_level(), level::ALERTS),
+            (self.has_triggers(), level::TRIGGERS),
+            (self.schedules.iter().any(|one| one.alert_after_failures > 0), level::MORE_ALERTS),
+        ];
         levels
             .into_iter()
             .filter(|(is_needed, _)| *is_needed)

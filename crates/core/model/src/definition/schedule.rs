@@ -32,6 +32,8 @@ pub struct ScheduleSpec {
     pub catch_up: CatchUp,
     /// It pauses after this many failed runs in a row; 0 means never.
     pub pause_after_failures: u32,
+    /// Fewer failed runs in a row raise no alert.
+    pub alert_after_failures: u32,
     /// When a run of each tick must have succeeded.
     pub deadline: Option<Deadline>,
     /// Who is told if something goes wrong.
@@ -143,6 +145,7 @@ impl ScheduleSpec {
             overlap: Overlap::default(),
             catch_up: CatchUp::default(),
             pause_after_failures: 0,
+            alert_after_failures: 0,
             deadline: None,
             alerts: Vec::new(),
         }

@@ -17,6 +17,9 @@ impl JobSpec {
         if self.tasks.iter().any(|task| task.graph.approvers.is_some()) {
             return of_tasks.max(level::APPROVERS);
         }
+        if self.alerts.iter().any(|alert| alert.on == alerts::AlertKind::Approval) {
+            return of_tasks.max(level::MORE_ALERTS);
+        }
         if self.tasks.iter().any(|task| task.each_node.is_some()) {
             return of_tasks.max(level::EACH_NODE);
         }

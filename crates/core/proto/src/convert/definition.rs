@@ -165,6 +165,7 @@ impl From<&ScheduleSpec> for job::Schedule {
             overlap: schedule.overlap.to_string(),
             catch_up: (schedule.catch_up != CatchUp::default()).then(catch_up),
             pause_after_failures: schedule.pause_after_failures,
+            alert_after_failures: schedule.alert_after_failures,
             deadline: text_or_empty(schedule.deadline),
             alerts: schedule.alerts.iter().map(job::Alert::from).collect(),
         }
@@ -205,6 +206,7 @@ impl TryFrom<job::Schedule> for ScheduleSpec {
                 .unwrap_or_default(),
             catch_up,
             pause_after_failures: schedule.pause_after_failures,
+            alert_after_failures: schedule.alert_after_failures,
             deadline: deadline.transpose().map_err(|_| InvalidField("schedules.deadline"))?,
             alerts: schedule.alerts.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })
@@ -279,6 +281,7 @@ mod tests {
             overlap: Overlap::QueueAll(3),
             catch_up: CatchUp { policy: CatchUpPolicy::All, window_ms: 5, max: 6 },
             pause_after_failures: 2,
+            alert_after_failures: 3,
             deadline: Some(Deadline::After(90_500)),
             alerts: vec![Alert::new(AlertKind::Late, webhook), Alert::new(AlertKind::Failed, job)],
         };

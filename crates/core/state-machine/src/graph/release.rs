@@ -73,7 +73,9 @@ fn make_ready(
         deadlines.chain(approval).chain(absence).for_each(|timer| state.timers.set(timer));
     }
     match &of.approved {
-        None if spec.graph.approval.is_some() => {}
+        None if spec.graph.approval.is_some() => {
+            context.asking.extend(is_first.then_some((id, task)))
+        }
         Some(because) if spec.is_gate() => {
             let outcome = Outcome::approved(because);
             end_blocked(state, context, (id, task), Some(ordinals), &outcome);

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use model::definition::{AlertKind, AlertTarget};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
 use model::{
-    Actor, Cause, JobDefinition, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskState,
-    instant, level,
+    Actor, Cause, JobDefinition, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskPosition,
+    TaskSpec, TaskState, instant, level,
 };
 use proto::record::Webhook;
 
@@ -40,7 +40,31 @@ pub(super) fn alert_of_end(run: RunId, last: &Run) -> Option<(AlertKind, String)
 /// Raises the alerts that a run has itself.
 pub(super) fn run_ended(state: &mut State, context: &mut Context, run: RunId, last: &Run) {
     let Some((kind, summary)) = alert_of_end(run, last) else { return };
-    let job = &*last.spec;
+    raise(state, context, (run, &last.spec), kind, &summary);
+}
+
+pub(super) fn approval_waits(
+    state: &mut State,
+    context: &mut Context,
+    run: RunId,
+    task: TaskPosition,
+) {
+    let asking = state.runs.touched(run).filter(|of| of.awaits_approval(task));
+    let Some(job) = asking.map(|of| of.spec.clone()) else { return };
+    let TaskSpec { name, graph, .. } = &job.tasks[task as usize];
+    let question = graph.approval.as_deref().unwrap_or_default();
+    let colon = if question.is_empty() { "" } else { ": " };
+    let summary = format!("{run}/{name} waits for an approval{colon}{question}");
+    raise(state, context, (run, &job), AlertKind::Approval, &summary);
+}
+
+fn raise(
+    state: &mut State,
+    context: &mut Context,
+    (run, job): (RunId, &JobSpec),
+    kind: AlertKind,
+    summary: &str,
+) {
     for alert in job.alerts.iter().filter(|alert| alert.on == kind) {
         let message = Webhook {
             job: id_of(job).map(|id| id.to_string()).unwrap_or_default(),
@@ -48,7 +72,7 @@ pub(super) fn run_ended(state: &mut State, context: &mut Context, run: RunId, la
             raised_ms: context.now_ms,
             tick_ms: job.source.as_ref().map_or(0, |source| source.tick_ms),
             run: run.0,
-            summary: summary.clone(),
+            summary: summary.to_owned(),
             owner: job.owner.clone(),
             ..Webhook::default()
         };

@@ -28,6 +28,9 @@ pub(crate) fn settle_all(state: &mut State, context: &mut Context) {
 /// This follows each command, and is not part of the end of a run: a schedule may end a run itself,
 /// in the middle of its own change.
 fn settle(state: &mut State, context: &mut Context) {
+    for (run, task) in std::mem::take(&mut context.asking) {
+        dispatch::approval_waits(state, context, run, task);
+    }
     while let Some(event) = context.events.get(context.settled) {
         context.settled += 1;
         let Event::RunEnded { run, last, .. } = event else { continue };
@@ -203,7 +206,17 @@ impl Scheduler<'_> {
         let (failures, most) = (self.schedule.failures, self.spec().pause_after_failures);
         let pauses = most > 0 && failures >= most && self.schedule.paused.is_none();
         let consequence = if pauses { "; the schedule is paused" } else { "" };
-        self.raise(AlertKind::Failed, tick_ms, Some(run), format!("{summary}{consequence}"));
+        let patience = self.spec().alert_after_failures;
+        let streak =
+            if patience > 1 { format!("; failures in a row: {failures}") } else { String::new() };
+        if failures >= patience || pauses {
+            self.raise(
+                AlertKind::Failed,
+                tick_ms,
+                Some(run),
+                format!("{summary}{streak}{consequence}"),
+            );
+        }
         if pauses {
             let reason = match failures {
                 1 => format!("run {run} has failed"),

@@ -210,6 +210,7 @@ fn schedule(types: &mut Value) {
         "overlap": with_default(overlap, Overlap::default().to_string()),
         "catch_up": described(reference("CatchUp"), "What happens to ticks that fell into an outage."),
         "pause_after_failures": with_default(count("It pauses after this many failed runs in a row; 0 for never."), 0),
+        "alert_after_failures": with_default(count("It raises `failed` only from this many failed runs in a row on."), 1),
         "deadline": deadline("When a run of each tick must have succeeded: a time of day in `zone`, or a duration after the tick."),
         "on": with_default(described(reference("Alerts"), "Who is told if something goes wrong."), json!({})),
     });
@@ -243,6 +244,7 @@ fn alerts(types: &mut Value) {
         "failed": receivers("A run has failed."),
         "recovered": receivers("A run has succeeded, for the first time after `missed`, `late` or `failed`."),
         "succeeded": receivers("A run has succeeded."),
+        "approval": receivers("A task of any run has begun to wait for an approval."),
         "runs": one_of(&["ticks", "all"], "Whether `failed` and `succeeded` are about the runs of ticks, or about all. If omitted, `ticks` in a job with a schedule and without a webhook or a watch."),
     });
     types["Alerts"] = object("The receivers for each kind of alert.", properties);

@@ -105,7 +105,7 @@ pub(super) async fn alerts(
     let mut kinds = std::collections::BTreeSet::new();
     for kind in flags.mail_type.iter().flat_map(|list| list.split(',')) {
         match kind.to_ascii_uppercase().as_str() {
-            "END" | "ALL" => kinds.extend(AlertKind::OF_RUNS),
+            "END" | "ALL" => kinds.extend([AlertKind::Failed, AlertKind::Succeeded]),
             "FAIL" | "TIME_LIMIT" => kinds.extend([AlertKind::Failed]),
             other if OTHER_MAIL.contains(&other) => {}
             _ => {

@@ -18,7 +18,7 @@ type Labels = Vec<(&'static str, &'static str)>;
 pub struct Schedules {
     /// In the order of [`TickOutcome::ALL`].
     ticks: Vec<Counter>,
-    /// In the order of [`AlertKind::ALL`].
+    /// In the order of [`AlertKind::ALL`], without the last, which no schedule raises.
     alerts: Vec<Counter>,
     /// Those that failed, and those that succeeded.
     requests: Vec<Counter>,
@@ -36,7 +36,11 @@ impl Schedules {
             vec![("outcome", outcome), ("reason", reason)]
         };
         let outcomes = TickOutcome::ALL.iter().map(outcome).collect();
-        let kinds = AlertKind::ALL.iter().map(|kind| vec![("kind", kind.name())]).collect();
+        let kinds = AlertKind::ALL
+            .iter()
+            .take(AlertKind::Approval as usize)
+            .map(|kind| vec![("kind", kind.name())])
+            .collect();
         let results = ["failed", "delivered"].map(|result| vec![("result", result)]).into();
         Schedules {
             ticks: family("ticks", "Ticks of schedules, by what became of them", outcomes),

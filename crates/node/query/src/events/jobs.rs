@@ -35,8 +35,10 @@ pub(super) fn alert(alert: &RaisedAlert, time_ms: u64) -> Event {
         AlertKind::Missed => EventKind::ScheduleMissed,
         AlertKind::Late => EventKind::ScheduleLate,
         AlertKind::Failed => EventKind::ScheduleFailed,
-        // A success is only raised as a recovery. Otherwise the end of its run is the event.
-        AlertKind::Recovered | AlertKind::Succeeded => EventKind::ScheduleRecovered,
+        // Schedules raise neither of the last two. The events of the run tell about those.
+        AlertKind::Recovered | AlertKind::Succeeded | AlertKind::Approval => {
+            EventKind::ScheduleRecovered
+        }
     };
     let (name, summary) =
         (alert.schedule.job.name().into(), format!("{}: {}", alert.schedule, alert.summary));

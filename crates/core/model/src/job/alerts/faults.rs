@@ -26,6 +26,13 @@ impl AlertTarget {
 impl Faults {
     /// Checks the alerts of a schedule, whose fields begin with `at`.
     pub(crate) fn alerts(&mut self, at: &str, alerts: &[Alert]) {
+        let is_misplaced =
+            !at.is_empty() && alerts.iter().any(|alert| alert.on == AlertKind::Approval);
+        self.check(
+            !is_misplaced,
+            &format!("{at}on.approval"),
+            "is for the `on` at the top of the job",
+        );
         self.check(alerts.len() <= ALERTS_MAX, &format!("{at}on"), "has more than 16 receivers");
         for Alert { on, target, .. } in alerts.iter().take(ALERTS_MAX) {
             self.alert_target(&format!("{at}on.{on}"), target);

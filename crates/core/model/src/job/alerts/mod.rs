@@ -31,12 +31,15 @@ named_enum! {
         Recovered = "recovered",
         /// A run has succeeded.
         Succeeded = "succeeded",
+        /// A task has begun to wait for an approval.
+        Approval = "approval",
     }
 }
 
 impl AlertKind {
     /// The kinds that any run can raise. The others need a schedule.
-    pub const OF_RUNS: [AlertKind; 2] = [AlertKind::Failed, AlertKind::Succeeded];
+    pub const OF_RUNS: [AlertKind; 3] =
+        [AlertKind::Failed, AlertKind::Succeeded, AlertKind::Approval];
 }
 
 /// What to do about one kind of alert.
