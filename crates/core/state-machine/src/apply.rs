@@ -147,6 +147,7 @@ impl State {
             Some(Kind::FailWebhook(fail)) => Ok(command::webhook::fail(self, context, fail)),
             Some(Kind::SetReceiver(set)) => alert::set_receiver(self, context, set),
             Some(Kind::SetMailServer(set)) => Ok(alert::set_mail_server(self, context, set)),
+            Some(Kind::NoteTrouble(note)) => alert::note_trouble(self, context, note),
             Some(Kind::TestAlert(test)) => alert::test(self, context, test),
             Some(Kind::SetSecret(set)) => command::secret::set(self, context, set),
             Some(Kind::RemoveSecret(remove)) => command::secret::remove(self, context, remove),
@@ -199,6 +200,8 @@ fn level_of(kind: &Kind) -> u32 {
         {
             level::NARROWING
         }
+        Kind::NoteTrouble(_) => level::MORE_ALERTS,
+        Kind::SetReceiver(set) if set.for_cluster => level::MORE_ALERTS,
         Kind::FailWebhook(_) => level::ALERTS,
         Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => level::ALERTS,
         Kind::MoveElements(_) => level::CHECKPOINTS,

@@ -73,17 +73,25 @@ impl From<&api::AlertStatus> for Alert {
 pub struct AlertSettings {
     /// The receivers by name.
     pub receivers: BTreeMap<String, Receiver>,
+    /// The names of those that get the alerts about the cluster.
+    pub for_cluster: Vec<String>,
     /// The mail server.
     pub mail_server: Option<MailServer>,
 }
 
 impl From<&api::AlertSettings> for AlertSettings {
     fn from(settings: &api::AlertSettings) -> AlertSettings {
-        let named = |api::NamedReceiver { name, receiver }| {
+        let named = |api::NamedReceiver { name, receiver, .. }| {
             Some((name, Receiver::from(&AlertTarget::try_from(receiver?).ok()?)))
         };
         AlertSettings {
             receivers: settings.receivers.iter().cloned().filter_map(named).collect(),
+            for_cluster: settings
+                .receivers
+                .iter()
+                .filter(|one| one.for_cluster)
+                .map(|one| one.name.clone())
+                .collect(),
             mail_server: settings.mail_server.clone().map(MailServer::from),
         }
     }
@@ -164,6 +172,8 @@ pub struct SetReceiver {
     /// A mail address or a URL.
     #[schema(required)]
     pub receiver: Receiver,
+    /// Whether it gets the alerts about the cluster.
+    pub for_cluster: bool,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

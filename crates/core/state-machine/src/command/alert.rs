@@ -1,9 +1,10 @@
-//! `SetReceiver`, `SetMailServer` and `TestAlert`.
+//! `SetReceiver`, `SetMailServer`, `NoteTrouble` and `TestAlert`.
 
 use std::sync::Arc;
 
 use model::definition::AlertTarget;
-use proto::record::{SetMailServer, SetReceiver, TestAlert, Webhook};
+use model::job::alerts::Trouble;
+use proto::record::{NoteTrouble, SetMailServer, SetReceiver, TestAlert, Webhook};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
@@ -33,8 +34,49 @@ pub(crate) fn set_receiver(
             Action::RemoveReceiver
         }
     };
+    let alerts = &mut state.alerts;
+    alerts.for_cluster.remove(&set.name);
+    alerts
+        .for_cluster
+        .extend((set.for_cluster && set.receiver.is_some()).then(|| set.name.clone()));
+    if alerts.for_cluster.is_empty() {
+        alerts.troubles.clear();
+    }
     let because = set.because.clone().unwrap_or_default();
     context.record_change(Change::new(action, set.name.clone(), &because, set.from.as_ref()));
+    Ok(Answer::Done)
+}
+
+/// Only a change raises an alert, so a new leader repeats none.
+pub(crate) fn note_trouble(
+    state: &mut State,
+    context: &mut Context,
+    note: &NoteTrouble,
+) -> Result<Answer, Refusal> {
+    let trouble: Trouble = note.trouble.parse().map_err(|()| proto::InvalidField("trouble"))?;
+    let (alerts, key) = (&mut state.alerts, (trouble, note.subject.clone()));
+    let is_news = match note.is_over {
+        true => alerts.troubles.remove(&key).is_some(),
+        false => !alerts.for_cluster.is_empty() && alerts.troubles.insert(key).is_none(),
+    };
+    if !is_news || note.summary.is_empty() {
+        return Ok(Answer::Done);
+    }
+    for name in alerts.for_cluster.clone() {
+        let target = AlertTarget::Receiver(name);
+        let webhook = Webhook {
+            kind: if note.is_over { trouble.end() } else { trouble.name() }.to_owned(),
+            subject: note.subject.clone(),
+            raised_ms: context.now_ms,
+            summary: note.summary.clone(),
+            url: target.receiver(),
+            receiver: Some((&target).into()),
+            ..Webhook::default()
+        };
+        if let Err(error) = enqueue(state, &webhook) {
+            state.alerts.note_end(&webhook, &error, context.now_ms);
+        }
+    }
     Ok(Answer::Done)
 }
 

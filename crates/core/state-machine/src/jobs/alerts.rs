@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use model::definition::AlertTarget;
+use model::job::alerts::Trouble;
 use proto::job::MailServer;
 use proto::record::{EndedAlert, Webhook};
 
@@ -11,6 +12,10 @@ use proto::record::{EndedAlert, Webhook};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Alerts {
     pub(crate) receivers: OrdMap<String, AlertTarget>,
+    /// The names of those that get the alerts about the cluster.
+    pub(crate) for_cluster: OrdSet<String>,
+    /// The troubles that they were told about and that are not over, each with its subject.
+    pub(crate) troubles: OrdSet<(Trouble, String)>,
     pub(crate) mail_server: Option<Arc<MailServer>>,
     ended: imbl::Vector<Arc<EndedAlert>>,
 }
@@ -29,6 +34,16 @@ impl Alerts {
     /// The receiver with this name.
     pub fn receiver(&self, name: &str) -> Option<&AlertTarget> {
         self.receivers.get(name)
+    }
+
+    /// The names of the receivers that get the alerts about the cluster.
+    pub fn for_cluster(&self) -> &OrdSet<String> {
+        &self.for_cluster
+    }
+
+    /// The troubles that they were told about and that are not over, each with its subject.
+    pub fn troubles(&self) -> &OrdSet<(Trouble, String)> {
+        &self.troubles
     }
 
     /// The mail server, if an operator has set one.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use model::{Cause, JobId, Moment, RunId, TickRecord};
 use proto::record::snapshot_alerts::Kind as AlertsKind;
 use proto::record::{
-    NamedSecret, SetReceiver, SnapshotAlerts, SnapshotSchedule, SnapshotTick, SnapshotVersion,
-    TickDeadline, Webhook, snapshot_item::Kind,
+    NamedSecret, NoteTrouble, SetReceiver, SnapshotAlerts, SnapshotSchedule, SnapshotTick,
+    SnapshotVersion, TickDeadline, Webhook, snapshot_item::Kind,
 };
 
 use super::fields::ItemResult;
@@ -28,10 +28,16 @@ pub(super) fn items(state: &State) -> impl Iterator<Item = Kind> + '_ {
 
 fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let receivers = state.alerts.receivers().map(|(name, target)| {
+        let for_cluster = state.alerts.for_cluster.contains(name);
         let (name, receiver) = (name.clone(), Some(target.into()));
-        AlertsKind::Receiver(SetReceiver { name, receiver, ..SetReceiver::default() })
+        AlertsKind::Receiver(SetReceiver { name, receiver, for_cluster, ..SetReceiver::default() })
+    });
+    let troubles = state.alerts.troubles.iter().map(|(trouble, subject)| {
+        let (trouble, subject) = (trouble.to_string(), subject.clone());
+        AlertsKind::Trouble(NoteTrouble { trouble, subject, ..NoteTrouble::default() })
     });
     receivers
+        .chain(troubles)
         .chain(state.alerts.mail_server().cloned().map(AlertsKind::MailServer))
         .chain(state.alerts.ended().cloned().map(AlertsKind::Ended))
         .map(|kind| Kind::Alerts(Box::new(SnapshotAlerts { kind: Some(kind) })))
@@ -39,9 +45,16 @@ fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
 
 pub(super) fn add_alerts(state: &mut State, item: SnapshotAlerts) -> ItemResult {
     match item.kind.ok_or("an item of alerts is empty")? {
-        AlertsKind::Receiver(SetReceiver { name, receiver, .. }) => {
+        AlertsKind::Receiver(SetReceiver { name, receiver, for_cluster, .. }) => {
+            state.alerts.for_cluster.extend(for_cluster.then(|| name.clone()));
             let target = receiver.and_then(|receiver| receiver.try_into().ok());
             state.alerts.receivers.insert(name, target.ok_or("a receiver is invalid")?);
+        }
+        AlertsKind::Trouble(NoteTrouble { trouble, subject, .. }) => {
+            state
+                .alerts
+                .troubles
+                .insert((trouble.parse().map_err(|()| "a trouble is unknown")?, subject));
         }
         AlertsKind::MailServer(server) => state.alerts.mail_server = Some(Arc::new(server)),
         AlertsKind::Ended(ended) => state.alerts.push_ended(ended),

@@ -80,10 +80,10 @@ pub(super) async fn set_receiver(
     Path(name): Path<String>,
     body: Body<SetReceiver>,
 ) -> Result<Json<AlertSettings>, Problem> {
-    let SetReceiver { receiver, reason, actor } = body.validated()?;
+    let SetReceiver { receiver, for_cluster, reason, actor } = body.validated()?;
     let receiver = Some((&receiver.into_spec("receiver").map_err(Problem::faults)?).into());
     let (reason, actor) = ChangeRequest { reason, actor }.into_parts();
-    let request = api::SetReceiverRequest { name, receiver, reason, actor };
+    let request = api::SetReceiverRequest { name, receiver, for_cluster, reason, actor };
     Ok(Json((&rest.service.set_receiver(&caller, request).await?).into()))
 }
 
@@ -102,7 +102,8 @@ pub(super) async fn remove_receiver(
     body: Body<ChangeRequest>,
 ) -> Result<Json<AlertSettings>, Problem> {
     let (reason, actor) = body.validated()?.into_parts();
-    let request = api::SetReceiverRequest { name, receiver: None, reason, actor };
+    let request =
+        api::SetReceiverRequest { name, receiver: None, for_cluster: false, reason, actor };
     Ok(Json((&rest.service.set_receiver(&caller, request).await?).into()))
 }
 

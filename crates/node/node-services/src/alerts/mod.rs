@@ -79,6 +79,7 @@ impl Alerts<'_> {
         &self,
         name: String,
         target: Option<&AlertTarget>,
+        for_cluster: bool,
         because: Cause,
     ) -> Result<(), Refused> {
         if !is_simple_name(&name) {
@@ -88,9 +89,17 @@ impl Alerts<'_> {
         if target.is_none() {
             check_removal(&self.state.view().await?.state, &name)?;
         }
-        self.committer.require_level(level::ALERTS).await?;
+        self.committer
+            .require_level(if for_cluster { level::MORE_ALERTS } else { level::ALERTS })
+            .await?;
         let (because, from) = (Some(because.into()), self.committer.source());
-        let set = record::SetReceiver { name, receiver: target.map(Into::into), because, from };
+        let set = record::SetReceiver {
+            name,
+            receiver: target.map(Into::into),
+            for_cluster,
+            because,
+            from,
+        };
         self.committer.commit_done(Kind::SetReceiver(Box::new(set))).await
     }
 

@@ -6,6 +6,7 @@
 
 mod cause;
 mod send;
+pub(crate) mod troubles;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -102,6 +102,7 @@ impl Sender<'_> {
     fn link(&self) -> String {
         let Webhook { job, run, .. } = self.alert;
         let screen = match (run, job.as_str()) {
+            _ if !self.alert.subject.is_empty() => "nodes".to_owned(),
             (0, "") => String::new(),
             (0, job) => format!("jobs/{}", job.replace('/', "%2F")),
             (run, _) => format!("runs/{run}"),
@@ -127,7 +128,11 @@ impl Sender<'_> {
         if let Some(output) = output {
             (data["output"], data["link"]) = (output.into(), self.link().into());
         }
+        if !self.alert.subject.is_empty() {
+            data["subject"] = self.alert.subject.as_str().into();
+        }
         let of = match schedule.as_str() {
+            _ if !self.alert.subject.is_empty() => "cluster",
             _ if *test > 0 => "alert",
             "" => "run",
             _ => "schedule",

@@ -20,7 +20,7 @@ use super::open_journal;
 use super::parts::build_parts;
 use super::shutdown::{spawn_removal_watch, spawn_shutdown, watch_incarnation};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
-use crate::alerts::Alerts;
+use crate::alerts::{Alerts, troubles};
 use crate::config::Config;
 use crate::etcd::rescue;
 use crate::processors;
@@ -146,12 +146,7 @@ pub(super) async fn start(
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
     spawn_rescue(&parts, &handle, data_dir);
     spawn_access(&parts, handle.clone());
-    let alerts = Alerts::new(&parts, handle.clone(), config.url());
-    spawn_until_stopped(&parts, alerts.run(parts.journal.leadership()));
-    spawn_until_stopped(
-        &parts,
-        Watches::new(&parts, handle.clone()).run(parts.journal.leadership()),
-    );
+    spawn_alerts_and_watches(&config, &parts, &handle);
     let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
@@ -162,6 +157,13 @@ pub(super) async fn start(
     };
     register_gauges(&parts, &info, last_contact_ms, supervisor_pid.clone());
     Ok((Control { handle, parts, traced, forwarder, publisher, removal_watch }, supervisor_pid))
+}
+
+fn spawn_alerts_and_watches(config: &Config, parts: &Arc<Parts>, handle: &Handle) {
+    let alerts = Alerts::new(parts, handle.clone(), config.url());
+    spawn_until_stopped(parts, alerts.run(parts.journal.leadership()));
+    spawn_until_stopped(parts, troubles::run(parts.clone(), handle.clone(), config.lease_ms));
+    spawn_until_stopped(parts, Watches::new(parts, handle.clone()).run(parts.journal.leadership()));
 }
 
 fn spawn_access(parts: &Parts, handle: Handle) {

@@ -3,10 +3,12 @@
 mod faults;
 mod state;
 mod target;
+mod trouble;
 
 pub use faults::{is_in_domains, is_mail_address, is_mail_domain, is_url};
 pub use state::AlertState;
 pub use target::{AlertTarget, Format, TextOrSecret, Webhook};
+pub use trouble::Trouble;
 
 use super::JobSpec;
 use super::id::JobId;

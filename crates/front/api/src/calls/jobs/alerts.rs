@@ -42,11 +42,12 @@ impl Service {
     pub(crate) async fn alert_settings(&self, caller: &Caller) -> Result<AlertSettings, Refused> {
         caller.require_role(Role::Viewer, "list receivers")?;
         let view = self.handle.state().view().await?;
+        let alerts = view.state.alerts();
         let named = |(name, target): (&String, &AlertTarget)| {
             let shown = if caller.may_change_all() { target.clone() } else { target.public() };
-            NamedReceiver { name: name.clone(), receiver: Some((&shown).into()) }
+            let for_cluster = alerts.for_cluster().contains(name);
+            NamedReceiver { name: name.clone(), receiver: Some((&shown).into()), for_cluster }
         };
-        let alerts = view.state.alerts();
         let receivers = alerts.receivers().map(named).collect();
         Ok(AlertSettings { receivers, mail_server: alerts.mail_server().cloned() })
     }
@@ -56,7 +57,7 @@ impl Service {
         caller: &Caller,
         request: SetReceiverRequest,
     ) -> Result<AlertSettings, Refused> {
-        let SetReceiverRequest { name, receiver, reason, actor } = request;
+        let SetReceiverRequest { name, receiver, for_cluster, reason, actor } = request;
         caller.require_role(Role::Operator, "set a receiver")?;
         let target = match receiver {
             Some(proto::job::Receiver {
@@ -71,7 +72,10 @@ impl Service {
             None => None,
         };
         let because = caller.cause(&actor, reason)?;
-        self.handle_for(caller).alerts().set_receiver(name, target.as_ref(), because).await?;
+        self.handle_for(caller)
+            .alerts()
+            .set_receiver(name, target.as_ref(), for_cluster, because)
+            .await?;
         self.alert_settings(caller).await
     }
 

@@ -93,7 +93,7 @@ function ofAlerts(alerts, since) {
     ({ state, ended_at }) => state === "waiting" || (state === "refused" && ended_at >= since),
   );
   const title = ({ job, run, receiver }) =>
-    html`<a href="#/alerts">An alert of ${job || `run ${run}`} has not reached ${printable(receiver)}</a>`;
+    html`<a href="#/alerts">An alert of ${job || (run ? `run ${run}` : "the cluster")} has not reached ${printable(receiver)}</a>`;
   return open.map((alert) => entry("not_run", "alert", title(alert), said(alert.error)));
 }
 

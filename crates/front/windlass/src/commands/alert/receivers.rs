@@ -12,7 +12,7 @@ use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
-  windlass alert set ops ops@example.org
+  windlass alert set ops ops@example.org --cluster
   windlass alert set chat slack:secret:SLACK_URL --no-output
   windlass alert set pager ntfy:https://ntfy.example.org/jobs \\
     --header Authorization=secret:NTFY_TOKEN";
@@ -34,6 +34,9 @@ pub(super) struct SetArgs {
     /// `discord:`, `teams:`, `ntfy:` and `webhook:` are written like `slack:`.
     #[arg(value_parser = json::parse_receiver)]
     receiver: AlertTarget,
+    /// Also tell it about lost nodes, full disks and the like
+    #[arg(long)]
+    cluster: bool,
     /// Add a header to each request; VALUE may be `secret:NAME`
     #[arg(long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, TextOrSecret)>,
@@ -67,7 +70,7 @@ fn header(text: &str) -> Result<(String, TextOrSecret), String> {
 }
 
 pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
-    let SetArgs { named, mut receiver, headers, secret, output, no_output } = args;
+    let SetArgs { named, mut receiver, cluster, headers, secret, output, no_output } = args;
     match &mut receiver {
         AlertTarget::Webhook(webhook) => {
             (webhook.headers, webhook.secret) = (headers, secret.as_deref().map(SecretRef::new));
@@ -79,25 +82,30 @@ pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
         AlertTarget::Mail { output, .. } => *output = !no_output,
         AlertTarget::Receiver(_) | AlertTarget::Job(_) => {}
     }
-    let done = format!("{0}: set; `windlass alert test {0}` tries it", named.name);
-    change(client, named, Some(receiver), done).await
+    if cluster {
+        client.require_level(model::level::MORE_ALERTS).await?;
+    }
+    let also = if cluster { ", also for alerts about the cluster" } else { "" };
+    let done = format!("{0}: set{also}; `windlass alert test {0}` tries it", named.name);
+    change(client, named, Some(receiver), cluster, done).await
 }
 
 pub(super) async fn remove(client: &Client, args: RemoveArgs) -> Result<(), Failure> {
     let done = format!("{}: removed", args.name);
-    change(client, args, None, done).await
+    change(client, args, None, false, done).await
 }
 
 async fn change(
     client: &Client,
     RemoveArgs { name, reason, json }: RemoveArgs,
     receiver: Option<AlertTarget>,
+    for_cluster: bool,
     done: String,
 ) -> Result<(), Failure> {
     let what =
         format!("{} the receiver `{name}`", if receiver.is_some() { "set" } else { "remove" });
     let receiver = receiver.as_ref().map(Into::into);
-    let request = SetReceiverRequest { name, receiver, reason, actor: user::actor() };
+    let request = SetReceiverRequest { name, receiver, for_cluster, reason, actor: user::actor() };
     let settings = client.jobs().set_receiver(request).await;
     let settings = settings.map_err(|status| client.failure(&what, &status))?.into_inner();
     if json { out::json(&json::AlertSettings::from(&settings)) } else { out::line(done) }
@@ -115,7 +123,11 @@ pub(super) async fn list(client: &Client, args: ListArgs) -> Result<(), Failure>
         Table::new(&[("NAME", Align::Left), ("RECEIVER", Align::Left)]).without_truncation();
     for named in receivers {
         let target = named.receiver.and_then(|receiver| AlertTarget::try_from(receiver).ok());
-        table.row(vec![named.name, target.map(|target| target.to_string()).unwrap_or_default()]);
+        let also = if named.for_cluster { ", also for the cluster" } else { "" };
+        table.row(vec![
+            named.name,
+            target.map(|target| format!("{target}{also}")).unwrap_or_default(),
+        ]);
     }
     out::line(format!("{}\n{}", table.render(), super::mail_server::line(mail_server.as_ref())))
 }

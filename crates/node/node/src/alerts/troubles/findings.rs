@@ -1,0 +1,191 @@
+//! Decides from what the leader sees which troubles have begun, and which are over.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::job::alerts::Trouble;
+use model::text::size;
+use node_cluster::peers::status::{ClusterStatus, Vote};
+use proto::record::NoteTrouble;
+use query::View;
+use reactor::control::Connection;
+
+/// The subject of what concerns no single node.
+const CLUSTER: &str = "cluster";
+/// A disk is low below the first share of free space, and has room again from the second.
+const FREE_PERCENT: (u64, u64) = (10, 12);
+const BEHIND_BYTES_MAX: u64 = 64 << 20;
+
+/// A trouble and its subject.
+type Key = (Trouble, String);
+/// What is wrong, or else the words for its end. Nothing is known about a trouble that has no entry.
+pub(super) type Findings = BTreeMap<Key, Result<String, String>>;
+
+/// `full` has the names of the control nodes that refuse work for lack of space.
+pub(super) fn findings(view: &View, status: &ClusterStatus, full: &BTreeSet<&str>) -> Findings {
+    let mut found = Findings::new();
+    let machines = view.state.pools().iter().flat_map(|pool| pool.machines.values());
+    let of_pools: BTreeSet<_> = machines.filter_map(|machine| machine.node).collect();
+    for node in view.state.nodes().values().filter(|node| !of_pools.contains(&node.id)) {
+        let name = view.node_name(node.id);
+        let connection = view.connections.get(&node.id).filter(|connection| connection.ready);
+        if let Some(connection) = connection {
+            found.extend(
+                of_connection(&name, connection).map(|(trouble, it)| ((trouble, name.clone()), it)),
+            );
+        } else if node.is_lost && node.drain.is_none() {
+            let why = format!("node {name} is lost: it has not answered for as long as its lease");
+            found.insert((Trouble::NodeLost, name), Err(why));
+        }
+    }
+    for member in status.members.iter().filter(|member| !member.roles.worker && !member.is_silent())
+    {
+        let finding = match full.contains(member.name.as_str()) {
+            true => Err(format!("the disk of node {} is nearly full", member.name)),
+            false => Ok(has_room(&member.name)),
+        };
+        found.insert((Trouble::DiskLow, member.name.clone()), finding);
+    }
+    found.insert((Trouble::MajorityAtRisk, CLUSTER.to_owned()), of_voters(status));
+    let members = view.state.members().iter().map(|(_, member)| member.name.clone());
+    let known: BTreeSet<_> =
+        members.chain(view.state.nodes().keys().map(|id| view.node_name(*id))).collect();
+    for key in view.state.alerts().troubles() {
+        if key.0 != Trouble::MajorityAtRisk && !known.contains(&key.1) {
+            // Whoever has removed the node knows that.
+            found.insert(key.clone(), Ok(String::new()));
+        }
+    }
+    found
+}
+
+fn has_room(name: &str) -> String {
+    format!("the disk of node {name} has room again")
+}
+
+fn of_connection(
+    name: &str,
+    connection: &Connection,
+) -> impl Iterator<Item = (Trouble, Result<String, String>)> {
+    let degraded = match connection.degraded.as_str() {
+        "" => Ok(format!("node {name} is ready again")),
+        why => Err(format!("node {name} is degraded: {why}")),
+    };
+    let disk = connection.load.and_then(|load| match load.free_disk_percent().map(u64::from)? {
+        free if free < FREE_PERCENT.0 => Some(Err(format!(
+            "the disk of node {name} has only {} free, {free}%",
+            size(load.free_disk_bytes)
+        ))),
+        free => (free >= FREE_PERCENT.1).then(|| Ok(has_room(name))),
+    });
+    let mut places = connection.forwarding.iter();
+    let forwarding =
+        match places.find(|to| !to.failure.is_empty() || to.behind_bytes > BEHIND_BYTES_MAX) {
+            Some(to) => {
+                let text = format!(
+                    "node {name} is {} behind with its output for {}: {}",
+                    size(to.behind_bytes),
+                    to.url,
+                    to.failure
+                );
+                Err(text.trim_end_matches(": ").to_owned())
+            }
+            None => Ok(format!("node {name} forwards its output again")),
+        };
+    let back = Ok(format!("node {name} is back"));
+    [
+        (Trouble::NodeLost, back),
+        (Trouble::NodeDegraded, degraded),
+        (Trouble::ForwardingBehind, forwarding),
+    ]
+    .into_iter()
+    .chain(disk.map(|disk| (Trouble::DiskLow, disk)))
+}
+
+fn of_voters(status: &ClusterStatus) -> Result<String, String> {
+    let voters = status.members.iter().filter(|member| member.vote == Vote::Voter);
+    let gone = Vec::from_iter(
+        voters.filter(|one| one.lost || one.is_silent()).map(|one| one.name.as_str()),
+    );
+    match gone[..] {
+        [] => Ok(format!("all voters answer again; the cluster survives {}", status.survives())),
+        _ => Err(format!(
+            "voters do not answer: {}; the cluster survives {}",
+            gone.join(", "),
+            status.survives()
+        )),
+    }
+}
+
+/// Holds back a change until it has lasted, so that a restart raises no alert.
+#[derive(Default)]
+pub(super) struct Patience {
+    /// Since when a finding has differed from what the receivers were told, in milliseconds.
+    since_ms: BTreeMap<Key, u64>,
+}
+
+impl Patience {
+    /// The changes that have lasted for `wait_ms`. A node is lost only after its lease, so that does not wait again.
+    pub(super) fn changes(
+        &mut self,
+        findings: Findings,
+        is_told: impl Fn(&Key) -> bool,
+        (now_ms, wait_ms): (u64, u64),
+    ) -> Vec<NoteTrouble> {
+        let (earlier, mut changes) = (std::mem::take(&mut self.since_ms), Vec::new());
+        for (key, finding) in findings.into_iter().filter(|(key, it)| it.is_err() != is_told(key)) {
+            let since_ms = earlier.get(&key).copied().unwrap_or(now_ms);
+            if now_ms - since_ms < wait_ms && key.0 != Trouble::NodeLost {
+                self.since_ms.insert(key, since_ms);
+                continue;
+            }
+            let (is_over, Ok(summary) | Err(summary)) = (finding.is_ok(), finding);
+            changes.push(NoteTrouble {
+                trouble: key.0.to_string(),
+                subject: key.1,
+                is_over,
+                summary,
+            });
+        }
+        changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_that_lasts_is_told() {
+        let mut patience = Patience::default();
+        let mut told = |now_ms, is_low: bool, is_told: bool| {
+            let finding = if is_low { Err("low".to_owned()) } else { Ok("room".to_owned()) };
+            let findings = Findings::from([((Trouble::DiskLow, "a".to_owned()), finding)]);
+            patience.changes(findings, |_| is_told, (now_ms, 30)).pop().map(|note| note.summary)
+        };
+        assert_eq!(
+            [told(0, true, false), told(20, false, false), told(40, true, false)],
+            [None, None, None]
+        );
+        assert_eq!(told(70, true, false).as_deref(), Some("low"));
+        assert_eq!([told(200, true, true), told(210, false, true)], [None, None]);
+        assert_eq!(told(240, false, true).as_deref(), Some("room"));
+    }
+
+    #[test]
+    fn a_disk_near_the_limit_does_not_flap_and_forwarding_may_lag_a_little() {
+        let found = |free_disk_bytes, behind_bytes, trouble| {
+            let load = Some(model::Load { free_disk_bytes, disk_bytes: 100, ..Default::default() });
+            let forwarding = vec![proto::job::Forwarding { behind_bytes, ..Default::default() }];
+            let connection = Connection { load, forwarding, ..Connection::default() };
+            of_connection("a", &connection)
+                .find(|(one, _)| *one == trouble)
+                .map(|(_, it)| it.is_err())
+        };
+        assert_eq!(
+            [9, 11, 12].map(|free| found(free, 0, Trouble::DiskLow)),
+            [Some(true), None, Some(false)]
+        );
+        let behind = [1 << 20, 1 << 30].map(|bytes| found(50, bytes, Trouble::ForwardingBehind));
+        assert_eq!(behind, [Some(false), Some(true)]);
+    }
+}

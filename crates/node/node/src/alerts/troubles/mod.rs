@@ -1,0 +1,45 @@
+//! Raises the alerts about the cluster while this node leads.
+//!
+//! The state remembers what the receivers were told, so the next leader goes on from there.
+
+mod findings;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::while_leading;
+use node_services::Handle;
+use node_services::parts::Parts;
+use proto::record::command::Kind;
+use tokio::time::Instant;
+
+use findings::{Patience, findings};
+
+/// How often the leader looks within a lease.
+const LOOKS_PER_LEASE: u64 = 6;
+
+/// Runs until the journal ends.
+pub(crate) async fn run(parts: Arc<Parts>, handle: Handle, lease_ms: u64) {
+    while_leading(parts.journal.leadership(), || watch(&parts, &handle, lease_ms)).await;
+}
+
+async fn watch(parts: &Parts, handle: &Handle, lease_ms: u64) {
+    let (mut patience, begun) = (Patience::default(), Instant::now());
+    loop {
+        tokio::time::sleep(Duration::from_millis(lease_ms / LOOKS_PER_LEASE)).await;
+        if parts.views.borrow().state.alerts().for_cluster().is_empty() {
+            continue;
+        }
+        let Ok(status) = handle.cluster().status().await else { continue };
+        let (view, full) = (parts.views.borrow().clone(), parts.health.borrow().full.clone());
+        let full = status.members.iter().filter(|member| full.contains(&member.node));
+        let found = findings(&view, &status, &full.map(|member| member.name.as_str()).collect());
+        let times = (begun.elapsed().as_millis() as u64, lease_ms);
+        for note in
+            patience.changes(found, |key| view.state.alerts().troubles().contains(key), times)
+        {
+            // After a failure the next look finds the same.
+            let _ = parts.peers.committer.commit(Kind::NoteTrouble(note)).await;
+        }
+    }
+}
