@@ -50,6 +50,7 @@ pub mod gossip;
 pub mod health;
 pub mod heard;
 pub mod holders;
+pub mod hook;
 pub mod identity;
 pub mod leader;
 pub mod leader_hook;

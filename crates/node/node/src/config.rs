@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use model::{Counted, Resources, Retention, level};
 use node_base::info::Info;
 use node_cluster::ClusterConfig;
+use node_cluster::hook::HookConfig;
 use node_cluster::identity::NodeIdentity;
-use node_cluster::leader_hook::HookConfig;
 use node_worker::hardware::{gpus, tasks_max, usable_capacity};
 
 use crate::etcd::EtcdSettings;
@@ -54,6 +54,8 @@ pub struct Config {
     pub api_address: String,
     /// The URL at which people reach the dashboard, if that is not the API's own address.
     pub public_url: Option<String>,
+    /// While this fails, the node takes no new work.
+    pub health: Option<HookConfig>,
     /// What to run when this node becomes the leader.
     pub on_leader: Option<HookConfig>,
     /// How tasks that may submit children reach the API.

@@ -31,7 +31,7 @@ pub use node_base::error::StartError;
 pub use node_base::info::Info;
 pub use node_base::lock::lock_holder;
 pub use node_base::stopping::StopReason;
-pub use node_cluster::leader_hook::HookConfig;
+pub use node_cluster::hook::HookConfig;
 pub use node_cluster::{ClusterConfig, Join, reachable_address, snapshot as cluster_snapshot};
 pub use node_services::{Handle, View, WorkerHandle, events};
 /// The record format level that this version writes.

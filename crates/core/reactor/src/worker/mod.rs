@@ -60,6 +60,8 @@ pub enum Event {
     Storing(Vec<Unstored>),
     /// The forwarding of output has got further, or has fallen behind.
     Forwarding(Vec<proto::job::Forwarding>),
+    /// The health command has failed for this reason; empty if it has succeeded.
+    Checked(String),
     /// Which limits the container engine enforces, if there is one.
     EngineEnforces(Option<EngineEnforcement>),
     /// The time of the last [`Effect::Timer`] has come.
@@ -105,6 +107,8 @@ pub struct Worker {
     pulls: Vec<ImagePull>,
     unstored: Vec<Unstored>,
     crowding: Option<Crowding>,
+    /// Why the health command fails; empty if it does not.
+    unhealthy: String,
     forwarding: Vec<proto::job::Forwarding>,
     /// Which limits the container engine enforces.
     engine: Option<EngineEnforcement>,
@@ -134,6 +138,7 @@ impl Worker {
             pulls: Vec::new(),
             unstored: Vec::new(),
             crowding: None,
+            unhealthy: String::new(),
             forwarding: Vec::new(),
             engine: None,
             timer_at_ms: None,
@@ -218,6 +223,10 @@ impl Worker {
                 self.forwarding = forwarding;
                 self.condition(effects);
             }
+            Event::Checked(failure) => {
+                self.unhealthy = failure;
+                self.condition(effects);
+            }
             Event::Timer => self.timer_at_ms = None,
             Event::Down => {
                 // Stop further placements before ending the tasks.
@@ -255,7 +264,7 @@ impl Worker {
             seen_epoch: supervisor.seen_epoch,
             seen_seq: supervisor.seen_seq,
             recovered: report::within_limit(&self.recovered),
-            degraded: supervisor.degraded.clone(),
+            degraded: self.degraded(&supervisor.degraded),
             held: self.held.iter().map(|held| (*held).into()).collect(),
             number: self.last_hello,
             lease_ms: self.lease.claim_ms(),
@@ -270,7 +279,7 @@ impl Worker {
             load: self.load.map(Into::into),
             pulls: self.pulls.clone(),
             unstored: self.unstored.clone(),
-            crowding: self.crowding.clone(),
+            crowding: self.crowding(),
             forwarding: self.forwarding.clone(),
         };
         self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
@@ -281,15 +290,26 @@ impl Worker {
         effects.push(to_control(to_control::Kind::Hello(hello)));
     }
 
+    fn degraded(&self, of_supervisor: &str) -> String {
+        Vec::from_iter([of_supervisor, &self.unhealthy].into_iter().filter(|why| !why.is_empty()))
+            .join("; ")
+    }
+
+    /// A node that is unhealthy takes no task, which leaders of any version understand.
+    fn crowding(&self) -> Option<Crowding> {
+        let unhealthy = Crowding { tasks_max: 0, why: self.unhealthy.clone() };
+        Some(unhealthy).filter(|it| !it.why.is_empty()).or_else(|| self.crowding.clone())
+    }
+
     /// Reports the condition of the node, which decides whether it is given work.
     fn condition(&self, effects: &mut Vec<Effect>) {
         let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
             return; // It is part of the next hello.
         };
-        let (degraded, load) = (supervisor.degraded.clone(), self.load.map(Into::into));
+        let (degraded, load) = (self.degraded(&supervisor.degraded), self.load.map(Into::into));
         let (pulls, engine) = (self.pulls.clone(), self.engine.clone());
         let (leaving, forwarding) = (self.leaving, self.forwarding.clone());
-        let (unstored, crowding) = (self.unstored.clone(), self.crowding.clone());
+        let (unstored, crowding) = (self.unstored.clone(), self.crowding());
         let condition =
             Condition { degraded, leaving, load, pulls, engine, unstored, crowding, forwarding };
         effects.push(to_control(to_control::Kind::Condition(condition)));

@@ -10,6 +10,7 @@ use super::local_tasks::LocalTasks;
 #[derive(Default)]
 pub(super) struct Conditions {
     loads: Option<watch::Receiver<model::Load>>,
+    health: Option<watch::Receiver<String>>,
     pulls: Option<watch::Receiver<Vec<ImagePull>>>,
     unstored: Option<watch::Receiver<Vec<Unstored>>>,
     engine: Option<watch::Receiver<Option<EngineEnforcement>>>,
@@ -28,6 +29,7 @@ impl Conditions {
         let (loads, engine) = (local.loads.clone(), local.staging.images.enforcement());
         Conditions {
             loads: Some(loads),
+            health: local.health.clone(),
             pulls: Some(pulls),
             unstored: Some(unstored),
             engine: Some(engine),
@@ -39,6 +41,7 @@ impl Conditions {
     pub(super) async fn next(&mut self) -> Event {
         tokio::select! {
             load = next_value(&mut self.loads) => Event::Measured(load),
+            failure = next_value(&mut self.health) => Event::Checked(failure),
             pulls = next_value(&mut self.pulls) => Event::Pulling(pulls),
             all = next_value(&mut self.unstored) => Event::Storing(all),
             engine = next_value(&mut self.engine) => Event::EngineEnforces(engine),

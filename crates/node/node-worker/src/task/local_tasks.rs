@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::{Attempt, Ending, NotStarted, Outcome, SupervisorId};
+use node_base::clock::since_boot;
 use output_reader::LiveOutput;
 use proto::job::AttemptEnd;
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
@@ -20,7 +21,6 @@ use super::staging::Staging;
 use crate::exec::LocalExecs;
 use crate::executor::Connection;
 use crate::host_change::HostChangeGuard;
-use node_base::clock::since_boot;
 
 /// What is known of the tasks on this machine.
 pub struct LocalTasks {
@@ -33,6 +33,8 @@ pub struct LocalTasks {
     pub host_change: HostChangeGuard,
     /// How busy the machine is.
     pub loads: watch::Receiver<model::Load>,
+    /// Why the health command of the node fails, if it has one.
+    pub health: Option<watch::Receiver<String>>,
     pub supervisor_pid: watch::Sender<u32>,
     /// When the supervisor last sent a message, in milliseconds since boot.
     pub last_contact_ms: Arc<AtomicU64>,

@@ -6,6 +6,7 @@
 mod assignments;
 mod conditions;
 mod directory;
+pub mod health;
 mod images;
 pub mod load;
 mod local_tasks;

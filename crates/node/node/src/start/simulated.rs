@@ -10,19 +10,6 @@ use std::time::Duration;
 
 use journal::raft::{Raft, Transport};
 use model::{ClusterId, Counted, NodeId, Resources, Roles, level};
-use peer::files::{IdentityFiles, OwnCertificate};
-use peer::simulated::Network;
-use peer::{
-    Authority, Credentials, Dialer, Identity as Certificate, JournalTransport, NodeKey, Trust,
-};
-use query::View;
-use tokio::sync::watch;
-
-use super::background::{history_failed, publishing_failed};
-use super::control::{spawn_upkeep, wait_caught_up};
-use super::parts::{BackgroundTasks, build_parts};
-use crate::config::{Config, StorageConfig};
-use crate::control::planner;
 use node_base::clock::Clock;
 use node_base::data_dir::Identity;
 use node_base::error::StartError;
@@ -36,6 +23,19 @@ use node_cluster::heard::Gossip;
 use node_cluster::identity::NodeIdentity;
 use node_services::Handle;
 use node_services::parts::Parts;
+use peer::files::{IdentityFiles, OwnCertificate};
+use peer::simulated::Network;
+use peer::{
+    Authority, Credentials, Dialer, Identity as Certificate, JournalTransport, NodeKey, Trust,
+};
+use query::View;
+use tokio::sync::watch;
+
+use super::background::{history_failed, publishing_failed};
+use super::control::{spawn_upkeep, wait_caught_up};
+use super::parts::{BackgroundTasks, build_parts};
+use crate::config::{Config, StorageConfig};
+use crate::control::planner;
 
 /// Validity of certificates, which are not checked here.
 const LIFE: Duration = Duration::from_secs(86_400);
@@ -203,6 +203,7 @@ fn config(setup: &Setup) -> Config {
         feed: None,
         device_dir: None,
         closes_gpus: false,
+        health: None,
     }
 }
 

@@ -4,13 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use output_forwarding::{Forwarder, Origin};
-use output_reader::LiveOutput;
-use segments::Store;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
-
-use crate::config::{ApiCertificate, Config};
 use node_base::data_dir::DataDir;
 use node_base::error::StartError;
 use node_base::info::Info;
@@ -22,6 +15,13 @@ use node_worker::executor::SupervisorConnector;
 use node_worker::host_change::HostChangeGuard;
 use node_worker::task;
 use node_worker::task::{AssignmentSource, Images, LocalTasks, Signals, Staging};
+use output_forwarding::{Forwarder, Origin};
+use output_reader::LiveOutput;
+use segments::Store;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::config::{ApiCertificate, Config};
 
 /// How long a start waits for the supervisor before it continues in the background.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(10);
@@ -129,6 +129,7 @@ pub(super) fn start(
         staging: Staging::open(files, images, config.criu.as_deref(), &data_dir.path, info.node),
         host_change: HostChangeGuard::open(&data_dir.path),
         loads: task::load::watch(data_dir.path.clone()),
+        health: config.health.clone().map(task::health::watch),
         supervisor_pid: pid_tx,
         last_contact_ms: last_contact_ms.clone(),
     };

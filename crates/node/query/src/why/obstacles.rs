@@ -251,6 +251,11 @@ fn tasks_max(name: &str, node: &Node, crowding: &str) -> Reason {
             format!("{runs}, and its limits of open files and processes allow no more"),
             "one of those that run there ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
         ),
+        why if !node.has_driver() => Reason::new(
+            ReasonCode::NodeNotReady,
+            format!("node {name} takes no work: {why}"),
+            "that command succeeds; it is run again and again",
+        ),
         why => Reason::new(
             ReasonCode::NoRoom,
             format!("{runs}, and takes no more for now: {why}"),

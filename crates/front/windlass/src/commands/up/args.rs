@@ -8,8 +8,9 @@ use client::addr;
 use daemon::names::machine_name;
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use model::{Counted, Keep, Resources, Retention, counted, gpus, text};
-use node::{ClusterConfig, Config, HookConfig, StorageConfig};
+use node::{ClusterConfig, Config, StorageConfig};
 
+use super::hook_args::HookArgs;
 use super::keyspace_args::KeyspaceArgs;
 use super::log_format::Format;
 use super::peer_args::PeerArgs;
@@ -101,16 +102,8 @@ pub(crate) struct Args {
     /// A node that has had no contact with the cluster for this long ends its tasks.
     #[arg(long, value_name = "TIME", value_parser = lease, hide_short_help = true)]
     lease: Option<u64>,
-    /// Run CMD with /bin/sh whenever this node becomes the leader
-    ///
-    /// It finds the node's addresses and term in variables that begin with WINDLASS_LEADER_, and is repeated until it
-    /// succeeds. Give it to every control node.
-    #[arg(long, value_name = "CMD", value_parser = command, hide_short_help = true)]
-    on_leader: Option<String>,
-    /// Kill a call of `--on-leader` after TIME
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = timeout)]
-    #[arg(hide_short_help = true)]
-    on_leader_timeout: Duration,
+    #[command(flatten)]
+    hooks: HookArgs,
     /// Where people reach this node, such as behind a reverse proxy
     ///
     /// The node then answers under that name, and links in alerts and from `windlass ui` begin with it.
@@ -265,8 +258,8 @@ impl Args {
             forward: node::Destination::parse_all(&self.forward)
                 .map_err(|error| Failure::usage(format!("`--forward`: {error}")))?,
             cluster_config,
-            on_leader: (self.on_leader.clone())
-                .map(|command| HookConfig { command, timeout: self.on_leader_timeout }),
+            health: self.hooks.health(),
+            on_leader: self.hooks.on_leader(),
             etcd: self.journal.settings()?,
             api_address: String::new(),
             public_url: self.public_url.clone(),
@@ -355,20 +348,6 @@ fn lease(text: &str) -> Result<u64, String> {
     match allowed.contains(&lease_ms) {
         true => Ok(lease_ms),
         false => Err("a lease lasts from 1s to 10m".to_owned()),
-    }
-}
-
-fn command(text: &str) -> Result<String, String> {
-    match text.trim() {
-        "" => Err("expected a command for /bin/sh, such as `/etc/windlass/update-dns`".to_owned()),
-        _ => Ok(text.to_owned()),
-    }
-}
-
-fn timeout(text: &str) -> Result<Duration, String> {
-    match text::parse_duration_ms(text).map_err(|error| error.to_string())? {
-        timeout_ms @ 1_000..=3_600_000 => Ok(Duration::from_millis(timeout_ms)),
-        _ => Err("a call may take from 1s to 1h".to_owned()),
     }
 }
 

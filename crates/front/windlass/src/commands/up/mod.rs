@@ -3,6 +3,7 @@
 //! This is only the flags and what is printed; [`daemon`] does the work.
 
 mod args;
+mod hook_args;
 mod keyspace_args;
 mod log_format;
 mod messages;
