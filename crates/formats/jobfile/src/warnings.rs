@@ -1,8 +1,8 @@
 //! Finds what is valid in a job, but probably not meant.
 
-use model::definition::Timing;
+use model::definition::{AlertKind, Overlap, Timing};
 use model::job::{Fault, script_position};
-use model::{JobDefinition, TaskSpec};
+use model::{JobDefinition, ScheduleSpec, TaskSpec};
 use timetable::{Timetable, Zones};
 
 use crate::shell_code::ShellScript;
@@ -44,7 +44,32 @@ pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
         };
         found.into_iter().map(at_task)
     });
-    of_schedules.chain(of_tasks).take(WARNINGS_MAX).collect()
+    of_schedules.chain(of_tied_task(definition)).chain(of_tasks).take(WARNINGS_MAX).collect()
+}
+
+/// A task that waits for its node without a limit holds up all later ticks.
+fn of_tied_task(definition: &JobDefinition) -> Option<Fault> {
+    let stops_silently = |schedule: &ScheduleSpec| {
+        matches!(schedule.overlap, Overlap::Skip | Overlap::QueueOne | Overlap::QueueAll(_))
+            && !matches!(schedule.timing, Timing::At(_))
+            && !definition
+                .alerts_of(schedule)
+                .any(|alert| matches!(alert.on, AlertKind::Missed | AlertKind::Late))
+    };
+    let job = &definition.job;
+    definition
+        .schedules
+        .iter()
+        .find(|schedule| job.graph.timeout_ms == 0 && stops_silently(schedule))?;
+    let at = job.tasks.iter().position(|task| {
+        let limits = [task.pending_timeout_ms, task.start_timeout_ms, task.total_timeout_ms];
+        task.nodes.names.len() == 1 && task.each_node.is_none() && limits == [0; 3]
+    })?;
+    let problem = format!(
+        "while `{}` is down, the run waits and holds up later ticks, and nobody is told; give the task a `pending_timeout`, or the job `on: {{missed: …}}`",
+        job.tasks[at].nodes.names[0]
+    );
+    Some(Fault::new(&format!("{}.nodes", job.task_field(at)), &problem))
 }
 
 fn of_script(task: &TaskSpec) -> Option<Fault> {

@@ -112,3 +112,81 @@ fn a_run_that_is_late_starts_another_job() {
         metrics.lines().find_map(|line| line.strip_prefix("windlass_alerts_total{kind=\"late\"} "));
     assert!(late.is_some_and(|count| count != "0"), "{metrics}");
 }
+
+#[test]
+fn a_message_says_how_much_has_failed_for_what_and_quotes_stdout() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    let task = "{each: [a, b, c], artifacts: [out], script: 'echo disk full; test $WINDLASS_ITEM = a && touch out'}";
+    write(
+        &node,
+        "job.yaml",
+        &format!(
+            "params: {{region: eu}}\non: {{failed: {{slack: '{}'}}}}\ntasks: [{task}]",
+            hook.url
+        ),
+    );
+    node.windlass(&["run", "--file", "job.yaml"]);
+    let message = hook.answer(200).body.to_string();
+    assert!(
+        ["2 of 3 elements failed", "region=eu", "disk full"]
+            .iter()
+            .all(|part| message.contains(part)),
+        "{message}"
+    );
+    assert!(!message.contains("left no"), "{message}");
+}
+
+#[test]
+fn a_schedule_can_fail_a_few_times_before_it_tells() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    let job = job_with(&format!("{{failed: '{0}', recovered: '{0}'}}", hook.url));
+    apply(&node, &job.replace("00:00}", "00:00, alert_after_failures: 2}"));
+    run_tick(&node, "check");
+    write(&node, "fine", "");
+    done(run_tick(&node, "check"));
+    std::fs::remove_file(node.home().path().join("fine")).unwrap();
+    (0..2).for_each(|_| drop(run_tick(&node, "check")));
+    assert_eq!(
+        hook.answer(200).body["text"],
+        "check: run 4 failed: exit code 1; failures in a row: 2"
+    );
+}
+
+#[test]
+fn an_approval_is_told_when_its_turn_has_come() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    let tasks =
+        "[{name: build, script: 'true'}, {name: ship, needs: [build], approval: 'Ship it?'}]";
+    apply(
+        &node,
+        &format!(
+            "name: release\nschedule: {FAR}\non: {{approval: '{}'}}\ntasks: {tasks}",
+            hook.url
+        ),
+    );
+    done(node.windlass(&["run", "-d", "release"]));
+    let body = hook.answer(200).body;
+    assert_eq!(
+        [&body["type"], &body["text"]],
+        ["run.approval", "release: 1/ship waits for an approval: Ship it?"]
+    );
+    done(node.windlass(&["approve", "1/ship"]));
+}
+
+#[test]
+fn apply_warns_of_a_schedule_that_one_node_can_stop_silently() {
+    let node = Home::new().up();
+    let warns = |top: &str, task: &str| {
+        let tasks = format!("[{{script: 'true', nodes: {{names: [alpha]}}{task}}}]");
+        write(
+            &node,
+            "job.yaml",
+            &format!("name: tied\nschedule: '0 6 1 1 *'\ntasks: {tasks}\n{top}"),
+        );
+        node.windlass(&["apply", "job.yaml"]).to_string().contains("holds up later ticks")
+    };
+    assert!(warns("", ""));
+    assert!(
+        !warns("", ", pending_timeout: 1h") && !warns("on: {missed: 'http://127.0.0.1:1/'}", "")
+    );
+}
