@@ -113,6 +113,8 @@ levels! {
         /// Nothing stops a task or its children at a periodic checkpoint, and the end of a machine asks for one
         /// only if the task can go on elsewhere.
         IN_PLACE,
+        /// Registered jobs remember where they came from.
+        JOB_SOURCES,
         /// SIGKILL reaches an attempt that is being stopped.
         KILL_IN_GRACE,
         /// A quota can limit how long an attempt runs.

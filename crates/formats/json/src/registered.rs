@@ -50,6 +50,9 @@ pub struct RegisteredJob {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub undelivered: Vec<UndeliveredAlert>,
+    /// Where it came from, as `apply --source` has named that. Left out if it has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
 }
 
 impl From<&api::JobSummary> for RegisteredJob {
@@ -60,6 +63,7 @@ impl From<&api::JobSummary> for RegisteredJob {
             current: (&job.version.clone().unwrap_or_default()).into(),
             command: job.command.clone(),
             schedules: job.schedules,
+            source: text(&job.source),
             next_at: at_second(job.next_ms),
             undelivered: job.undelivered.iter().map(UndeliveredAlert::from).collect(),
         }
@@ -123,6 +127,10 @@ fn definition(sent: Option<&job::Definition>) -> Option<JobDefinition> {
 pub struct AppliedJobs {
     /// In the order in which they were given.
     pub jobs: Vec<AppliedJob>,
+    /// The jobs that `--prune` has removed, or would remove. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub removed: Vec<String>,
 }
 
 /// What applying a job has changed, or would change.
@@ -219,7 +227,7 @@ impl AppliedJobs {
                 .map(|after| diff(definition(job.before.as_ref()).as_ref(), &after)),
             tasks: job.tasks.iter().map(TaskNodes::from).collect(),
         };
-        AppliedJobs { jobs: applied.iter().map(job).collect() }
+        AppliedJobs { jobs: applied.iter().map(job).collect(), removed: Vec::new() }
     }
 }
 

@@ -1,10 +1,12 @@
 //! Registers jobs: what `apply`, `plan`, `import` and `run --cron` have in common.
 
+use std::path::PathBuf;
+
 use client::Client;
 use model::JobDefinition;
 use model::definition::limits::{BYTES_MAX, TOO_LARGE};
 use model::job::Fault;
-use proto::api::{AppliedJob, ApplyJobsRequest, JobToRegister, PausedSchedule};
+use proto::api::{AppliedJob, ApplyJobsRequest, ApplyJobsResponse, JobToRegister, PausedSchedule};
 use proto::job::Because;
 use tonic::{Code, Status};
 
@@ -15,6 +17,31 @@ use crate::show::{out, time};
 use crate::transfer;
 use crate::user;
 
+/// Where jobs come from.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(crate) struct Source {
+    /// Record that the jobs come from NAME, such as a repository
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    source: Option<String>,
+    /// Remove your other jobs of that source; only with directories
+    #[arg(long, requires = "source")]
+    prune: bool,
+}
+
+impl Source {
+    /// With one file for the whole source, a slip would remove all other jobs.
+    pub(crate) fn check(&self, paths: &[PathBuf]) -> Result<(), Failure> {
+        match paths.iter().find(|path| self.prune && !path.is_dir()) {
+            Some(path) => Err(Failure::usage(format!(
+                "`--prune` takes directories, and `{}` is none",
+                path.display()
+            ))
+            .hint("name the directory with all files of the source")),
+            None => Ok(()),
+        }
+    }
+}
+
 /// A request to register jobs.
 #[derive(Clone, Default)]
 pub(crate) struct Registration {
@@ -22,6 +49,7 @@ pub(crate) struct Registration {
     pub(crate) if_version: Option<u64>,
     pub(crate) dry_run: bool,
     pub(crate) reason: String,
+    pub(crate) source: Source,
 }
 
 impl Registration {
@@ -31,6 +59,9 @@ impl Registration {
         client: &mut Client,
         files: &[JobFile],
     ) -> Result<(), Failure> {
+        if self.source.source.is_some() {
+            client.require_level(model::level::JOB_SOURCES).await?;
+        }
         let sizes = files.iter().map(|file| proto::encoded_job_len(&file.definition().job));
         if sizes.sum::<usize>() > BYTES_MAX {
             return Err(Failure::new(TOO_LARGE));
@@ -45,6 +76,13 @@ impl Registration {
     }
 
     pub(crate) async fn send(&self, client: &Client) -> Result<Vec<AppliedJob>, Status> {
+        Ok(self.send_and_prune(client).await?.jobs)
+    }
+
+    pub(crate) async fn send_and_prune(
+        &self,
+        client: &Client,
+    ) -> Result<ApplyJobsResponse, Status> {
         let job = |definition: &JobDefinition| JobToRegister {
             definition: Some(proto::encode_definition(definition)),
             if_version: self.if_version,
@@ -54,9 +92,11 @@ impl Registration {
             dry_run: self.dry_run,
             reason: self.reason.clone(),
             actor: user::actor(),
+            source: self.source.source.clone().unwrap_or_default(),
+            prune: self.source.prune,
         };
         match client.jobs().apply_jobs(request).await {
-            Ok(answer) => Ok(answer.into_inner().jobs),
+            Ok(answer) => Ok(answer.into_inner()),
             // The library has refused the request for its size, in its own words.
             Err(status) if status.code() == Code::OutOfRange => {
                 Err(Status::invalid_argument(TOO_LARGE))

@@ -111,6 +111,7 @@ impl FoundJob {
             next_ms: next.min().unwrap_or(0),
             undelivered: (0..schedules.len()).flat_map(|at| self.undelivered(at)).collect(),
             details_hidden: false,
+            source: self.definition.source.clone(),
         }
     }
 

@@ -36,6 +36,8 @@ pub struct JobDefinition {
     pub webhook: Option<Box<IncomingWebhook>>,
     /// The task whose output starts it.
     pub watch: Option<Box<Watch>>,
+    /// The name that its owner has given to where it came from; empty for none.
+    pub source: String,
 }
 
 /// The moment that a run is for: a tick of a schedule, or the time of a request.
@@ -182,6 +184,7 @@ impl JobDefinition {
         let levels = [
             (self.needs_alerts_level(), level::ALERTS),
             (self.has_triggers(), level::TRIGGERS),
+            (!self.source.is_empty(), level::JOB_SOURCES),
             (self.schedules.iter().any(|one| one.alert_after_failures > 0), level::MORE_ALERTS),
         ];
         levels

@@ -44,6 +44,7 @@ pub fn split_definition(bytes: &[u8]) -> Result<(JobDefinition, Vec<u8>), Invali
         schedules,
         webhook,
         watch,
+        source: String::new(),
     };
     Ok((rest.try_into()?, job.concat()))
 }
@@ -77,6 +78,7 @@ fn with_job(definition: &JobDefinition, job: job::Job) -> job::Definition {
         schedules: definition.schedules.iter().map(job::Schedule::from).collect(),
         webhook: definition.webhook.as_deref().map(Into::into),
         watch: definition.watch.as_deref().map(Into::into),
+        source: definition.source.clone(),
     }
 }
 
@@ -109,6 +111,7 @@ impl TryFrom<job::Definition> for JobDefinition {
             job: JobSpec::try_from(required(definition.job, "job")?)?,
             webhook: definition.webhook.map(|webhook| Box::new(webhook.into())),
             watch: definition.watch.map(|watch| Box::new(watch.into())),
+            source: definition.source,
             params: definition
                 .params
                 .into_iter()
@@ -293,6 +296,7 @@ mod tests {
             description: "which".into(),
         };
         let definition = JobDefinition {
+            source: "infra".into(),
             webhook: Some(Box::new(model::definition::IncomingWebhook {
                 secret: model::SecretRef::new("hook"),
                 params: vec![("day".into(), "${body.day}".into())],

@@ -57,6 +57,8 @@ pub(super) struct Apply {
     dry_run: Option<bool>,
     /// The version that the job must have now; 0 if it must not exist.
     if_version: Option<u64>,
+    /// A name for where the job comes from. If omitted, it keeps the source that it has.
+    source: Option<String>,
     /// A human-readable reason.
     reason: Option<String>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
@@ -86,6 +88,8 @@ pub(super) async fn apply(
     drop(definition);
     let request = api::ApplyJobsRequest {
         jobs: vec![job],
+        source: params.source.unwrap_or_default(),
+        prune: false,
         dry_run: params.dry_run.unwrap_or_default(),
         reason: params.reason.unwrap_or_default(),
         actor: params.actor.unwrap_or_default(),

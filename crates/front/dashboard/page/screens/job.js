@@ -52,6 +52,7 @@ function JobFacts({ id, registered }) {
   const facts = {
     Owner: job?.owner,
     Version: job?.version,
+    Source: job?.source,
     Registered: !job && "no; these runs have its name",
     Schedules:
       schedules.length > 0 &&

@@ -3,15 +3,18 @@
 use std::path::PathBuf;
 
 use client::{Client, Target};
+use proto::api::ApplyJobsResponse;
 
 use crate::failure::Failure;
 use crate::job_file::JobFile;
 use crate::register::{self, Registration};
+use crate::show::out;
 
 const EXAMPLES: &str = "\
 Examples:
   windlass apply nightly.yaml
   windlass apply jobs/ --reason \"$(git log -1 --format=%h)\"
+  windlass apply jobs/ --source infra --prune
   windlass apply nightly.yaml --if-version 3
 
 Either all files are applied, or none. A file that equals the current version
@@ -26,6 +29,8 @@ pub(crate) struct Args {
     /// Only if the job has version N now; 0: only if it is new
     #[arg(long, value_name = "N")]
     if_version: Option<u64>,
+    #[command(flatten)]
+    source: register::Source,
     /// Record a reason with the version
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -35,12 +40,21 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    let Args { files, if_version, reason, json } = args;
+    let Args { files, if_version, source, reason, json } = args;
+    source.check(&files)?;
     let files = JobFile::read_all(&files)?;
     let mut client = Client::connect(&target).await?;
-    let mut registration = Registration { if_version, reason, ..Registration::default() };
+    let mut registration = Registration { if_version, reason, source, ..Registration::default() };
     registration.add(&mut client, &files).await?;
-    let applied = registration.send(&client).await;
-    let applied = applied.map_err(|status| registration.failure_in(&files, &client, &status))?;
-    register::print(&applied, json).map(|()| 0)
+    let applied = registration.send_and_prune(&client).await;
+    let ApplyJobsResponse { jobs, removed } =
+        applied.map_err(|status| registration.failure_in(&files, &client, &status))?;
+    if json {
+        out::json(&json::AppliedJobs { removed, ..json::AppliedJobs::new(&jobs, jobfile::diff) })?;
+        register::warn(&jobs);
+    } else {
+        register::print(&jobs, false)?;
+        removed.iter().try_for_each(|job| out::line(format!("{job}: removed")))?;
+    }
+    Ok(0)
 }

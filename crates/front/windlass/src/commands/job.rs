@@ -181,6 +181,9 @@ async fn show(client: &Client, args: ShowArgs) -> Result<(), Failure> {
     }
     let version = answer.versions.iter().find(|version| version.number == answer.version);
     let heading = version.map(|version| format!("# {}\n", heading(version))).unwrap_or_default();
+    let source = answer.job.iter().filter(|job| !job.source.is_empty());
+    let heading = heading
+        + &source.map(|job| format!("# from the source {}\n", job.source)).collect::<String>();
     out::data(heading + &jobfile::to_yaml(&definition))?;
     answer.job.iter().for_each(note_undelivered);
     Ok(())

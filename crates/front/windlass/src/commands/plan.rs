@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use client::{Client, Target};
-use proto::api::AppliedJob;
+use proto::api::{AppliedJob, ApplyJobsResponse};
 
 use crate::failure::{Failure, exit};
 use crate::job_file::JobFile;
@@ -31,6 +31,8 @@ pub(crate) struct Args {
     /// Job files in YAML or JSON, or directories of them (`-`: stdin)
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
+    #[command(flatten)]
+    source: register::Source,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -41,22 +43,26 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 }
 
 async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
+    args.source.check(&args.files)?;
     let files = JobFile::read_all(&args.files)?;
     files.iter().for_each(JobFile::advise);
     let mut client = Client::connect(&target).await?;
-    let mut registration = Registration { dry_run: true, ..Registration::default() };
+    let mut registration =
+        Registration { dry_run: true, source: args.source, ..Registration::default() };
     registration.add(&mut client, &files).await?;
-    let planned = registration.send(&client).await;
-    let planned = planned.map_err(|status| registration.failure_in(&files, &client, &status))?;
-    let plan = json::AppliedJobs::new(&planned, jobfile::diff);
+    let planned = registration.send_and_prune(&client).await;
+    let ApplyJobsResponse { jobs: planned, removed } =
+        planned.map_err(|status| registration.failure_in(&files, &client, &status))?;
+    let plan = json::AppliedJobs { removed, ..json::AppliedJobs::new(&planned, jobfile::diff) };
     if args.json {
         out::json(&plan)?;
     } else {
         let texts = planned.iter().zip(&plan.jobs).map(|(job, shown)| text(job, shown));
-        out::data(texts.collect::<Vec<_>>().join("\n"))?;
+        let removed = plan.removed.iter().map(|job| format!("{job}: would be removed\n"));
+        out::data(removed.chain(texts).collect::<Vec<_>>().join("\n"))?;
     }
     register::warn(&planned);
-    Ok(u8::from(planned.iter().any(|job| job.changed)))
+    Ok(u8::from(!plan.removed.is_empty() || planned.iter().any(|job| job.changed)))
 }
 
 fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
@@ -65,7 +71,7 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
         (false, version) => format!("no change to version {version}"),
         (true, 1) => "would be registered".to_owned(),
         (true, version) if changes.is_empty() => {
-            format!("would be version {version}, with another author or other secrets")
+            format!("would be version {version}, with another author, source or other secrets")
         }
         (true, version) => format!("would be version {version}"),
     };

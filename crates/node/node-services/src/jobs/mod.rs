@@ -2,6 +2,7 @@
 
 mod outlook;
 mod schedules;
+pub mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -221,6 +222,11 @@ impl Jobs<'_> {
                 "an alert of the job `{id}` starts it\nhint: change or remove that job first"
             )));
         }
+        self.prune(found, because).await
+    }
+
+    /// Removes a job that nothing needs, such as one of [`sources::gone`].
+    pub async fn prune(&self, found: &FoundJob, because: Cause) -> Result<(), Refused> {
         let committer = self.submissions.committer;
         let (job, owner) = (found.id.to_string(), found.job.owner.to_string());
         let remove = record::RemoveJob {

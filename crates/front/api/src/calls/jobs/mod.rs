@@ -14,9 +14,10 @@ use model::job::alerts::{Alert, AlertAuthor};
 use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Source};
 use node_services::query::Outline;
 use node_services::query::jobs::{self, FoundJob};
-use node_services::{Author, Refused};
+use node_services::{Author, Refused, sources};
 use prost::Message;
 use proto::api::*;
+use system::blocking::in_place;
 use timetable::Zones;
 
 use crate::auth::caller::Caller;
@@ -31,14 +32,39 @@ impl Service {
         caller: &Caller,
         request: ApplyJobsRequest,
     ) -> Result<ApplyJobsResponse, Refused> {
-        let ApplyJobsRequest { jobs: sent, dry_run, reason, actor } = request;
+        let ApplyJobsRequest { jobs: sent, dry_run, reason, actor, source, prune } = request;
         caller.require_role(Role::Submitter, "apply a job")?;
         let because = caller.cause(&actor, reason)?;
         let mut jobs = decode::jobs(sent)?;
         let view = self.handle.state().view().await?;
         rights::authorize_jobs(caller, &view, &because.actor.to_string(), &mut jobs)?;
-        let author = (!dry_run).then(|| Author { because, is_operator: caller.may_change_all() });
-        Ok(ApplyJobsResponse { jobs: self.handle_for(caller).jobs().apply(jobs, author).await? })
+        let mut warnings = sources::assign(&view, &mut jobs, &source)?;
+        let owner = caller.owner_acting_as(&because.actor.to_string());
+        let other = jobs.iter().position(|job| prune && job.definition.job.owner != owner);
+        other.into_iter().for_each(|at| {
+            let JobDefinition { job, .. } = &jobs[at].definition;
+            warnings[at] = Some(format!(
+                "`{}` belongs to `{}`, and only the jobs of `{owner}` are pruned",
+                job.name, job.owner
+            ));
+        });
+        let gone = if prune {
+            in_place(|| sources::gone(&view, &jobs, &source, &owner))?
+        } else {
+            Vec::new()
+        };
+        let author = (!dry_run)
+            .then(|| Author { because: because.clone(), is_operator: caller.may_change_all() });
+        let handle = self.handle_for(caller);
+        let mut jobs = handle.jobs().apply(jobs, author).await?;
+        jobs.iter_mut().zip(warnings).for_each(|(job, warning)| job.warnings.extend(warning));
+        for found in gone.iter().filter(|_| !dry_run) {
+            handle.jobs().prune(found, because.clone()).await?;
+        }
+        Ok(ApplyJobsResponse {
+            jobs,
+            removed: gone.iter().map(|found| found.id.to_string()).collect(),
+        })
     }
 
     pub(crate) async fn list_jobs(

@@ -13,6 +13,7 @@ mod rights;
 mod schedules;
 mod secrets;
 pub(crate) mod smtp;
+mod sources;
 mod triggers;
 
 use serde_json::Value;

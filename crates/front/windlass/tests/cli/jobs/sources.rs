@@ -1,0 +1,44 @@
+//! `apply --source`, and what `--prune` removes.
+
+use super::{apply, done, line, refused, write};
+use crate::node::{Home, Node};
+
+fn job(name: &str) -> String {
+    format!("name: {name}\ntasks: [{{script: 'true'}}]")
+}
+
+fn names(node: &Node) -> String {
+    let jobs = line(node, "job ls --json").json()["jobs"].take();
+    Vec::from_iter(jobs.as_array().unwrap().iter().map(|job| job["name"].as_str().unwrap()))
+        .join(" ")
+}
+
+#[test]
+fn only_the_jobs_of_that_source_and_owner_are_removed() {
+    let node = Home::new().up();
+    let dir = node.home().path().join("jobs");
+    std::fs::create_dir(&dir).unwrap();
+    refused(line(&node, "apply jobs --source git --prune"), "has no");
+    ["a", "b", "c"].iter().for_each(|name| write(&node, &format!("jobs/{name}.yaml"), &job(name)));
+    done(line(&node, "apply jobs --source git"));
+    apply(&node, &job("by-hand"));
+    write(&node, "bobs.yaml", &job("bobs"));
+    let token = done(line(&node, "token create bob --role submitter"));
+    let mut as_bob = node.command(&["apply", "bobs.yaml", "--source", "git"]);
+    assert!(as_bob.env("WINDLASS_TOKEN", token.trim()).output().unwrap().status.success());
+    assert!(done(line(&node, "apply jobs/b.yaml")).contains("unchanged"), "it keeps its source");
+
+    std::fs::remove_file(dir.join("b.yaml")).unwrap();
+    refused(line(&node, "apply jobs/a.yaml --source git --prune"), "takes directories");
+    let plan = line(&node, "plan jobs --source git --prune");
+    assert!(
+        plan.stdout().starts_with("b: would be removed\n") && plan.0.status.code() == Some(1),
+        "{plan}"
+    );
+    write(&node, "jobs/a.yaml", &(job("a") + "\non: {failed: {job: b}}"));
+    refused(line(&node, "apply jobs --source git --prune"), "an alert of the job `a` starts it");
+    assert_eq!(names(&node), "a b bobs by-hand c");
+    write(&node, "jobs/a.yaml", &job("a"));
+    assert_eq!(line(&node, "apply jobs --source git --prune --json").json()["removed"][0], "b");
+    assert_eq!(names(&node), "a bobs by-hand c");
+}

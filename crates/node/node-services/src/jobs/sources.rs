@@ -1,0 +1,67 @@
+//! Where registered jobs came from, and which of them are gone from there.
+
+use std::collections::BTreeSet;
+
+use model::definition::AlertTarget;
+use model::job::is_simple_name;
+use model::{JobDefinition, JobId, Refused};
+use query::View;
+use query::jobs::FoundJob;
+
+use super::JobToApply;
+
+/// Gives the jobs this source, or without one the source that each has. Returns a warning for each job.
+pub fn assign(
+    view: &View,
+    jobs: &mut [JobToApply],
+    source: &str,
+) -> Result<Vec<Option<String>>, Refused> {
+    if !source.is_empty() && !is_simple_name(source) {
+        let why =
+            "source: a name has at most 200 letters, digits, `.`, `_` and `-`, and a letter first";
+        return Err(Refused::Invalid(why.to_owned()));
+    }
+    let assign = |JobToApply { definition, .. }: &mut JobToApply| {
+        let id = definition.id();
+        let before = FoundJob::find(view, &id, None)
+            .map(|found| found.definition.source)
+            .unwrap_or_default();
+        definition.source = if source.is_empty() { before.clone() } else { source.to_owned() };
+        (!before.is_empty() && before != definition.source)
+            .then(|| format!("`{id}` moves from the source `{before}` to `{source}`"))
+    };
+    Ok(jobs.iter_mut().map(assign).collect())
+}
+
+/// The other jobs of a source, of this owner. None may be needed by a job that stays.
+pub fn gone(
+    view: &View,
+    jobs: &[JobToApply],
+    source: &str,
+    owner: &str,
+) -> Result<Vec<FoundJob>, Refused> {
+    if source.is_empty() {
+        return Err(Refused::Invalid("prune: needs a `source`".to_owned()));
+    }
+    let applied = || jobs.iter().map(|job| &job.definition);
+    let ids: BTreeSet<JobId> = applied().map(JobDefinition::id).collect();
+    let others =
+        view.state.jobs().iter().filter(|(id, job)| *job.owner == *owner && !ids.contains(id));
+    let (gone, kept): (Vec<_>, Vec<_>) = others
+        .map(|(id, job)| FoundJob::current(id, job))
+        .partition(|found| found.definition.source == source);
+    let gone_ids: BTreeSet<&JobId> = gone.iter().map(|found| &found.id).collect();
+    for staying in applied().chain(kept.iter().map(|found| &found.definition)) {
+        for (_, alert) in staying.alerts() {
+            if let AlertTarget::Job(id) = &alert.target
+                && gone_ids.contains(id)
+            {
+                return Err(Refused::Conflict(format!(
+                    "`{id}` would be removed, but an alert of the job `{}` starts it\nhint: change that job, or bring the file back",
+                    staying.id()
+                )));
+            }
+        }
+    }
+    Ok(gone)
+}
