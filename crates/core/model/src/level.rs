@@ -127,6 +127,8 @@ levels! {
         NARROWING,
         /// Attempts keep since when they have their room, and since when they share CPUs.
         OCCUPANCY,
+        /// An attempt that has failed by itself is not blamed for a missing artifact.
+        PLAIN_FAILURES,
         /// Tasks that are repeated until they succeed. Only control nodes need to know them.
         POLLS,
         /// Tasks with a port of their own, and forwarding of ports.

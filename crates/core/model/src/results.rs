@@ -38,6 +38,9 @@ pub struct Artifacts {
 }
 
 impl Results {
+    /// How the fault begins if an artifact is missing.
+    pub const MISSING_ARTIFACT: &str = "it has left no";
+
     /// The maximum size of a result, in bytes.
     pub const RESULT_BYTES_MAX: usize = 64 << 10;
     /// The maximum size of a list, in bytes. It is part of one record of the journal.

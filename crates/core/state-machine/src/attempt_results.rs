@@ -41,6 +41,14 @@ pub(crate) fn accept(
     if owes_artifacts && outcome.results.artifacts.is_none() && succeeded(outcome) {
         outcome.results = Results::refused("its node has lost its artifacts").into();
     }
+    if level >= level::PLAIN_FAILURES
+        && outcome.results.fault.starts_with(Results::MISSING_ARTIFACT)
+    {
+        let fault = std::mem::take(&mut outcome.results.fault);
+        if succeeded(outcome) {
+            outcome.results.fault = fault;
+        }
+    }
     let is_kept = outcome.results.artifacts.is_some() && is_needed(run, task);
     let kept_bytes = usize::from(is_kept) * 3 * (ARTIFACTS_BYTES + spec.name.len());
     // Only history gets a result that no task refers to.

@@ -130,7 +130,11 @@ impl Turn {
             Ok(Collected { artifacts, missing, left_out }) => {
                 let kept = if left_out.is_empty() { "" } else { " that can be kept" };
                 outcome.results.get_or_insert_default().left_out = left_out;
-                (artifacts, missing.map(|path| format!("it has left no `{path}`{kept}")))
+                (
+                    artifacts,
+                    missing
+                        .map(|path| format!("{} `{path}`{kept}", model::Results::MISSING_ARTIFACT)),
+                )
             }
             Err(Error::Missing) => return outcome.ending = Some(Ending::Gone(Default::default())),
             Err(error) => (None, Some(format!("its artifacts cannot be kept: {error}"))),
