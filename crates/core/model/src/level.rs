@@ -135,6 +135,8 @@ levels! {
         PORTS,
         /// A task waits for the directory of users for as long as that is away.
         POSTPONED_STARTS,
+        /// Schedules remember their failed ticks and what has repaired them, and backfills take parameters.
+        REPAIRS,
         /// Any task can have its variables in one secret.
         SEALED_VARIABLES,
         /// The timeout of a run can be changed.

@@ -343,6 +343,14 @@ pub enum Refusal {
         /// The job.
         job: JobId,
     },
+    /// Ticks of a backfill with other parameters wait.
+    #[error(
+        "a backfill of `{schedule}` with other parameters still waits; let it end, or drop it with `--cancel`"
+    )]
+    OtherBackfill {
+        /// The schedule as users write it.
+        schedule: String,
+    },
     /// The job has ticks that are due and not in the ledger, which a change could make it forget.
     #[error("the job has ticks that are not recorded yet")]
     TicksDue,

@@ -200,6 +200,7 @@ fn level_of(kind: &Kind) -> u32 {
         {
             level::NARROWING
         }
+        Kind::BackfillSchedule(fill) if !fill.params.is_empty() => level::REPAIRS,
         Kind::NoteTrouble(_) => level::MORE_ALERTS,
         Kind::SetReceiver(set) if set.for_cluster => level::MORE_ALERTS,
         Kind::FailWebhook(_) => level::ALERTS,

@@ -56,7 +56,7 @@ pub use change::{Action, Change};
 pub use event::{AttemptEnded, Event, JobChange, JobEvent, PickRefusal, RaisedAlert};
 pub use fit::{Demand, Misfit, NodeLimits, Room, Taken};
 pub use jobs::{
-    Alerts, JobVersion, Jobs, RegisteredJob, Schedule, Sparse, Succession, receiver_of,
+    Alerts, FailedTick, JobVersion, Jobs, RegisteredJob, Schedule, Sparse, Succession, receiver_of,
 };
 pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};

@@ -11,9 +11,11 @@ mod deadlines;
 mod due;
 mod faults;
 mod preview;
+mod range;
 mod timetable;
 
 pub use due::{Due, DueTick, Leadership, Progress};
 pub use faults::{faults, parse_end, parse_time};
 pub use preview::Preview;
+pub use range::parse_range;
 pub use timetable::{Timetable, Zones, moment};

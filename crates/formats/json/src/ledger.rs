@@ -1,5 +1,7 @@
 //! The schedules of registered jobs, and what became of their ticks.
 
+use std::collections::BTreeMap;
+
 use model::{TickOutcome, instant};
 use proto::{api, job};
 use serde::{Deserialize, Serialize};
@@ -69,6 +71,13 @@ pub struct Schedule {
     /// When that token expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_expires_at: Option<String>,
+    /// The number of ticks whose backfill has failed, and that nothing has repaired. Left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backfill_failed: Option<u32>,
+    /// The earliest 10 of them. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub backfill_failures: Vec<TickRecord>,
 }
 
 /// An alert that has not reached its receiver.
@@ -119,6 +128,8 @@ impl From<&api::ScheduleStatus> for Schedule {
             waiting: status.waiting,
             backfill: status.backfill,
             failures: status.failures,
+            backfill_failed: Some(status.backfill_failed).filter(|count| *count > 0),
+            backfill_failures: status.backfill_failures.iter().map(TickRecord::from).collect(),
             expiring_token: text(&status.expiring_token),
             token_expires_at: at_ms(status.token_expires_ms),
             undelivered: status.undelivered.iter().map(UndeliveredAlert::from).collect(),
@@ -176,6 +187,9 @@ pub struct TickRecord {
     /// `approval` if that run waits for one, otherwise `release` if it is held. Left out if neither.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run_waits_for: Option<String>,
+    /// If that run has failed, the rerun or backfill that has succeeded for the tick since. Otherwise left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repaired_by: Option<u64>,
     /// When this was decided.
     pub decided_at: Option<String>,
 }
@@ -195,6 +209,7 @@ impl From<&api::TickStatus> for TickRecord {
             run: (record.run > 0).then_some(record.run),
             run_state: text(&status.run_state),
             run_waits_for: text(&status.run_waits_for),
+            repaired_by: Some(status.repaired_by).filter(|run| *run > 0),
             decided_at: at_ms(record.decided_ms),
             job: record.job,
             schedule: record.schedule,
@@ -231,7 +246,7 @@ impl From<&api::RunScheduleResponse> for RequestedTick {
 }
 
 /// A request to run the ticks of a past range.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Backfill {
     /// The beginning of the range. A tick at this time is part of it.
@@ -240,6 +255,13 @@ pub struct Backfill {
     /// Its end, which is part of it too; `null` for now.
     #[schema(format = "date-time")]
     pub to: Option<String>,
+    /// Reads `from` and `to` as the command line does: in the zone of the schedule, a date as its whole day, and
+    /// `3d` as three days ago.
+    pub local: bool,
+    /// Only the ticks whose runs have failed, and that nothing has repaired or queued. `from` may then be `null`.
+    pub failed: bool,
+    /// These replace parameters of the schedule.
+    pub params: BTreeMap<String, crate::value::ParamValue>,
     /// Only the ticks that did not run, and that no backfill has run or queued. `from` may then be `null`.
     pub missed: bool,
     /// How many ticks of the schedule's backfills run at once from now on; `null` for one.
@@ -261,6 +283,8 @@ pub struct Backfill {
 pub struct Backfilled {
     /// The ticks of the range, earliest first.
     pub ticks: Vec<String>,
+    /// The same ticks in the zone of the schedule.
+    pub local: Vec<String>,
     /// The number of ticks that were dropped.
     pub dropped: u64,
 }
@@ -268,6 +292,11 @@ pub struct Backfilled {
 impl From<&api::BackfillScheduleResponse> for Backfilled {
     fn from(answer: &api::BackfillScheduleResponse) -> Backfilled {
         let ticks = answer.ticks_ms.iter().copied().map(instant::rfc3339_seconds).collect();
-        Backfilled { ticks, dropped: answer.dropped }
+        let local = answer
+            .ticks_ms
+            .iter()
+            .zip(&answer.offsets_s)
+            .map(|(ms, offset_s)| instant::rfc3339_local(*ms, *offset_s));
+        Backfilled { ticks, local: local.collect(), dropped: answer.dropped }
     }
 }

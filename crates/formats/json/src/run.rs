@@ -73,6 +73,17 @@ pub struct Run {
     /// The most GPUs that one of its queued elements or gangs needs, in thousandths; left out if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gpu_milli_needed: Option<u64>,
+    /// The tick of the schedule that it is for, in the zone of that schedule. Left out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tick: Option<String>,
+    /// Up to 8 parameters that do not have the default of the job, each cut after 100 characters. Left out if there
+    /// are none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(required = false)]
+    pub params: BTreeMap<String, String>,
+    /// If it has failed, the rerun or backfill that has succeeded for its tick since. Otherwise left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repaired_by: Option<u64>,
 }
 
 impl From<&api::RunSummary> for Run {
@@ -80,6 +91,10 @@ impl From<&api::RunSummary> for Run {
         Run {
             gpu_milli: Some(run.gpu_milli).filter(|milli| *milli > 0),
             gpu_milli_needed: Some(run.gpu_milli_needed).filter(|milli| *milli > 0),
+            tick: (run.tick_ms > 0)
+                .then(|| model::instant::rfc3339_local(run.tick_ms, run.tick_offset_s)),
+            params: run.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect(),
+            repaired_by: Some(run.repaired_by).filter(|run| *run > 0),
             run: run.run,
             name: text(&run.name),
             labels: (run.labels.iter())

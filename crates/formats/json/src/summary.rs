@@ -35,6 +35,8 @@ pub struct Overview {
     pub complete: bool,
     /// Schedules that will pause within 14 days, when the token of their job expires.
     pub expiring: Vec<Schedule>,
+    /// Schedules with a tick whose backfill has failed, and that nothing has repaired.
+    pub backfills: Vec<Schedule>,
 }
 
 /// A job whose latest runs have not succeeded.

@@ -268,6 +268,7 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::NotNow(_)
         | Refusal::OtherVersion { .. }
         | Refusal::AuthorRevoked { .. }
+        | Refusal::OtherBackfill { .. }
         | Refusal::NotAwaitingApproval { .. }
         | Refusal::NodeNameTaken
         | Refusal::ParentEnded

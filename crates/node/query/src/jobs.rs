@@ -1,21 +1,22 @@
 //! Answers about registered jobs and their schedules.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use history::{History, Lookup};
 use model::{
-    Cause, JobDefinition, JobId, Missing, Observer, Refused, ScheduleId, Sight, TaskSpec,
-    TickOutcome, TickRecord,
+    Cause, JobDefinition, JobId, Missing, Observer, Refused, RunId, ScheduleId, Sight, TaskSpec,
+    TaskState, TickOutcome, TickRecord, Trigger,
 };
 use proto::api;
-use state_machine::{Demand, JobVersion, RegisteredJob, Room};
+use state_machine::{Demand, FailedTick, JobVersion, RegisteredJob, Room};
 use timetable::{Timetable, Zones};
 
 use crate::facts;
 use crate::runs::live_summary;
 use crate::view::View;
 
-/// The maximum number of nodes that are named for a task.
+/// The maximum number of nodes that are named for a task, and of failed ticks for a schedule.
 const NAMES_MAX: usize = 10;
 /// How long before the token of a schedule expires it needs a person.
 const EXPIRY_WARNING_MS: u64 = 14 * 24 * 3_600_000;
@@ -147,7 +148,25 @@ impl FoundJob {
         let timetable = self.timetable(position, zones).ok();
         let is_to_come = schedule.paused.is_none() && schedule.next_ms.is_some();
         let expiring = expiring_token(view, &self.job).filter(|_| is_to_come);
+        let failed = schedule.unrepaired().filter(|one| one.of.trigger == Trigger::Backfill);
+        let failed: BTreeMap<_, _> = failed.map(|one| (one.of.tick.at_ms, one)).collect();
+        let status = |one: &&FailedTick| {
+            let record = TickRecord {
+                schedule: ScheduleId { job: self.id.clone(), name: schedule.name.clone() },
+                tick: one.of.tick,
+                last_ms: one.of.tick.at_ms,
+                count: 1,
+                trigger: one.of.trigger,
+                outcome: TickOutcome::Ran,
+                run: Some(one.run),
+                detail: String::new(),
+                decided_ms: 0,
+            };
+            tick_status(view, history, &record)
+        };
         api::ScheduleStatus {
+            backfill_failed: failed.len() as u32,
+            backfill_failures: failed.values().take(NAMES_MAX).map(status).collect(),
             expiring_token: expiring.map(|token| token.name.clone()).unwrap_or_default(),
             token_expires_ms: expiring.map_or(0, |token| token.expires_ms),
             id: self.label(position),
@@ -206,9 +225,22 @@ pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::
             Some((summary.state, waits_for))
         }
     });
-    let (run_state, run_waits_for) =
+    let (run_state, run_waits_for): (String, _) =
         found.map(|(state, waits_for)| (state, waits_for.into())).unwrap_or_default();
-    api::TickStatus { record: Some(record.into()), run_state, run_waits_for }
+    let repair = started.filter(|_| run_state != TaskState::Succeeded.name());
+    let repair =
+        repair.and_then(|run| repair_of(view, &record.schedule.job, record.tick.at_ms, run));
+    api::TickStatus {
+        record: Some(record.into()),
+        run_state,
+        run_waits_for,
+        repaired_by: repair.map_or(0, |run| run.0),
+    }
+}
+
+/// The run that has succeeded for a tick after this one. The schedule may have had another name.
+pub(crate) fn repair_of(view: &View, job: &JobId, tick_ms: u64, run: RunId) -> Option<RunId> {
+    view.state.jobs().get(job)?.schedules.iter().find_map(|one| one.repair_of(tick_ms, run))
 }
 
 /// For each task of a job, the nodes on which an element fits, now or later, and what else is in its way.

@@ -22,6 +22,7 @@ mod list;
 mod live;
 pub mod locks;
 mod nodes;
+mod occasion;
 mod outline;
 mod own;
 mod page;

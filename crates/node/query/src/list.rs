@@ -41,6 +41,7 @@ pub fn runs(
         Some(_) => page.runs.last().map(|run| RunId(run.run)),
         None => stop,
     };
+    crate::occasion::add_to(view, history, &mut page.runs);
     page
 }
 

@@ -88,6 +88,9 @@ impl Outline for api::RunSummary {
             awaiting_retry: self.awaiting_retry,
             gpu_milli: self.gpu_milli,
             gpu_milli_needed: self.gpu_milli_needed,
+            tick_ms: self.tick_ms,
+            tick_offset_s: self.tick_offset_s,
+            repaired_by: self.repaired_by,
             details_hidden: true,
             ..Default::default()
         }
@@ -343,6 +346,8 @@ impl Outline for api::ScheduleStatus {
             waiting: self.waiting,
             backfill: self.backfill,
             failures: self.failures,
+            backfill_failed: self.backfill_failed,
+            backfill_failures: self.backfill_failures,
             ..Default::default()
         }
     }
@@ -352,8 +357,8 @@ impl Outline for api::TickStatus {
     const WHOLE_FROM: Sight = Sight::Details;
 
     fn outline(self, _: Sight) -> Self {
-        let api::TickStatus { mut record, run_state, run_waits_for } = self;
+        let api::TickStatus { mut record, run_state, run_waits_for, repaired_by } = self;
         record.iter_mut().for_each(|record| record.detail.clear());
-        api::TickStatus { record, run_state, run_waits_for }
+        api::TickStatus { record, run_state, run_waits_for, repaired_by }
     }
 }

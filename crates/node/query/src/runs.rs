@@ -34,8 +34,10 @@ pub fn detail(
         Some(head) => head.profile.canceled.clone(),
         None => view.state.run(resolved.run).and_then(|run| run.canceled.as_deref().cloned()),
     };
+    let mut summary = summary(view, resolved);
+    crate::occasion::add_to(view, history, [&mut summary]);
     RunDetail {
-        summary: summary(view, resolved),
+        summary,
         spec: resolved.spec.clone(),
         counts: counts(view, resolved),
         canceled,
@@ -228,7 +230,7 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> 
         exit_code: None,
         held: run.held.as_deref().cloned().map(Into::into),
         namespace: spec.namespace.clone(),
-        details_hidden: false,
+        ..RunSummary::default()
     }
 }
 

@@ -130,6 +130,18 @@ pub enum Deadline {
 }
 
 impl ScheduleSpec {
+    /// The same schedule with these parameters in place of its own of the same names.
+    #[must_use]
+    pub fn with_params<'a>(
+        &self,
+        params: impl Iterator<Item = &'a (String, String)> + Clone,
+    ) -> ScheduleSpec {
+        let mut spec = self.clone();
+        spec.params.retain(|(own, _)| params.clone().all(|(name, _)| name != own));
+        spec.params.extend(params.cloned());
+        spec
+    }
+
     /// The first schedule of a job, in UTC and with defaults for everything else.
     pub fn new(timing: Timing) -> ScheduleSpec {
         ScheduleSpec {

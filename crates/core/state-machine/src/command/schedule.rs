@@ -10,7 +10,7 @@ use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::each_node;
-use crate::jobs::{PendingTick, Schedule};
+use crate::jobs::{PendingTick, Schedule, Sparse};
 use crate::scheduling::{self, Scheduler};
 use crate::state::State;
 
@@ -140,9 +140,17 @@ pub(crate) fn backfill(
     if waiting + backfill.ticks.len() > Schedule::WAITING_MAX {
         return Err(Refusal::Full { what: "ticks of backfills for this schedule" });
     }
+    let params: Sparse<_> =
+        backfill.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
+    if waiting > 0
+        && state.jobs.get(&id).is_some_and(|job| job.schedules[position].backfill_params != params)
+    {
+        return Err(Refusal::OtherBackfill { schedule: on });
+    }
     let parallel = if context.level >= level::ALERTS { backfill.parallel } else { 0 };
     Scheduler::with(state, context, &id, position, |scheduler| {
         scheduler.schedule.backfill_parallel = parallel;
+        scheduler.schedule.backfill_params = params;
         let ticks = backfill.ticks.iter().map(|tick| pending(tick, Trigger::Backfill));
         scheduler.schedule.backfill.extend(ticks);
     });

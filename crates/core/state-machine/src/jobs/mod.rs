@@ -17,7 +17,7 @@ use model::job::alerts::AlertAuthor;
 use model::{Cause, JobDefinition, JobId, ScheduleId};
 
 pub use alerts::{Alerts, receiver_of};
-pub use schedule::{Pause, PendingTick, Schedule};
+pub use schedule::{FailedTick, Pause, PendingTick, Schedule};
 pub use sparse::Sparse;
 pub use succession::Succession;
 pub use webhooks::Webhooks;

@@ -38,6 +38,10 @@ pub struct Schedule {
     pub backfill: Sparse<PendingTick>,
     /// How many of those run at once; 0 for one.
     pub backfill_parallel: u32,
+    /// The parameters of those, which replace its own.
+    pub backfill_params: Sparse<(String, String)>,
+    /// The ticks whose runs have failed, in the order of their ends.
+    pub failed: Sparse<FailedTick>,
     /// Deadlines that have not been met, earliest first, each with its tick.
     pub deadlines: Sparse<(u64, u64)>,
     /// For each of its receivers that the last alert has not reached, why.
@@ -66,6 +70,17 @@ pub struct PendingTick {
     pub trigger: Trigger,
 }
 
+/// A tick whose run has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FailedTick {
+    /// The tick.
+    pub of: PendingTick,
+    /// Its run.
+    pub run: RunId,
+    /// The rerun or backfill that has succeeded since.
+    pub repaired_by: Option<RunId>,
+}
+
 impl Pause {
     /// Whether it ends when the job is applied again with the rights for it.
     pub fn is_for_token(&self) -> bool {
@@ -86,6 +101,9 @@ impl Schedule {
     /// The maximum number of deadlines that are watched at once.
     pub(crate) const DEADLINES_MAX: usize = 1_000;
 
+    /// How many failed ticks are remembered.
+    pub const FAILED_MAX: usize = 1_000;
+
     /// A schedule whose ticks begin after `now_ms`.
     pub(crate) fn new(name: &str, now_ms: u64) -> Schedule {
         Schedule {
@@ -103,6 +121,8 @@ impl Schedule {
             waiting: Sparse::default(),
             backfill: Sparse::default(),
             backfill_parallel: 0,
+            backfill_params: Sparse::default(),
+            failed: Sparse::default(),
             deadlines: Sparse::default(),
             undelivered: Sparse::default(),
             last: None,
@@ -114,8 +134,37 @@ impl Schedule {
         self.active.shrink();
         self.waiting.shrink();
         self.backfill.shrink();
+        if self.backfill.is_empty() {
+            self.backfill_params.take();
+        }
         self.deadlines.shrink();
         self.undelivered.shrink();
+    }
+
+    pub(crate) fn note_failure(&mut self, of: PendingTick, run: RunId) {
+        if self.failed.len() >= Schedule::FAILED_MAX {
+            self.failed.pop_front();
+        }
+        self.failed.push_back(FailedTick { of, run, repaired_by: None });
+    }
+
+    /// Notes that this run has succeeded for a tick.
+    pub(crate) fn note_repair(&mut self, tick_ms: u64, run: RunId) {
+        let is_open = |one: &FailedTick| one.of.tick.at_ms == tick_ms && one.repaired_by.is_none();
+        while let Some(at) = self.failed.iter().position(is_open) {
+            self.failed[at].repaired_by = Some(run);
+        }
+    }
+
+    /// The run that has succeeded for a tick after this one, which has not.
+    pub fn repair_of(&self, tick_ms: u64, run: RunId) -> Option<RunId> {
+        let of_tick = self.failed.iter().filter(|one| one.of.tick.at_ms == tick_ms);
+        of_tick.filter_map(|one| one.repaired_by).find(|repair| *repair > run)
+    }
+
+    /// The failed ticks that nothing has repaired.
+    pub fn unrepaired(&self) -> impl DoubleEndedIterator<Item = &FailedTick> {
+        self.failed.iter().filter(|one| one.repaired_by.is_none())
     }
 
     /// The entry of the ledger that its pause is still adding to.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
-/// A queue that takes one word while it is empty, instead of four. A schedule has five of them, and
+/// A queue that takes one word while it is empty, instead of four. A schedule has several of them, and
 /// there may be a million idle schedules.
 #[derive(Clone)]
 #[allow(clippy::box_collection, reason = "the box is what makes it small")]

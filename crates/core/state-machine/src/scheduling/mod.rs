@@ -97,7 +97,13 @@ impl Scheduler<'_> {
         if self.schedule.active.len() >= Schedule::ACTIVE_MAX {
             return Err(format!("{} runs of the schedule have not ended", Schedule::ACTIVE_MAX));
         }
-        let job = self.definition.instantiate_tick(self.spec(), pending.tick);
+        let job = match pending.trigger {
+            Trigger::Backfill => {
+                let spec = self.spec().with_params(self.schedule.backfill_params.iter());
+                self.definition.instantiate_tick(&spec, pending.tick)
+            }
+            _ => self.definition.instantiate_tick(self.spec(), pending.tick),
+        };
         let job =
             job.map_err(|faults| faults.first().map(ToString::to_string).unwrap_or_default())?;
         let (schedule, tick_ms) = (self.id.name.to_string(), pending.tick.at_ms);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::definition::AlertKind;
-use model::{Actor, Cause, JobId, RunId, Source, TaskState, TickOutcome, Trigger, instant};
+use model::{Actor, Cause, JobId, RunId, Source, TaskState, TickOutcome, Trigger, instant, level};
 
 use super::{Scheduler, dispatch};
 use crate::context::Context;
@@ -166,7 +166,11 @@ impl Scheduler<'_> {
             return false;
         };
         let (tick_ms, alert) = (pending.tick.at_ms, dispatch::alert_of_end(run, last));
+        if matches!(alert, Some((AlertKind::Failed, _))) && self.context.level >= level::REPAIRS {
+            self.schedule.note_failure(pending, run);
+        }
         if matches!(alert, Some((AlertKind::Succeeded, _))) {
+            self.schedule.note_repair(tick_ms, run);
             self.schedule.deadlines.retain(|(_, of_tick_ms)| *of_tick_ms > tick_ms);
         }
         match alert {
@@ -188,6 +192,7 @@ impl Scheduler<'_> {
             && last.spec.owner == self.definition.job.owner
             && last.verdict().state == TaskState::Succeeded;
         let Some(source) = last.spec.source.as_ref().filter(|_| counts) else { return };
+        self.schedule.note_repair(source.tick_ms, run);
         self.schedule.deadlines.retain(|(_, of_tick_ms)| *of_tick_ms > source.tick_ms);
         if source.tick_ms >= self.schedule.alerted_tick_ms {
             self.succeeded(run, source.tick_ms);

@@ -11,7 +11,7 @@ use proto::record::{
 
 use super::fields::ItemResult;
 use crate::command;
-use crate::jobs::{JobVersion, Pause, PendingTick, RegisteredJob, Schedule};
+use crate::jobs::{FailedTick, JobVersion, Pause, PendingTick, RegisteredJob, Schedule};
 use crate::state::State;
 
 pub(super) fn items(state: &State) -> impl Iterator<Item = Kind> + '_ {
@@ -80,7 +80,13 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         offset_s: tick.offset_s,
         trigger: trigger.to_string(),
         run: run.0,
+        repaired_by: 0,
     };
+    let failed = |one: &FailedTick| SnapshotTick {
+        repaired_by: one.repaired_by.map_or(0, |run| run.0),
+        ..tick(one.run, &one.of)
+    };
+    let param = |(name, value)| proto::job::Variable { name, value };
     let deadline = |&(deadline_ms, tick_ms)| TickDeadline { deadline_ms, tick_ms };
     SnapshotSchedule {
         job: job.to_string(),
@@ -100,6 +106,8 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         waiting: schedule.waiting.iter().map(|pending| tick(RunId(0), pending)).collect(),
         backfill: schedule.backfill.iter().map(|pending| tick(RunId(0), pending)).collect(),
         backfill_parallel: schedule.backfill_parallel,
+        backfill_params: schedule.backfill_params.iter().cloned().map(param).collect(),
+        failed: schedule.failed.iter().map(failed).collect(),
         deadlines: schedule.deadlines.iter().map(deadline).collect(),
         undelivered: schedule.undelivered.iter().cloned().collect(),
         last: schedule.last.as_deref().map(Into::into),
@@ -147,6 +155,10 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         })
     };
     let active = |tick: &SnapshotTick| pending(tick).map(|pending| (RunId(tick.run), pending));
+    let failed = |tick: &SnapshotTick| {
+        let repaired_by = (tick.repaired_by > 0).then_some(RunId(tick.repaired_by));
+        active(tick).map(|(run, of)| FailedTick { of, run, repaired_by })
+    };
     let record = |record: Option<proto::job::TickRecord>| {
         record.map(TickRecord::try_from).transpose().map_err(|error| error.to_string())
     };
@@ -168,6 +180,12 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         waiting: item.waiting.iter().map(pending).collect::<Result<_, _>>()?,
         backfill: item.backfill.iter().map(pending).collect::<Result<_, _>>()?,
         backfill_parallel: item.backfill_parallel,
+        backfill_params: item
+            .backfill_params
+            .into_iter()
+            .map(|one| (one.name, one.value))
+            .collect(),
+        failed: item.failed.iter().map(failed).collect::<Result<_, _>>()?,
         deadlines: item.deadlines.iter().map(|one| (one.deadline_ms, one.tick_ms)).collect(),
         undelivered: item.undelivered.into_iter().collect(),
         last: last.map(Box::new),

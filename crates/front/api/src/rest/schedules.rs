@@ -135,12 +135,32 @@ pub(super) async fn backfill(
     Path(schedule): Path<String>,
     body: Body<Backfill>,
 ) -> Result<Json<Backfilled>, Problem> {
-    let Backfill { from, to, missed, parallel, dry_run, cancel, reason, actor } =
-        body.validated()?;
+    let Backfill {
+        from,
+        to,
+        local,
+        failed,
+        params,
+        missed,
+        parallel,
+        dry_run,
+        cancel,
+        reason,
+        actor,
+    } = body.validated()?;
+    let (from, to) = (from.as_deref(), to.as_deref());
+    let range = match local {
+        true => rest.service.local_range(&caller, &schedule, (from, to)).await?,
+        false => instant("from", from)?..=if to.is_some() { instant("to", to)? } else { u64::MAX },
+    };
+    let params =
+        params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });
     let request = api::BackfillScheduleRequest {
         schedule,
-        from_ms: instant("from", from.as_deref())?,
-        to_ms: if to.is_some() { instant("to", to.as_deref())? } else { u64::MAX },
+        from_ms: *range.start(),
+        to_ms: *range.end(),
+        failed,
+        params: params.collect(),
         missed,
         parallel: parallel.unwrap_or_default(),
         dry_run,

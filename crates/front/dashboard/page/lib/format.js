@@ -71,6 +71,15 @@ export function parseInstant(text) {
   return new Date(ms).toISOString();
 }
 
+/** A time in the zone of its schedule. */
+export const local = (text) => text.slice(0, 19).replace("T", " ").replace(/:00$/, "");
+
+/** What sets a run apart from the others of its job. It may be empty. */
+export const occasion = ({ tick, params = {} }) =>
+  printable(
+    [tick && `for ${local(tick)}`, ...Object.entries(params).map((one) => one.join("="))].filter(Boolean).join(" "),
+  );
+
 /** In the zone of the browser. */
 export function time(instant) {
   const at = new Date(instant);
@@ -100,7 +109,8 @@ export const shellLine = (command) =>
   command.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(" ");
 
 /** The state that is shown for a run: what it needs of a person comes first. */
-export const stateOfRun = (run) => (run.awaiting_approval ? "approval" : run.held ? "held" : run.state);
+export const stateOfRun = (run) =>
+  run.repaired_by ? "repaired" : run.awaiting_approval ? "approval" : run.held ? "held" : run.state;
 
 const LATER = ["stopping", "unknown", "running", "scheduled", "queued", "waiting"];
 

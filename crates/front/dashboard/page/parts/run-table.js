@@ -1,6 +1,6 @@
 // A list of runs.
 
-import { number, printable, stateOfRun } from "../lib/format.js";
+import { number, occasion, printable, stateOfRun } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { html } from "../vendor/preact.js";
 import { Ago, Counts, State, Table, Took } from "./basics.js";
@@ -17,7 +17,7 @@ const gpusOf = ({ gpu_milli: held, gpu_milli_needed: needed }) =>
 export function RunTable({ rows, first, empty }) {
   const name = ({ run, depth = 0, below }) => html`<div style=${{ paddingLeft: `${Math.min(depth, 4)}rem` }}>
     <a href=${link(["runs", run.run])}><b>${run.run}</b> ${titleOf(run)}</a>
-    <code class="command">${printable(run.command)}</code>${below}
+    <code class="command">${occasion(run) || printable(run.command)}</code>${below}
   </div>`;
   const detail = ({ run }) =>
     run.elements > 1 ? html`<${Counts} counts=${run.counts} />` : run.exit_code ? `exit code ${run.exit_code}` : "";

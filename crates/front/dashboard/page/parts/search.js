@@ -1,6 +1,7 @@
 // Finds runs, jobs and nodes by a part of their name, from any screen and without a mouse.
 
 import { get } from "../lib/api.js";
+import { occasion } from "../lib/format.js";
 import { useLive, useSettled } from "../lib/live.js";
 import { link } from "../lib/route.js";
 import { html, useLayoutEffect, useRef, useState } from "../vendor/preact.js";
@@ -9,7 +10,8 @@ import { RunState, titleOf } from "./run-table.js";
 
 function entriesOf({ jobs, runs, nodes }, text) {
   const entry = (kind, id, shown = id) => ({ kind, href: link([`${kind}s`, id]), shown });
-  const run = (one) => entry("run", one.run, html`<b>${one.run}</b> ${titleOf(one)} <${RunState} run=${one} />`);
+  const run = (one) =>
+    entry("run", one.run, html`<b>${one.run}</b> ${titleOf(one)} ${occasion(one)} <${RunState} run=${one} />`);
   const numbered = String(runs[0]?.run) === text ? 1 : 0;
   return [
     ...runs.slice(0, numbered).map(run),

@@ -1,24 +1,22 @@
 // Ticks of schedules: those that were, and those to come.
 
-import { count, printable } from "../lib/format.js";
+import { count, local, printable } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { html } from "../vendor/preact.js";
 import { Ago, Message, RunLink, State, Table } from "./basics.js";
 
-/** A time in the zone of its schedule. */
-export const local = (text) => text.slice(0, 19).replace("T", " ").replace(/:00$/, "");
-
 const WAITING = { approval: "approval", release: "held" };
 
 /** The state whose color a tick has. Those that the overview counts are `not_run`. */
-export function stateOf({ outcome, reason, run_state, run_waits_for }) {
+export function stateOf({ outcome, reason, run_state, run_waits_for, repaired_by }) {
+  if (repaired_by) return "repaired";
   if (outcome === "ran") return WAITING[run_waits_for] ?? run_state ?? "succeeded";
   if (reason === "paused") return "paused";
   return ["excluded", "dst"].includes(reason) ? "skipped" : "not_run";
 }
 
 export const Outcome = ({ tick }) =>
-  html`<${State} state=${stateOf(tick)} text=${tick.reason === "paused" || tick.run_state ? undefined : tick.outcome} />`;
+  html`<${State} state=${stateOf(tick)} text=${tick.reason === "paused" || tick.run_state || tick.repaired_by ? undefined : tick.outcome} />`;
 
 export function Ledger({ ticks, withSchedule, empty }) {
   const columns = [
@@ -32,12 +30,24 @@ export function Ledger({ ticks, withSchedule, empty }) {
         html`${local(tick.local)}${tick.count > 1 && html`<small> and ${count(tick.count - 1, "later one")}</small>`}`,
     ],
     ["Outcome", (tick) => html`<${Outcome} tick=${tick} />`],
-    ["Run", (tick) => tick.run && html`<${RunLink} run=${tick.run} />`],
+    [
+      "Run",
+      (tick) =>
+        tick.run &&
+        html`<${RunLink} run=${tick.run} />${tick.repaired_by && html`, then <${RunLink} run=${tick.repaired_by} />`}`,
+    ],
     ["Trigger", (tick) => tick.trigger],
     ["Reason", (tick) => tick.reason && html`<${Message} text=${printable(tick.reason)} />`, "grow"],
   ];
   return html`<${Table} columns=${columns} rows=${ticks} empty=${empty} isStacked />`;
 }
+
+/** The days of a backfill that have failed and are not repaired, if there are any. */
+export const failedBackfills = ({ backfill_failed, backfill_failures: ticks }) =>
+  ticks &&
+  html`${ticks.map((tick, at) => html`${at > 0 && ", "}<a href=${link(["runs", tick.run])}>${local(tick.local)}</a>`)}${
+    backfill_failed > ticks.length && ` and ${backfill_failed - ticks.length} more`
+  }`;
 
 /** The alerts that have not reached their receivers, if there are any. */
 export const undeliveredAlerts = (alerts) =>

@@ -1,7 +1,7 @@
 // One schedule: its next ticks, its calendar and its ledger.
 
 import { get, list, post } from "../lib/api.js";
-import { cause, count, parseInstant, printable } from "../lib/format.js";
+import { cause, count, local, printable } from "../lib/format.js";
 import { useLive, useSettled } from "../lib/live.js";
 import { mayChange } from "../lib/login.js";
 import { link, linkWith } from "../lib/route.js";
@@ -19,7 +19,7 @@ import {
   Section,
   State,
 } from "../parts/basics.js";
-import { Ledger, Preview, stateOf, undeliveredAlerts } from "../parts/ticks.js";
+import { failedBackfills, Ledger, Preview, stateOf, undeliveredAlerts } from "../parts/ticks.js";
 import { html, useState } from "../vendor/preact.js";
 
 const DAY_MS = 86_400_000;
@@ -27,12 +27,12 @@ const [WEEKS, CALENDAR_TICKS_MAX, LEDGER_ROWS] = [5, 1000, 50];
 
 async function load(id, cursor) {
   const [schedule] = (await get(["schedules", id])).schedules;
-  const [{ job }, preview, ledger] = await Promise.all([
+  const [{ job, definition }, preview, ledger] = await Promise.all([
     get(["jobs", schedule.job]),
     get(["preview"], { schedule: schedule.id, limit: 100 }),
     list(["schedules", schedule.id, "ticks"], "ticks", { limit: CALENDAR_TICKS_MAX, cursor }),
   ]);
-  return { schedule, job, preview, ledger };
+  return { schedule, job, params: Object.keys(definition.params ?? {}), preview, ledger };
 }
 
 /** Days in the zone of the schedule. A day with ticks that did not run is a hole. */
@@ -70,27 +70,47 @@ function Calendar({ ledger, upcoming, zone, chosen, isLatest }) {
     <p class="muted">Hatched days have ticks that did not run, or lie within a range of them.${earliest && " Earlier ticks are on the next page."}</p>`;
 }
 
-function BackfillFields({ id }) {
-  const [range, setRange] = useState({});
-  const { from, to } = useSettled(range);
-  const plan = async () =>
-    from && post(["schedules", id, "backfill"], { from: parseInstant(from), to: parseInstant(to), dry_run: true });
-  const { data, error } = useLive(plan, [from, to]);
-  const onInput = ({ target }) => setRange({ ...range, [target.name]: target.value });
-  return html`<${Field} label="From" name="from" placeholder="3d, or 2026-11-20" required onInput=${onInput} wide />
-    <${Field} label="To" name="to" placeholder="now" onInput=${onInput} wide />
-    <${Failure} error=${error} />
-    <p role="status">${data && `${count(data.ticks.length, "tick")} would run, one after another.`}</p>`;
+const WHICH = [
+  ["", "all"],
+  ["failed", "those that have failed"],
+  ["missed", "those that did not run"],
+];
+const PLANNED_MAX = 62;
+
+/** The node reads the dates, in the zone of the schedule. Fields that are left empty change no parameter. */
+function backfillOf({ from, to, which, reason, ...rest }) {
+  const params = Object.entries(rest).filter(([, value]) => value);
+  return {
+    ...{ from: from || null, to: to || null, local: true, reason },
+    ...(which && { [which]: true }),
+    params: Object.fromEntries(params.map(([name, value]) => [name.replace("param.", ""), value])),
+  };
 }
 
-function Actions({ schedule: { id, paused, backfill } }) {
+function BackfillFields({ id, zone, params }) {
+  const [values, setValues] = useState({});
+  const { from, to, which } = useSettled(values);
+  const plan = async () =>
+    (from || which) && post(["schedules", id, "backfill"], { ...backfillOf({ from, to, which }), dry_run: true });
+  const { data, error } = useLive(plan, [from, to, which]);
+  const onInput = ({ target }) => setValues({ ...values, [target.name]: target.value });
+  const more = data?.local.length - PLANNED_MAX;
+  return html`<${Field} label="From" name="from" placeholder="3d, or 2026-11-20" required=${!values.which} onInput=${onInput} wide />
+    <${Field} label="To" name="to" placeholder="now" onInput=${onInput} wide />
+    <${Field} label="Ticks" name="which" choices=${WHICH} value=${values.which} onChange=${onInput} wide />
+    ${params.map((name) => html`<${Field} label=${name} name=${`param.${name}`} placeholder="as in the schedule" wide />`)}
+    <${Failure} error=${error} />
+    <p role="status">${data && `${count(data.ticks.length, "tick")} would run, one after another, in ${zone}.`}</p>
+    ${data && html`<ul class="plain planned">${data.local.slice(0, PLANNED_MAX).map((tick) => html`<li>${local(tick)}</li>`)}${more > 0 && html`<li>and ${more} more</li>`}</ul>`}`;
+}
+
+function Actions({ schedule: { id, zone, paused, backfill }, params }) {
   const change = (verb, body) => (values) => post(["schedules", id, verb], { ...values, ...body });
-  const fill = async ({ from, to, reason }) =>
-    change("backfill")({ from: parseInstant(from), to: parseInstant(to), reason });
+  const fill = (values) => change("backfill")(backfillOf(values));
   const verb = paused ? "Resume" : "Pause";
   return html`<${Action} label=${verb} title=${`${verb} ${id}?`} send=${change(verb.toLowerCase())} />
     <${Action} label="Run now" title=${`Run ${id} now?`} send=${change("run")} />
-    <${Action} label="Backfill" title=${`Run past ticks of ${id}`} send=${fill}><${BackfillFields} id=${id} /><//>
+    <${Action} label="Backfill" title=${`Run past ticks of ${id}`} send=${fill}><${BackfillFields} ...${{ id, zone, params }} /><//>
     ${
       backfill > 0 &&
       html`<${Action} label="Cancel backfill" title="Drop the ticks that have not started?" isHarmful
@@ -107,6 +127,7 @@ function Body({ schedule, preview, ledger, query }) {
       schedule.running.length > 0 && schedule.running.slice(0, 10).map((run) => html`<${RunLink} run=${run} />${" "}`),
     Waiting: schedule.waiting + schedule.backfill > 0 && count(schedule.waiting + schedule.backfill, "tick"),
     "Failures in a row": schedule.failures || null,
+    "Failed in a backfill": failedBackfills(schedule),
     "Undelivered alerts": undeliveredAlerts(schedule.undelivered),
   };
   const ofDay = ledger.entries.filter((tick) => !query.day || tick.local.startsWith(query.day));
@@ -128,9 +149,9 @@ function Body({ schedule, preview, ledger, query }) {
 
 export default function Schedule({ id, query }) {
   const live = useLive(() => load(id, query.cursor), [id, query.cursor]);
-  const { schedule, job } = live.data ?? {};
+  const { schedule, job, params } = live.data ?? {};
   return html`<${Heading} title=${`Schedule ${schedule?.id ?? id}`} beside=${schedule?.paused && html`<${State} state="paused" />`}>
-      ${schedule && mayChange(job.owner) && html`<${Actions} schedule=${schedule} />`}
+      ${schedule && mayChange(job.owner) && html`<${Actions} schedule=${schedule} params=${params} />`}
     <//>
     <${Loaded} live=${live}>${(data) => html`<${Body} ...${data} query=${query} />`}<//>`;
 }

@@ -10,8 +10,8 @@ import { html } from "../vendor/preact.js";
 const COLUMNS = [
   [
     "Schedule",
-    ({ id, undelivered }) =>
-      html`<a href=${link(["schedules", id])}>${id}</a>${undelivered && html` <small>alert undelivered</small>`}`,
+    ({ id, undelivered, backfill_failed }) =>
+      html`<a href=${link(["schedules", id])}>${id}</a>${undelivered && html` <small>alert undelivered</small>`}${backfill_failed && html` <small>${backfill_failed} failed in a backfill</small>`}`,
   ],
   ["When", ({ description, zone }) => html`${description} <small>${zone}</small>`, "grow"],
   ["Next", ({ paused, next_at }) => (paused ? html`<${State} state="paused" />` : html`<${Ago} at=${next_at} />`)],

@@ -163,12 +163,14 @@ pub(crate) fn state(run: &RunSummary) -> &str {
     }
 }
 
-/// The command of a run, or for several tasks those that need attention.
+/// What a run is for, and its tasks that need attention; or else its command.
 pub(crate) fn command(run: &RunSummary) -> String {
     let named = [("running", &run.running_tasks), ("to approve", &run.awaiting_approval)];
     let named = named.iter().filter(|(_, names)| !names.is_empty());
-    let parts: Vec<_> =
-        named.map(|(what, names)| format!("{what}: {}", names.join(", "))).collect();
+    let named = named.map(|(what, names)| format!("{what}: {}", names.join(", ")));
+    let repair = (run.repaired_by > 0).then(|| format!("repaired by run {}", run.repaired_by));
+    let occasion = Some(crate::show::title::occasion(run)).filter(|text| !text.is_empty());
+    let parts = Vec::from_iter(repair.into_iter().chain(occasion).chain(named));
     match run.tasks {
         _ if !parts.is_empty() => parts.join("; "),
         0 | 1 => run.command.clone(),

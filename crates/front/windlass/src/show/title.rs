@@ -12,6 +12,19 @@ pub(crate) fn of(run: &RunSummary) -> String {
     }
 }
 
+/// A tick on the clock of its schedule, such as `2026-12-24 02:30`.
+pub(crate) fn tick(at_ms: u64, offset_s: i32) -> String {
+    let local = model::instant::rfc3339_local(at_ms, offset_s)[..19].replace('T', " ");
+    local.strip_suffix(":00").unwrap_or(&local).to_owned()
+}
+
+/// What sets a run apart from the others of its job: its tick and its parameters. It may be empty.
+pub(crate) fn occasion(run: &RunSummary) -> String {
+    let tick = (run.tick_ms > 0).then(|| format!("for {}", tick(run.tick_ms, run.tick_offset_s)));
+    let params = run.params.iter().map(|param| format!("{}={}", param.name, param.value));
+    Vec::from_iter(tick.into_iter().chain(params)).join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

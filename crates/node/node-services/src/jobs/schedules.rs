@@ -5,7 +5,10 @@ use std::ops::RangeInclusive;
 
 use history::{History, Position, TickFilter};
 use model::{Cause, JobId, Refused, TickOutcome, TickRecord, Trigger, level};
+use node_cluster::commit::{Committer, unexpected};
+use node_cluster::read::StateReader;
 use proto::api;
+use proto::job::Variable;
 use proto::record::{self, DueTick, command::Kind};
 use query::HistoryReader;
 use query::jobs::{FoundJob, tick_status};
@@ -13,9 +16,6 @@ use query::ledger::ledger_page;
 use state_machine::{Answer, Schedule};
 use system::{now_ms, now_s};
 use timetable::Zones;
-
-use node_cluster::commit::{Committer, unexpected};
-use node_cluster::read::StateReader;
 
 /// Reads and changes schedules.
 #[derive(Clone, Copy)]
@@ -210,19 +210,50 @@ impl Schedules<'_> {
         )
     }
 
+    /// The ticks of a range whose runs have failed, and that nothing has repaired or is repeating.
+    pub fn failed_ticks(
+        &self,
+        found: &FoundJob,
+        name: Option<&str>,
+        range: RangeInclusive<u64>,
+    ) -> Result<Vec<DueTick>, Refused> {
+        let schedule = &found.job.schedules[found.position(name)?];
+        let oldest_ms = schedule.failed.iter().map(|one| one.of.tick.at_ms).min().unwrap_or(0);
+        if schedule.failed.len() >= Schedule::FAILED_MAX && *range.start() < oldest_ms {
+            let oldest = model::instant::rfc3339_seconds(oldest_ms);
+            return Err(Refused::Invalid(format!(
+                "a schedule remembers its last 1,000 failures; begin at {oldest} or later"
+            )));
+        }
+        let coming = schedule.backfill.iter().chain(schedule.active.iter().map(|(_, one)| one));
+        let coming = BTreeSet::from_iter(coming.map(|one| one.tick.at_ms));
+        let failed = schedule.unrepaired().map(|one| (one.of.tick.at_ms, one.of.tick.offset_s));
+        let failed = BTreeMap::from_iter(
+            failed.filter(|(ms, _)| range.contains(ms) && !coming.contains(ms)),
+        );
+        Ok(failed
+            .into_iter()
+            .map(|(at_ms, offset_s)| tick(at_ms, offset_s, Trigger::Backfill))
+            .collect())
+    }
+
     /// Queues these ticks. Without any it drops those that are queued, and returns their number.
     pub async fn backfill(
         &self,
         found: &FoundJob,
         name: Option<&str>,
         ticks: Vec<DueTick>,
-        parallel: u32,
+        (parallel, params): (u32, Vec<Variable>),
         because: Cause,
     ) -> Result<u64, Refused> {
         if parallel > 1 {
             self.committer.require_level(level::ALERTS).await?;
         }
+        if !params.is_empty() {
+            self.committer.require_level(level::REPAIRS).await?;
+        }
         let backfill = record::BackfillSchedule {
+            params,
             parallel,
             job: found.id.to_string(),
             schedule: found.job.schedules[found.position(name)?].name.to_string(),

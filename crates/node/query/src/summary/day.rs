@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::History;
-use model::{Observer, ScheduleId, Sight, TaskState, TickOutcome};
+use model::{Observer, ScheduleId, Sight, TaskState, TickOutcome, Trigger};
 use proto::api;
 use state_machine::Schedule;
 use timetable::Zones;
@@ -38,6 +38,8 @@ pub struct Day {
     pub late: Vec<api::ScheduleStatus>,
     /// Schedules that will pause soon, when the token of their job expires.
     pub expiring: Vec<api::ScheduleStatus>,
+    /// Schedules with a tick whose backfill has failed, and that nothing has repaired.
+    pub backfills: Vec<api::ScheduleStatus>,
     /// Jobs whose latest runs have not succeeded.
     pub failing: Vec<FailingJob>,
     /// Tasks that wait for a person.
@@ -55,6 +57,7 @@ pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
         hours,
         late: late(view, history),
         expiring: expiring(view, history),
+        backfills: failed_backfills(view, history),
         approvals: approvals(view),
         ..Day::default()
     };
@@ -70,6 +73,7 @@ impl Day {
         let schedule = |one: api::ScheduleStatus| (sight(&one.job), one);
         let seen = |(sight, one): (Sight, api::ScheduleStatus)| one.seen(sight);
         self.late = self.late.into_iter().map(schedule).map(seen).collect();
+        self.backfills = self.backfills.into_iter().map(schedule).map(seen).collect();
         self.expiring.retain(|one| sight(&one.job) == Sight::Details);
         for tick in &mut self.missed {
             *tick = tick.clone().seen(sight(tick.record.as_ref().map_or("", |record| &record.job)));
@@ -161,6 +165,21 @@ fn expiring(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
         (0..job.schedules.len()).map(move |at| found.schedule_status(view, history, at, &mut zones))
     });
     schedules.filter(|status| status.token_expires_ms > 0).take(LISTED_MAX).collect()
+}
+
+fn failed_backfills(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
+    let mut zones = Zones::default();
+    let all = view
+        .state
+        .jobs()
+        .iter()
+        .flat_map(|(id, job)| (0..job.schedules.len()).map(move |at| (id, job, at)));
+    all.filter(|(_, job, at)| {
+        job.schedules[*at].unrepaired().any(|one| one.of.trigger == Trigger::Backfill)
+    })
+    .map(|(id, job, at)| FoundJob::current(id, job).schedule_status(view, history, at, &mut zones))
+    .take(LISTED_MAX)
+    .collect()
 }
 
 fn late(view: &View, history: &History) -> Vec<api::ScheduleStatus> {

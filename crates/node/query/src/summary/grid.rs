@@ -68,6 +68,7 @@ pub fn latest(
             history.list(&RunFilter { name, namespace, ..RunFilter::default() }, RunId::MAX, limit);
         // History is newer than the state: if it contains a run, that has ended.
         runs.extend(ended.heads.iter().map(|head| (head.run, ended_summary(head))));
+        crate::occasion::add_to(view, history, runs.values_mut().rev().take(limit));
         (
             job,
             runs.into_values()

@@ -49,6 +49,7 @@ pub fn search(view: &View, history: &History, observer: &Observer, text: &str) -
             .filter(|run| Some(run.run) != first),
     );
     runs.truncate(FOUND_MAX);
+    crate::occasion::add_to(view, history, &mut runs);
     Found {
         runs: runs.into_iter().filter_map(|run| listed_run(observer, run)).collect(),
         jobs: shortest(&mut view.state.jobs().iter().map(|(id, _)| JobId::to_string(id))),

@@ -1,7 +1,9 @@
 //! Explains finished elements: how they ended, who or what ended them, and what the retry policy
 //! allowed.
 
-use model::{Actor, Ending, NotStarted, Outcome, RangeSet, TaskPosition, TaskState, text};
+use model::{
+    Actor, Ending, JobId, NotStarted, Outcome, RangeSet, RunId, TaskPosition, TaskState, text,
+};
 
 use super::super::live::ended_of;
 use super::super::select::{StateFilter, selected};
@@ -96,6 +98,22 @@ pub(super) fn groups(
         group.state = TaskState::Unknown;
     }
     answers.push(group);
+}
+
+/// The later run that has succeeded in the place of this one.
+pub(super) fn repair(context: &Context<'_>) -> Option<RunId> {
+    let Context { view, history, resolved, .. } = context;
+    resolved.ended.as_ref().filter(|head| head.profile.state.is_unsuccessful())?;
+    let (job, source) =
+        (JobId::new(&resolved.spec.namespace, &resolved.spec.name), resolved.spec.source.as_ref());
+    source
+        .and_then(|source| crate::jobs::repair_of(view, &job, source.tick_ms, resolved.run))
+        .or_else(|| {
+            let mut reruns = crate::summary::reruns(view, history, resolved.run).into_iter();
+            reruns
+                .find(|rerun| rerun.state == TaskState::Succeeded.name())
+                .map(|rerun| RunId(rerun.run))
+        })
 }
 
 /// What the last attempt of an element has used. The first element of a group stands for all.

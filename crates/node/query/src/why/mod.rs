@@ -81,6 +81,12 @@ pub fn why(
         }
     }
     answers.truncate(GROUPS_MAX);
+    if let Some(repair) = ended::repair(&context) {
+        let reasons = answers.iter_mut().flat_map(|group| &mut group.reasons);
+        for reason in reasons.filter(|reason| reason.code == ReasonCode::Ended) {
+            reason.change = format!("nothing has to: run {repair} has repeated it, and succeeded");
+        }
+    }
     // Without a journal no node can report, so none is to blame.
     if let Some(outage) = &conditions.journal_outage {
         let codes = [ReasonCode::NodeNotReady, ReasonCode::NodeSilent];

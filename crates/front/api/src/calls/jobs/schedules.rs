@@ -1,10 +1,13 @@
 //! The calls for schedules.
 
+use std::ops::RangeInclusive;
+
 use model::{JobId, Role, Sight};
 use node_services::query::Outline;
 use node_services::query::jobs::{FoundJob, sight_of_job};
 use node_services::{Refused, TickFilter};
 use proto::api::*;
+use timetable::Zones;
 
 use super::after;
 use crate::auth::caller::Caller;
@@ -108,6 +111,8 @@ impl Service {
             actor,
             missed,
             parallel,
+            failed,
+            params,
         } = request;
         if parallel > model::definition::limits::BACKFILL_PARALLEL_MAX {
             return Err(invalid("parallel: must be at most 100"));
@@ -116,19 +121,39 @@ impl Service {
         let (found, because) =
             (self.startable_job(caller, &id).await?, caller.cause(&actor, reason)?);
         let handle = self.handle_for(caller);
-        let ticks = match cancel {
-            true => Vec::new(),
-            false if missed => {
-                handle.schedules().missed_ticks(&found, name, from_ms..=to_ms).await?
-            }
-            false => handle.schedules().past_ticks(&found, name, from_ms, to_ms)?,
-        };
-        let ticks_ms = ticks.iter().map(|tick| tick.at_ms).collect();
+        let (schedules, mut ticks) = (handle.schedules(), Vec::new());
+        if !(cancel || missed || failed) {
+            ticks = schedules.past_ticks(&found, name, from_ms, to_ms)?;
+        }
+        if missed && !cancel {
+            ticks = schedules.missed_ticks(&found, name, from_ms..=to_ms).await?;
+        }
+        if failed && !cancel {
+            ticks.extend(schedules.failed_ticks(&found, name, from_ms..=to_ms)?);
+            ticks.sort_by_key(|tick| tick.at_ms);
+            ticks.dedup_by_key(|tick| tick.at_ms);
+        }
+        check_params(&found, name, &params)?;
+        let (ticks_ms, offsets_s) = ticks.iter().map(|tick| (tick.at_ms, tick.offset_s)).unzip();
         let dropped = match !dry_run && (cancel || !ticks.is_empty()) {
-            true => handle.schedules().backfill(&found, name, ticks, parallel, because).await?,
+            true => schedules.backfill(&found, name, ticks, (parallel, params), because).await?,
             false => 0,
         };
-        Ok(BackfillScheduleResponse { ticks_ms, dropped })
+        Ok(BackfillScheduleResponse { ticks_ms, dropped, offsets_s })
+    }
+
+    /// The range of a backfill, from texts that are read in the zone of the schedule.
+    pub(crate) async fn local_range(
+        &self,
+        caller: &Caller,
+        schedule: &str,
+        (from, to): (Option<&str>, Option<&str>),
+    ) -> Result<RangeInclusive<u64>, Refused> {
+        let (id, name) = JobId::parse_with_schedule(schedule).map_err(invalid)?;
+        let found = self.startable_job(caller, &id).await?;
+        let timetable = found.timetable(found.position(name)?, &mut Zones::default())?;
+        timetable::parse_range(from, to, &timetable.calendar().zone, system::now_ms())
+            .map_err(invalid)
     }
 
     /// A job whose schedules the caller may start.
@@ -137,4 +162,26 @@ impl Service {
         caller.require_rights_of(&found.definition.job, &format!("the job `{id}`"))?;
         Ok(found)
     }
+}
+
+/// Refuses parameters with which no tick could run.
+fn check_params(
+    found: &FoundJob,
+    name: Option<&str>,
+    params: &[proto::job::Variable],
+) -> Result<(), Refused> {
+    if params.is_empty() {
+        return Ok(());
+    }
+    if params.len() > found.definition.params.len().max(1) {
+        return Err(invalid(format!(
+            "params: `{}` has only {}",
+            found.id,
+            found.definition.params.len()
+        )));
+    }
+    let params = Vec::from_iter(params.iter().map(|one| (one.name.clone(), one.value.clone())));
+    let spec = found.definition.schedules[found.position(name)?].with_params(params.iter());
+    let now = timetable::moment(&found.definition, system::now_ms());
+    found.definition.instantiate_tick(&spec, now).map(drop).map_err(Refused::InvalidJob)
 }

@@ -75,6 +75,7 @@ pub(in crate::rest) async fn overview(
         missed: day.missed.iter().map(Into::into).collect(),
         late: day.late.iter().map(Into::into).collect(),
         expiring: day.expiring.iter().map(Into::into).collect(),
+        backfills: day.backfills.iter().map(Into::into).collect(),
         complete: day.is_complete,
     }))
 }

@@ -1,6 +1,6 @@
 // The latest runs of a job by tasks, with their durations above. The cells are a few paths, however many there are.
 
-import { duration, number, ranges, stateOfRun, time, words } from "../../lib/format.js";
+import { duration, number, occasion, ranges, stateOfRun, time, UNSUCCESSFUL, words } from "../../lib/format.js";
 import { link } from "../../lib/route.js";
 import { foldName, isMoreUrgent, shortener, stemOf } from "../../lib/tasks.js";
 import { useSize } from "../../parts/size.js";
@@ -35,14 +35,15 @@ function rowsOf(tasks, opened) {
 
 /** For each run and row the task that stands for it, with its state. */
 function cellsOf(runs, rows) {
-  return runs.map(({ states }) => {
+  return runs.map(({ run, states }) => {
     const of = [];
     for (const [state, text] of Object.entries(states)) {
       for (const [first, last] of ranges(text)) for (let at = first; at <= last; at++) of[at] = state;
     }
     return rows.map(({ members }) => {
       const task = members.reduce((worst, at) => (of[at] && isMoreUrgent(of[at], of[worst]) ? at : worst));
-      return { task, state: of[task] };
+      const isRepaired = run.repaired_by && [...UNSUCCESSFUL, "upstream_failed"].includes(of[task]);
+      return { task, state: isRepaired ? "repaired" : of[task] };
     });
   });
 }
@@ -54,6 +55,7 @@ function Durations({ runs, column }) {
   const bar = ({ run, version, rerun_of }, at) => {
     const text = [
       `Run ${run.run}`,
+      occasion(run),
       words(stateOfRun(run)),
       duration(took(run)),
       time(run.submitted_at),
@@ -67,6 +69,15 @@ function Durations({ runs, column }) {
     </a>`;
   };
   return html`<div class="names"><small>up to ${duration(longest)}</small></div><div class="durations" aria-hidden="true">${runs.map(bar)}</div>`;
+}
+
+/** The day of each run, or its time if all are of one day. A label is left out if it repeats the one before. */
+function Dates({ runs, column }) {
+  const moments = runs.map(({ run }) => run.tick ?? new Date(run.submitted_at).toLocaleString("sv"));
+  const isOneDay = new Set(moments.map((moment) => moment.slice(0, 10))).size === 1;
+  const labels = moments.map((moment) => (isOneDay ? moment.slice(11, 16) : moment.slice(5, 10)));
+  const label = (text, at) => html`<small style=${{ width: `${column}px` }}>${text !== labels[at - 1] && text}</small>`;
+  return html`<p class="names" /><p class="dates" aria-hidden="true">${labels.map(label)}</p>`;
 }
 
 export function Grid({ grid }) {
@@ -126,11 +137,12 @@ export function Grid({ grid }) {
         onClick=${(event) => cellAt(under(event)) && location.assign(hrefOf(under(event)))}>
         ${paths}${cell && html`<rect class="cursor" x=${pointed[0] * column + 1} y=${pointed[1] * ROW + 2} width=${column - 2} height=${ROW - 4} rx="3" />`}
       </svg>
+      <${Dates} runs=${runs} column=${column} />
     </div>
     <p class="muted" role="status">
       ${
         cell
-          ? `Run ${run.run} of ${time(run.submitted_at)}: ${cell.state ? `${grid.tasks[cell.task]} ${words(cell.state)}` : "it has no such task"}`
+          ? `Run ${run.run} ${occasion(run) || `of ${time(run.submitted_at)}`}: ${cell.state ? `${grid.tasks[cell.task]} ${words(cell.state)}` : "it has no such task"}`
           : `Since ${time(runs[0].run.submitted_at)}, the latest on the right. A cell leads to its log, and a bar to its run.`
       }
     </p>`;

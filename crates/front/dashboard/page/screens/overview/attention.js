@@ -5,6 +5,7 @@ import { link, linkWith } from "../../lib/route.js";
 import { Decision } from "../../parts/approval.js";
 import { Ago, Message, NodeLink, State, Took } from "../../parts/basics.js";
 import { titleOf } from "../../parts/run-table.js";
+import { failedBackfills } from "../../parts/ticks.js";
 import { html } from "../../vendor/preact.js";
 
 /** Of each kind, until somebody asks for all. */
@@ -67,6 +68,14 @@ const ofSchedule = ({ id, description }) =>
     `${description}; a tick has not ended by its deadline`,
   );
 
+const ofBackfill = (schedule) =>
+  entry(
+    "failed",
+    "backfill",
+    html`<a href=${link(["schedules", schedule.id])}>${schedule.id}</a>: ${count(schedule.backfill_failed, "tick")} failed`,
+    failedBackfills(schedule),
+  );
+
 const ofExpiring = ({ id, expiring_token, token_expires_at }) =>
   entry(
     "degraded",
@@ -116,6 +125,7 @@ export function Attention({ day, members, nodes, alerts, pools, showsAll }) {
     ofCluster(members),
     day.approvals.map(ofApproval),
     day.failing.map(ofJob),
+    day.backfills.map(ofBackfill),
     day.late.map(ofSchedule),
     day.expiring.map(ofExpiring),
     ofTicks(day),

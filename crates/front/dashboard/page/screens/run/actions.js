@@ -4,7 +4,7 @@ import { get, post } from "../../lib/api.js";
 import { jobId, UNSUCCESSFUL } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
 import { go } from "../../lib/route.js";
-import { allTasks } from "../../lib/tasks.js";
+import { allTasks, parameters } from "../../lib/tasks.js";
 import { Action } from "../../parts/action.js";
 import { Field } from "../../parts/basics.js";
 import { html } from "../../vendor/preact.js";
@@ -21,15 +21,36 @@ function Version({ job, source }) {
     hint=${`${jobId(job)} has a newer version than this run had.`} />`;
 }
 
+/** Where a rerun of a graph begins, and the parameters of a registered job. */
+function Changes({ job, source, hasStart }) {
+  const names = allTasks(job).map(({ name }) => [name, name]);
+  const param = ([name, value]) => html`<${Field} label=${name} name=${`param.${name}`} defaultValue=${value} wide />`;
+  return html`${
+    hasStart &&
+    names.length > 1 &&
+    html`<${Field} label="Start at" name="select" choices=${[["", "the beginning"], ...names.slice(0, 2500)]} wide
+      hint="That task is repeated, with all that depends on it." />`
+  }
+    ${source && Object.entries(parameters(job)).map(param)}`;
+}
+
 function Reruns({ detail: { run, job, source }, task }) {
   const rerun = (label, text, body) => {
-    const send = async ({ latest }, key) =>
-      go(["runs", (await post(["runs", run.run, "rerun"], { ...body, latest: Boolean(latest) }, { key })).run]);
+    const send = async ({ latest, select, ...rest }, key) => {
+      const edited = Object.entries(parameters(job)).filter(
+        ([name, value]) => (rest[`param.${name}`] ?? value) !== value,
+      );
+      const params = Object.fromEntries(edited.map(([name]) => [name, rest[`param.${name}`]]));
+      const request = { select: select || null, ...body, params, latest: Boolean(latest) };
+      go(["runs", (await post(["runs", run.run, "rerun"], request, { key })).run]);
+    };
     return html`<${Action} key=${label} label=${label} title=${`${label}?`} send=${send} hasReason=${false}>
-      <p>${text}</p>${source && html`<${Version} job=${job} source=${source} />`}
+      <p>${text}</p><${Changes} job=${job} source=${source} hasStart=${!body.select && !body.failed} />
+      ${source && html`<${Version} job=${job} source=${source} />`}
     <//>`;
   };
-  const hasFailed = run.elements > 1 && [...UNSUCCESSFUL, "canceled"].some((state) => run.counts[state]);
+  const hasFailed =
+    run.elements > 1 && !run.repaired_by && [...UNSUCCESSFUL, "canceled"].some((state) => run.counts[state]);
   return html`${task && rerun("Rerun from here", `A new run repeats ${task} and all that depends on it.`, { select: task })}
     ${hasFailed && rerun("Rerun failed", "A new run repeats what has not succeeded.", { failed: true })}
     ${rerun("Rerun all", `A new run repeats all of run ${run.run}.`, {})}`;

@@ -42,6 +42,7 @@ function RunFacts({ detail: { run, job, source, parent, rerun_of, canceled } }) 
       source?.tick &&
       html`<a href=${link(["schedules", `${name}:${source.schedule}`])}><${Time} at=${source.tick} /></a>`,
     "Child of": parent && html`<${RunLink} run=${parent.run} />`,
+    "Repaired by": run.repaired_by && html`<${RunLink} run=${run.repaired_by} />`,
     "Rerun of": rerun_of && html`<${RunLink} run=${rerun_of} />`,
     Reruns:
       reruns?.length > 0 &&

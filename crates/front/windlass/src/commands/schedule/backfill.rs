@@ -3,27 +3,27 @@
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use model::{instant, level};
+use model::level;
 use proto::api::BackfillScheduleRequest;
+use proto::job::Variable;
 
 use super::list;
-use crate::commands::filter::when;
 use crate::failure::Failure;
 use crate::show::{out, time};
 use crate::user;
 use crate::{complete, zone};
-
-const DAY_MS: u64 = 86_400_000;
 
 const EXAMPLES: &str = "\
 Examples:
   windlass schedule backfill nightly --from 2026-12-01 --to 2026-12-07 --dry-run
   windlass schedule backfill nightly --from 3d
   windlass schedule backfill nightly --missed --parallel 4
+  windlass schedule backfill nightly --failed --param region=eu
   windlass schedule backfill nightly --cancel
 
-Without `--missed`, each tick of the range runs, whether it has run before or
-not. They run beside the regular ticks, and also while the schedule is paused.";
+Without `--missed` or `--failed`, each tick of the range runs, whether it has
+run before or not. They run beside the regular ticks, and also while the
+schedule is paused.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -32,7 +32,7 @@ pub(super) struct Args {
     #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::schedules))]
     schedule: String,
     /// Begin at TIME in the zone of the schedule: `2026-12-01`, or `3d` ago
-    #[arg(long, value_name = "TIME", value_parser = checked, required_unless_present_any = ["cancel", "missed"])]
+    #[arg(long, value_name = "TIME", value_parser = checked, required_unless_present_any = ["cancel", "missed", "failed"])]
     from: Option<String>,
     /// End at TIME; a date includes its whole day (default: now)
     #[arg(long, value_name = "TIME", value_parser = checked)]
@@ -40,6 +40,12 @@ pub(super) struct Args {
     /// Only ticks that were missed, skipped or refused, and have not run since
     #[arg(long)]
     missed: bool,
+    /// Only ticks whose runs have failed, and have not succeeded since
+    #[arg(long)]
+    failed: bool,
+    /// Give a parameter another value; it may contain `${schedule.tick}`
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = param)]
+    params: Vec<Variable>,
     /// Run up to N ticks at once (default: one after another)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     parallel: Option<u32>,
@@ -47,7 +53,7 @@ pub(super) struct Args {
     #[arg(long)]
     dry_run: bool,
     /// Drop the ticks of backfills that have not started
-    #[arg(long, conflicts_with_all = ["from", "to", "missed", "parallel", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["from", "to", "missed", "failed", "params", "parallel", "dry_run"])]
     cancel: bool,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -57,20 +63,14 @@ pub(super) struct Args {
     json: bool,
 }
 
+fn param(text: &str) -> Result<Variable, String> {
+    let (name, value) = text.split_once('=').ok_or("a parameter is written NAME=VALUE")?;
+    Ok(Variable { name: name.to_owned(), value: value.to_owned() })
+}
+
 /// Refuses a text that is a time in no zone.
 fn checked(text: &str) -> Result<String, String> {
-    instant_ms(text, &Zone::default()).map(|_| text.to_owned())
-}
-
-fn instant_ms(text: &str, zone: &Zone) -> Result<u64, String> {
-    timetable::parse_time(text, zone).map_or_else(|| when(text), Ok)
-}
-
-/// A date ends just before the next one begins, which is not always 24 hours later.
-fn end_ms(text: &str, zone: &Zone) -> Result<u64, String> {
-    let next_day_ms = calendar::Date::parse(text)
-        .and_then(|_| zone.instant_ms(instant::parse_ms(text)? + DAY_MS));
-    next_day_ms.map_or_else(|| instant_ms(text, zone), |ms| Ok(ms.saturating_sub(1)))
+    timetable::parse_range(Some(text), None, &Zone::default(), 0).map(|_| text.to_owned())
 }
 
 /// The zone of the schedule. If the name stands for several, the node refuses the backfill.
@@ -80,18 +80,35 @@ async fn zone_of(client: &Client, name: &str) -> Result<Zone, Failure> {
 }
 
 pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
-    let Args { schedule: name, from, to, missed, parallel, dry_run, cancel, reason, json } = args;
+    let Args {
+        schedule: name,
+        from,
+        to,
+        missed,
+        failed,
+        params,
+        parallel,
+        dry_run,
+        cancel,
+        reason,
+        json,
+    } = args;
     let client = Client::connect(target).await?;
     if missed || parallel.is_some() {
         client.require_level(level::CORRECTIONS).await?;
     }
+    if failed || !params.is_empty() {
+        client.require_level(level::REPAIRS).await?;
+    }
     let zone = zone_of(&client, &name).await?;
-    let from_ms = from.map_or(Ok(0), |from| instant_ms(&from, &zone)).map_err(Failure::usage)?;
-    let to_ms = to.map_or(Ok(u64::MAX), |to| end_ms(&to, &zone)).map_err(Failure::usage)?;
+    let range = timetable::parse_range(from.as_deref(), to.as_deref(), &zone, system::now_ms())
+        .map_err(Failure::usage)?;
     let request = BackfillScheduleRequest {
         schedule: name.clone(),
-        from_ms,
-        to_ms,
+        from_ms: *range.start(),
+        to_ms: *range.end(),
+        failed,
+        params,
         missed,
         parallel: parallel.unwrap_or_default(),
         dry_run,
@@ -116,7 +133,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
             let [first, last] = [*first, *last].map(time::human_utc_ms);
             out::line(format!("{name}: {count} queued, from {first} to {last}"))?;
         }
-        _ if missed => out::note(format!("`{name}` has no tick to make up for")),
+        _ if missed || failed => out::note(format!("`{name}` has no tick to make up for")),
         _ => out::note(format!("`{name}` has no tick in this range")),
     }
     Ok(0)

@@ -90,6 +90,13 @@ pub(super) fn result(tick: &TickStatus) -> String {
         Ok(TickOutcome::Ran) if !tick.run_waits_for.is_empty() => {
             format!("run {} {}, waits for {}", record.run, tick.run_state, tick.run_waits_for)
         }
+        Ok(TickOutcome::Ran) if tick.repaired_by > 0 => {
+            format!(
+                "{}, repaired by run {}",
+                format!("run {} {}", record.run, tick.run_state).trim_end(),
+                tick.repaired_by
+            )
+        }
         Ok(TickOutcome::Ran) => {
             format!("run {} {}", record.run, tick.run_state).trim_end().to_owned()
         }

@@ -58,6 +58,19 @@ pub(super) async fn fetch(client: &Client, schedule: &str) -> Result<Vec<Schedul
     }
 }
 
+fn failed_backfill(status: &ScheduleStatus) -> Option<String> {
+    let first = status.backfill_failures.first()?.record.as_ref()?;
+    let more = match status.backfill_failed - 1 {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    Some(format!(
+        "{0}: the backfill of {1}{more} has failed; `windlass schedule backfill {0} --failed` repeats that\n",
+        status.id,
+        crate::show::title::tick(first.tick_ms, first.offset_s),
+    ))
+}
+
 /// The table, and below it why schedules are paused and which alerts were not delivered.
 fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
     let mut table = Table::new(
@@ -77,7 +90,11 @@ fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
         };
         let record = status.last.as_ref().and_then(|last| last.record.as_ref());
         let last = record.map(|record| time::ago(now_ms, record.last_ms)).unwrap_or_default();
-        let waiting = [(status.waiting, "waiting"), (status.backfill, "to backfill")];
+        let waiting = [
+            (status.waiting, "waiting"),
+            (status.backfill, "to backfill"),
+            (status.backfill_failed.into(), "failed in a backfill"),
+        ];
         let waiting = waiting
             .iter()
             .filter(|(count, _)| *count > 0)
@@ -98,6 +115,7 @@ fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
                 status.id
             ));
         }
+        notes.extend(failed_backfill(status));
         notes.extend(status.undelivered.iter().map(|one| undelivered::line(one, now_ms) + "\n"));
     }
     let gap = if notes.is_empty() { "" } else { "\n" };

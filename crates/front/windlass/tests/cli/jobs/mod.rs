@@ -1,6 +1,7 @@
 //! Registered jobs and what belongs to them: files, schedules, alerts, secrets, locks and imports.
 
 mod alerts;
+pub(crate) mod days;
 mod files;
 mod hook;
 mod import;

@@ -1,0 +1,37 @@
+//! A backfilled schedule: its days, their repairs, and their output.
+
+use super::*;
+use crate::jobs::days::{backfilled, until_idle};
+use crate::jobs::read;
+
+#[test]
+fn failed_days_are_found_and_repaired_and_dates_are_those_of_the_schedule() -> Result<()> {
+    let node = backfilled();
+    let browser = logged_in(&node)?;
+    browser.until_shown("daily: 2 ticks failed")?;
+    browser.click("2026-03-02 23:30")?;
+    browser.click("Rerun all")?;
+    browser.run("document.querySelector('[name=\"param.region\"]').value = 'us'", &[])?;
+    browser.run("document.querySelector('dialog[open] form').requestSubmit()", &[])?;
+    browser.until_shown("Rerun of")?;
+    done(node.windlass(&["wait", "5"]));
+
+    browser.go(&at(&node, "schedules/daily"))?;
+    browser.until_shown("repaired")?;
+    browser.click("Backfill")?;
+    browser.fill("From", "2026-03-03")?;
+    browser.fill("To", "2026-03-04")?;
+    browser.until(
+        "document.querySelector('.planned')?.textContent === '2026-03-03 23:302026-03-04 23:30'",
+    )?;
+    browser.run("document.querySelector('dialog[open] form').requestSubmit()", &[])?;
+    browser.until("!document.querySelector('dialog[open]')")?;
+    until_idle(&node);
+    assert_eq!(read(&node, "days"), "2026-03-02 us\n2026-03-03 eu\n2026-03-04 eu\n");
+
+    browser.go(&at(&node, "jobs/daily"))?;
+    browser.until("document.querySelector('.dates')?.textContent.startsWith('03-0103-0203-03')")?;
+    browser.until("document.querySelector('.grid path[data-state=repaired]') && !document.querySelector('.grid [data-state=failed]')")?;
+    assert_eq!(browser.errors()?, NO_ERRORS);
+    Ok(())
+}

@@ -1,0 +1,85 @@
+//! Runs know their day: what lists show, repairs, backfills of failed days, and the output of all runs.
+
+use serde_json::json;
+
+use super::{apply, done, line, read, refused, write};
+use crate::node::{Home, Node};
+use crate::rest::client::Call;
+
+/// It fails on the days that are in the file `bad`.
+pub(crate) fn daily(node: &Node) -> String {
+    format!(
+        "name: daily
+schedule: {{cron: '30 23 * 3 *', zone: America/Los_Angeles, until: 2026-04-01}}
+params: {{day: {{type: date, default: today}}, region: eu}}
+tasks: [{{cwd: '{}', script: 'echo $PARAM_DAY $PARAM_REGION | tee -a days; ! grep -q $PARAM_DAY bad'}}]",
+        node.home().path().display()
+    )
+}
+
+pub(crate) fn until_idle(node: &Node) {
+    node.until(&["schedule", "ls", "--json"], |listed| {
+        listed["schedules"][0]["backfill"] == 0 && listed["schedules"][0]["running"] == json!([])
+    });
+}
+
+/// The runs 1 to 4 are those of four days, of which the second and the third have failed.
+pub(crate) fn backfilled() -> Node {
+    let node = Home::new().up();
+    write(&node, "bad", "2026-03-02 2026-03-03");
+    apply(&node, &daily(&node));
+    done(line(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-04"));
+    until_idle(&node);
+    write(&node, "bad", "");
+    write(&node, "days", "");
+    node
+}
+
+#[test]
+fn failed_days_of_a_backfill_show_until_they_are_repaired() {
+    let node = backfilled();
+    let overview = || Call::get(&node, "/v1/overview").answer().with(200)["backfills"].take();
+    assert!(done(line(&node, "ps --all")).contains("for 2026-03-02 23:30 day=2026-03-02\n"));
+    assert!(
+        done(line(&node, "schedule ls"))
+            .contains("the backfill of 2026-03-02 23:30 and 1 more has failed")
+    );
+    assert_eq!(overview()[0]["backfill_failed"], 2);
+    assert!(done(line(&node, "why 2")).contains("rerun --failed"));
+
+    done(line(&node, "rerun --failed 2"));
+    done(line(&node, "wait 5"));
+    assert!(
+        done(line(&node, "schedule history daily")).contains("run 2 failed, repaired by run 5")
+    );
+    let run = line(&node, "status 2 --json").json()["run"].take();
+    assert_eq!(
+        json!([run["state"], run["repaired_by"], run["tick"]]),
+        json!(["failed", 5, "2026-03-02T23:30:00-08:00"])
+    );
+    assert!(!done(line(&node, "why 2")).contains("rerun"));
+
+    refused(line(&node, "schedule backfill daily --failed --param colour=red"), "colour");
+    done(line(&node, "schedule backfill daily --failed --param region=us"));
+    until_idle(&node);
+    assert_eq!(read(&node, "days"), "2026-03-02 eu\n2026-03-03 us\n");
+    assert_eq!(line(&node, "status 3 --json").json()["run"]["repaired_by"], 6);
+    assert_eq!(overview(), json!([]));
+    assert!(!done(line(&node, "schedule ls")).contains("failed"));
+}
+
+#[test]
+fn backfills_with_other_parameters_do_not_mix() {
+    let node = Home::new().up();
+    apply(&node, &daily(&node).replace("echo", "sleep 600; echo"));
+    done(line(
+        &node,
+        "schedule backfill daily --from 2026-03-01 --to 2026-03-02 --param region=us",
+    ));
+    refused(
+        line(&node, "schedule backfill daily --from 2026-03-03 --to 2026-03-03"),
+        "other parameters",
+    );
+    done(line(&node, "schedule backfill daily --cancel"));
+    done(line(&node, "schedule backfill daily --from 2026-03-03 --to 2026-03-03"));
+}

@@ -1,0 +1,61 @@
+//! What a run of a job is for: its tick and its parameters. History keeps them only in the job of the run.
+
+use std::collections::BTreeMap;
+
+use calendar::Zone;
+use history::History;
+use model::{JobDefinition, JobId, RunId, TaskState};
+use proto::api::RunSummary;
+use proto::job::Variable;
+
+use crate::jobs::repair_of;
+use crate::resolve::job;
+use crate::view::View;
+
+const PARAMS_MAX: usize = 8;
+const VALUE_CHARS_MAX: usize = 100;
+/// A list does not read the job of a larger graph.
+const TASKS_MAX: u64 = 2_000;
+
+/// Adds that to the summaries of runs with a name.
+pub(crate) fn add_to<'a>(
+    view: &View,
+    history: &History,
+    runs: impl IntoIterator<Item = &'a mut RunSummary>,
+) {
+    let mut definitions = BTreeMap::<JobId, Option<JobDefinition>>::new();
+    for run in runs.into_iter().filter(|run| !run.name.is_empty() && run.tasks <= TASKS_MAX) {
+        let (number, id) = (RunId(run.run), JobId::new(&run.namespace, &run.name));
+        let live = view.state.run(number).map(|run| run.spec.clone());
+        let Some(spec) = live.or_else(|| job(history, number).ok()) else { continue };
+        let registered = || Some(view.state.jobs().get(&id)?.current().definition());
+        let definition = definitions.entry(id.clone()).or_insert_with(registered).as_ref();
+        let is_default = |(name, value): &(String, String)| {
+            let mut params = definition.iter().flat_map(|definition| &definition.params);
+            params.any(|param| {
+                param.name.eq_ignore_ascii_case(name) && param.default.as_ref() == Some(value)
+            })
+        };
+        let cut = |(name, value): (String, String)| Variable {
+            name,
+            value: value.chars().take(VALUE_CHARS_MAX).collect(),
+        };
+        run.params = spec
+            .params()
+            .into_iter()
+            .filter(|one| !is_default(one))
+            .take(PARAMS_MAX)
+            .map(cut)
+            .collect();
+        let Some(source) = spec.source.as_ref().filter(|source| source.tick_ms > 0) else {
+            continue;
+        };
+        let schedule = definition.and_then(|definition| definition.schedule(&source.schedule));
+        let zone = schedule.and_then(|schedule| Zone::find(&schedule.zone));
+        (run.tick_ms, run.tick_offset_s) =
+            (source.tick_ms, zone.map_or(0, |zone| zone.offset_s(source.tick_ms)));
+        if run.state.parse().is_ok_and(TaskState::is_unsuccessful) {
+            run.repaired_by = repair_of(view, &id, source.tick_ms, number).map_or(0, |run| run.0);
+        }
+    }
+}
