@@ -108,6 +108,8 @@ levels! {
         ELEMENT_NUMBERS,
         /// The order of any value and an empty text is false.
         EMPTY_ORDER,
+        /// Output can be searched on the nodes that store it.
+        GREP,
         /// Run times are remembered, and several tasks can have a reservation.
         GUESSES,
         /// Nothing stops a task or its children at a periodic checkpoint, and the end of a machine asks for one

@@ -63,7 +63,7 @@ pub use node_cluster::session::tickets::ExecStreams;
 pub use node_cluster::store::StoreStatus;
 pub use nodes::NodeDetail;
 pub use output_reader::logs::{Logs, LogsRequest};
-pub use output_reader::{Chunk, Streams};
+pub use output_reader::{Chunk, Pattern, Streams};
 pub use peer::token::LIFE as JOIN_TOKEN_LIFE;
 pub use query::{self, View, events};
 pub use snapshots::SnapshotStream;

@@ -214,7 +214,7 @@ impl Runs<'_> {
         bytes_max: usize,
     ) -> Result<Vec<u8>, Refused> {
         let (mut logs, mut end) =
-            (self.logs(id, LogsRequest { follow: false, streams }).await?, Vec::new());
+            (self.logs(id, LogsRequest { follow: false, streams, grep: None }).await?, Vec::new());
         while let Some(chunk) = logs.next().await {
             end.extend(chunk?.data);
             end.drain(..end.len().saturating_sub(bytes_max));

@@ -18,6 +18,7 @@ mod budget;
 mod chunk;
 mod control_peers;
 mod forwarded;
+mod grep;
 mod inbound;
 mod live;
 mod local;
@@ -42,6 +43,7 @@ pub use chunk::{Chunk, Streams};
 #[cfg(test)]
 pub(crate) use control_peers::ControlPeers;
 use forwarded::Forwarded;
+pub use grep::Pattern;
 pub use inbound::Inbound;
 pub use live::LiveOutput;
 pub use local::LocalOutput;

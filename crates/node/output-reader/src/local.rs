@@ -12,6 +12,7 @@ use segments::{Merge, Store};
 use tokio::sync::mpsc;
 
 use crate::chunk::{Chunk, Piece, PositionedChunk, Streams};
+use crate::grep::{Pattern, Sieve};
 use crate::live::{Follower, LiveOutput, NewOutput};
 use crate::reader::{OutputReader, ReadError};
 use crate::request::{EndedAttempt, OutputIndex, ReadRequest};
@@ -60,6 +61,7 @@ impl LocalOutput {
             (!request.live.is_empty()).then(|| self.live.follow(request.run)).unzip();
         let reader = LocalReader {
             local: self.clone(),
+            sieve: Pattern::parse(&request.grep).ok().flatten().map(Sieve::new),
             request,
             follower,
             merge: Some(Merge::default()),
@@ -82,6 +84,7 @@ struct LocalReader {
     follower: Option<Arc<Follower>>,
     /// `None` while it is in use on a blocking thread.
     merge: Option<Merge>,
+    sieve: Option<Sieve>,
     sender: mpsc::Sender<Result<Piece, ReadError>>,
     /// The reader has been told that it is caught up.
     caught_up_reported: bool,
@@ -167,10 +170,10 @@ impl LocalReader {
         loop {
             let Some(merge) = self.merge.take() else { return Ok(()) };
             let (store, streams) = (self.local.store.clone(), self.request.streams);
-            let locations = std::mem::take(&mut locations);
-            let read = move || read_batch(merge, &store, locations, streams);
+            let (locations, sieve) = (std::mem::take(&mut locations), self.sieve.take());
+            let read = move || read_batch((merge, sieve), &store, locations, streams);
             let batch = tokio::task::spawn_blocking(read).await.map_err(panicked)?;
-            self.merge = Some(batch.merge);
+            (self.merge, self.sieve) = (Some(batch.merge), batch.sieve);
             if !batch.chunks.is_empty() {
                 self.caught_up_reported = false;
                 let piece = Piece { chunks: batch.chunks, caught_up: false };
@@ -222,13 +225,19 @@ fn locate(store: &Store, live: &LiveOutput, ended: &EndedAttempt) -> Option<Loca
 /// The result of one call on a blocking thread.
 struct ReadBatch {
     merge: Merge,
+    sieve: Option<Sieve>,
     chunks: Vec<PositionedChunk>,
     more: bool,
     failed: Option<String>,
 }
 
-fn read_batch(merge: Merge, store: &Store, locations: Locations, streams: Streams) -> ReadBatch {
-    let mut batch = ReadBatch { merge, chunks: Vec::new(), more: true, failed: None };
+fn read_batch(
+    (merge, sieve): (Merge, Option<Sieve>),
+    store: &Store,
+    locations: Locations,
+    streams: Streams,
+) -> ReadBatch {
+    let mut batch = ReadBatch { merge, sieve, chunks: Vec::new(), more: true, failed: None };
     for (attempt, location) in locations {
         match location {
             Location::Extents(extents) => batch.merge.extend(store, attempt, &extents),
@@ -257,10 +266,14 @@ fn read_batch(merge: Merge, store: &Store, locations: Locations, streams: Stream
 }
 
 impl ReadBatch {
-    fn add(&mut self, chunk: segments::Chunk, streams: Streams) -> usize {
+    fn add(&mut self, mut chunk: segments::Chunk, streams: Streams) -> usize {
         let position = self.merge.read_position(chunk.attempt);
         let (attempt, stream, time_us) = (chunk.attempt, chunk.stream as u8, chunk.time_us);
-        if streams.includes(stream) {
+        if let Some(sieve) = self.sieve.as_mut().filter(|_| chunk.stream != segments::Stream::Mark)
+        {
+            chunk.data = sieve.pass((attempt, stream), &chunk.data);
+        }
+        if streams.includes(stream) && !chunk.data.is_empty() {
             let length = chunk.data.len();
             let chunk = Chunk { attempt, stream, time_us, data: chunk.data };
             self.chunks.push(PositionedChunk { chunk, position });

@@ -50,6 +50,8 @@ pub struct ReadRequest {
     /// If set, only active attempts with this number.
     pub(crate) attempt: Option<u32>,
     pub(crate) streams: Streams,
+    /// Lines that do not match this may be left out; empty for none.
+    pub(crate) grep: String,
     /// Continue with new output.
     pub(crate) follow: bool,
     pub(crate) ended: Vec<EndedAttempt>,

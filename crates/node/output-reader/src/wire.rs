@@ -44,6 +44,7 @@ impl ReadRequest {
                 .collect(),
             attempt: self.attempt.unwrap_or(0),
             follow: self.follow,
+            grep: self.grep.clone(),
             ..OutputRequest::default()
         };
         first.set_streams(self.streams.into());
@@ -90,6 +91,7 @@ impl ReadRequest {
             attempt: Some(message.attempt).filter(|number| *number > 0),
             streams: message.streams().into(),
             follow: message.follow,
+            grep: message.grep.clone(),
             ..ReadRequest::default()
         };
         for elements in &message.live {

@@ -28,8 +28,7 @@ pub(super) async fn run(
     let id = run.to_string();
     responses.send(event(Kind::Submitted(submitted))).await?;
     let handle = handle.caught_up_to(run).await.map_err(|refused| status(&refused))?;
-    let request =
-        node_services::LogsRequest { follow: true, streams: node_services::Streams::Both };
+    let request = node_services::LogsRequest { follow: true, ..Default::default() };
     let logs = handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
     let wrap = move |chunk| event(Kind::Output(chunk));
     output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;

@@ -214,17 +214,18 @@ impl Windlass for Service {
         request: Request<LogsRequest>,
     ) -> Result<Response<Self::LogsStream>, Status> {
         let (caller, request) = unpack(request)?;
-        let LogsRequest { id, follow, streams, since_ms, tail } = request;
+        let LogsRequest { id, follow, streams, since_ms, tail, grep } = request;
         let id = self.locate_output(&caller, &id).await.map_err(|refused| status(&refused))?;
         let streams = output::streams(streams).map_err(|refused| status(&refused))?;
-        let request = node_services::LogsRequest { follow, streams };
+        let grep = node_services::Pattern::parse(&grep).map_err(|refused| status(&refused))?;
+        let request = node_services::LogsRequest { follow, streams, grep: grep.clone() };
         let logs =
             self.handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
         let past = match tail {
             Some(_) => Some(
                 self.handle
                     .runs()
-                    .logs(&id, node_services::LogsRequest { follow: false, streams })
+                    .logs(&id, node_services::LogsRequest { follow: false, streams, grep })
                     .await,
             ),
             None => None,

@@ -41,6 +41,8 @@ pub(super) struct ReadOutput {
     follow: bool,
     /// Only output that was written at this time or later, such as `2026-11-20T16:50:03Z`.
     since: Option<String>,
+    /// Only the lines that match this regular expression, of at most 1,000 bytes.
+    grep: Option<String>,
     /// The streams to return.
     #[param(inline)]
     stream: Wanted,
@@ -98,7 +100,8 @@ pub(super) async fn read(
     };
     let since_ms = instant("since", params.since.as_deref())?;
     let permit = rest.streams.acquire()?;
-    let request = LogsRequest { follow: params.follow, streams: params.stream.into() };
+    let grep = node_services::Pattern::parse(&params.grep.unwrap_or_default())?;
+    let request = LogsRequest { follow: params.follow, streams: params.stream.into(), grep };
     let id = rest.service.locate_output(&caller, &id.select(params.select.as_deref())).await?;
     let logs = rest.service.handle.runs().logs(&id, request).await?;
     let output =

@@ -9,6 +9,7 @@ import { useSize } from "./size.js";
 const ROW = 20;
 /** Browsers limit the height of an element. A longer log scrolls faster. */
 const HEIGHT_MAX = 8_000_000;
+const PAGE_ROWS = 500;
 
 /** One line, in its colors. */
 export function Line({ lines, line }) {
@@ -52,8 +53,44 @@ function rowOf(rows, line) {
   return low;
 }
 
+/** There, a line is wider than the screen. */
+export const isNarrow = () => innerWidth < 760;
+
 /** `rows` are the lines to show, and `hrefOf` gives the address for the number of one. */
-export function Output({ lines, rows, marked, follows, setFollows, clock, nameOf, hrefOf }) {
+export const Output = (props) => html`<${isNarrow() ? Wrapped : Scrolled} ...${props} />`;
+
+/** Lines that wrap have no fixed height, so a page of them is shown at a time. */
+function Wrapped({ lines, rows, marked, follows, setFollows, clock, nameOf }) {
+  const [frame, [chosen, setPage]] = [useRef(), useState(0)];
+  const last = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
+  const page = follows ? last : Math.min(chosen, last);
+  const hasMarked = marked < lines.texts.length;
+  useLayoutEffect(() => void (follows && setPage(last)), [follows, last]);
+  useLayoutEffect(() => void (hasMarked && setPage(Math.floor(rowOf(rows, marked) / PAGE_ROWS))), [marked, hasMarked]);
+  useLayoutEffect(() => {
+    const { current } = frame;
+    current.scrollTop = current.querySelector(".marked")?.offsetTop ?? 0;
+  }, [page, marked, hasMarked]);
+  useLayoutEffect(() => void (follows && frame.current.scrollTo({ top: frame.current.scrollHeight })));
+  const onScroll = ({ target: { scrollTop, scrollHeight, clientHeight } }) =>
+    follows && scrollTop < scrollHeight - clientHeight - ROW && setFollows(false);
+  const turn = (to, text) =>
+    html`<button type="button" class="small" onClick=${() => [setFollows(false), setPage(to)]}>${text}</button>`;
+  const show = (_, at) => {
+    const line = rows.line(page * PAGE_ROWS + at);
+    const source = lines.sources[line];
+    return html`<div class=${`${source.stream} ${line === marked ? "marked" : ""}`}>
+      ${clock && html`<time>${clock.format(lines.times[line])} </time>`}${nameOf?.(source) && html`<b>${nameOf(source)} </b>`}${Line({ lines, line })}
+    </div>`;
+  };
+  return html`<div class="log wrapped" ref=${frame} tabindex="0" role="group" aria-label="Output" onScroll=${onScroll}>
+    ${page > 0 && turn(page - 1, "Earlier lines")}
+    <div class="rows">${Array.from({ length: Math.min(PAGE_ROWS, rows.length - page * PAGE_ROWS) }, show)}</div>
+    ${page < last && turn(page + 1, "Later lines")}
+  </div>`;
+}
+
+function Scrolled({ lines, rows, marked, follows, setFollows, clock, nameOf, hrefOf }) {
   const frame = useRef();
   const { height } = useSize(frame);
   const [top, setTop] = useState(0);

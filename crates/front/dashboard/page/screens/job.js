@@ -14,6 +14,7 @@ import { Screen } from "../parts/screen.js";
 import { undeliveredAlerts } from "../parts/ticks.js";
 import { html } from "../vendor/preact.js";
 import { Grid } from "./job/grid.js";
+import { OutputSearch } from "./job/search.js";
 
 const RUNS = ["25", "50", "100", "250"].map((runs) => [runs, runs]);
 
@@ -84,7 +85,7 @@ function Unused({ registered }) {
     ${tasks.length > 1 && html`<${Section} title="Graph">${graph}<//>`}`;
 }
 
-function History({ id, registered, query: { runs: limit = "50" } }) {
+function History({ id, registered, query: { runs: limit = "50", grep } }) {
   return html`<${Loaded} live=${useLive(() => get(["grid"], { job: id, limit }), [id, limit])}>
     ${(grid) => {
       if (!grid.runs.length)
@@ -92,7 +93,8 @@ function History({ id, registered, query: { runs: limit = "50" } }) {
       return html`<div class="above"><${JobFacts} id=${id} registered=${registered} /><${Filter} label="Runs shown" name="runs" usual="50" choices=${RUNS} /></div>
         <${Grid} grid=${grid} />
         ${grid.tasks.length > 1 && html`<${LatestGraph} run=${grid.runs[0].run.run} />`}
-        <${Section} title="Latest runs"><${RunTable} rows=${grid.runs.slice(0, 5)} /><//>`;
+        <${Section} title="Latest runs"><${RunTable} rows=${grid.runs.slice(0, 5)} /><//>
+        <${OutputSearch} runs=${grid.runs} grep=${grep} />`;
     }}
   <//>`;
 }

@@ -2,14 +2,19 @@
 
 use client::retry::Retry;
 use client::{Client, Target};
+use model::{RunSelector, level};
 use proto::api::logs_request::Streams;
-use proto::api::{GetGraphRequest, GetRunRequest, LogsRequest};
+use proto::api::{GetGraphRequest, GetRunRequest, ListRunsRequest, LogsRequest, RunFilter};
 use tonic::{Code, Status};
 
 use crate::commands::filter;
 use crate::commands::queue_reporter::QueueReporter;
 use crate::failure::Failure;
+use crate::show::out;
 use crate::show::output::{Output, OutputFormat};
+
+/// How many runs `--all-runs` reads.
+const RUNS_MAX: usize = 1_000;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -19,6 +24,7 @@ Examples:
   windlass logs --stderr 812#2      stderr of the second attempts
   windlass logs -f -n 10 812        start with the last ten lines
   windlass logs -t --since 10m last the last ten minutes, with times
+  windlass logs nightly --all-runs --since 7d --grep '(?i)timeout'
 
 What a task wrote to stdout is printed on stdout, and stderr on stderr. Lines of
 an array start with `[INDEX] `, those of a graph with `[TASK] `. The output of
@@ -57,6 +63,14 @@ pub(crate) struct Args {
     /// `10m` means ten minutes ago. Dates and times are in UTC.
     #[arg(long, value_name = "WHEN", value_parser = filter::when)]
     since: Option<u64>,
+    /// Show only lines that match the regular expression REGEX
+    ///
+    /// The nodes that store the output search it. `(?i)` in front ignores case.
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
+    grep: Option<String>,
+    /// Read all runs of the job, up to the latest 1,000
+    #[arg(long, conflicts_with = "follow")]
+    all_runs: bool,
     /// Print one JSON object per line
     #[arg(long, conflicts_with = "raw")]
     json: bool,
@@ -94,6 +108,7 @@ impl Args {
             streams: streams as i32,
             since_ms,
             tail: self.tail,
+            grep: self.grep.clone().unwrap_or_default(),
         })
     }
 }
@@ -102,33 +117,107 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut request = args.request()?;
     let what = format!("show the output of `{}`", args.id);
     let mut client = Client::connect(&target).await?;
-    request.id = client.resolve_id(&request.id).await?;
+    if args.grep.is_some() {
+        client.require_level(level::GREP).await?;
+    }
     let mut output = Output::new(match (args.json, args.raw) {
         (true, _) => OutputFormat::Json,
         (_, true) => OutputFormat::Raw,
         _ => OutputFormat::Text,
     });
-    if args.raw && is_one(&mut client, &request.id, &what).await? {
-        output.set_single_element();
-    }
     if args.timestamps {
         output.add_timestamps();
     }
     client.discover_other_nodes();
-    show_all(&mut client, request.clone(), &mut output, &what).await?;
     let selector = client::check_id(&request.id)?;
-    if !args.raw
+    let name = match &selector.run {
+        RunSelector::Name(name) => Some(name.as_str()),
+        _ if args.all_runs => return Err(Failure::usage("`--all-runs` needs the name of a job")),
+        _ => None,
+    };
+    let has_children = !args.raw
         && selector.task.is_none()
         && selector.indices.is_none()
-        && selector.attempt.is_none()
+        && selector.attempt.is_none();
+    if let Some(name) = name.filter(|_| args.all_runs) {
+        let mut runs = runs_of(&mut client, name, request.since_ms, RUNS_MAX + 1, &what).await?;
+        if runs.len() > RUNS_MAX {
+            runs.pop();
+            out::note("only the latest 1,000 runs are read");
+        } else if runs.is_empty() {
+            client.resolve_id(name).await?;
+        }
+        for run in runs.into_iter().rev() {
+            output.continue_with_child(run);
+            let request = LogsRequest {
+                id: request.id.replacen(name, &run.to_string(), 1),
+                ..request.clone()
+            };
+            show_family(&mut client, request, &mut output, has_children, &what).await?;
+        }
+        return Ok(0);
+    }
+    request.id = client.resolve_id(&request.id).await?;
+    if args.raw && is_one(&mut client, &request.id, &what).await? {
+        output.set_single_element();
+    }
+    if let Some(name) = name.filter(|_| args.since.is_some() || args.grep.is_some())
+        && runs_of(&mut client, name, request.since_ms, 2, &what).await?.len() > 1
     {
-        for child in descendants(&mut client, &request.id, &what).await? {
-            output.continue_with_child(child);
-            let request = LogsRequest { id: child.to_string(), ..request.clone() };
-            show_all(&mut client, request, &mut output, &what).await?;
+        out::note(format!(
+            "this reads only the latest run of `{name}`; `--all-runs` reads the others too"
+        ));
+    }
+    show_family(&mut client, request, &mut output, has_children, &what).await.map(|()| 0)
+}
+
+/// At most `most` runs of a job that had not ended before this time, latest first.
+async fn runs_of(
+    client: &mut Client,
+    name: &str,
+    since_ms: u64,
+    most: usize,
+    what: &str,
+) -> Result<Vec<u64>, Failure> {
+    let filter = Some(RunFilter { name: name.to_owned(), since_ms, ..RunFilter::default() });
+    let (mut runs, mut before) = (Vec::new(), 0);
+    loop {
+        let request = ListRunsRequest {
+            all: true,
+            limit: (most - runs.len()).min(RUNS_MAX) as u32,
+            before,
+            filter: filter.clone(),
+        };
+        let page = client.rpc.list_runs(request).await;
+        let page = page.map_err(|status| client.failure(what, &status))?.into_inner();
+        runs.extend(page.runs.iter().filter(|run| !run.details_hidden).map(|run| run.run));
+        before = page.next_before;
+        if before == 0 || runs.len() >= most {
+            return Ok(runs);
         }
     }
-    Ok(0)
+}
+
+/// Shows the output of a run, and then that of the runs below it.
+async fn show_family(
+    client: &mut Client,
+    request: LogsRequest,
+    output: &mut Output,
+    has_children: bool,
+    what: &str,
+) -> Result<(), Failure> {
+    if output.is_stdout_closed() {
+        return Ok(());
+    }
+    show_all(client, request.clone(), output, what).await?;
+    let children =
+        if has_children { descendants(client, &request.id, what).await? } else { Vec::new() };
+    for child in children {
+        output.continue_with_child(child);
+        show_all(client, LogsRequest { id: child.to_string(), ..request.clone() }, output, what)
+            .await?;
+    }
+    Ok(())
 }
 
 /// Shows the output of one run, and reconnects if necessary.

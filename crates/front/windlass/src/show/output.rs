@@ -73,7 +73,7 @@ impl<O: Write, E: Write> Output<O, E> {
         }
     }
 
-    /// Continues with the output of a run below the one shown so far. Each line names that run.
+    /// Continues with the output of another run, such as a child of the one shown so far. Each line names that run.
     pub(crate) fn continue_with_child(&mut self, run: u64) {
         (self.run, self.is_child) = (Some(run), true);
         self.seen.clear();

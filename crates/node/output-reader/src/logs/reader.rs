@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::locations::{self, EndedByNode};
 use super::retries::{PendingRead, RetryAction, RetryQueue};
+use crate::grep::{Grep, Pattern};
 use crate::{
     BufferPermit, Chunk, EndedAttempt, Finished, Forwarded, LISTED_MAX, OutputIndex, OutputMerger,
     OutputSources, ReadRequest, ReaderBudget, Step, Streams, UnreachableNode,
@@ -28,12 +29,14 @@ use crate::{
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Which output to read, and for how long.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct LogsRequest {
     /// Continue until all selected elements have ended.
     pub follow: bool,
     /// Which streams to read.
     pub streams: Streams,
+    /// Only the lines that match this.
+    pub grep: Option<Pattern>,
 }
 
 /// The parts of the node that a reader needs.
@@ -79,6 +82,7 @@ pub(super) struct Reader {
     sender: mpsc::Sender<Result<(Chunk, BufferPermit), Refused>>,
     budget: ReaderBudget,
     merger: OutputMerger,
+    grep: Option<Grep>,
     retries: RetryQueue,
     /// The selected indices by task.
     selected: BTreeMap<TaskPosition, RangeSet>,
@@ -99,6 +103,7 @@ impl Reader {
             retries: RetryQueue::new(&context.sources),
             selected: locations::indices(&resolved),
             merger: OutputMerger::default(),
+            grep: options.grep.clone().map(Grep::new),
             followed: BTreeSet::new(),
             marked_lost: BTreeSet::new(),
             context,
@@ -112,7 +117,13 @@ impl Reader {
     /// Reads until the end, or until the client disconnects.
     pub(super) async fn run(mut self) -> Result<(), Refused> {
         match self.read().await {
-            Ok(()) | Err(Interrupted::ReaderGone) => Ok(()),
+            Ok(()) => {
+                for chunk in self.grep.take().map(Grep::finish).unwrap_or_default() {
+                    let _ = self.send(chunk).await; // The client may have disconnected.
+                }
+                Ok(())
+            }
+            Err(Interrupted::ReaderGone) => Ok(()),
             Err(Interrupted::Refused(refused)) => Err(refused),
         }
     }
@@ -181,6 +192,7 @@ impl Reader {
             live: if with_live { self.selected.clone() } else { BTreeMap::new() },
             attempt: self.resolved.attempt,
             streams: self.options.streams,
+            grep: self.options.grep.iter().map(|pattern| pattern.text.as_str()).collect(),
             follow: with_live && self.options.follow,
             ended,
             positions: BTreeMap::new(),
@@ -395,7 +407,12 @@ impl Reader {
         }
     }
 
-    async fn send(&self, chunk: Chunk) -> Result<(), ReaderGone> {
+    async fn send(&mut self, chunk: Chunk) -> Result<(), ReaderGone> {
+        let chunk = match &mut self.grep {
+            Some(grep) => grep.add(chunk),
+            None => Some(chunk),
+        };
+        let Some(chunk) = chunk else { return Ok(()) };
         let permit = tokio::select! {
             permit = self.budget.take(chunk.data.len()) => permit,
             () = self.sender.closed() => return Err(ReaderGone),

@@ -108,7 +108,7 @@ impl World {
             sources: self.control.sources.clone(),
             stopped: std::future::pending().boxed().shared(),
         };
-        start(context, resolved, LogsRequest { follow, streams: Streams::Both })
+        start(context, resolved, LogsRequest { follow, streams: Streams::Both, grep: None })
     }
 }
 

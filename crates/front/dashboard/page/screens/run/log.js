@@ -8,7 +8,7 @@ import { useValue } from "../../lib/value.js";
 import { useSending } from "../../parts/action.js";
 import { Failure, Field, Filter } from "../../parts/basics.js";
 import { Download } from "../../parts/download.js";
-import { Output, useLines } from "../../parts/output.js";
+import { isNarrow, Output, useLines } from "../../parts/output.js";
 import { html, useLayoutEffect, useMemo, useState } from "../../vendor/preact.js";
 import { TakenOver, useElementNames } from "./elements.js";
 
@@ -63,9 +63,6 @@ function Search({ lines, rows, marked, isExpression }) {
     <small role="status">${error ? "not an expression" : found}</small>
   </form>`;
 }
-
-/** There, times would push the text out of sight. */
-const isNarrow = () => innerWidth < 760;
 
 function clockOf(zone) {
   const parts = { hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 };

@@ -35,3 +35,22 @@ fn failed_days_are_found_and_repaired_and_dates_are_those_of_the_schedule() -> R
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }
+
+#[test]
+fn output_is_searched_on_the_page_of_a_job_and_wraps_on_a_phone() -> Result<()> {
+    let node = backfilled();
+    let browser = logged_in(&node)?;
+    browser.go(&at(&node, "jobs/daily?grep=03-0[13]"))?;
+    browser.until_shown("Found in 2 of 4 runs.")?;
+    done(node.windlass(&["run", "--", "sh", "-c", "seq -s ' ' 100; seq 600"]));
+    browser.emulate(375, "light")?;
+    browser.go(&at(&node, "runs/5/log"))?;
+    browser.until_shown("99 100")?;
+    browser.until(
+        "[...document.querySelectorAll('.log')].every((log) => log.scrollWidth <= log.clientWidth)",
+    )?;
+    browser.click("Later lines")?;
+    browser.until("document.querySelector('.log .rows').lastChild.textContent.trim() === '600'")?;
+    assert_eq!(browser.errors()?, NO_ERRORS);
+    Ok(())
+}

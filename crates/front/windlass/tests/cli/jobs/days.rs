@@ -83,3 +83,18 @@ fn backfills_with_other_parameters_do_not_mix() {
     done(line(&node, "schedule backfill daily --cancel"));
     done(line(&node, "schedule backfill daily --from 2026-03-03 --to 2026-03-03"));
 }
+
+#[test]
+fn the_output_of_all_runs_is_searched_only_if_asked_for() {
+    let node = backfilled();
+    let latest = line(&node, "logs daily --since 7d");
+    assert!(
+        latest.stdout() == "2026-03-04 eu\n" && latest.to_string().contains("`--all-runs`"),
+        "{latest}"
+    );
+    let found = done(line(&node, "logs daily --all-runs --since 7d --grep -0[13].eu$"));
+    assert_eq!(found, "[1/main] 2026-03-01 eu\n[3/main] 2026-03-03 eu\n");
+    refused(line(&node, "logs 1 --grep ("), "is no regular expression");
+    refused(line(&node, "logs 1 --all-runs"), "needs the name of a job");
+    refused(line(&node, "logs weekly --all-runs"), "weekly");
+}
