@@ -20,6 +20,10 @@ use crate::awaited::Awaited;
 use crate::hearsay::Hearsay;
 use crate::items::ItemReader;
 
+/// How much `why` quotes of a task's output, and how long it waits for that.
+const QUOTED_BYTES_MAX: usize = 300;
+const QUOTE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
 /// Answers questions about runs.
 #[derive(Clone, Copy)]
 pub struct Runs<'a> {
@@ -292,7 +296,24 @@ impl Runs<'_> {
         self.items(&view).of_groups(resolved.run, &mut groups).await;
         if let Some(run) = view.state.run(resolved.run) {
             self.awaited.explain(&run, &mut groups).await;
+            let polls = |group: &&mut Why| {
+                run.spec.tasks.iter().any(|task| task.poll_ms > 0 && task.name == group.task)
+            };
+            let looks = groups.iter_mut().filter(polls).map(|group| self.quote_last_look(group));
+            let _ = tokio::time::timeout(QUOTE_TIMEOUT, futures::future::join_all(looks)).await;
         }
         Ok(groups)
+    }
+
+    /// Adds the last line that a task has printed which waits for its command to succeed.
+    async fn quote_last_look(&self, group: &mut Why) -> Option<()> {
+        let reason =
+            group.reasons.iter_mut().find(|reason| reason.code == query::ReasonCode::Backoff)?;
+        let look = format!("{}#{}", group.id, group.attempts.last()?.number);
+        let end = self.end_of_output(&look, crate::Streams::Both, QUOTED_BYTES_MAX).await.ok()?;
+        let end = String::from_utf8_lossy(&end);
+        let line = end.trim().lines().next_back()?.replace(char::is_control, " ");
+        reason.text.push_str(&format!("; its last look printed: {line}"));
+        Some(())
     }
 }
