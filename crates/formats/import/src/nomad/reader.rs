@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use calendar::Zone;
 use model::definition::{DstGap, DstOverlap, Overlap, Timing};
 use model::job::limits::RETRIES_MAX;
-use model::{ArraySpec, OnLost, Retries, ScheduleSpec};
+use model::{ArraySpec, EachNode, OnLost, Retries, ScheduleSpec};
 
 use super::docker::Docker;
 use super::tables::{BLOCKS, JOB};
@@ -114,7 +114,14 @@ impl<'a> Reader<'a> {
             ("job", "id") => self.draft.name = kept_name(value.text()?, self.context),
             ("job", "namespace") => self.draft.namespace = value.text()?.to_owned(),
             ("job", "type") if value.text()? == "batch" => {}
-            ("job", "type") => return Err(refusal("only `batch` jobs can be imported")),
+            // Nomad passes over a node that is down, and moves nothing to another one.
+            ("job", "type") if value.text()? == "sysbatch" => {
+                task.each_node =
+                    Some(Box::new(EachNode { allow_absent: true, ..EachNode::default() }));
+            }
+            ("job", "type") => {
+                return Err(refusal("only `batch` and `sysbatch` jobs can be imported"));
+            }
             ("job", "priority") => task.priority = value.number()?,
             ("group", "count") => {
                 let last = value
@@ -281,8 +288,8 @@ impl<'a> Reader<'a> {
             None => directory::for_process(&mut draft, names_directories)?,
         }
         // Nomad restarts a task on its node, and then as often again on each node that it moves to.
-        let attempts =
-            self.restarts.saturating_add(1).saturating_mul(self.reschedules.saturating_add(1)) - 1;
+        let moves = if draft.task.each_node.is_some() { 0 } else { self.reschedules };
+        let attempts = self.restarts.saturating_add(1).saturating_mul(moves.saturating_add(1)) - 1;
         if attempts > 0 {
             let attempts = attempts.min(RETRIES_MAX);
             draft.task.retries =

@@ -9,7 +9,7 @@ pub(super) const JOB: Table = Table(&[
     taken("id name", "is a name"),
     taken("variable variables locals", "values are replaced, variables by their defaults"),
     taken("namespace", "becomes the namespace"),
-    taken("type", "must be `batch`"),
+    taken("type", "must be `batch`, or `sysbatch`, which runs on each node"),
     taken("priority", "becomes the priority"),
     taken("periodic", "becomes the schedules"),
     taken("count", "more than 1 becomes an array"),
