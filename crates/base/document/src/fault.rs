@@ -30,8 +30,6 @@ pub struct Fault {
 const LINE_CHARS_MAX: usize = 120;
 /// How much of such a line is shown before the fault.
 const BEFORE_CHARS_MAX: usize = 40;
-/// The minimum similarity of a suggestion; 1 means identical.
-const SIMILARITY_MIN: f64 = 0.75;
 
 impl Fault {
     /// A fault without a hint.
@@ -108,9 +106,21 @@ fn excerpt(line: &str, before: usize) -> (String, usize) {
 pub fn closest<'a>(word: &str, known: &'a [String]) -> Option<&'a str> {
     // Comparing takes the product of both lengths.
     (word.len() <= LINE_CHARS_MAX).then_some(())?;
-    let rated = known.iter().map(|one| (strsim::jaro_winkler(word, one), one));
-    let best = rated.max_by(|a, b| a.0.total_cmp(&b.0))?;
-    (best.0 >= SIMILARITY_MIN).then_some(best.1.as_str())
+    let rated = known
+        .iter()
+        .filter(|one| could_mean(word, one))
+        .map(|one| (strsim::jaro_winkler(word, one), one));
+    rated.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, best)| best.as_str())
+}
+
+/// Whether a word is a slip for a known one, or only has more or less at one end.
+pub fn could_mean(word: &str, known: &str) -> bool {
+    let (short, long) = if word.len() < known.len() { (word, known) } else { (known, word) };
+    let is_part =
+        short.len() >= 3 && long.starts_with(short) || short.len() >= 5 && long.ends_with(short);
+    is_part
+        || strsim::damerau_levenshtein(word, known)
+            <= (long.len() / 4).min(3).max(usize::from(short.len() > 1))
 }
 
 #[cfg(test)]
@@ -160,12 +170,15 @@ mod tests {
 
     #[test]
     fn similar_words_are_suggested() {
-        let known = ["data-dir", "cpus", "memory"].map(str::to_owned);
+        let known = ["data-dir", "cpus", "memory", "each", "json", "priority"].map(str::to_owned);
         for (word, meant) in [
             ("data_dir", Some("data-dir")),
             ("cpu", Some("cpus")),
             ("memroy", Some("memory")),
             ("x", None),
+            ("cache", None),
+            ("job", None),
+            ("port", None),
         ] {
             assert_eq!(closest(word, &known), meant, "{word}");
         }

@@ -18,7 +18,7 @@ mod tests;
 
 pub use compose::Taken;
 pub use encoding::{MARK_BYTES_MAX, OtherEncoding, without_mark};
-pub use fault::{Fault, Position, closest};
+pub use fault::{Fault, Position, closest, could_mean};
 pub use node::Node;
 pub use read::{Limits, read, read_items};
 pub use size::MAP_VALUES;

@@ -19,6 +19,8 @@ pub enum Place {
     Flag,
     /// As a flag of `windlass results`.
     ResultsFlag,
+    /// As a flag of a command that lists runs.
+    ListFlag,
     /// After `windlass`.
     Command,
     /// After a command that has commands of its own. The hint is the names that it may have for this.

@@ -1,6 +1,6 @@
 //! The words of other programs, each row with a hint for the places where they are typed.
 
-use crate::Place::{self, Command, Field, Flag, Placeholder, ResultsFlag, Subcommand};
+use crate::Place::{self, Command, Field, Flag, ListFlag, Placeholder, ResultsFlag, Subcommand};
 
 /// Words with the same meaning, separated by spaces, and their hints.
 type Row = (&'static str, &'static [(Place, &'static str)]);
@@ -136,7 +136,7 @@ pub(crate) const TABLE: &[Row] = &[
     ]),
     ("gpu gpus gres gpus_per_task", &[
         (Field, "a task has `resources: {counted: {gpu: 1}}`"),
-        (Flag, "`--reserve gpu=1` reserves one"),
+        (Flag, "`--gpus 1` reserves one"),
     ]),
     ("pool mutex semaphore synchronization resource_group flock singleton", &[
         (Field, "tasks that must not run together share `locks: [db]`"),
@@ -199,9 +199,33 @@ pub(crate) const TABLE: &[Row] = &[
     ("email smtp mail server",
         &[(Subcommand, "mail-server")]),
     ("notify notifications webhook",
-        &[(Command, "`windlass alert` lists, tests and sets up alerts")]),
-    ("push pull_request",
-        &[(Field, "no event starts a job; let your CI call `windlass run NAME`")]),
+        &[(Command, "`windlass alert` lists, tests and sets up alerts, and `windlass trigger` shows what starts jobs")]),
+    ("push pull_request repository_dispatch",
+        &[(Field, "the top of a job takes signed requests with `webhook: {secret: hook}`; `windlass help triggers` has more")]),
+    ("sensor sensors poke_interval wait_for wait_until precondition preconditions", &[
+        (Field, "a task is repeated until it succeeds with `poll` and a `total_timeout`"),
+        (Flag, "`--poll 1m` repeats the command until it succeeds"),
+    ]),
+    ("all_nodes every_node on_all sysbatch daemonset broadcast", &[
+        (Field, "a task runs once on every node with `each_node: true`"),
+        (Flag, "`--each-node` runs it once on every node"),
+    ]),
+    // What Windlass does not have.
+    ("cache caches memoize", &[
+        (Field, "Windlass has no cache; a task can keep files in a directory of its node, and `windlass rerun --failed ID` keeps what has succeeded"),
+        (Flag, "Windlass has no cache; `windlass rerun --failed ID` keeps what has succeeded"),
+    ]),
+    ("services sidecar sidecars",
+        &[(Field, "Windlass has no services beside a task; start one in the background of its script, and it ends with the task")]),
+    ("include includes extends import",
+        &[(Field, "a job file cannot include another; its tasks share `defaults: {retries: 2}`")]),
+    ("depends_on_past wait_for_downstream",
+        &[(Field, "a tick does not wait for the success of the last; `schedule: {cron: \"0 6 * * *\", pause_after_failures: 1}` stops at a failure")]),
+    ("dataset datasets assets outlets inlets",
+        &[(Field, "Windlass tracks no data; a job starts the next with `on: {succeeded: {job: report}}`")]),
+    // Lists of runs.
+    ("job dag job_name",
+        &[(ListFlag, "`--name NAME` selects the runs of a job")]),
     // Results.
     ("desc descending max",
         &[(ResultsFlag, "`--sort COLUMN --reverse` puts the largest first")]),
@@ -222,7 +246,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Flag, "`run` follows by default, unless you use `--detach`; `windlass logs -f ID` follows later")]),
     ("dry_run",
         &[(Flag, "`windlass plan FILE` checks a job file, and `windlass schedule preview EXPR` a schedule")]),
-    ("trigger dispatch",
+    ("dispatch",
         &[(Command, "`windlass run NAME` starts a registered job")]),
     ("kill scancel qdel terminate abort",
         &[(Command, "`windlass cancel ID` stops a run")]),

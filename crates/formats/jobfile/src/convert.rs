@@ -11,8 +11,8 @@ use serde_json::{Map, Number, Value, json};
 use crate::defaults::HAS_SCRIPT;
 use crate::faults::Faults;
 use crate::schema::{self, Alternative, EXTENSION, alternatives};
-use crate::spelling;
 use crate::unknown_key::{self, Advice};
+use crate::{example, spelling};
 
 /// Up to this value, a float represents every integer exactly.
 const WHOLE_MAX: f64 = (1_u64 << 53) as f64;
@@ -121,7 +121,8 @@ impl<'a, 'b> Converter<'a, 'b> {
                 },
             ),
         };
-        self.faults.add_with_hint(&self.path, &problem, hint.map(str::to_owned));
+        let hint = hint.map(str::to_owned).or_else(|| example::of(&self.path, node, all));
+        self.faults.add_with_hint(&self.path, &problem, hint);
     }
 
     fn scalar(&mut self, text: &str, wanted: Alternative) -> Option<Value> {

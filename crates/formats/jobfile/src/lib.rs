@@ -19,6 +19,7 @@ mod alerts;
 mod convert;
 mod defaults;
 mod env_file;
+mod example;
 mod faults;
 mod lists;
 mod locate;

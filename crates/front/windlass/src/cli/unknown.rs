@@ -27,20 +27,42 @@ pub(crate) fn by_meaning(
             path.push(below.get_name());
         }
     }
-    let (kind, hint) = match (unknown.starts_with('-'), path.as_slice()) {
-        (true, ["run"]) => ("flag", synonyms::hint(Place::Flag, unknown)?.to_owned()),
-        (true, ["results"]) => ("flag", synonyms::hint(Place::ResultsFlag, unknown)?.to_owned()),
-        (true, _) => return None,
-        (false, []) => ("command", synonyms::hint(Place::Command, unknown)?.to_owned()),
-        (false, _) => {
-            let mut names = synonyms::hint(Place::Subcommand, unknown)?.split(' ');
-            let meant = names.find(|name| command.find_subcommand(name).is_some())?;
-            ("command", format!("it is called `windlass {} {meant}`", path.join(" ")))
+    let is_flag = unknown.starts_with('-');
+    let hint = match (is_flag, path.as_slice()) {
+        (true, ["run"]) => synonyms::hint(Place::Flag, unknown).map(str::to_owned),
+        (true, ["results"]) => synonyms::hint(Place::ResultsFlag, unknown).map(str::to_owned),
+        (true, ["ps" | "history" | "purge"]) => {
+            synonyms::hint(Place::ListFlag, unknown).map(str::to_owned)
         }
+        (true, _) => None,
+        (false, []) => synonyms::hint(Place::Command, unknown).map(str::to_owned),
+        (false, _) => synonyms::hint(Place::Subcommand, unknown).and_then(|names| {
+            let meant = names.split(' ').find(|name| command.find_subcommand(name).is_some())?;
+            Some(format!("it is called `windlass {} {meant}`", path.join(" ")))
+        }),
     };
+    let kind = if is_flag { "flag" } else { "command" };
+    let listing =
+        || format!("`{} --help` lists the {kind}s", [&["windlass"], &path[..]].concat().join(" "));
+    let hint = hint.or_else(|| is_far_fetched(unknown, error).then(listing))?;
     let owner =
         if path.is_empty() { "there is".to_owned() } else { format!("`{}` has", path.join(" ")) };
     Some(Failure::usage(format!("{owner} no {kind} `{unknown}`")).hint(hint))
+}
+
+/// Whether clap suggests only what cannot have been meant.
+fn is_far_fetched(unknown: &str, error: &clap::Error) -> bool {
+    let suggested = match error
+        .get(ContextKind::SuggestedArg)
+        .or_else(|| error.get(ContextKind::SuggestedSubcommand))
+    {
+        Some(ContextValue::String(one)) => std::slice::from_ref(one),
+        Some(ContextValue::Strings(all)) => all,
+        _ => return false,
+    };
+    !suggested.iter().any(|one| {
+        document::could_mean(unknown.trim_start_matches('-'), one.trim_start_matches('-'))
+    })
 }
 
 #[cfg(test)]
@@ -67,6 +89,8 @@ mod tests {
             ("run -f -- x", "follows by default"),
             ("job delete x", "windlass job rm"),
             ("secret create x", "windlass secret set"),
+            ("ps --job x", "--name"),
+            ("logs 1 --job x", "windlass logs --help"),
             ("node list", "windlass node ls"),
         ] {
             assert!(

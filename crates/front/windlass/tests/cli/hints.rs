@@ -65,11 +65,11 @@ fn commands_of_other_programs_are_translated() {
     error: there is no command `scontrol`
     hint: `windlass hold ID`, `release ID` and `priority N ID` change runs that wait
     ");
-    check!(no_node, ["run", "--gpus", "1", "--", "make"], @r"
+    check!(no_node, ["run", "--gres", "1", "--", "make"], @r"
     exit code: 2
     --- stderr ---
-    error: `run` has no flag `--gpus`
-    hint: `--reserve gpu=1` reserves one
+    error: `run` has no flag `--gres`
+    hint: `--gpus 1` reserves one
     ");
     check!(no_node, ["run", "--follow", "--", "make"], @r"
     exit code: 2
