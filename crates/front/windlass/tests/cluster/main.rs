@@ -33,6 +33,7 @@ mod repair;
 mod rolling_restart;
 mod schedules;
 mod secured;
+mod servers;
 mod slurm;
 mod stale_reads;
 mod sweeps;

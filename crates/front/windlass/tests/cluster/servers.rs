@@ -1,0 +1,137 @@
+//! Tasks on each node, a node's health, and alerts about the cluster.
+
+use serde_json::{Value, json};
+use testkit::{text, until};
+
+use crate::harness::{Harness, Node};
+
+const NAME: [&str; 4] = ["--", "sh", "-c", "echo on $WINDLASS_NODE_NAME"];
+
+fn until_state(harness: &Harness, at: &Node, name: &str, state: &str) {
+    until(&format!("{name} is {state}"), || {
+        let nodes = harness.json(at, &["node", "ls"])?;
+        nodes["nodes"]
+            .as_array()?
+            .iter()
+            .any(|node| node["name"] == name && node["state"] == state)
+            .then_some(())
+    });
+}
+
+fn three(harness: &Harness) -> [Node; 3] {
+    let a = harness.start_first("a");
+    let [b, c] = ["b", "c"].map(|name| harness.join(name, &a, "worker"));
+    ["b", "c"].iter().for_each(|name| until_state(harness, &a, name, "ready"));
+    [a, b, c]
+}
+
+/// The exit code, the sorted lines of stdout, and stderr.
+fn run(harness: &Harness, at: &Node, flags: &str, command: &[&str]) -> (i32, String, String) {
+    let words = Vec::from_iter(
+        "run --each-node".split(' ').chain(flags.split_whitespace()).chain(command.iter().copied()),
+    );
+    let ended = harness.ask(at, &words);
+    let shown = text(&ended.stdout);
+    let mut lines = Vec::from_iter(shown.lines());
+    lines.sort_unstable();
+    (ended.status.code().unwrap(), lines.join(", "), text(&ended.stderr))
+}
+
+#[test]
+fn each_node_has_one_element_and_one_that_is_drained_holds_up_nobody() {
+    let harness = Harness::new();
+    let [a, _b, _c] = three(&harness);
+    assert_eq!(run(&harness, &a, "", &NAME).1, "[a] on a, [b] on b, [c] on c");
+    let failing =
+        run(&harness, &a, "--parallel 1 --max-failed 0", &["--", "sh", "-c", "echo x; false"]);
+    assert_eq!((failing.0, failing.1.matches('x').count()), (1, 1), "{failing:?}");
+
+    harness.json(&a, &["node", "drain", "b"]).unwrap();
+    let rolling = "--parallel 1 --max-failed 0 --absent-wait 1s";
+    let (code, shown, said) = run(&harness, &a, rolling, &NAME);
+    assert!(
+        code != 0 && shown == "[a] on a, [c] on c" && said.contains("node b is drained"),
+        "{shown}\n{said}"
+    );
+    assert_eq!(run(&harness, &a, &format!("{rolling} --allow-absent"), &NAME).0, 0);
+
+    let waiting = run(&harness, &a, "-d", &NAME).1;
+    let _late = harness.join("d", &a, "worker");
+    until("it is explained", || {
+        text(&harness.ask(&a, &["why", &waiting]).stdout).contains("its node b is drained")
+    });
+    harness.json(&a, &["node", "resume", "b"]).unwrap();
+    assert!(harness.ask(&a, &["wait", &waiting]).status.success());
+    assert_eq!(
+        text(&harness.ask(&a, &["logs", &waiting, "--grep", "on [bd]"]).stdout),
+        "[b] on b\n"
+    );
+}
+
+#[test]
+fn a_node_that_is_lost_holds_up_no_tick_and_its_element_is_not_repeated() {
+    let harness = Harness::new();
+    let [a, mut b, _c] = three(&harness);
+    let long = run(&harness, &a, "-d --on b", &["--", "sleep", "600"]).1;
+    until("it runs", || {
+        harness.json(&a, &["status", &long]).is_some_and(|it| it["run"]["state"] == "running")
+    });
+    b.end();
+    harness.ask(&a, &["wait", &long]);
+    assert_eq!(harness.json(&a, &["status", &long]).unwrap()["run"]["state"], "lost");
+    assert_eq!(run(&harness, &a, "--name tick --every 2s", &NAME).0, 0);
+    until("three ticks have ended", || {
+        let runs = harness.json(&a, &["ps", "--all", "--name", "tick"])?;
+        let is_whole = |run: &&Value| run["counts"] == json!({ "succeeded": 2, "dead": 1 });
+        (runs["runs"].as_array()?.iter().filter(is_whole).count() >= 3).then_some(())
+    });
+}
+
+/// The kinds of the alerts about this, oldest first.
+fn told(harness: &Harness, at: &Node, about: &str) -> Vec<String> {
+    let alerts = harness.json(at, &["alert", "ls"]).unwrap_or_default();
+    let alerts = alerts["alerts"].as_array().into_iter().flatten().rev();
+    let kinds = alerts.filter(|alert| alert["summary"].as_str().unwrap().starts_with(about));
+    kinds.map(|alert| alert["kind"].as_str().unwrap().to_owned()).collect()
+}
+
+fn tell_ops(harness: &Harness, at: &Node) {
+    let api = at.api();
+    harness
+        .json(at, &["alert", "set", "ops", &format!("http://{api}/nowhere"), "--cluster"])
+        .unwrap();
+}
+
+#[test]
+fn a_lost_voter_is_told_once_also_if_it_has_led() {
+    let harness = Harness::new();
+    let [mut leader, mut second, third] = harness.three();
+    tell_ops(&harness, &third);
+    let about = format!("node {} is", leader.name);
+    leader.end();
+    until("its loss is told", || told(&harness, &third, &about) == ["node_lost"]);
+    until("the risk is told", || !told(&harness, &third, "voters do not answer").is_empty());
+    second.kill();
+    second.restart(&harness);
+    leader.restart(&harness);
+    until("the end of the risk is told", || !told(&harness, &third, "all voters").is_empty());
+    until("its return is told", || told(&harness, &third, &about) == ["node_lost", "node_back"]);
+}
+
+#[test]
+fn a_node_takes_no_work_while_its_health_command_fails() {
+    let harness = Harness::new();
+    let mount = harness.path("mount");
+    let check = format!("test -e {} || {{ echo no mount; exit 3; }}", mount.display());
+    let a = harness.start("a", &["up", "--health-command", &check, "--health-interval", "2s"]);
+    tell_ops(&harness, &a);
+    harness.json(&a, &["run", "-d", "--", "true"]).unwrap();
+    until("it is told", || told(&harness, &a, "node a is") == ["node_degraded"]);
+    let why = text(&harness.ask(&a, &["why", "1"]).stdout);
+    assert!(why.contains("its health command ended with exit code 3: no mount"), "{why}");
+    std::fs::write(mount, "").unwrap();
+    assert!(harness.ask(&a, &["wait", "1"]).status.success());
+    until("its end is told", || {
+        told(&harness, &a, "node a is") == ["node_degraded", "node_recovered"]
+    });
+}
