@@ -105,6 +105,8 @@ pub struct Ticks {
     pub missed: u64,
     /// Ranges of ticks that may have run before the cluster lost data.
     pub unknown: u64,
+    /// Runs of deliveries and keys, which are no ticks.
+    pub triggered: u64,
 }
 
 /// An invariant was violated.

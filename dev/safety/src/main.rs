@@ -106,6 +106,7 @@ fn add(a: Summary, b: Summary) -> Summary {
             replaced: a.ticks.replaced + b.ticks.replaced,
             missed: a.ticks.missed + b.ticks.missed,
             unknown: a.ticks.unknown + b.ticks.unknown,
+            triggered: a.ticks.triggered + b.ticks.triggered,
         },
     }
 }

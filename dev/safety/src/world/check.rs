@@ -7,6 +7,7 @@ use reactor::control::{RequestId, Unavailable};
 use state_machine::{Answer, State};
 
 use super::World;
+use super::request::ClientRequest;
 use super::snapshot::comparable;
 
 /// States are compared at every multiple of this index.
@@ -91,6 +92,9 @@ impl World {
     /// Checks an answer to a client: a confirmed request must be durable, and a refused one must
     /// never be applied.
     pub(super) fn check_answer(&mut self, id: RequestId, answer: &Result<Answer, Unavailable>) {
+        if self.clients.open.get(&id).is_some_and(ClientRequest::has_no_mark) {
+            return;
+        }
         let applied = self.oracle.is_applied(id);
         match answer {
             Ok(answer) => {

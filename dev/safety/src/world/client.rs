@@ -16,7 +16,7 @@ pub(super) struct Clients {
     last_request: RequestId,
     last_key: u64,
     /// Requests without an answer.
-    open: BTreeMap<RequestId, ClientRequest>,
+    pub(super) open: BTreeMap<RequestId, ClientRequest>,
     /// The control part that each request was sent to.
     at: BTreeMap<RequestId, u64>,
     /// The used keys and what was submitted with them, for later reuse.

@@ -27,6 +27,7 @@ impl World {
         };
         let registers = self.registers(entry, &batch);
         let time_ms = self.oracle.state.time_ms();
+        self.oracle.present_before = self.oracle.present_nodes();
         let applied = self.oracle.state.apply(index, entry.leader, &batch);
         if self.oracle.state.time_ms() < time_ms {
             self.broken(format!("entry {index} decreases the time"));

@@ -11,7 +11,7 @@ use state_machine::{Answer, State};
 
 use super::clock::Moment;
 use super::retry_counts::RetryCounts;
-use super::schedules::{Ledger, LockSizes};
+use super::schedules::{Ledger, LockSizes, Taken};
 use super::task;
 
 /// The deadline of a task: when it is, the run and the task, and whether it ends all elements or
@@ -36,6 +36,8 @@ pub(super) struct Oracle {
     pub(super) deadlines: BTreeSet<Deadline>,
     /// Attempts that ended with the loss or removal of their node.
     pub(super) lost_with_node: BTreeSet<Attempt>,
+    /// The nodes that took work before the last entry.
+    pub(super) present_before: BTreeSet<String>,
     /// Nodes that must not be given work.
     pub(super) drained: BTreeSet<NodeId>,
     /// Attempts that were stopped to run again: for a drain, a higher priority or their gang.
@@ -48,6 +50,7 @@ pub(super) struct Oracle {
     pub(super) held: BTreeMap<String, Resources>,
     pub(super) ledger: Ledger,
     pub(super) lock_sizes: LockSizes,
+    pub(super) taken: Taken,
 }
 
 #[derive(Clone, Debug)]

@@ -27,7 +27,7 @@ pub(super) fn violation(state: &State, input: &PlacementInput, plan: &Plan) -> O
         let used = allocated.entry(id).or_insert(node.allocated);
         for pick in &place.picks {
             let spec = spec(state, pick)?;
-            if !has_offer && spec.placement.policy == Policy::Pull {
+            if !has_offer && spec.placement.policy == Policy::Pull && spec.each_node.is_none() {
                 return Some(format!(
                     "node {id} is given work of run {} without an offer",
                     pick.run

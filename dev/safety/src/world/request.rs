@@ -43,6 +43,11 @@ pub(super) enum ClientRequest {
 }
 
 impl ClientRequest {
+    /// Whether its command has no field for the id. What becomes of those is checked by their keys.
+    pub(super) fn has_no_mark(&self) -> bool {
+        matches!(self, ClientRequest::Jobs(Kind::ChangeTriggers(_)))
+    }
+
     /// The command for this request, marked with its id.
     pub(super) fn command(&self, id: RequestId) -> Kind {
         let request_id = format!("request:{id}");

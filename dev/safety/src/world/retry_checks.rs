@@ -129,6 +129,18 @@ impl Oracle {
         let spec = run.task(task);
         let submitted = run.submitted;
         let holds = match state {
+            TaskState::Dead if let Some(each) = &spec.each_node => {
+                // A node may come back later in the same entry, or be lost earlier in it.
+                let present = &self.present_before & &self.present_nodes();
+                let is_away = |element: &Element| {
+                    let name = spec
+                        .indices()
+                        .ordinal(element.index)
+                        .and_then(|ordinal| spec.node_of(ordinal));
+                    !present.contains(name.unwrap_or_default())
+                };
+                !now.is_early(submitted, each.wait_ms) && elements.iter().all(is_away)
+            }
             TaskState::Dead => {
                 let fresh = |element: &Element| !self.placed.contains_key(element);
                 let asked_for = match actor {
@@ -154,6 +166,12 @@ impl Oracle {
         }
         self.note_failed(run_id, task, state, elements.len() as u64);
         None
+    }
+
+    /// The names of the nodes that take work.
+    pub(super) fn present_nodes(&self) -> std::collections::BTreeSet<String> {
+        let nodes = self.state.nodes_by_name().into_iter();
+        nodes.filter(|(_, node)| node.takes_work()).map(|(name, _)| name.to_owned()).collect()
     }
 
     /// Whether running attempts are stopped before their deadline.

@@ -59,7 +59,8 @@ impl World {
                 let command = self.draw_command(at);
                 self.request(ClientRequest::Jobs(command));
             }
-            22..35 => {} // Leaves room on the nodes for the runs of ticks.
+            22..28 => self.act_on_triggers(),
+            28..35 => {} // Leaves room on the nodes for the runs of ticks.
             _ => return false,
         }
         true

@@ -9,6 +9,7 @@ mod due;
 mod grid;
 mod ledger;
 mod locks;
+mod triggers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +24,7 @@ use due::Author;
 pub(super) use ledger::Ledger;
 use ledger::TickRun;
 pub(super) use locks::LockSizes;
+pub(super) use triggers::Taken;
 
 /// What has happened in all incarnations. Unlike the oracle, it never returns to an earlier state.
 #[derive(Debug, Default)]
@@ -51,6 +53,9 @@ impl World {
             return;
         }
         self.note_lock_sizes(batch, applied);
+        if let Err(what) = self.check_triggers(batch, applied) {
+            return self.broken(what);
+        }
         for event in &applied.events {
             if let Event::Tick(entry) | Event::PausedTick(entry) = event {
                 let TickRecord { schedule, tick, count, trigger, outcome, run, .. } = &**entry;
@@ -72,7 +77,7 @@ impl World {
         for event in &applied.events {
             let Event::RunCreated { run } = event else { continue };
             let source = self.oracle.runs.get(run).and_then(|run| run.spec.source.as_ref());
-            let tick_ms = source.map(|source| source.tick_ms);
+            let tick_ms = source.map(|source| source.tick_ms).filter(|ms| *ms > 0);
             if tick_ms != self.schedules.runs.get(run).map(|run| run.tick_ms) {
                 self.broken(format!("run {run} is for tick {tick_ms:?}, but not in the ledger"));
             }

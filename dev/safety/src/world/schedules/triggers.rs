@@ -1,0 +1,158 @@
+//! A job with a webhook and a watch, which runs on each node.
+//!
+//! Whoever leads, a delivery or a key that was taken has exactly one run, and each element runs on its own node.
+
+use std::collections::BTreeMap;
+
+use model::definition::{IncomingWebhook, ParamSpec, ParamType, Watch};
+use model::{EachNode, JobDefinition, JobSpec, RunId, TaskSpec};
+use proto::job::{TriggerEvent, Variable};
+use proto::record::change_triggers::Kind as Change;
+use proto::record::{self, Batch, command::Kind};
+use state_machine::triggers::hash;
+use state_machine::{Answer, Applied, Event};
+
+use crate::world::request::ClientRequest;
+use crate::world::task::{Behaviour, OnSigterm};
+use crate::world::{MS, World};
+
+const JOB: &str = "events";
+/// So few that most come again.
+const KEYS: u64 = 6;
+
+/// After this long a delivery may run again.
+const WEEK_MS: u64 = 7 * 86_400_000;
+
+/// The run of each delivery and key, and its time.
+pub(in crate::world) type Taken = BTreeMap<String, (RunId, u64)>;
+
+fn definition() -> JobDefinition {
+    let task = |name: &str| {
+        let command = Behaviour::simple((0, 500 * MS), OnSigterm::Dies).command();
+        TaskSpec { name: name.to_owned(), ..TaskSpec::new(command) }
+    };
+    let each_node = Some(Box::new(EachNode { wait_ms: 20_000, ..EachNode::default() }));
+    let tasks = vec![task("list"), TaskSpec { each_node, ..task("work") }];
+    let (name, namespace, owner) = (JOB.to_owned(), "default".to_owned(), "ann".to_owned());
+    let (task, param) = ("list".to_owned(), "key".to_owned());
+    let key = ParamSpec {
+        name: param.clone(),
+        kind: ParamType::String,
+        default: None,
+        choices: Vec::new(),
+        description: String::new(),
+    };
+    JobDefinition {
+        params: vec![key],
+        webhook: Some(Box::new(IncomingWebhook::default())),
+        watch: Some(Box::new(Watch { task, param, every_ms: 1_000, ..Watch::default() })),
+        ..JobDefinition::new(JobSpec { name, namespace, owner, tasks, ..JobSpec::default() })
+    }
+}
+
+impl World {
+    /// Applies the job, sends a delivery, or does for the watch what the leader's node does.
+    pub(super) fn act_on_triggers(&mut self) {
+        let id = definition().id();
+        let Some(triggers) = self.oracle.state.triggers().get(&id) else {
+            let job = record::JobToApply {
+                definition: proto::encode_definition(&definition()),
+                digest: vec![0; 16],
+                if_version: None,
+            };
+            let apply = record::ApplyJobs { jobs: vec![job], ..Default::default() };
+            return self.request(ClientRequest::Jobs(Kind::ApplyJobs(apply)));
+        };
+        let change = match (self.rng.chance(400), triggers.watch.run) {
+            (true, _) => {
+                let value = format!("delivery {}", self.rng.below(KEYS));
+                let (key, event) = (hash(value.as_bytes()).to_vec(), Some(TriggerEvent::default()));
+                Change::Delivery(record::Delivery {
+                    version: 1,
+                    key,
+                    event,
+                    params: vec![Variable { name: "key".to_owned(), value }],
+                })
+            }
+            (false, 0) => Change::StartLook(true),
+            (false, run) => {
+                let keys = (0..3).map(|_| format!("key {}", self.rng.below(KEYS))).collect();
+                Change::Look(record::Look {
+                    run,
+                    keys,
+                    is_last: self.rng.chance(700),
+                    ..Default::default()
+                })
+            }
+        };
+        let change = record::ChangeTriggers { job: JOB.to_owned(), kind: Some(change) };
+        self.request(ClientRequest::Jobs(Kind::ChangeTriggers(Box::new(change))));
+    }
+
+    /// Checks the runs that a batch has made and placed, and what it has answered to deliveries.
+    pub(super) fn check_triggers(
+        &mut self,
+        batch: &Batch,
+        applied: &Applied,
+    ) -> Result<(), String> {
+        let (now_ms, oracle) = (self.oracle.state.time_ms(), &mut self.oracle);
+        oracle.taken.retain(|key, (_, at_ms)| key.starts_with("key") || *at_ms + WEEK_MS >= now_ms);
+        for event in &applied.events {
+            match event {
+                Event::RunCreated { run } => {
+                    let Some(job) =
+                        oracle.runs.get(run).map(|of| &of.spec).filter(|job| job.name == JOB)
+                    else {
+                        continue;
+                    };
+                    let (_, key) = job.params().remove(0);
+                    self.schedules.ticks.triggered += 1;
+                    if let Some((first, _)) = oracle.taken.insert(key.clone(), (*run, now_ms)) {
+                        return Err(format!("`{key}` has the runs {first} and {run}"));
+                    }
+                }
+                Event::Assigned { node, run, task, items, .. } => {
+                    let Some(spec) = oracle.runs.get(run).map(|of| &of.spec.tasks[*task as usize])
+                    else {
+                        continue;
+                    };
+                    let mut owners = items
+                        .iter()
+                        .filter_map(|(index, _)| spec.node_of(spec.indices().ordinal(*index)?));
+                    if let Some(owner) = owners.find(|owner| {
+                        oracle.state.node_name(*node).is_some_and(|name| name != *owner)
+                    }) {
+                        return Err(format!(
+                            "the element of {owner} in run {run} is placed on {node}"
+                        ));
+                    }
+                }
+                _ => {}
+            }
+        }
+        let kinds = batch.commands.iter().filter_map(|command| command.kind.as_ref());
+        for (kind, answer) in kinds.zip(&applied.answers) {
+            let (Kind::ChangeTriggers(change), Answer::Delivered(event)) = (kind, answer) else {
+                continue;
+            };
+            let Some(Change::Delivery(delivery)) = &change.kind else { continue };
+            let key = &delivery.params[0].value;
+            if event.run != oracle.taken.get(key).map(|(run, _)| run.0) {
+                return Err(format!(
+                    "`{key}` has the run {:?}, and is answered {event:?}",
+                    oracle.taken.get(key)
+                ));
+            }
+        }
+        let Some(triggers) = oracle.state.triggers().get(&definition().id()) else { return Ok(()) };
+        let mut keys = (0..KEYS).map(|number| format!("key {number}"));
+        match keys.find(|key| {
+            triggers.keys.contains(&hash(key.as_bytes())) != oracle.taken.contains_key(key)
+        }) {
+            Some(key) => {
+                Err(format!("`{key}` is known without a run, or has one and is not known"))
+            }
+            None => Ok(()),
+        }
+    }
+}
