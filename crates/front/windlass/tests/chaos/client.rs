@@ -42,7 +42,7 @@ impl Answer {
 pub(crate) struct Call<'a> {
     method: &'a str,
     path: String,
-    key: Option<&'a str>,
+    header: Option<(&'a str, &'a str)>,
     accept: &'a str,
     /// With its media type.
     body: Option<(&'a str, String)>,
@@ -75,7 +75,12 @@ impl<'a> Call<'a> {
 
     /// Sets the idempotency key.
     pub(crate) fn key(self, key: &'a str) -> Call<'a> {
-        Call { key: Some(key), ..self }
+        self.header("idempotency-key", key)
+    }
+
+    /// Sets its one additional header.
+    pub(crate) fn header(self, name: &'a str, value: &'a str) -> Call<'a> {
+        Call { header: Some((name, value)), ..self }
     }
 
     /// Sends the request to the machine's node once; an error says why there is no response.
@@ -91,8 +96,8 @@ impl<'a> Call<'a> {
         let request = request.uri(format!("http://{}{}", machine.api(), self.path));
         let request = request.header("authorization", format!("Bearer {}", machine.token()));
         let request = request.header("accept", self.accept);
-        let request = match self.key {
-            Some(key) => request.header("idempotency-key", key),
+        let request = match self.header {
+            Some((name, value)) => request.header(name, value),
             None => request,
         };
         let mut answer = match &self.body {

@@ -123,7 +123,7 @@ impl<'a> Clients<'a> {
     }
 
     /// Calls one node after the other until one responds. A permanent error fails the test.
-    fn answer(&self, call: &Call<'_>, wanted: &[u16], rng: &mut Rng) -> Answer {
+    pub(crate) fn answer(&self, call: &Call<'_>, wanted: &[u16], rng: &mut Rng) -> Answer {
         let begun = Instant::now();
         loop {
             let machine = any(&self.controls, rng);

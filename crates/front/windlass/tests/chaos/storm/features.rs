@@ -1,6 +1,7 @@
-//! Schedules, graphs, locks and gangs under each kind of disruption, on either journal, with disks that drop what was
+//! Schedules, triggers, graphs, locks and gangs under each kind of disruption, on either journal, with disks that drop what was
 //! not synced. A disruption lasts until work has gone on in spite of it.
 
+use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -10,6 +11,7 @@ use testkit::{Rng, find_within, pause};
 
 use super::jobs::Kind;
 use super::ticks::{Schedules, now_ms};
+use super::triggers::Triggers;
 use super::{KeepOnFailure, cluster, minutes, witness};
 use crate::client::Call;
 use crate::clients::{Clients, StopOnDrop, any};
@@ -43,6 +45,7 @@ fn check(is_on_etcd: bool) {
         machine.with_own_disk()
     });
     let schedules = Schedules::apply(&machines[0], task_log.path());
+    let mut triggers = Triggers::apply(&machines[0], task_log.path());
     let mut disruptions = Disruptions::new(&network, &machines);
     disruptions.etcd = Some(etcd_host.addr);
     let (runs, is_over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
@@ -63,6 +66,7 @@ fn check(is_on_etcd: bool) {
                     *any(&[Kind::Graph, Kind::Locked, Kind::Gang], &mut luck),
                     &mut luck,
                 );
+                triggers.send(&clients, &mut luck);
                 pause(luck.ms(1_000, 3_000));
             }
         });
@@ -70,26 +74,32 @@ fn check(is_on_etcd: bool) {
         disruptions.hold_each(length, &mut rng, |controls, rng| {
             let (begun, begun_ms) = (Instant::now(), now_ms());
             let run = submit(&Clients::of(controls, task_log.path()), Kind::Plain, rng);
-            find_within(GOES_ON_WITHIN.saturating_sub(begun.elapsed()), || {
-                let seen = witness::read(task_log.path());
-                let has_ticked = seen.iter().any(|line| line.tick_ms > Some(begun_ms));
-                let has_run = seen.iter().any(|line| line.run == run);
-                (has_ticked && has_run)
-                    .then_some(())
-                    .ok_or(format!("a new tick has run: {has_ticked}; run {run}: {has_run}"))
-            });
-            let took = begun.elapsed();
-            println!("        work goes on after {took:.1?}");
-            // The submission has a longer limit of its own.
-            assert!(took <= GOES_ON_WITHIN, "work has stood still for too long");
+            until_work_goes_on(task_log.path(), run, (begun, begun_ms));
         });
     });
     println!("{}", disruptions.summary());
     let ledger = schedules.end(&machines[0]);
+    triggers.end(&machines[0]);
     Verdict::once_all_ended(&machines, task_log, &disruptions).assert_no_node_lost();
     let (seen, runs) = (witness::read(task_log.path()), runs.into_inner().unwrap());
-    println!("{}", ledger.check(&seen));
+    println!("{}; {}", ledger.check(&seen), triggers.check(&machines));
     check_runs(&runs, &seen, &machines);
+}
+
+/// Waits until this run and a tick have run since then.
+fn until_work_goes_on(ground: &Path, run: u64, (begun, begun_ms): (Instant, u64)) {
+    find_within(GOES_ON_WITHIN.saturating_sub(begun.elapsed()), || {
+        let seen = witness::read(ground);
+        let has_ticked = seen.iter().any(|line| line.tick_ms > Some(begun_ms));
+        let has_run = seen.iter().any(|line| line.run == run);
+        (has_ticked && has_run)
+            .then_some(())
+            .ok_or(format!("a new tick has run: {has_ticked}; run {run}: {has_run}"))
+    });
+    let took = begun.elapsed();
+    println!("        work goes on after {took:.1?}");
+    // The submission has a longer limit of its own.
+    assert!(took <= GOES_ON_WITHIN, "work has stood still for too long");
 }
 
 fn check_runs(runs: &[(u64, Kind)], seen: &[witness::Line], machines: &[Machine]) {

@@ -8,6 +8,7 @@
 mod features;
 mod jobs;
 mod ticks;
+mod triggers;
 mod witness;
 
 use std::time::{Duration, Instant};

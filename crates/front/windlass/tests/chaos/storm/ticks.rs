@@ -101,7 +101,7 @@ impl Ledger {
     }
 }
 
-fn succeed(machine: &Machine, words: &[&str]) -> String {
+pub(super) fn succeed(machine: &Machine, words: &[&str]) -> String {
     let done = machine.windlass(words).output().unwrap();
     assert!(done.status.success(), "{words:?}: {}", text(&done.stderr));
     text(&done.stdout)
