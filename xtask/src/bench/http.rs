@@ -5,8 +5,19 @@ use std::io::{Read, Write};
 use anyhow::{Result, ensure};
 
 /// Sends `request`, a method and a path, with a JSON body. Returns the body of a successful response.
-pub(super) fn call(mut stream: impl Read + Write, request: &str, body: &str) -> Result<String> {
-    let headers = format!("Content-Type: application/json\r\nContent-Length: {}", body.len());
+pub(super) fn call(stream: impl Read + Write, request: &str, body: &str) -> Result<String> {
+    call_with(stream, request, "", body)
+}
+
+/// The same with more headers, each with the end of its line.
+pub(super) fn call_with(
+    mut stream: impl Read + Write,
+    request: &str,
+    headers: &str,
+    body: &str,
+) -> Result<String> {
+    let headers =
+        format!("{headers}Content-Type: application/json\r\nContent-Length: {}", body.len());
     stream.write_all(format!("{request} HTTP/1.0\r\n{headers}\r\n\r\n{body}").as_bytes())?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;

@@ -15,6 +15,7 @@ mod dashboard;
 mod durable;
 mod ecs;
 mod etcd;
+mod events;
 mod failover;
 mod files;
 mod forwarding;
@@ -89,6 +90,7 @@ const SCALE: &[Work] = &[
     Work { name: "slurm", rows: slurm::rows },
     Work { name: "people", rows: people::rows },
     Work { name: "by-hand", rows: by_hand::rows },
+    Work { name: "events", rows: events::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
     Work { name: "ecs", rows: ecs::rows },
