@@ -22,7 +22,7 @@ const LEFT_OUT: [(&str, &str); 4] = [
 const USUAL: &str = "127.0.0.1:7400";
 
 /// Blocks of other languages with lines that look like commands, and why they are not run.
-const NOT_RUN: [(&str, &str); 11] = [
+const NOT_RUN: [(&str, &str); 12] = [
     (
         "docs/guides/lab.md",
         "it takes three machines and a terminal; `by_hand` and `tests/chaos/lab` give the same commands",
@@ -48,6 +48,10 @@ const NOT_RUN: [(&str, &str); 11] = [
     (
         "docs/guides/people.md",
         "it takes the package, users and a provider; `people` and the package tests give the same commands",
+    ),
+    (
+        "docs/guides/servers.md",
+        "it takes several machines; `tests/cluster` gives the same commands",
     ),
     ("docs/guides/etcd.md", "it takes an etcd; `tests/cluster` gives the same commands"),
     ("docs/guides/leader.md", "it takes three machines and a load balancer in front of them"),
