@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use history::{History, Lookup};
 use model::{
-    Cause, JobDefinition, JobId, Missing, Observer, Refused, RunId, ScheduleId, Sight, TaskSpec,
+    Cause, JobDefinition, JobId, Missing, Observer, Refused, ScheduleId, Sight, TaskSpec,
     TaskState, TickOutcome, TickRecord, Trigger,
 };
 use proto::api;
@@ -13,6 +13,7 @@ use state_machine::{Demand, FailedTick, JobVersion, RegisteredJob, Room};
 use timetable::{Timetable, Zones};
 
 use crate::facts;
+use crate::occasion::repair_of;
 use crate::runs::live_summary;
 use crate::view::View;
 
@@ -157,8 +158,8 @@ impl FoundJob {
                 last_ms: one.of.tick.at_ms,
                 count: 1,
                 trigger: one.of.trigger,
-                outcome: TickOutcome::Ran,
-                run: Some(one.run),
+                outcome: if one.run.is_some() { TickOutcome::Ran } else { TickOutcome::Refused },
+                run: one.run,
                 detail: String::new(),
                 decided_ms: 0,
             };
@@ -228,19 +229,15 @@ pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::
     let (run_state, run_waits_for): (String, _) =
         found.map(|(state, waits_for)| (state, waits_for.into())).unwrap_or_default();
     let repair = started.filter(|_| run_state != TaskState::Succeeded.name());
-    let repair =
-        repair.and_then(|run| repair_of(view, &record.schedule.job, record.tick.at_ms, run));
+    let repair = repair.and_then(|run| {
+        repair_of(view, (&record.schedule.job, &record.schedule.name), record.tick.at_ms, run)
+    });
     api::TickStatus {
         record: Some(record.into()),
         run_state,
         run_waits_for,
         repaired_by: repair.map_or(0, |run| run.0),
     }
-}
-
-/// The run that has succeeded for a tick after this one. The schedule may have had another name.
-pub(crate) fn repair_of(view: &View, job: &JobId, tick_ms: u64, run: RunId) -> Option<RunId> {
-    view.state.jobs().get(job)?.schedules.iter().find_map(|one| one.repair_of(tick_ms, run))
 }
 
 /// For each task of a job, the nodes on which an element fits, now or later, and what else is in its way.

@@ -28,6 +28,7 @@ mod own;
 mod page;
 pub mod pools;
 pub mod rerun;
+mod reruns;
 mod resolve;
 mod runs;
 mod select;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use calendar::Zone;
 use history::History;
+use model::instant::rfc3339_local;
 use model::{JobDefinition, JobId, RunId, TaskState};
 use proto::api::RunSummary;
 use proto::job::Variable;
 
-use crate::jobs::repair_of;
 use crate::resolve::job;
 use crate::view::View;
 
@@ -30,10 +30,21 @@ pub(crate) fn add_to<'a>(
         let Some(spec) = live.or_else(|| job(history, number).ok()) else { continue };
         let registered = || Some(view.state.jobs().get(&id)?.current().definition());
         let definition = definitions.entry(id.clone()).or_insert_with(registered).as_ref();
+        let source = spec.source.as_ref().filter(|source| source.tick_ms > 0);
+        if let Some(source) = source {
+            let schedule = definition.and_then(|definition| definition.schedule(&source.schedule));
+            let zone = schedule.and_then(|schedule| Zone::find(&schedule.zone));
+            (run.tick_ms, run.tick_offset_s) =
+                (source.tick_ms, zone.map_or(0, |zone| zone.offset_s(source.tick_ms)));
+        }
+        let day = source.map(|_| rfc3339_local(run.tick_ms, run.tick_offset_s)[..10].to_owned());
         let is_default = |(name, value): &(String, String)| {
             let mut params = definition.iter().flat_map(|definition| &definition.params);
-            params.any(|param| {
-                param.name.eq_ignore_ascii_case(name) && param.default.as_ref() == Some(value)
+            let default = params
+                .find(|param| param.name.eq_ignore_ascii_case(name))
+                .and_then(|param| param.default.as_ref());
+            default.is_some_and(|default| {
+                default == value || default == "today" && day.as_ref() == Some(value)
             })
         };
         let cut = |(name, value): (String, String)| Variable {
@@ -47,15 +58,22 @@ pub(crate) fn add_to<'a>(
             .take(PARAMS_MAX)
             .map(cut)
             .collect();
-        let Some(source) = spec.source.as_ref().filter(|source| source.tick_ms > 0) else {
-            continue;
-        };
-        let schedule = definition.and_then(|definition| definition.schedule(&source.schedule));
-        let zone = schedule.and_then(|schedule| Zone::find(&schedule.zone));
-        (run.tick_ms, run.tick_offset_s) =
-            (source.tick_ms, zone.map_or(0, |zone| zone.offset_s(source.tick_ms)));
+        let Some(source) = source else { continue };
         if run.state.parse().is_ok_and(TaskState::is_unsuccessful) {
-            run.repaired_by = repair_of(view, &id, source.tick_ms, number).map_or(0, |run| run.0);
+            run.repaired_by = repair_of(view, (&id, &source.schedule), source.tick_ms, number)
+                .map_or(0, |run| run.0);
         }
     }
+}
+
+/// The run that has succeeded for a tick after this one, which is of the schedule that had this name then.
+pub(crate) fn repair_of(
+    view: &View,
+    (job, name): (&JobId, &str),
+    tick_ms: u64,
+    run: RunId,
+) -> Option<RunId> {
+    let schedules = || view.state.jobs().get(job).into_iter().flat_map(|job| &job.schedules);
+    let own = schedules().find(|schedule| schedule.failed.iter().any(|one| one.run == Some(run)));
+    own.or_else(|| schedules().find(|schedule| *schedule.name == *name))?.repair_of(tick_ms, run)
 }

@@ -155,7 +155,9 @@ pub(crate) fn backfill(
         scheduler.schedule.backfill.extend(ticks);
     });
     let [from, to] = [first, last].map(|tick| instant::rfc3339_seconds(tick.at_ms));
-    let on = format!("{on} from {from} to {to}");
+    let params: String =
+        backfill.params.iter().map(|one| format!(", with another `{}`", one.name)).collect();
+    let on = format!("{on} from {from} to {to}{params}");
     context.record_change(Change::new(Action::Backfill, on, &because, backfill.from.as_ref()));
     Ok(Answer::Backfilled { dropped: 0 })
 }

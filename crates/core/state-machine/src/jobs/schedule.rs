@@ -75,8 +75,8 @@ pub struct PendingTick {
 pub struct FailedTick {
     /// The tick.
     pub of: PendingTick,
-    /// Its run.
-    pub run: RunId,
+    /// Its run; `None` if it is of a backfill, and was refused one.
+    pub run: Option<RunId>,
     /// The rerun or backfill that has succeeded since.
     pub repaired_by: Option<RunId>,
 }
@@ -141,7 +141,7 @@ impl Schedule {
         self.undelivered.shrink();
     }
 
-    pub(crate) fn note_failure(&mut self, of: PendingTick, run: RunId) {
+    pub(crate) fn note_failure(&mut self, of: PendingTick, run: Option<RunId>) {
         if self.failed.len() >= Schedule::FAILED_MAX {
             self.failed.pop_front();
         }

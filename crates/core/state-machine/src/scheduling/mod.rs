@@ -88,7 +88,12 @@ impl Scheduler<'_> {
                 self.schedule.active.push_back((run, pending));
                 self.record(pending, TickOutcome::Ran, Some(run), "")
             }
-            Err(why) => self.record(pending, TickOutcome::Refused, None, &why),
+            Err(why) => {
+                if pending.trigger == Trigger::Backfill && self.context.level >= level::REPAIRS {
+                    self.schedule.note_failure(pending, None);
+                }
+                self.record(pending, TickOutcome::Refused, None, &why)
+            }
         }
     }
 

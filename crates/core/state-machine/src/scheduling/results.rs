@@ -167,7 +167,7 @@ impl Scheduler<'_> {
         };
         let (tick_ms, alert) = (pending.tick.at_ms, dispatch::alert_of_end(run, last));
         if matches!(alert, Some((AlertKind::Failed, _))) && self.context.level >= level::REPAIRS {
-            self.schedule.note_failure(pending, run);
+            self.schedule.note_failure(pending, Some(run));
         }
         if matches!(alert, Some((AlertKind::Succeeded, _))) {
             self.schedule.note_repair(tick_ms, run);

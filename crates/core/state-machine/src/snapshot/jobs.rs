@@ -84,7 +84,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
     };
     let failed = |one: &FailedTick| SnapshotTick {
         repaired_by: one.repaired_by.map_or(0, |run| run.0),
-        ..tick(one.run, &one.of)
+        ..tick(one.run.unwrap_or(RunId(0)), &one.of)
     };
     let param = |(name, value)| proto::job::Variable { name, value };
     let deadline = |&(deadline_ms, tick_ms)| TickDeadline { deadline_ms, tick_ms };
@@ -157,7 +157,11 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
     let active = |tick: &SnapshotTick| pending(tick).map(|pending| (RunId(tick.run), pending));
     let failed = |tick: &SnapshotTick| {
         let repaired_by = (tick.repaired_by > 0).then_some(RunId(tick.repaired_by));
-        active(tick).map(|(run, of)| FailedTick { of, run, repaired_by })
+        active(tick).map(|(run, of)| FailedTick {
+            of,
+            run: (run.0 > 0).then_some(run),
+            repaired_by,
+        })
     };
     let record = |record: Option<proto::job::TickRecord>| {
         record.map(TickRecord::try_from).transpose().map_err(|error| error.to_string())

@@ -43,9 +43,9 @@ export function Ledger({ ticks, withSchedule, empty }) {
 }
 
 /** The days of a backfill that have failed and are not repaired, if there are any. */
-export const failedBackfills = ({ backfill_failed, backfill_failures: ticks }) =>
+export const failedBackfills = ({ id, backfill_failed, backfill_failures: ticks }) =>
   ticks &&
-  html`${ticks.map((tick, at) => html`${at > 0 && ", "}<a href=${link(["runs", tick.run])}>${local(tick.local)}</a>`)}${
+  html`${ticks.map((tick, at) => html`${at > 0 && ", "}<a href=${link(tick.run ? ["runs", tick.run] : ["schedules", id])}>${local(tick.local)}</a>`)}${
     backfill_failed > ticks.length && ` and ${backfill_failed - ticks.length} more`
   }`;
 

@@ -36,7 +36,7 @@ async function load(id, cursor) {
 }
 
 /** Days in the zone of the schedule. A day with ticks that did not run is a hole. */
-function Calendar({ ledger, upcoming, zone, chosen, isLatest }) {
+function Calendar({ ledger, upcoming, zone, chosen, isLatest, back }) {
   const days = new Map();
   const note = (tick, state) => {
     const counts = days.get(tick.local.slice(0, 10)) ?? {};
@@ -50,7 +50,7 @@ function Calendar({ ledger, upcoming, zone, chosen, isLatest }) {
   const gaps = ranges.map((range) => [dayOf(range.at), dayOf(range.last_at)]);
   const today = dayOf(Date.now());
   const last = new Date(isLatest ? today : (ledger.entries[0]?.local.slice(0, 10) ?? today));
-  const monday = last.getTime() - (((last.getUTCDay() + 6) % 7) + 7 * (WEEKS - 1)) * DAY_MS;
+  const monday = last.getTime() - (((last.getUTCDay() + 6) % 7) + 7 * (WEEKS * (back + 1) - 1)) * DAY_MS;
   const cell = (_, at) => {
     const date = new Date(monday + at * DAY_MS).toISOString().slice(0, 10);
     const counts = days.get(date);
@@ -67,6 +67,10 @@ function Calendar({ ledger, upcoming, zone, chosen, isLatest }) {
       ${["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"].map((name) => html`<small>${name}</small>`)}
       ${Array.from({ length: 7 * WEEKS }, cell)}
     </div>
+    <p class="pages">
+      <a href=${linkWith({ back: back + 1 })}>Earlier weeks</a>
+      ${back > 0 && html`<a href=${linkWith({ back: back > 1 && back - 1 })}>Later weeks</a>`}
+    </p>
     <p class="muted">Hatched days have ticks that did not run, or lie within a range of them.${earliest && " Earlier ticks are on the next page."}</p>`;
 }
 
@@ -137,7 +141,7 @@ function Body({ schedule, preview, ledger, query }) {
       <${Section} title=${schedule.paused ? "Next ticks, if it is resumed" : "Next ticks"}><${Preview} preview=${preview} /><//>
       <${Section} title="Calendar">
         <${Calendar} ledger=${ledger} upcoming=${schedule.paused ? [] : preview.ticks} zone=${preview.zone}
-          chosen=${query.day} isLatest=${!query.cursor} />
+          chosen=${query.day} isLatest=${!query.cursor} back=${Math.min(Number(query.back) || 0, 100)} />
       <//>
     </div>
     <${Section} title=${query.day ? `Ledger of ${query.day}` : "Ledger"}>

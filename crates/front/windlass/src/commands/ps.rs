@@ -168,7 +168,7 @@ pub(crate) fn command(run: &RunSummary) -> String {
     let named = [("running", &run.running_tasks), ("to approve", &run.awaiting_approval)];
     let named = named.iter().filter(|(_, names)| !names.is_empty());
     let named = named.map(|(what, names)| format!("{what}: {}", names.join(", ")));
-    let repair = (run.repaired_by > 0).then(|| format!("repaired by run {}", run.repaired_by));
+    let repair = (run.repaired_by > 0).then(|| format!("repaired by {}", run.repaired_by));
     let occasion = Some(crate::show::title::occasion(run)).filter(|text| !text.is_empty());
     let parts = Vec::from_iter(repair.into_iter().chain(occasion).chain(named));
     match run.tasks {

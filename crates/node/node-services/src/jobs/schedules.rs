@@ -13,7 +13,7 @@ use proto::record::{self, DueTick, command::Kind};
 use query::HistoryReader;
 use query::jobs::{FoundJob, tick_status};
 use query::ledger::ledger_page;
-use state_machine::{Answer, Schedule};
+use state_machine::{Answer, FailedTick, Schedule};
 use system::{now_ms, now_s};
 use timetable::Zones;
 
@@ -235,6 +235,47 @@ impl Schedules<'_> {
             .into_iter()
             .map(|(at_ms, offset_s)| tick(at_ms, offset_s, Trigger::Backfill))
             .collect())
+    }
+
+    /// Refuses to repeat a failed backfill without a parameter that it was given: that would repair nothing.
+    pub async fn require_earlier_params(
+        &self,
+        found: &FoundJob,
+        name: Option<&str>,
+        ticks: &[DueTick],
+        given: &[Variable],
+    ) -> Result<(), Refused> {
+        let (view, schedule) =
+            (self.state.view().await?, &found.job.schedules[found.position(name)?]);
+        let lacking = |history: &History, failed: &FailedTick| {
+            let job = query::resolve(&view, history, &failed.run?.to_string()).ok()?.spec;
+            let source = job.source.as_ref()?;
+            let definition = found.job.version(source.version)?.definition();
+            let usual = definition
+                .instantiate_tick(definition.schedule(&source.schedule)?, failed.of.tick)
+                .ok()?;
+            let usual = definition.params_in(&usual);
+            let mut params = definition.params_in(&job).into_iter();
+            Some((
+                failed.run?,
+                params.find(|one| {
+                    !usual.contains(one) && given.iter().all(|own| own.name != one.0)
+                })?,
+            ))
+        };
+        let wanted = BTreeSet::from_iter(ticks.iter().map(|tick| tick.at_ms));
+        let is_wanted = |one: &&FailedTick| {
+            one.of.trigger == Trigger::Backfill && wanted.contains(&one.of.tick.at_ms)
+        };
+        let first = |history: &History| {
+            schedule.unrepaired().filter(is_wanted).find_map(|one| lacking(history, one))
+        };
+        match self.history.read(first).await {
+            Some((run, (name, value))) => Err(Refused::Invalid(format!(
+                "run {run} has failed with `{name}={value:.100}`, which the schedule does not set\nhint: give that parameter again, with this value or another"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Queues these ticks. Without any it drops those that are queued, and returns their number.

@@ -11,11 +11,12 @@ mod queue;
 mod search;
 mod timeline;
 
+pub use crate::reruns::reruns;
 pub use attention::{Approval, FailingJob};
 pub use day::{Day, HOUR_MS, day};
 pub use grid::{Column, Grid, grid, latest};
 pub use map::{Map, Measure, map};
-pub use origins::{Origin, origin, reruns};
+pub use origins::{Origin, origin};
 pub use queue::{Queue, Request, Waiting, WaitingTask, queue};
 pub use search::{Found, search};
 pub use timeline::{Span, timeline};

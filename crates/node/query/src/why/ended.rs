@@ -107,9 +107,11 @@ pub(super) fn repair(context: &Context<'_>) -> Option<RunId> {
     let (job, source) =
         (JobId::new(&resolved.spec.namespace, &resolved.spec.name), resolved.spec.source.as_ref());
     source
-        .and_then(|source| crate::jobs::repair_of(view, &job, source.tick_ms, resolved.run))
+        .and_then(|source| {
+            crate::occasion::repair_of(view, (&job, &source.schedule), source.tick_ms, resolved.run)
+        })
         .or_else(|| {
-            let mut reruns = crate::summary::reruns(view, history, resolved.run).into_iter();
+            let mut reruns = crate::reruns::reruns(view, history, resolved.run).into_iter();
             reruns
                 .find(|rerun| rerun.state == TaskState::Succeeded.name())
                 .map(|rerun| RunId(rerun.run))

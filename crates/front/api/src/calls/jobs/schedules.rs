@@ -132,6 +132,7 @@ impl Service {
             ticks.extend(schedules.failed_ticks(&found, name, from_ms..=to_ms)?);
             ticks.sort_by_key(|tick| tick.at_ms);
             ticks.dedup_by_key(|tick| tick.at_ms);
+            schedules.require_earlier_params(&found, name, &ticks, &params).await?;
         }
         check_params(&found, name, &params)?;
         let (ticks_ms, offsets_s) = ticks.iter().map(|tick| (tick.at_ms, tick.offset_s)).unzip();

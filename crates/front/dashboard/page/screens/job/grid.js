@@ -143,7 +143,7 @@ export function Grid({ grid }) {
       ${
         cell
           ? `Run ${run.run} ${occasion(run) || `of ${time(run.submitted_at)}`}: ${cell.state ? `${grid.tasks[cell.task]} ${words(cell.state)}` : "it has no such task"}`
-          : `Since ${time(runs[0].run.submitted_at)}, the latest on the right. A cell leads to its log, and a bar to its run.`
+          : `Since ${time(runs[0].run.submitted_at)}, the latest on the right. A cell leads to its log, and a bar to its run.${runs.some(({ run }) => run.repaired_by) ? " Turquoise has failed, and is repaired." : ""}`
       }
     </p>`;
 }

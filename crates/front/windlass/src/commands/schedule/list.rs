@@ -59,7 +59,8 @@ pub(super) async fn fetch(client: &Client, schedule: &str) -> Result<Vec<Schedul
 }
 
 fn failed_backfill(status: &ScheduleStatus) -> Option<String> {
-    let first = status.backfill_failures.first()?.record.as_ref()?;
+    let first =
+        status.backfill_failures.first().filter(|_| status.backfill == 0)?.record.as_ref()?;
     let more = match status.backfill_failed - 1 {
         0 => String::new(),
         more => format!(" and {more} more"),

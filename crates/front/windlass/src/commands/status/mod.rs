@@ -154,7 +154,7 @@ fn facts(
         ("submitted", format!("{}{by}", time::human_utc_ms(run.submitted_ms))),
     ];
     if run.repaired_by > 0 {
-        facts.push(("repaired by", run.repaired_by.to_string()));
+        facts.push(("repaired", format!("by run {}", run.repaired_by)));
     }
     if answer.rerun_of > 0 {
         facts.push(("rerun of", answer.rerun_of.to_string()));

@@ -39,7 +39,7 @@ pub(crate) fn backfilled() -> Node {
 fn failed_days_of_a_backfill_show_until_they_are_repaired() {
     let node = backfilled();
     let overview = || Call::get(&node, "/v1/overview").answer().with(200)["backfills"].take();
-    assert!(done(line(&node, "ps --all")).contains("for 2026-03-02 23:30 day=2026-03-02\n"));
+    assert!(done(line(&node, "ps --all")).contains("for 2026-03-02 23:30\n"));
     assert!(
         done(line(&node, "schedule ls"))
             .contains("the backfill of 2026-03-02 23:30 and 1 more has failed")
@@ -97,4 +97,42 @@ fn the_output_of_all_runs_is_searched_only_if_asked_for() {
     refused(line(&node, "logs 1 --grep ("), "is no regular expression");
     refused(line(&node, "logs 1 --all-runs"), "needs the name of a job");
     refused(line(&node, "logs weekly --all-runs"), "weekly");
+}
+
+#[test]
+fn a_repair_is_of_one_schedule_and_needs_the_parameters_of_the_failure() {
+    let node = Home::new().up();
+    let schedules = "[{name: eu, cron: '0 6 1 1 *'}, {name: us, cron: '0 6 1 1 *'}]";
+    apply(
+        &node,
+        &format!(
+            "name: two\nschedule: {schedules}\nparams: {{code: '0'}}\ntasks: [{{script: 'exit $PARAM_CODE'}}]"
+        ),
+    );
+    for (run, name) in [(1, "eu"), (2, "us")] {
+        done(line(
+            &node,
+            &format!(
+                "schedule backfill two:{name} --from 2026-01-01 --to 2026-01-01 --param code=1"
+            ),
+        ));
+        line(&node, &format!("wait {run}"));
+    }
+    refused(line(&node, "schedule backfill two:eu --failed"), "run 1 has failed with `code=1`");
+    done(line(&node, "schedule backfill two:eu --failed --param code=0"));
+    done(line(&node, "wait 3"));
+    let repair =
+        |run: u64| line(&node, &format!("status {run} --json")).json()["run"]["repaired_by"].take();
+    assert_eq!(json!([repair(1), repair(2)]), json!([3, null]));
+}
+
+#[test]
+fn days_that_a_quota_has_refused_count_as_failed() {
+    let node = Home::new().up();
+    apply(&node, &daily(&node));
+    done(line(&node, "quota set --default --runs 1"));
+    done(line(&node, "run -d -- sleep 600"));
+    done(line(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-02"));
+    assert!(done(line(&node, "schedule ls")).contains("2 failed in a backfill"));
+    assert_eq!(done(line(&node, "schedule backfill daily --failed --dry-run")).lines().count(), 2);
 }
