@@ -4,7 +4,9 @@ use client::retry::Retry;
 use client::{Client, Target};
 use model::{RunSelector, level};
 use proto::api::logs_request::Streams;
-use proto::api::{GetGraphRequest, GetRunRequest, ListRunsRequest, LogsRequest, RunFilter};
+use proto::api::{
+    GetGraphRequest, GetRunRequest, ListRunsRequest, LogsRequest, RunFilter, RunSummary,
+};
 use tonic::{Code, Status};
 
 use crate::commands::filter;
@@ -140,19 +142,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         && selector.indices.is_none()
         && selector.attempt.is_none();
     if let Some(name) = name.filter(|_| args.all_runs) {
-        let mut runs = runs_of(&mut client, name, request.since_ms, RUNS_MAX + 1, &what).await?;
-        if runs.len() > RUNS_MAX {
-            runs.pop();
-            out::note("only the latest 1,000 runs are read");
-        } else if runs.is_empty() {
-            client.resolve_id(name).await?;
-        }
-        for run in runs.into_iter().rev() {
+        for (run, id) in all_ids(&mut client, name, &request, &what).await? {
             output.continue_with_child(run);
-            let request = LogsRequest {
-                id: request.id.replacen(name, &run.to_string(), 1),
-                ..request.clone()
-            };
+            let request = LogsRequest { id, ..request.clone() };
             show_family(&mut client, request, &mut output, has_children, &what).await?;
         }
         return Ok(0);
@@ -171,16 +163,17 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     show_family(&mut client, request, &mut output, has_children, &what).await.map(|()| 0)
 }
 
-/// At most `most` runs of a job that had not ended before this time, latest first.
+/// At most `most` runs of a job that had not ended before this time, latest first. The job is that of the latest
+/// run with this name, as for any id.
 async fn runs_of(
     client: &mut Client,
     name: &str,
     since_ms: u64,
     most: usize,
     what: &str,
-) -> Result<Vec<u64>, Failure> {
+) -> Result<Vec<RunSummary>, Failure> {
     let filter = Some(RunFilter { name: name.to_owned(), since_ms, ..RunFilter::default() });
-    let (mut runs, mut before) = (Vec::new(), 0);
+    let (mut runs, mut before) = (Vec::<RunSummary>::new(), 0);
     loop {
         let request = ListRunsRequest {
             all: true,
@@ -190,12 +183,51 @@ async fn runs_of(
         };
         let page = client.rpc.list_runs(request).await;
         let page = page.map_err(|status| client.failure(what, &status))?.into_inner();
-        runs.extend(page.runs.iter().filter(|run| !run.details_hidden).map(|run| run.run));
+        let namespace = runs.first().or(page.runs.first()).map(|run| run.namespace.clone());
+        runs.extend(page.runs.into_iter().filter(|run| Some(&run.namespace) == namespace.as_ref()));
         before = page.next_before;
         if before == 0 || runs.len() >= most {
             return Ok(runs);
         }
     }
+}
+
+/// The ids for `--all-runs`, oldest first, each with its run. It says which runs it leaves out.
+async fn all_ids(
+    client: &mut Client,
+    name: &str,
+    request: &LogsRequest,
+    what: &str,
+) -> Result<Vec<(u64, String)>, Failure> {
+    let mut runs = runs_of(client, name, request.since_ms, RUNS_MAX + 1, what).await?;
+    if runs.len() > RUNS_MAX {
+        runs.pop();
+        out::note("only the latest 1,000 runs are read");
+    } else if runs.is_empty() {
+        client.resolve_id(name).await?;
+    }
+    let (mut ids, mut hidden, mut lacking) = (Vec::new(), 0, 0);
+    for run in runs.iter().rev() {
+        let id = request.id.replacen(name, &run.run.to_string(), 1);
+        let part = GetRunRequest { id: id.clone(), limit: 1, ..Default::default() };
+        if run.details_hidden {
+            hidden += 1;
+        } else if request.id != name
+            && client.rpc.get_run(part).await.is_err_and(|status| status.code() == Code::NotFound)
+        {
+            lacking += 1;
+        } else {
+            ids.push((run.run, id));
+        }
+    }
+    for (count, why) in
+        [(hidden, "only their owners see their output"), (lacking, "they have no such part")]
+    {
+        if count > 0 {
+            out::note(format!("{count} of {} runs are left out: {why}", runs.len()));
+        }
+    }
+    Ok(ids)
 }
 
 /// Shows the output of a run, and then that of the runs below it.

@@ -94,6 +94,9 @@ fn the_output_of_all_runs_is_searched_only_if_asked_for() {
     );
     let found = done(line(&node, "logs daily --all-runs --since 7d --grep -0[13].eu$"));
     assert_eq!(found, "[1/main] 2026-03-01 eu\n[3/main] 2026-03-03 eu\n");
+    assert!(
+        line(&node, "logs daily/gone --all-runs").to_string().contains("4 of 4 runs are left out")
+    );
     refused(line(&node, "logs 1 --grep ("), "is no regular expression");
     refused(line(&node, "logs 1 --all-runs"), "needs the name of a job");
     refused(line(&node, "logs weekly --all-runs"), "weekly");
