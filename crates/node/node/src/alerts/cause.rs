@@ -63,6 +63,12 @@ fn details(run: &RunDetail, failed: Option<&ElementStatus>, has_no_name: bool) -
             .sum();
         details.push(format!("{failures} of {all} elements failed"));
     }
+    if let Some(source) = run.spec.source.as_ref().filter(|source| source.tick_ms > 0) {
+        details.push(format!(
+            "tick: {}",
+            model::instant::rfc3339_local(source.tick_ms, run.summary.tick_offset_s)
+        ));
+    }
     let params =
         Vec::from_iter(run.spec.params().iter().map(|(name, value)| format!("{name}={value}")));
     if !params.is_empty() {
