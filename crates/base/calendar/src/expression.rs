@@ -144,11 +144,20 @@ fn named(text: &str) -> Result<&'static str, SyntaxError> {
     let found = NAMES.iter().find(|(name, _)| *name == text.trim_ascii());
     found.map(|(_, fields)| *fields).ok_or_else(|| {
         let names = NAMES.map(|(name, _)| format!("`{name}`")).join(", ");
-        whole(
-            text,
-            format!("`{}` is not a known name", text.trim_ascii()),
-            format!("write five fields, or one of {names}"),
-        )
+        let advice = match text.split_whitespace().next() {
+            Some("@every") => {
+                "an interval is no expression: write `schedule: {every: 15m}`, or `--every 15m`"
+                    .to_owned()
+            }
+            Some("@once" | "@at") => {
+                "a single time is written `schedule: {at: 2027-01-01 06:00}`".to_owned()
+            }
+            Some("@manually") => {
+                "leave the schedule out, and start the job with `windlass run NAME`".to_owned()
+            }
+            _ => format!("write five fields, or one of {names}"),
+        };
+        whole(text, format!("`{}` is not a known name", text.trim_ascii()), advice)
     })
 }
 

@@ -120,7 +120,7 @@ pub fn could_mean(word: &str, known: &str) -> bool {
         short.len() >= 3 && long.starts_with(short) || short.len() >= 5 && long.ends_with(short);
     is_part
         || strsim::damerau_levenshtein(word, known)
-            <= (long.len() / 4).min(3).max(usize::from(short.len() > 1))
+            <= ((long.len() + 1) / 4).min(3).max(usize::from(short.len() > 1))
 }
 
 #[cfg(test)]

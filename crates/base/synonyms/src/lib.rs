@@ -12,15 +12,13 @@ use table::TABLE;
 
 /// Where a word was typed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Place<'a> {
     /// As a key in a job file.
     Field,
     /// As a flag of `windlass run`.
     Flag,
-    /// As a flag of `windlass results`.
-    ResultsFlag,
-    /// As a flag of a command that lists runs.
-    ListFlag,
+    /// As a flag of the command whose last word this is.
+    FlagOf(&'a str),
     /// After `windlass`.
     Command,
     /// After a command that has commands of its own. The hint is the names that it may have for this.
@@ -30,13 +28,13 @@ pub enum Place {
 }
 
 /// What to write in this place instead of a word. Case, `-` and `_` do not matter.
-pub fn hint(place: Place, word: &str) -> Option<&'static str> {
+pub fn hint(place: Place<'_>, word: &str) -> Option<&'static str> {
     let mut rows = TABLE.iter().filter(|(words, _)| words.split(' ').any(|one| is_same(one, word)));
     rows.find_map(|(_, hints)| hints.iter().find(|(at, _)| *at == place).map(|(_, hint)| *hint))
 }
 
 /// All hints for a place.
-pub fn hints(place: Place) -> impl Iterator<Item = &'static str> {
+pub fn hints(place: Place<'static>) -> impl Iterator<Item = &'static str> {
     let all = TABLE.iter().flat_map(|(_, hints)| *hints);
     all.filter(move |(at, _)| *at == place).map(|(_, hint)| *hint)
 }

@@ -1,14 +1,14 @@
 //! The words of other programs, each row with a hint for the places where they are typed.
 
-use crate::Place::{self, Command, Field, Flag, ListFlag, Placeholder, ResultsFlag, Subcommand};
+use crate::Place::{self, Command, Field, Flag, FlagOf, Placeholder, Subcommand};
 
 /// Words with the same meaning, separated by spaces, and their hints.
-type Row = (&'static str, &'static [(Place, &'static str)]);
+type Row = (&'static str, &'static [(Place<'static>, &'static str)]);
 
 #[rustfmt::skip]
 pub(crate) const TABLE: &[Row] = &[
     // What a task runs.
-    ("run bash bash_command sh exec source wrap", &[
+    ("run bash bash_command sh exec wrap", &[
         (Field, "a task has a `script: make test`, or a `command: [make, test]`"),
         (Flag, "the command follows `--`: `windlass run -- sh -c 'make test'`"),
     ]),
@@ -20,7 +20,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Field, "a job has a list of tasks, which wait for each other with `needs`: `tasks: [{name: build, script: make}]`")]),
     ("uses action operator python_callable template",
         &[(Field, "there are no actions or operators; a task has a `script: ./build`, and may have a `container: {image: alpine}`")]),
-    ("id task_id dag_id job_name title", &[
+    ("run_name id task_id dag_id job_name title", &[
         (Field, "jobs and tasks have a `name: build`"),
         (Flag, "`--name NAME` names the run"),
     ]),
@@ -58,7 +58,7 @@ pub(crate) const TABLE: &[Row] = &[
         (Field, "a job has `run_as: backup`"),
         (Flag, "`--run-as USER` sets the user"),
     ]),
-    ("parameters inputs conf with workflow_dispatch", &[
+    ("options parameters inputs conf with workflow_dispatch", &[
         (Field, "a job has `params: {day: today}`, which `windlass run NAME --param day=…` sets"),
         (Flag, "`--param NAME=VALUE` sets a parameter"),
     ]),
@@ -71,7 +71,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Field, "a task has a condition such as `if: \"${tasks.fetch.result} > 0\"`, and for how its parents have ended a `rule: any_failed`")]),
     ("trigger_rule",
         &[(Field, "a task has a `rule: all_done`")]),
-    ("continue_on_error continue_on ignore_errors ignore_failure", &[
+    ("continue_on_error keepgoing continue_on ignore_errors ignore_failure", &[
         (Field, "a task has `allow_failure: true`"),
         (Flag, "`--success-codes 1,3` counts other exit codes as success"),
     ]),
@@ -116,7 +116,7 @@ pub(crate) const TABLE: &[Row] = &[
         (Flag, "`--max-failed 0` ends an array at its first failure"),
     ]),
     // Resources and nodes.
-    ("runs_on node_selector partition queue affinity tolerations", &[
+    ("nodefilters runs_on node_selector partition queue affinity tolerations", &[
         (Field, "a task chooses nodes by their labels: `nodes: {constraints: [gpu=a100]}`"),
         (Flag, "`--constraint KEY=VALUE` chooses nodes by their labels"),
     ]),
@@ -175,8 +175,8 @@ pub(crate) const TABLE: &[Row] = &[
     ("begin start_time delay",
         &[(Flag, "`--not-before TIME` lets it wait until then")]),
     ("catchup persistent starting_deadline_seconds",
-        &[(Field, "a schedule has `catch_up`: `schedule: {cron: \"0 6 * * *\", catch_up: all}`")]),
-    ("concurrency concurrency_policy max_active_runs prohibit_overlap",
+        &[(Field, "a schedule has `catch_up`: `schedule: {cron: \"0 6 * * *\", catch_up: all}`, or `skip`")]),
+    ("multiple_executions concurrency concurrency_policy max_active_runs prohibit_overlap",
         &[(Field, "a schedule has `overlap`: `schedule: {cron: \"0 6 * * *\", overlap: skip}`; other runs can share `locks: [db]`")]),
     ("sla",
         &[(Field, "a job with a schedule has a `deadline: 2h`")]),
@@ -184,13 +184,13 @@ pub(crate) const TABLE: &[Row] = &[
         (Field, "a schedule has a first and a last day: `schedule: {cron: \"0 6 * * *\", from: 2027-01-01, until: 2027-06-30}`"),
         (Flag, "`--from DAY` and `--until DAY` limit a schedule"),
     ]),
-    ("on_failure on_failure_callback on_error on_fail notify notifications alert alerts webhook slack", &[
+    ("on_failure on_failure_callback on_error on_fail notify notification notifications alert alerts webhook slack", &[
         (Field, "a job has `on: {failed: {webhook: \"https://example.org/hook\"}}`, or `slack`, `mail` or `receiver` in place of `webhook`"),
         (Flag, "`--on-failure RECEIVER` tells a mail address, a URL or `slack:URL`"),
     ]),
-    ("on_success on_success_callback then next downstream",
+    ("on_success on_success_callback then next downstream parent_job dependent_jobs",
         &[(Field, "a job tells somebody or starts another one with `on: {succeeded: {job: report}}`")]),
-    ("mail email mailto mail_to mail_user mail_type email_on_failure", &[
+    ("owner_email mail email mailto mail_to mail_user mail_type email_on_failure", &[
         (Field, "a job has `on: {failed: {mail: ann@example.org}}`"),
         (Flag, "`--on-failure ann@example.org` sends a mail"),
     ]),
@@ -223,18 +223,40 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Field, "a tick does not wait for the success of the last; `schedule: {cron: \"0 6 * * *\", pause_after_failures: 1}` stops at a failure")]),
     ("dataset datasets assets outlets inlets",
         &[(Field, "Windlass tracks no data; a job starts the next with `on: {succeeded: {job: report}}`")]),
-    // Lists of runs.
+    ("disabled paused enabled schedule_enabled is_paused_upon_creation",
+        &[(Field, "a job file cannot say that; `windlass schedule pause NAME` pauses a schedule")]),
+    ("executor executor_config",
+        &[(Field, "a task has a `script: ./build`, and may have a `container: {image: alpine}`")]),
+    ("max_consecutive_failed_dag_runs",
+        &[(Field, "a schedule can pause itself: `schedule: {cron: \"0 6 * * *\", pause_after_failures: 3}`")]),
+    // Flags of other commands.
+    ("dry_run check",
+        &[(FlagOf("apply"), "`windlass plan FILE` shows what would change")]),
+    ("f file filename R recursive",
+        &[(FlagOf("apply"), "files and directories need no flag: `windlass apply FILE`; name each directory")]),
+    ("i ignore_case",
+        &[(FlagOf("logs"), "`(?i)` at the start of the expression ignores case")]),
+    ("try try_number",
+        &[(FlagOf("logs"), "`--attempt N` selects one attempt")]),
+    ("s e start end start_date end_date since until",
+        &[(FlagOf("backfill"), "`--from DAY` and `--to DAY` give the range")]),
+    ("conf params",
+        &[(FlagOf("backfill"), "`--param NAME=VALUE` replaces a parameter")]),
+    ("rerun_failed_tasks reprocess_behavior",
+        &[(FlagOf("backfill"), "`--failed` takes only the ticks that have failed")]),
+    ("max_active_runs",
+        &[(FlagOf("backfill"), "`--parallel N` runs N ticks at once")]),
     ("job dag job_name",
-        &[(ListFlag, "`--name NAME` selects the runs of a job")]),
+        &[(FlagOf("ps"), "`--name NAME` selects the runs of a job")]),
     // Results.
     ("desc descending max",
-        &[(ResultsFlag, "`--sort COLUMN --reverse` puts the largest first")]),
+        &[(FlagOf("results"), "`--sort COLUMN --reverse` puts the largest first")]),
     ("sort_by order_by by asc",
-        &[(ResultsFlag, "`--sort COLUMN` puts the smallest first")]),
+        &[(FlagOf("results"), "`--sort COLUMN` puts the smallest first")]),
     ("format output o export",
-        &[(ResultsFlag, "`--csv` and `--json` print other formats")]),
+        &[(FlagOf("results"), "`--csv` and `--json` print other formats")]),
     ("top head best",
-        &[(ResultsFlag, "`-n 5` shows only the first rows")]),
+        &[(FlagOf("results"), "`-n 5` shows only the first rows")]),
     // Commands.
     ("submit sbatch qsub enqueue",
         &[(Command, "`windlass run -d -- COMMAND` submits a command and does not wait for it; `windlass slurm link DIR` makes `sbatch` itself work")]),
@@ -246,6 +268,8 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Flag, "`run` follows by default, unless you use `--detach`; `windlass logs -f ID` follows later")]),
     ("dry_run",
         &[(Flag, "`windlass plan FILE` checks a job file, and `windlass schedule preview EXPR` a schedule")]),
+    ("reject deny",
+        &[(Command, "`windlass cancel ID` refuses an approval, with the id of its task")]),
     ("dispatch",
         &[(Command, "`windlass run NAME` starts a registered job")]),
     ("kill scancel qdel terminate abort",

@@ -95,6 +95,9 @@ impl<'a, 'b> Converter<'a, 'b> {
                 format!("must be {expected}, not a list"),
                 match self.path.rsplit('.').next() {
                     Some("env") => Some("write a map such as `{NAME: value}`"),
+                    Some("approval") => {
+                        Some("name who approves with `approval: {by: [\"user:ann\"]}`")
+                    }
                     Some("mail") => Some(
                         "list the receivers instead: `failed: [ann@example.org, bob@example.org]`",
                     ),

@@ -32,6 +32,13 @@ pub(crate) fn advice(key: &str, object: Alternative) -> Advice {
     }
     let synonym =
         synonyms::hint(Place::Field, key).filter(|_| WITH_SYNONYMS.contains(&object.name));
+    // In `on`, a word such as `start` or `retry` names an event, and no setting.
+    let synonym = synonym.filter(|hint| {
+        object.name != "Alerts"
+            || hint.contains("`on:")
+            || hint.contains("`webhook:")
+            || hint.contains("`schedule: \"")
+    });
     if let Some(hint) = synonym {
         let meant = known.into_iter().filter(|one| hint.contains(&format!("`{one}:"))).collect();
         return Advice { hint: Some(hint.to_owned()), meant };
@@ -54,6 +61,7 @@ fn other_place(key: &str, object: &str) -> Option<&'static str> {
             ("Process", "`process`"),
             ("Job", "the top of the job"),
         ],
+        "Alerts" => &[("Schedule", "`schedule`")],
         _ => &[],
     };
     let has_key = |name: &str| schema::root()["$defs"][name]["properties"].get(key).is_some();

@@ -30,11 +30,14 @@ pub(crate) fn by_meaning(
     let is_flag = unknown.starts_with('-');
     let hint = match (is_flag, path.as_slice()) {
         (true, ["run"]) => synonyms::hint(Place::Flag, unknown).map(str::to_owned),
-        (true, ["results"]) => synonyms::hint(Place::ResultsFlag, unknown).map(str::to_owned),
-        (true, ["ps" | "history" | "purge"]) => {
-            synonyms::hint(Place::ListFlag, unknown).map(str::to_owned)
+        (true, path) => {
+            let command = path
+                .last()
+                .map(|last| if ["history", "purge"].contains(last) { "ps" } else { last });
+            command
+                .and_then(|command| synonyms::hint(Place::FlagOf(command), unknown))
+                .map(str::to_owned)
         }
-        (true, _) => None,
         (false, []) => synonyms::hint(Place::Command, unknown).map(str::to_owned),
         (false, _) => synonyms::hint(Place::Subcommand, unknown).and_then(|names| {
             let meant = names.split(' ').find(|name| command.find_subcommand(name).is_some())?;
@@ -89,6 +92,8 @@ mod tests {
             ("run -f -- x", "follows by default"),
             ("job delete x", "windlass job rm"),
             ("secret create x", "windlass secret set"),
+            ("apply --dry-run x", "windlass plan"),
+            ("schedule backfill x --conf y", "--param"),
             ("ps --job x", "--name"),
             ("logs 1 --job x", "windlass logs --help"),
             ("node list", "windlass node ls"),

@@ -87,6 +87,10 @@ pub fn evaluate(
     let truth = parser.or(0)?;
     match parser.tokens.first() {
         None => Ok(truth),
+        Some(Token::Operator("(")) => Err(
+            "has no functions; `rule: all_done` or `rule: any_failed` runs a task after a failure"
+                .to_owned(),
+        ),
         Some(Token::Operator(operator)) => Err(format!("`{operator}` is not expected here")),
         Some(_) => Err("lacks an operator such as `==` or `&&` between two values".to_owned()),
     }

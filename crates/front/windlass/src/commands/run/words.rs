@@ -69,7 +69,9 @@ pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Fa
     };
     let after = flags(run, rest)
         .filter(|(_, end)| *end >= rest.len() && JobId::parse_with_version(name).is_ok());
-    let Some((after, _)) = after else { return Some(no_job(before, command)) };
+    let Some((after, _)) = after else {
+        return Some(misspelled_param(name, rest).unwrap_or_else(|| no_job(before, command)));
+    };
     given.extend(after);
     let other = given.iter().find(|arg| !applies(arg, &OF_JOB))?.get_long()?;
     if other == "only" {
@@ -79,6 +81,18 @@ pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Fa
     let message =
         format!("`{name}` would be a registered job, and `--{other}` only applies to commands");
     Some(Failure { message, ..no_job(before, command) })
+}
+
+/// The error for `run JOB --parm …`, where the job may well be registered.
+fn misspelled_param(name: &str, rest: &[&str]) -> Option<Failure> {
+    let mut flags = rest.iter().filter_map(|word| word.strip_prefix("--")?.split('=').next());
+    let flag = flags.find(|flag| {
+        *flag != "param" && (*flag == "conf" || document::could_mean(flag, "param"))
+    })?;
+    let hint = format!(
+        "`--param NAME=VALUE` sets a parameter; if `{name}` is a command, put `--` before it"
+    );
+    Some(Failure::usage(format!("`run {name}` has no flag `--{flag}`")).hint(hint))
 }
 
 /// The error for a command without `--` or a file without `--file`, with the corrected command line.
