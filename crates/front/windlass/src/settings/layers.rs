@@ -191,8 +191,13 @@ pub(super) fn with_required(
         let long = name.strip_prefix("--")?.split([' ', '=']).next()?;
         let arg = below.get_arguments().find(|arg| arg.get_long() == Some(long))?;
         let value = arg.get_default_values().first()?;
-        let mut flag = OsString::from(format!("--{long}="));
-        flag.push(value);
+        let mut flag = OsString::from(format!("--{long}"));
+        if arg.get_action().takes_values() {
+            flag.push("=");
+            flag.push(value);
+        } else if value != "true" {
+            return None;
+        }
         all.insert(at + 1, flag);
     }
     Some(command.clone().try_get_matches_from(all))
