@@ -57,7 +57,7 @@ pub(crate) fn fill(state: &State, job: &mut JobSpec) -> Result<(), String> {
         let names = state.nodes_for_each(task);
         match names.len() {
             0 => return Err(format!("`{}` runs on each node, and no node matches", task.name)),
-            ..=Sweep::VALUES_MAX => task.set_nodes(names.into_iter().map(str::to_owned).collect()),
+            1..=Sweep::VALUES_MAX => task.set_nodes(names.into_iter().map(str::to_owned).collect()),
             _ => return Err(format!("`{}` would run on more than 10,000 nodes", task.name)),
         }
     }

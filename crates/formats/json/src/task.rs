@@ -226,7 +226,7 @@ impl From<&TaskSpec> for Task {
             cwd: text(&task.cwd),
             array: task
                 .array_indices()
-                .filter(|_| graph.each.is_none() && task.gang.is_none())
+                .filter(|_| graph.each.is_none() && task.gang.is_none() && task.each_node.is_none())
                 .map(Array::from),
             matrix: sweep::matrix(&task.sweep),
             fields: task.sweep.fields.clone(),
@@ -266,16 +266,12 @@ impl From<&TaskSpec> for Task {
             allow_failure: graph.allow_failure,
             each: (graph.each.as_ref())
                 .map(|each| Each::Written(dependencies::each_text(&each.task)))
-                .or_else(|| sweep::list(&task.sweep)),
+                .or_else(|| sweep::list(&task.sweep).filter(|_| task.each_node.is_none())),
             max_parallel: graph
                 .each
                 .as_ref()
                 .map(|each| each.parallel_max)
-                .or(task
-                    .each_node
-                    .as_ref()
-                    .filter(|_| task.lacks_nodes())
-                    .map(|each| each.parallel_max))
+                .or(task.each_node.as_ref().map(|each| each.parallel_max))
                 .filter(|most| *most > 0),
             approval: Approval::of(graph),
             children: graph.children,

@@ -13,7 +13,7 @@ const URGENCY = [
 
 export const allTasks = (job) => [...job.tasks, ...(job.finally ?? [])];
 export const neededNames = (task) => [task.needs ?? []].flat().map((name) => name.replace("[*]", ""));
-export const hasItems = (task) => Boolean(task.each || task.items || task.matrix || task.fields);
+export const hasItems = (task) => Boolean(task.each || task.each_node || task.items || task.matrix || task.fields);
 export const hasIndices = (task) => Boolean(task.array || task.gang) || hasItems(task);
 export const isMoreUrgent = (state, other) => !other || URGENCY.indexOf(state) < URGENCY.indexOf(other);
 

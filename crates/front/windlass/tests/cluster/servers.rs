@@ -42,6 +42,15 @@ fn each_node_has_one_element_and_one_that_is_drained_holds_up_nobody() {
     let harness = Harness::new();
     let [a, _b, _c] = three(&harness);
     assert_eq!(run(&harness, &a, "", &NAME).1, "[a] on a, [b] on b, [c] on c");
+    let job = harness.json(&a, &["status", "1"]).unwrap()["job"].take();
+    assert!(
+        job["tasks"][0]["each"].is_null() && job["tasks"][0]["array"].is_null(),
+        "it is no job file: {job}"
+    );
+    assert!(
+        text(&harness.ask(&a, &["run", "--allow-absent", "--", "true"]).stderr)
+            .contains("required")
+    );
     let failing =
         run(&harness, &a, "--parallel 1 --max-failed 0", &["--", "sh", "-c", "echo x; false"]);
     assert_eq!((failing.0, failing.1.matches('x').count()), (1, 1), "{failing:?}");

@@ -1,6 +1,8 @@
 //! Explains for each node why it cannot take one more element, which runs hold its resources, and
 //! which get them first.
 
+use std::sync::Arc;
+
 use model::counted::{shown_amount, shown_name};
 use model::{Capabilities, NodeId, Resources, TaskSpec, text};
 use state_machine::node::Assigned;
@@ -42,7 +44,10 @@ impl Context<'_> {
         };
         let (mut alike, mut omitted): (Vec<(Reason, Vec<&Node>)>, Vec<ReasonCode>) =
             Default::default();
-        for node in self.view.state.nodes().values() {
+        // An element of a task on each node has no choice, so the other nodes explain nothing.
+        let is_own =
+            |node: &&Arc<Node>| task.each_node.is_none() || task.nodes.names.contains(&node.name);
+        for node in self.view.state.nodes().values().filter(is_own) {
             let obstacle = self.obstacle(ANY, node, task);
             obstacles.any_suits |= obstacle.as_ref().is_none_or(|(_, lack)| lack.is_some());
             let Some((reason, _)) = obstacle else {

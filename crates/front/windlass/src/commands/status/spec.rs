@@ -1,6 +1,6 @@
 //! Settings of a job that differ from the defaults.
 
-use model::job::{Conditions, Keep, Retries};
+use model::job::{Conditions, Keep, Retention, Retries};
 use model::outcome::signal_name;
 use model::text::{cpus, exact_duration_ms, size};
 use model::{
@@ -79,16 +79,14 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
             task.process.slurm.iter().flat_map(|slurm| slurm.exported.clone()).collect(),
         );
     }
-    let keep = |keep: Keep| format!("{} days or {} runs", keep.days, keep.runs);
-    tell(
-        "kept",
-        match spec.retention {
-            Some(kept) if kept.success == kept.failure => vec![keep(kept.success)],
-            Some(kept) => vec![keep(kept.success), format!("{} if failed", keep(kept.failure))],
-            None => vec![],
-        },
-    );
+    tell("kept", spec.retention.map(kept).unwrap_or_default());
     facts
+}
+
+fn kept(Retention { success, failure }: Retention) -> Vec<String> {
+    let keep = |keep: Keep| format!("{} days or {} runs", keep.days, keep.runs);
+    let of_failures = (success != failure).then(|| format!("{} if failed", keep(failure)));
+    [keep(success)].into_iter().chain(of_failures).collect()
 }
 
 fn each_node(each: &model::EachNode) -> Vec<String> {
