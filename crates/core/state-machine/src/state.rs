@@ -56,7 +56,7 @@ pub struct State {
     pub(crate) webhooks: Webhooks,
     pub(crate) alerts: Alerts,
     /// Of each job that has or had a webhook or a watch.
-    pub(crate) triggers: OrdMap<JobId, Arc<crate::triggers::Triggers>>,
+    pub(crate) triggers: OrdMap<JobId, Arc<crate::jobs::triggers::Triggers>>,
     pub(crate) secrets: NamedSecrets,
     pub(crate) locks: Locks,
     pub(crate) pools: Pools,

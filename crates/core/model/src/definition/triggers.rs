@@ -1,10 +1,12 @@
 //! What starts a job on an event: a webhook that is called, or a watch that prints a new key.
 
-use serde_json::Value;
+use std::collections::BTreeMap;
+
+use serde_json::value::RawValue;
 
 use super::references::{self, Values};
 use super::{JobDefinition, Moment, params};
-use crate::job::graph::condition::{self, EmptyOrder};
+use crate::job::graph::condition::{self, EmptyOrder, Truth};
 use crate::job::{Fault, Faults, JobSpec, SecretRef, TITLE, TaskSpec};
 
 /// The label of the run of a look, whose value is the id of the job. No submitted job can have it.
@@ -73,6 +75,22 @@ fn fill(
     Ok(filled)
 }
 
+/// The value at a path, as it was sent: a number keeps its digits. `None` if it is missing or `null`.
+fn field(root: &RawValue, path: &str) -> Option<String> {
+    let found = path.split('.').try_fold(root.get(), |value, step| {
+        let member = serde_json::from_str::<BTreeMap<String, &RawValue>>(value)
+            .map(|mut map| map.remove(step));
+        let item = || {
+            serde_json::from_str::<Vec<&RawValue>>(value)
+                .ok()?
+                .get(step.parse::<usize>().ok()?)
+                .copied()
+        };
+        member.unwrap_or_else(|_| item()).map(RawValue::get)
+    })?;
+    serde_json::from_str(found).unwrap_or_else(|_| Some(found.to_owned()))
+}
+
 impl IncomingWebhook {
     /// The parameters for a delivery, without those whose fields it lacks; `None` if it is to be ignored.
     pub fn read(
@@ -80,7 +98,7 @@ impl IncomingWebhook {
         body: &[u8],
         header: impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Vec<(String, String)>>, String> {
-        let json = std::cell::LazyCell::new(|| serde_json::from_slice::<Value>(body));
+        let json = std::cell::LazyCell::new(|| serde_json::from_slice::<&RawValue>(body));
         let value = |reference: &str| match Place::parse(reference)? {
             Place::Header(name) => Ok(header(name)),
             Place::Body("") => Ok(Some(String::from_utf8_lossy(body).into_owned())),
@@ -88,19 +106,18 @@ impl IncomingWebhook {
                 let root = json.as_ref().map_err(
                     |_| "the body is no JSON; set the sender's content type to `application/json`",
                 )?;
-                let found = path.split('.').try_fold(root, |value, step| {
-                    value.get(step).or_else(|| value.get(step.parse::<usize>().ok()?))
-                });
-                let text =
-                    |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                Ok::<_, String>(found.filter(|value| !value.is_null()).map(text))
+                Ok::<_, String>(field(root, path))
             }
         };
         let text = |reference: &str| value(reference).map(Option::unwrap_or_default);
-        if !self.condition.is_empty()
-            && !condition::evaluate(&self.condition, EmptyOrder::False, text)?.holds
-        {
-            return Ok(None);
+        if !self.condition.is_empty() {
+            match condition::evaluate(&self.condition, EmptyOrder::False, text)? {
+                Truth { doubt: Some(why), .. } => {
+                    return Err(format!("the condition cannot be decided: {why}"));
+                }
+                Truth { holds: false, .. } => return Ok(None),
+                Truth { holds: true, .. } => {}
+            }
         }
         let param = |(name, text): &(String, String)| {
             fill(text, value).map(|text| Some((name.clone(), text?))).transpose()
@@ -119,7 +136,7 @@ impl Watch {
     /// How many keys a watch remembers.
     pub const KEYS_MAX: usize = 1_000_000;
     /// How long a look may run, and wait for a node, unless its task says otherwise.
-    const TIMEOUTS_MS: [u64; 2] = [300_000, 3_600_000];
+    const TIMEOUT_MS: u64 = 300_000;
 
     pub(super) fn is_look(watch: Option<&Watch>, task: &TaskSpec) -> bool {
         watch.is_some_and(|watch| watch.task == task.name)
@@ -133,7 +150,8 @@ impl JobDefinition {
     }
 
     /// The job of one look of its watch, with the defaults of its parameters. It has no name, so it is no run of the job.
-    pub fn look(&self, moment: Moment) -> Result<JobSpec, Vec<Fault>> {
+    /// `max_time_ms` is what the quota of the owner allows.
+    pub fn look(&self, moment: Moment, max_time_ms: Option<u64>) -> Result<JobSpec, Vec<Fault>> {
         let tasks = self
             .job
             .tasks
@@ -154,7 +172,7 @@ impl JobDefinition {
         for task in &mut job.tasks {
             let limits = [&mut task.timeout_ms, &mut task.pending_timeout_ms]
                 .into_iter()
-                .zip(Watch::TIMEOUTS_MS);
+                .zip([Watch::TIMEOUT_MS.min(max_time_ms.unwrap_or(u64::MAX)), Watch::TIMEOUT_MS]);
             limits.filter(|(own, _)| **own == 0).for_each(|(own, usual)| *own = usual);
         }
         Ok(job)
@@ -322,7 +340,7 @@ mod tests {
             Vec::from_iter(job.tasks.into_iter().map(|task| (task.name, task.timeout_ms)))
         };
         assert_eq!(
-            names(watching().look(Moment::default()).unwrap()),
+            names(watching().look(Moment::default(), None).unwrap()),
             [("list".to_owned(), 300_000)]
         );
         let given = pairs(&[("file", "a")]);
@@ -334,7 +352,7 @@ mod tests {
             names(watching().into_instance(&given, Moment::default()).unwrap()),
             [("load".to_owned(), 0)]
         );
-        let mut labeled = watching().look(Moment::default()).unwrap();
+        let mut labeled = watching().look(Moment::default(), None).unwrap();
         assert!(
             labeled.faults().iter().any(|fault| fault.field.starts_with("labels")),
             "nobody can submit a look"

@@ -162,6 +162,7 @@ fn add_version(
     let positions = if before.is_some() { 0..job.schedules.len() } else { 0..0 };
     state.jobs.insert(id.clone(), job);
     state.define_triggers(definition);
+    crate::triggers::drop_waiting_look(state, context, &id);
     for position in positions {
         Scheduler::with(state, context, &id, position, |scheduler| {
             if scheduler.schedule.paused.as_ref().is_some_and(|pause| pause.is_for_token()) {

@@ -7,6 +7,7 @@ mod alerts;
 mod schedule;
 mod sparse;
 mod succession;
+pub(crate) mod triggers;
 mod webhooks;
 
 use std::ops::Bound;

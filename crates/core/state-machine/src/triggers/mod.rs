@@ -8,67 +8,20 @@ mod watch;
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet, Vector};
-use model::{Cause, JobDefinition, JobId, JobSpec, Moment, RunId, Source};
-use proto::job::TriggerEvent;
+use imbl::OrdMap;
+use model::{Actor, Cause, JobDefinition, JobId, JobSpec, Moment, RunId, Source};
 use proto::record::change_triggers::Kind;
 use proto::record::control_triggers::Verb;
-use proto::record::{ChangeTriggers, ControlTriggers, WatchState};
-use sha2::{Digest, Sha256};
+use proto::record::{ChangeTriggers, ControlTriggers};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
-use crate::command::job::owned;
 use crate::context::Context;
 use crate::jobs::JobVersion;
-use crate::new_run;
+pub use crate::jobs::triggers::{Hash, Triggers, hash};
 use crate::scheduling::with_authors_rights;
 use crate::state::State;
-
-/// What stands for a key or a delivery.
-pub type Hash = [u8; 16];
-
-/// The hash of a key, or of what the repeats of a delivery have in common.
-pub fn hash(bytes: &[u8]) -> Hash {
-    let mut short = Hash::default();
-    short.copy_from_slice(&Sha256::digest(bytes)[..size_of::<Hash>()]);
-    short
-}
-
-/// The state of the triggers of one job. It outlasts the versions of the job.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Triggers {
-    /// Who has paused them, and why.
-    pub paused: Option<Cause>,
-    /// The latest deliveries and keys, oldest first.
-    pub events: Vector<Arc<TriggerEvent>>,
-    /// How far its watch has got.
-    pub watch: WatchState,
-    /// The keys that have had their run.
-    pub keys: OrdSet<Hash>,
-    /// The same for deliveries, and those by their time.
-    deliveries: OrdMap<Hash, RunId>,
-    by_age: Vector<(u64, Hash)>,
-}
-
-impl Triggers {
-    /// How many events are kept.
-    const EVENTS_MAX: usize = 100;
-
-    /// When the next look is due, Unix milliseconds; `None` during one, in a pause, and without a watch.
-    pub fn next_look_ms(&self) -> Option<u64> {
-        let WatchState { every_ms, run, ended_ms, .. } = self.watch;
-        (every_ms > 0 && run == 0 && self.paused.is_none())
-            .then(|| ended_ms.saturating_add(every_ms))
-    }
-
-    fn note(&mut self, event: TriggerEvent) {
-        self.events.push_back(Arc::new(event));
-        if self.events.len() > Triggers::EVENTS_MAX {
-            self.events.pop_front();
-        }
-    }
-}
+use crate::{end, new_run, termination};
 
 impl State {
     /// The triggers of the jobs that have or had any.
@@ -86,6 +39,16 @@ impl State {
             let every_ms = definition.watch.as_ref().map_or(0, |watch| watch.every_ms);
             self.triggers_mut(&definition.id()).watch.every_ms = every_ms;
         }
+    }
+}
+
+/// Cancels a look of an earlier version that has not started: the new one may repair what keeps it waiting.
+pub(crate) fn drop_waiting_look(state: &mut State, context: &mut Context, id: &JobId) {
+    let run = RunId(state.triggers.get(id).map_or(0, |triggers| triggers.watch.run));
+    if state.run(run).is_some_and(|look| look.tasks[0].live.is_empty()) {
+        let because = Arc::new(Cause::new(Actor::Schedule, "the job has a new version"));
+        termination::cancel_run(state, context, run, &because, false);
+        end::remove_run_if_ended(state, context, run);
     }
 }
 
@@ -119,7 +82,9 @@ fn control(
     id: &JobId,
     control: &ControlTriggers,
 ) -> Result<Answer, Refusal> {
-    owned(state, id.as_str(), &control.owner)?;
+    if state.jobs.get(id).is_some_and(|job| *job.owner != *control.owner) {
+        return Err(Refusal::OtherOwner { name: id.to_string() });
+    }
     let (because, triggers) = (control.because.clone().unwrap_or_default(), state.triggers_mut(id));
     let action = match control.verb() {
         Verb::Pause => {

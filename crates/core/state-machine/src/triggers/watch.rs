@@ -17,7 +17,11 @@ pub(super) fn start_look(state: &mut State, context: &mut Context, job: &Job) ->
         return Answer::Done;
     }
     state.triggers_mut(&job.id).watch.begun_ms = context.now_ms;
-    let look = job.definition.look(Moment { at_ms: context.now_ms, offset_s: 0 }).map_err(first);
+    let max_time_ms = state.sharing.max_time_ms(&job.definition.job.owner);
+    let look = job
+        .definition
+        .look(Moment { at_ms: context.now_ms, offset_s: 0 }, max_time_ms)
+        .map_err(first);
     match look.and_then(|look| job.start(state, context, look, "watch")) {
         Ok(run) => state.triggers_mut(&job.id).watch.run = run.0,
         Err(why) => end(state, context, job, &format!("it cannot start: {why}")),

@@ -116,7 +116,12 @@ async fn change(
     if json {
         out::json(&json::Trigger::from(&status))
     } else {
-        out::line(format!("{}: {done}", status.job))
+        let trouble = trouble(&status).filter(|_| !status.is_authorized && verb != Verb::Pause);
+        out::line(format!(
+            "{}: {done}{}",
+            status.job,
+            trouble.map(|why| format!(", but {why}")).unwrap_or_default()
+        ))
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look
         (BTreeSet::<Hash>::new(), Vec::new(), Look { is_last: true, ..Look::default() });
     let lines =
         output.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-    for (line, number) in lines.zip(1_u64..).filter(|(line, _)| !line.is_empty()) {
+    for (line, number) in lines.zip(1_u64..).filter(|(line, _)| !line.trim_ascii().is_empty()) {
         let hash = hash(line);
         match str::from_utf8(line)
             .ok()

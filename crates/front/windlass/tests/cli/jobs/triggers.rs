@@ -124,7 +124,7 @@ fn in_home(node: &Node, job: &str) -> String {
 #[test]
 fn each_key_has_one_run_until_it_is_gone_and_forgotten() {
     let node = Home::new().up();
-    write(&node, "keys", "a b\nc\n\nc\n");
+    write(&node, "keys", "a b\nc\n \nc\n");
     apply(&node, &in_home(&node, LOAD));
     look(&node);
     assert_eq!(loaded(&node), ["a b", "c"]);
@@ -184,4 +184,32 @@ fn a_task_that_waits_holds_no_room_and_is_explained_by_its_last_look() {
         line(&node, "run --poll 100ms --total-timeout 1s -- false").0.status.code(),
         Some(124)
     );
+}
+
+#[test]
+fn numbers_arrive_as_they_were_sent_and_a_text_is_not_compared_with_one() {
+    let node = with_webhook();
+    apply(&node, &DEPLOY.replace("${body.ref} == refs/heads/main", "${body.size.0} > 0"));
+    let send = |body: &str| {
+        Call::new(&node, "POST", "/hooks/deploy")
+            .header("x-gitlab-token", "open sesame")
+            .body(body)
+            .answer()
+    };
+    send(r#"{"size": ["n/a"], "after": 1}"#).with(422);
+    send(r#"{"size": [1], "after": 12345678901234567890123.10, "pusher": {"name": null}, "cut": "\ud83d"}"#).with(201);
+    assert_eq!(done(line(&node, "logs -f 1")), "12345678901234567890123.10 nobody\n");
+}
+
+#[test]
+fn a_look_keeps_to_the_quota_and_one_that_waits_gives_way_to_a_new_version() {
+    let node = Home::new().up();
+    done(line(&node, "quota set --default --max-time 1m"));
+    done(line(&node, "run -d --lock busy -- sleep 600"));
+    write(&node, "keys", "a\n");
+    apply(&node, &in_home(&node, &LOAD.replace("{name: list,", "{name: list, locks: [busy],")));
+    node.until(&["ps", "--json"], |listed| listed["runs"][0]["run"] == 2);
+    apply(&node, &in_home(&node, LOAD));
+    look(&node);
+    assert_eq!(loaded(&node), ["a"]);
 }
