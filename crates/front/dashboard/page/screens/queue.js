@@ -20,11 +20,13 @@ function Task({ run, name, task }) {
 
 /** Only the task that is first for its nodes has a start, and each look is a request. */
 const LOOKED_UP_MAX = 12;
+/** A guess moves on while nothing else changes. */
+const GUESS_MS = 5000;
 
 const Unknown = ({ held }) => html`<span class="muted">${held ? "when it is released" : "not known yet"}</span>`;
 
 function Estimate({ run, task }) {
-  const { data } = useLive(() => get(["runs", run, "why"], { select: task }), [run, task]);
+  const { data } = useLive(() => get(["runs", run, "why"], { select: task }), [run, task], { everyMs: GUESS_MS });
   const found = data?.groups.find(({ state, expected }) => state === "queued" && expected?.start)?.expected;
   if (!found) return html`<${Unknown} />`;
   return html`<span title=${found.start_text}><${Ago} at=${found.start} />${found.is_certain ? " at the latest" : ", roughly"}</span>`;
@@ -55,5 +57,5 @@ function Tasks({ tasks, groups, reservations, complete }) {
 
 export default function Queue() {
   return html`<${Heading} title="Queue"><a href=${link(["runs"], { state: "queued" })}>Queued runs</a><//>
-    <${Loaded} live=${useLive(() => get(["queue"]), [])}>${(queue) => html`<${Tasks} ...${queue} />`}<//>`;
+    <${Loaded} live=${useLive(() => get(["queue"]), [], { everyMs: GUESS_MS })}>${(queue) => html`<${Tasks} ...${queue} />`}<//>`;
 }

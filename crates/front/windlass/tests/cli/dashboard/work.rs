@@ -38,7 +38,8 @@ fn a_command_is_submitted_watched_explained_and_canceled() -> Result<()> {
     browser.until_shown("Why it waits")?;
     browser.run("document.querySelector('main summary').click()", &[])?;
     browser.until_shown("run 1 of ann holds 4 CPUs")?;
-    browser.until("document.querySelector('main td:last-child').innerText.startsWith('about')")?;
+    browser
+        .until("/^in .*, roughly/.test(document.querySelector('main td:last-child').innerText)")?;
     browser.click("Nodes")?;
     browser.click("alpha")?;
     confirm(&browser, "Drain")?;
