@@ -33,6 +33,7 @@ mod members;
 mod moves;
 mod nodes;
 mod output;
+mod port;
 mod runs;
 mod schedules;
 mod scripts;

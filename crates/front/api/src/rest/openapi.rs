@@ -11,8 +11,8 @@ use utoipa::{Modify, OpenApi as _};
 
 use super::{
     access, alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks,
-    logins, members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security,
-    sharing, signals, submit, summary, triggers,
+    logins, members, moves, negotiate, nodes, output, pools, port, runs, schedules, secrets,
+    security, sharing, signals, submit, summary, triggers,
 };
 use crate::reply::problem::PROBLEM;
 
@@ -29,7 +29,7 @@ use crate::reply::problem::PROBLEM;
         elements::tasks, elements::get,
         submit::cancel, submit::rerun, submit::purge, runs::wait, output::read,
         graph::get, graph::approve, moves::move_elements, signals::signal, signals::requeue,
-        hold::hold, hold::release, hold::set_priority, hold::set_timeout,
+        port::forward, hold::hold, hold::release, hold::set_priority, hold::set_timeout,
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
         triggers::list, triggers::get, triggers::pause, triggers::resume, triggers::forget,
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,

@@ -16,7 +16,7 @@ use super::limiter::{self, Limiter};
 use super::state::Rest;
 use super::{
     access, alerts, audit, elements, events, fallback, files, graph, hold, hooks, job_file, jobs,
-    lists, locks, logins, members, moves, negotiate, nodes, openapi, output, pools, runs,
+    lists, locks, logins, members, moves, negotiate, nodes, openapi, output, pools, port, runs,
     schedules, scripts, secrets, security, sharing, signals, submit, summary, triggers, warnings,
 };
 use crate::auth::caller::Caller;
@@ -27,6 +27,8 @@ use crate::reply::problem::Problem;
 const REQUESTS_MAX: usize = 512;
 /// Concurrent responses that are streams or wait for something.
 const STREAMS_MAX: usize = 256;
+/// Concurrent connections to ports of tasks. They last long, and must leave the streams to others.
+const PORTS_MAX: usize = 512;
 
 /// Paths about the node itself, in addition to [`DOWN`]: no other node can answer them.
 const NODE_LOCAL: [&str; 5] = ["/v1/version", "/healthz", "/readyz", "/leaderz", "/metrics"];
@@ -156,10 +158,11 @@ fn routes_of_the_cluster() -> Vec<(&'static str, MethodRouter<Rest>)> {
 }
 
 /// The routes with other response formats.
-fn other_routes() -> [(&'static str, MethodRouter<Rest>); 7] {
+fn other_routes() -> [(&'static str, MethodRouter<Rest>); 8] {
     [
         ("/v1/runs/{id}/output", get(output::read)),
         ("/v1/runs/{id}/artifacts/file", get(files::download)),
+        ("/v1/runs/{id}/forward", post(port::forward)),
         ("/v1/runs/{id}/events", get(events::watch_run)),
         ("/v1/events", get(events::watch_events)),
         ("/v1/changes", get(summary::changes::watch)),
@@ -170,7 +173,11 @@ fn other_routes() -> [(&'static str, MethodRouter<Rest>); 7] {
 
 /// All routes.
 pub(crate) fn router(service: Arc<Service>) -> Router {
-    let rest = Rest { service, streams: Limiter::new(STREAMS_MAX, "streams") };
+    let rest = Rest {
+        service,
+        streams: Limiter::new(STREAMS_MAX, "streams"),
+        ports: Limiter::new(PORTS_MAX, "connections to ports"),
+    };
     let requests = Limiter::new(REQUESTS_MAX, "requests");
     let add = |router: Router<Rest>, (path, method)| router.route(path, method);
     let json_routes = json_routes().fold(Router::new(), add);

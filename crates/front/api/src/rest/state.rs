@@ -11,4 +11,6 @@ pub(super) struct Rest {
     pub(super) service: Arc<Service>,
     /// The limit for responses that are streams.
     pub(super) streams: Limiter,
+    /// The limit for connections to ports of tasks.
+    pub(super) ports: Limiter,
 }

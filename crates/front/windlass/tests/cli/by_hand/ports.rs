@@ -178,3 +178,28 @@ fn it_is_for_the_owner_and_for_those_who_may_exec_and_ends_with_that_right() {
     assert!(open.read_exact(&mut byte).is_err());
     assert!(!forward.child.wait().unwrap().success());
 }
+
+#[test]
+fn a_request_of_rest_is_a_connection_for_the_owner() {
+    let node = Home::new().up();
+    let token = |name| done(node.windlass(&["token", "create", name, "--role", "submitter"]));
+    let (ann, bob) = (token("ann"), token("bob"));
+    done(CommandOutput(with_token(&node, &ann, &RUN_ECHO).output().unwrap()));
+    let send = |token: &str| {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-s",
+            "--noproxy",
+            "*",
+            "--data-binary",
+            "hello ",
+            "--oauth2-bearer",
+            token.trim(),
+        ]);
+        curl.arg(format!("http://{}/v1/runs/1/forward", node.api()));
+        testkit::text(&curl.output().unwrap().stdout)
+    };
+    until(|| (send(&ann) == "hello end").then_some(()));
+    assert!(send(&bob).contains("forward a port of another user's task"));
+    assert!(done(node.windlass(&["audit"])).contains("port-forward"));
+}

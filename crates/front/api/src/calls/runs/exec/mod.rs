@@ -1,4 +1,4 @@
-//! The calls for working by hand. They exist only in gRPC, which streams in both directions.
+//! The calls for working by hand. They stream in both directions, and REST has only the one for ports.
 
 mod port;
 mod terminal;

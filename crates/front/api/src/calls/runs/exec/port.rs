@@ -1,10 +1,12 @@
 //! The call that is one connection to a port of a task.
 
-use futures::StreamExt;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt};
 use model::{Refused, Role};
 use node_services::ExecStreams;
 use proto::api::forward_response::Kind;
-use proto::api::{ForwardRequest, ForwardResponse, ForwardStart, forward_request};
+use proto::api::{ForwardOpened, ForwardRequest, ForwardResponse, ForwardStart, forward_request};
 use proto::job::{ExecInput, exec_input, exec_output};
 use proto::session::OpenPort;
 use tokio_stream::wrappers::ReceiverStream;
@@ -21,9 +23,28 @@ impl Service {
     pub(super) async fn forward_port(
         &self,
         caller: &Caller,
-        ForwardStart { id, port, is_probe, actor }: ForwardStart,
-        mut requests: Streaming<ForwardRequest>,
+        start: ForwardStart,
+        requests: Streaming<ForwardRequest>,
     ) -> Result<Response<ResponseStream<ForwardResponse>>, Refused> {
+        let sent = futures::stream::unfold(requests, |mut requests| async {
+            match requests.message().await.ok()??.kind? {
+                forward_request::Kind::Data(data) => Some((Bytes::from(data), requests)),
+                forward_request::Kind::Start(_) => None,
+            }
+        });
+        let (opened, received) = self.connect_to_port(caller, start, sent).await?;
+        let data = received.map(|data| data.map(Kind::Data).map_err(Status::aborted));
+        let all = futures::stream::iter([Ok(Kind::Opened(opened))]).chain(data);
+        Ok(Response::new(Box::pin(all.map(|kind| Ok(ForwardResponse { kind: Some(kind?) })))))
+    }
+
+    /// Passes `sent` to the port, and returns what comes from it. An empty piece ends a direction.
+    pub(crate) async fn connect_to_port<S: Stream<Item = Bytes> + Send + 'static>(
+        &self,
+        caller: &Caller,
+        ForwardStart { id, port, is_probe, actor }: ForwardStart,
+        sent: S,
+    ) -> Result<(ForwardOpened, BoxStream<'static, Result<Vec<u8>, String>>), Refused> {
         caller.require_role(Role::Submitter, "forward a port")?;
         if port > u16::MAX.into() {
             return Err(invalid("port: must be at most 65535"));
@@ -46,10 +67,8 @@ impl Service {
             self.handle_for(caller).execs().forward(&id, wanted, cause).await?;
         tokio::spawn(async move {
             let pass = async {
-                while let Ok(Some(ForwardRequest {
-                    kind: Some(forward_request::Kind::Data(data)),
-                })) = requests.message().await
-                {
+                let mut sent = std::pin::pin!(sent);
+                while let Some(data) = sent.next().await {
                     let pieces =
                         data.chunks(DATA_BYTES_MAX).chain(data.is_empty().then_some(&data[..]));
                     for piece in pieces {
@@ -64,12 +83,11 @@ impl Service {
                 () = input.closed() => {}
             }
         });
-        let data = ReceiverStream::new(output).map(|message| match message.kind {
-            Some(exec_output::Kind::Stdout(data)) => Ok(Kind::Data(data)),
-            Some(exec_output::Kind::Error(why)) => Err(Status::aborted(why)),
-            _ => Err(Status::aborted("its node has sent something else")),
+        let received = ReceiverStream::new(output).map(|message| match message.kind {
+            Some(exec_output::Kind::Stdout(data)) => Ok(data),
+            Some(exec_output::Kind::Error(why)) => Err(why),
+            _ => Err("its node has sent something else".to_owned()),
         });
-        let all = futures::stream::iter([Ok(Kind::Opened(opened))]).chain(data);
-        Ok(Response::new(Box::pin(all.map(|kind| Ok(ForwardResponse { kind: Some(kind?) })))))
+        Ok((opened, received.boxed()))
     }
 }

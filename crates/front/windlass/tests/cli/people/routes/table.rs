@@ -52,6 +52,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/runs/{id}/move", "{}", OPERATORS),
     ("POST /v1/runs/{id}/signal", r#"{"signal": 18}"#, OPERATORS),
     ("POST /v1/runs/{id}/requeue", "{}", DESTRUCTIVE),
+    ("POST /v1/runs/{id}/forward", "{}", ADMINS),
     ("POST /v1/runs/{id}/hold", "{}", DESTRUCTIVE),
     ("POST /v1/runs/{id}/release", "{}", DESTRUCTIVE),
     ("POST /v1/runs/{id}/priority", r#"{"priority": 50}"#, OPERATORS),
