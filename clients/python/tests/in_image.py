@@ -20,3 +20,5 @@ with Executor(client, image="tool", container={"volumes": volumes}, env=env) as 
     assert "app:x:700" in pool.submit(Path("/etc/passwd").read_text).result()
     assert list(pool.map(lambda x: x * x, range(4), chunksize=2)) == [0, 1, 4, 9]
     assert type(pool.submit(int, "x").exception()) is ValueError
+with Executor(client, max_workers=1, image="tool", container={"volumes": volumes}, env=env) as pool:
+    assert list(pool.map(os.path.exists, ["/.dockerenv", "/nowhere"])) == [True, False]

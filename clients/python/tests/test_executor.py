@@ -146,6 +146,13 @@ def test_a_future_is_picked_up_in_another_process_by_its_owner_alone(pool, windl
         Executor(stranger).attach(future_id)
 
 
+def test_a_worker_is_no_future_to_pick_up(pool):
+    with Executor(1) as warm:
+        future = warm.submit(abs, -1)
+    with pytest.raises(WindlassError, match="is a warm worker"):
+        pool.attach(future.id)
+
+
 def test_a_future_ends_although_its_events_are_no_longer_kept(client, monkeypatch):
     events, is_over = client._transport.events, threading.Event()
 

@@ -6,6 +6,7 @@
 from .client import Client
 from .errors import (
     CannotStart,
+    InitializerFailed,
     NodeLost,
     OutOfMemory,
     Refused,
@@ -25,6 +26,7 @@ __all__ = [
     "End",
     "Executor",
     "Future",
+    "InitializerFailed",
     "NodeLost",
     "OutOfMemory",
     "Output",

@@ -101,6 +101,10 @@ class Client:
     def _actor(self) -> str | None:
         return None if self._owner_of_token else f"user:{_login()}"
 
+    def _plan(self, job: Mapping[str, Any]) -> None:
+        """Raises what a submission of the job would, for its fields."""
+        self._transport.post("/plan", job, {"content-type": "application/yaml"})
+
     def _prepare(self, job: Mapping[str, Any]) -> jobs.Job:
         own = {} if self._owner_of_token else {"owner": _login()}
         return {**own, **jobs.prepare(self._transport, job)}

@@ -1,5 +1,6 @@
 """What can go wrong with a request, and with a function on a node."""
 
+from concurrent.futures.process import BrokenProcessPool
 from typing import Any
 
 
@@ -49,6 +50,10 @@ class NodeLost(TaskError):
 
 class CannotStart(TaskError):
     """The node lacks the interpreter, its version or a module, or no node has taken it."""
+
+
+class InitializerFailed(TaskError, BrokenProcessPool):
+    """The initializer has raised or died in a warm worker. Its executor takes no more calls."""
 
 
 class RemoteTraceback(Exception):

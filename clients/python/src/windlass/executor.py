@@ -1,83 +1,81 @@
 """Runs functions on a cluster."""
 
 import concurrent.futures
+import contextlib
 import itertools
-import re
+import os
 import sys
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from pathlib import Path
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, ParamSpec, TypeVar
 
-import cloudpickle
-
-from . import remote
+from .bundle import Bundle
 from .client import Client
-from .errors import WindlassError
 from .future import Future
-from .outcome import VERSION
+from .options import check
 from .progress import Progress
+from .runner import LABEL, Call, Runner, Setup
+from .runs import Runs
 from .target import StrPath
-from .upload import Files, destination, gather, upload
-from .watcher import Watcher
+from .warm.pool import Pool
+from .warm.settings import Settings
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
-LABEL = "python-executor"
-#: A cluster that is short of space keeps an unused upload for 15 minutes.
-UPLOAD_SECONDS = 600
-#: The fields of a task that the executor sets, or that would give it other elements.
-RESERVED = {"command", "script", "array", "each", "matrix", "gang", "cwd", "artifacts", "optional_artifacts"}
-
-Call = tuple[tuple[Any, ...], Mapping[str, Any]]
+#: How often the bar of a `map` is drawn.
+DRAW_SECONDS = 0.25
 
 
 class Executor(concurrent.futures.Executor):
-    """Runs each call in a process of its own, on any node.
+    """Runs calls on any node: each in a run of its own, or with `max_workers` on workers that stay warm.
 
     The node runs `python`, by default the path of this interpreter, or with `image` its `python3`.
     `files` travel along and can be imported. All other options are those of `Client.submit`.
+    `Executor(4)` is short for `Executor(max_workers=4)`.
     """
-
-    #: How many calls Dask submits at once.
-    _max_workers = 1024
 
     def __init__(
         self,
-        client: Client | None = None,
+        client: Client | int | None = None,
         *,
+        max_workers: int | None = None,
+        initializer: Callable[..., object] | None = None,
+        initargs: Iterable[Any] = (),
+        max_tasks_per_child: int | None = None,
+        idle_timeout: str | None = None,
         python: StrPath | None = None,
         files: Sequence[StrPath] = (),
         progress: bool = True,
         **options: Any,
     ) -> None:
-        if reserved := RESERVED & options.keys():
-            raise TypeError(f"an executor takes no {', '.join(sorted(reserved))}; use `Client.submit`")
-        if isinstance(files, str):
+        if isinstance(client, int) and max_workers is None:
+            client, max_workers = None, client
+        if not isinstance(client, Client | None):
+            raise TypeError(f"the first argument is a `Client`, such as `Client(node)`, not {client!r}")
+        if isinstance(files, str | os.PathLike):
             raise TypeError("`files` is a list of paths")
-        self._client = client or Client()
-        self._id = str(uuid.uuid4())
-        self._options = {**options, "labels": {**options.get("labels", {}), LABEL: self._id}}
+        client = client or Client()
+        warm = Settings.of(max_workers, initializer, initargs, max_tasks_per_child, idle_timeout, options)
+        check(client, options, is_warm=warm is not None)
         in_container = options.get("image") or options.get("container")
-        python = python or ("python3" if in_container else sys.executable)
-        paths = [
-            str(destination(one) if _holds_modules(Path(one)) else destination(one).parent) for one in files
-        ]
-        self._command = [python, f"{remote.DIRECTORY}/main.py", VERSION, *dict.fromkeys([".", *paths])]
-        self._files = {name: path for one in files for name, path in gather(one).items()}
+        setup = Setup(
+            client,
+            os.fspath(python or ("python3" if in_container else sys.executable)),
+            Bundle(client._transport, files),
+            {**options, "labels": {**options.get("labels", {}), LABEL: str(uuid.uuid4())}},
+        )
+        self._runs = Runs(setup)
+        self._runner: Runner = Pool(setup, warm) if warm else self._runs
         self._progress = progress
-        self._lock = threading.RLock()
-        self._uploaded: tuple[float, dict[str, str]] | None = None
-        self._own: Watcher | None = None
-        self._watchers: list[Watcher] = []
-        self._is_shut_down = False
+        #: How many calls Dask and joblib submit at once.
+        self._max_workers = warm.max_workers if warm else 1024
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        """Calls a function in a run of its own."""
-        return self._submit(fn, [[(args, kwargs)]], is_map=False)[0]
+        """Calls a function."""
+        return self._runner.submit(fn, [[(args, kwargs)]], is_map=False)[0]
 
     def map(
         self,
@@ -86,89 +84,54 @@ class Executor(concurrent.futures.Executor):
         timeout: float | None = None,
         chunksize: int = 1,
     ) -> Iterator[T]:
-        """Calls a function for all arguments in one array, whose elements make `chunksize` calls each."""
+        """Calls a function for all arguments, `chunksize` at a time. Without workers it is one array."""
         if chunksize < 1:
             raise ValueError("chunksize must be at least 1")
         calls: Iterator[Call] = ((args, {}) for args in zip(*iterables, strict=False))
         chunks = list(iter(lambda: list(itertools.islice(calls, chunksize)), []))
         deadline = None if timeout is None else time.monotonic() + timeout
-        return self._values(self._submit(fn, chunks, is_map=True), deadline) if chunks else iter(())
+        return self._values(self._runner.submit(fn, chunks, is_map=True), deadline) if chunks else iter(())
 
     def attach(self, future_id: str) -> Future[Any]:
         """The future with this `id`, which `submit` has returned to the same owner in any process."""
-        found = re.fullmatch(r"([0-9]+)/main\[0\]", future_id)
-        if not found:
-            raise WindlassError(f"`{future_id}` is not the id of a future, such as `812/main[0]`")
-        run = self._client.run(found[1])
-        status = run.status()
-        # Unpickling runs whatever the author of the result wants.
-        if status["owner"] != self._client.owner:
-            raise WindlassError(
-                f"run {run.id} belongs to `{status['owner']}`, so its result is not unpickled"
-            )
-        if LABEL not in status["labels"] or status["elements"] != 1:
-            raise WindlassError(f"run {run.id} is not from `Executor.submit`")
-        future: Future[Any] = Future(run, 0, is_chunk=False)
-        watcher = self._new_watcher(f"/runs/{run.id}/events", {})
-        watcher.add(run, [future], may_have_ended=True)
-        future.add_done_callback(lambda _: watcher.close())
-        return future
+        return self._runs.attach(future_id)
+
+    def joblib(self) -> contextlib.AbstractContextManager[object]:
+        """In this `with` block, joblib and scikit-learn's `n_jobs` run their work here."""
+        from .joblib_backend import configure  # Most users do not have joblib.
+
+        return configure(self, self._max_workers, self._runner.cancel)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Takes no more calls. `cancel_futures` cancels also those that run."""
-        with self._lock:
-            self._is_shut_down = True
-        unfinished = [future for watcher in self._watchers for future in watcher.unfinished()]
-        if cancel_futures:
-            _cancel(unfinished)
-        if wait:
-            self._close_after(unfinished)
-        else:
-            threading.Thread(target=self._close_after, args=(unfinished,), daemon=True).start()
+        for runner in dict.fromkeys([self._runner, self._runs]):
+            unfinished = runner.close()
+            if cancel_futures:
+                runner.cancel(unfinished)
+            if wait:
+                runner.join()
+            else:
+                threading.Thread(target=runner.join, daemon=True).start()
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        self.shutdown(cancel_futures=kind is KeyboardInterrupt)
-
-    def _close_after(self, futures: list[Future[Any]]) -> None:
-        concurrent.futures.wait(futures)
-        for watcher in self._watchers:
-            watcher.close()
-
-    def _new_watcher(self, path: str, query: Mapping[str, object]) -> Watcher:
-        with self._lock:
-            if self._is_shut_down:
-                raise RuntimeError("cannot schedule new futures after shutdown")
-            self._watchers.append(Watcher(self._client._transport, path, query))
-            return self._watchers[-1]
-
-    def _submit(self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool) -> list[Future[Any]]:
-        calls = remote.pack([cloudpickle.dumps(part) for part in (fn, *chunks)])
-        transport = self._client._transport
-        with self._lock:
-            if self._is_shut_down or not self._own or self._own.failure:
-                self._own = self._new_watcher("/events", {"label": f"{LABEL}={self._id}"})
-            if not self._uploaded or time.monotonic() > self._uploaded[0] + UPLOAD_SECONDS:
-                self._uploaded = time.monotonic(), upload(transport, {**self._files, **_runtime()})
-            watcher, common = self._own, self._uploaded[1]
-        run = self._client.submit(
-            self._command,
-            **self._options,
-            files=[common, upload(transport, {remote.CALLS: calls})],
-            optional_artifacts=[remote.OUTCOME],
-            array=f"0-{len(chunks) - 1}",
-        )
-        futures: list[Future[Any]] = [Future(run, index, is_map) for index in range(len(chunks))]
-        watcher.add(run, futures)
-        return futures
+        try:
+            self.shutdown(cancel_futures=kind is KeyboardInterrupt)
+        except KeyboardInterrupt:
+            if kind is not KeyboardInterrupt:
+                self.shutdown(cancel_futures=True)
+            raise
 
     def _values(self, futures: list[Future[Any]], deadline: float | None) -> Iterator[Any]:
-        bar, total = Progress(f"run {futures[0].run.id}", self._progress), len(futures)
+        label = f"run {futures[0].run.id}" if self._runner is self._runs else "map"
+        bar, total, draw_at = Progress(label, self._progress), len(futures), 0.0
         futures.reverse()
         try:
             while futures:
                 while bar.is_visible and not futures[-1].done() and (deadline is None or _left(deadline)):
-                    bar.show(total - sum(not future.done() for future in futures), total)
-                    concurrent.futures.wait(futures[-1:], min(_left(deadline) or 0.5, 0.5))
+                    if time.monotonic() >= draw_at:
+                        bar.show(total - sum(not future.done() for future in futures), total)
+                        draw_at = time.monotonic() + DRAW_SECONDS
+                    concurrent.futures.wait(futures[-1:], min(_left(deadline) or DRAW_SECONDS, DRAW_SECONDS))
                 values, exception = futures[-1].result(_left(deadline))
                 futures.pop()
                 yield from values
@@ -177,29 +140,8 @@ class Executor(concurrent.futures.Executor):
             bar.show(total, total)
         finally:
             bar.clear()
-            _cancel(futures)
+            self._runner.cancel(futures)
 
 
 def _left(deadline: float | None) -> float | None:
     return None if deadline is None else max(deadline - time.monotonic(), 0)
-
-
-def _cancel(futures: list[Future[Any]]) -> None:
-    """Cancels whole runs, with one request each."""
-    unfinished = [future for future in futures if not future.done()]
-    for run in {future.run for future in unfinished}:
-        run.cancel(reason="its futures were canceled")
-    for future in unfinished:
-        future._note_canceled()
-
-
-def _holds_modules(path: Path) -> bool:
-    """Whether it belongs on `sys.path` itself, unlike a module or a package."""
-    return path.suffix in (".zip", ".whl") or path.is_dir() and not (path / "__init__.py").exists()
-
-
-def _runtime() -> Files:
-    """The script for the node, and the very cloudpickle that has pickled the calls."""
-    modules = Path(cloudpickle.__file__).parent.glob("*.py")
-    files = {f"{remote.DIRECTORY}/cloudpickle/{module.name}": module for module in modules}
-    return {**files, f"{remote.DIRECTORY}/main.py": Path(remote.__file__)}

@@ -1,9 +1,10 @@
-"""The future of one element."""
+"""The future of a call."""
 
 import concurrent.futures
 import threading
 from typing import TypeVar
 
+from .errors import WindlassError
 from .outcome import Outcome
 from .run import Run
 
@@ -16,15 +17,25 @@ class Future(concurrent.futures.Future[T]):
     `Executor.attach(future.id)` picks it up in another process.
     """
 
-    def __init__(self, run: Run, index: int, is_chunk: bool) -> None:
+    def __init__(self, run: Run | None, index: int, is_chunk: bool) -> None:
         super().__init__()
-        self.run = run
+        self._run = run
         self.index = index
-        self.id = f"{run.id}/main[{index}]"
         self._is_chunk = is_chunk
         self._has_started = False
         # For the base class it stays pending until it ends. Whoever takes this lock decides how.
         self._undecided = threading.Lock()
+
+    @property
+    def run(self) -> Run:
+        """The run of the call, or of the warm worker that has got it."""
+        if self._run is None:
+            raise WindlassError("no worker has got this call; `windlass why` tells why a worker waits")
+        return self._run
+
+    @property
+    def id(self) -> str:
+        return f"{self.run.id}/main[{self.index}]"
 
     def running(self) -> bool:
         return self._has_started and not self.done()

@@ -3,11 +3,12 @@
 import copy
 import os
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from .target import StrPath
 from .transport import Transport
-from .upload import gather, upload
+from .upload import destination, gather, upload
 
 Job = dict[str, Any]
 
@@ -53,4 +54,4 @@ def prepare(transport: Transport, given: Mapping[str, Any]) -> Job:
 def _uploaded(transport: Transport, file: Any) -> Any:
     if not isinstance(file, str | os.PathLike):
         return file
-    return {"path": os.fspath(file), **upload(transport, gather(file))}
+    return {"path": os.fspath(file), **upload(transport, gather(Path(file), destination(file)))}

@@ -2,14 +2,15 @@
 
 import json
 import pickle
-import sys
+import warnings
+import weakref
 from typing import Any
 
-from . import remote
-from .errors import CannotStart, NodeLost, OutOfMemory, RemoteTraceback, TaskError, TimedOut
+from .errors import CannotStart, NodeLost, OutOfMemory, Refused, RemoteTraceback, TaskError, TimedOut
+from .remote.calling import VERSION
+from .remote.once import OUTCOME
 from .run import Run
 
-VERSION = "{}.{}".format(*sys.version_info)
 OTHER_PYTHON = "choose another interpreter with `python=` or `image=`"
 #: How much of the end of stderr an error shows.
 STDERR_BYTES = 2000
@@ -19,36 +20,85 @@ NOT_EXECUTED = (126, 127)
 #: The values, and the exception that has ended them.
 Outcome = tuple[list[Any], BaseException | None]
 
+_WARNED: weakref.WeakSet[Run] = weakref.WeakSet()
+
 
 def read(run: Run, element: dict[str, Any]) -> Outcome:
-    name, select = element["id"], f"{element['task']}[{element['index']}]"
-    attempt = element["attempts"][-1] if element["attempts"] else {}
+    if error := failure(element):
+        return [], error
+    attempt = element["attempts"][-1]
+    try:
+        line, _, data = run.read(OUTCOME, _select(element)).partition(b"\n")
+    except Refused as refused:
+        if (attempt["outcome"].get("artifacts") or {}).get("files") and refused.status != 404:
+            raise
+        return [], death(run, element)
+    name, head = f"{element['id']} on {attempt['node']}", json.loads(line)
+    if written := head.pop("written", None):
+        warn_of_dropped(run, name, written, kept(run, _select(element)))
+    if not head and element["state"] != "succeeded":
+        return [], TaskError(f"{name} has returned, but then failed: {_summary(element)}")
+    return decode(name, head, data)
+
+
+def failure(element: dict[str, Any]) -> TaskError | None:
+    """What has kept an element that has ended from starting or going on, if the cluster knows it."""
+    name, attempt = element["id"], element["attempts"][-1] if element["attempts"] else {}
     ended = attempt.get("outcome") or {}
-    summary = attempt.get("summary") or (element.get("because") or {}).get("reason") or element["state"]
     if element["state"] == "timed_out":
-        return [], TimedOut(f"{name} has taken longer than its timeout")
+        return TimedOut(f"{name} has taken longer than its timeout")
     if element["state"] == "lost":
-        return [], NodeLost(f"{name} was lost with the node {attempt.get('node')}")
+        return NodeLost(f"{name} was lost with the node {attempt.get('node')}")
+    if element["state"] == "canceled":
+        return TaskError(f"{name} was canceled")
     if element["state"] != "succeeded" and (ended.get("usage") or {}).get("out_of_memory"):
-        return [], OutOfMemory(f"{name}: {summary}; ask for more with `memory=`")
+        return OutOfMemory(f"{name}: {_summary(element)}; ask for more with `memory=`")
     if not ended or ended["not_started"]:
-        return [], CannotStart(f"{name}: {summary}" + (f"; {OTHER_PYTHON}" if ended else ""))
-    if not (ended.get("artifacts") or {}).get("files"):
-        stderr = b"".join(one.data for one in run.output(select, follow=False) if one.stream == "stderr")
-        tail = stderr[-STDERR_BYTES:].decode(errors="replace")
-        if ended["exit_code"] in NOT_EXECUTED:
-            return [], CannotStart(f"{name}: {tail.strip() or summary}; {OTHER_PYTHON}")
-        return [], TaskError(f"{name} has ended without a result: {summary}\n{tail}".strip())
-    head, _, data = run.read(remote.OUTCOME, select).partition(b"\n")
-    return _decode(f"{name} on {attempt['node']}", json.loads(head), data)
+        return CannotStart(f"{name}: {_summary(element)}" + (f"; {OTHER_PYTHON}" if ended else ""))
+    return None
 
 
-def _decode(name: str, head: dict[str, str], data: bytes) -> Outcome:
+def death(run: Run, element: dict[str, Any]) -> TaskError:
+    """The error for a process that has ended without an answer, with its last words."""
+    name, output = element["id"], run.output(_select(element), follow=False)
+    stderr = b"".join(one.data for one in output if one.stream == "stderr")
+    tail = stderr[-STDERR_BYTES:].decode(errors="replace")
+    if element["attempts"][-1]["outcome"]["exit_code"] in NOT_EXECUTED:
+        return CannotStart(f"{name}: {tail.strip() or _summary(element)}; {OTHER_PYTHON}")
+    return TaskError(f"{name} has ended without a result: {_summary(element)}\n{tail}".strip())
+
+
+def kept(run: Run, select: str | None) -> list[str]:
+    return [file["path"] for element in run.artifacts(select) for file in element["files"]]
+
+
+def warn_of_dropped(run: Run, name: str, written: list[str], kept: list[str]) -> None:
+    """Warns once for each run."""
+    dropped = sorted(set(written) - set(kept))
+    if dropped and run not in _WARNED:
+        _WARNED.add(run)
+        names = ", ".join(f"`{path}`" for path in dropped[:3]) + (" and more" if dropped[3:] else "")
+        hint = f"keep files with `Executor(artifacts=[{dropped[0]!r}])`, or write to a shared path"
+        warnings.warn(f"{name} has written {names}, which is deleted when it ends; {hint}", stacklevel=1)
+
+
+def _select(element: dict[str, Any]) -> str:
+    return f"{element['task']}[{element['index']}]"
+
+
+def _summary(element: dict[str, Any]) -> str:
+    attempt = element["attempts"][-1] if element["attempts"] else {}
+    return str(attempt.get("summary") or (element.get("because") or {}).get("reason") or element["state"])
+
+
+def decode(name: str, head: dict[str, Any], data: bytes) -> Outcome:
     if "version" in head:
         return [], CannotStart(f"{name} has Python {head['version']}, and this is {VERSION}; {OTHER_PYTHON}")
     if "missing" in head:
         hint = f"send it with `files=`, set PYTHONPATH with `env=`, or {OTHER_PYTHON}"
         return [], CannotStart(f"{name}: {head['missing']}; {hint}")
+    if "unread" in head:
+        return [], TaskError(f"{name} cannot unpickle its call: {head['unread']}")
     if "unsent" in head:
         return [], TaskError(f"{name} has returned what cannot be pickled: {head['unsent']}")
     try:

@@ -48,7 +48,7 @@ class Transport:
 
     def __init__(self, target: Target, patience: float) -> None:
         self._target = target
-        self._patience = patience
+        self.patience = patience
         self._address = target.address
         self._has_answered = False
         self._nodes: list[Address] = []
@@ -66,7 +66,7 @@ class Transport:
 
     def call(self, request: Request, read: Callable[[http.client.HTTPResponse], T]) -> T:
         """Sends a request, and gives the response to `read`, which has to read all of it."""
-        tries = _Tries(self._patience)
+        tries = _Tries(self.patience)
         while True:
             address = self._address
             try:
@@ -81,7 +81,7 @@ class Transport:
     def events(self, request: Request, stop: "Stop") -> Iterator[tuple[str, Any]]:
         """The kind and the data of server-sent events, until `end` or `stop`. It resumes by their ids."""
         request.headers["accept"] = "text/event-stream"
-        tries = _Tries(self._patience)
+        tries = _Tries(self.patience)
         while not stop.is_set:
             address = self._address
             try:
@@ -89,7 +89,7 @@ class Transport:
                     for kind, data, event_id in _read_events(response):
                         if kind == "error":
                             raise Refused(data.get("status", 500), data)
-                        tries = _Tries(self._patience)
+                        tries = _Tries(self.patience)
                         if kind == "end":
                             return
                         if kind:
@@ -101,6 +101,30 @@ class Transport:
             except (*BROKEN, Refused) as error:
                 if not stop.is_set:
                     self._recover(address, error, tries)
+
+    def tunnel(self, path: str, query: Mapping[str, object]) -> "Tunnel | None":
+        """Tries once to begin a request that streams both ways. None if another try may succeed."""
+        address = self._address
+        with contextlib.ExitStack() as closing:
+            try:
+                connection = closing.enter_context(
+                    contextlib.closing(self._target.connect(address, CONNECT_SECONDS))
+                )
+                connection.sock.settimeout(SILENT_SECONDS)
+                connection.putrequest("POST", Request("POST", path, query).url())
+                kind = {"content-type": "application/octet-stream", "transfer-encoding": "chunked"}
+                for name, value in {**self._authorization(address), **kind}.items():
+                    connection.putheader(name, value)
+                connection.endheaders()
+                stream, response = connection.sock, connection.getresponse()
+                closing.callback(response.close)
+                if response.status >= 500 or response.status in (409, *PASSING):
+                    return None
+                if response.status >= 300:
+                    raise Refused(response.status, _problem(response))
+            except BROKEN:
+                return None
+            return Tunnel(stream, response, closing.pop_all())
 
     def close(self) -> None:
         while self._idle:
@@ -114,8 +138,7 @@ class Transport:
             connection = closing.enter_context(contextlib.closing(self._connection(address)))
             if stream:
                 stream.watch(connection.sock)
-            token = self._target.token(address)
-            headers = {**({"authorization": f"Bearer {token}"} if token else {}), **request.headers}
+            headers = {**self._authorization(address), **request.headers}
             # A node that refuses a body does not read the rest of it, but has answered.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 connection.request(request.method, request.url(), request.body and request.body(), headers)
@@ -129,6 +152,10 @@ class Transport:
             if not stream and not response.will_close:
                 closing.pop_all()
                 self._idle.append((os.getpid(), address, connection))
+
+    def _authorization(self, address: Address) -> dict[str, str]:
+        token = self._target.token(address)
+        return {"authorization": f"Bearer {token}"} if token else {}
 
     def _connection(self, address: Address) -> http.client.HTTPConnection:
         with contextlib.suppress(IndexError):
@@ -151,7 +178,7 @@ class Transport:
             hint = "start one with `windlass up`, or give `node=`"
             raise Unreachable(f"no node answers at {address}: {error}; {hint}") from None
         if not tries.pause():
-            raise Unreachable(f"no answer for {self._patience:g} s; at {address}: {error}") from error
+            raise Unreachable(f"no answer for {self.patience:g} s; at {address}: {error}") from error
         self.close()
         if self._address == address and address in self._nodes:
             self._address = self._nodes[(self._nodes.index(address) + 1) % len(self._nodes)]
@@ -172,6 +199,27 @@ class Transport:
                 address = Address.parse(member["api_address"] or "")
                 nodes += [address] if self._target.token(address) and str(address) != str(own) else []
         self._nodes = nodes
+
+
+class Tunnel:
+    """The body of a request and that of its response, as one connection."""
+
+    def __init__(
+        self, stream: socket.socket, response: http.client.HTTPResponse, closing: contextlib.ExitStack
+    ) -> None:
+        self._stream = stream
+        self._response = response
+        self.close = closing.close
+
+    def set_timeout(self, seconds: float) -> None:
+        if self._stream.gettimeout() != seconds:
+            self._stream.settimeout(seconds)
+
+    def read(self, length: int) -> bytes:
+        return self._response.read(length)
+
+    def write(self, data: bytes | memoryview) -> None:
+        self._stream.sendall(b"".join([b"%x\r\n" % len(data), data, b"\r\n"]))
 
 
 class Stop:

@@ -23,9 +23,8 @@ def destination(given: StrPath) -> Path:
     return Path(path.resolve().name) if path.is_absolute() or ".." in path.parts else path
 
 
-def gather(given: StrPath) -> Files:
-    """The file, or all files of the directory."""
-    root, to = Path(given), destination(given)
+def gather(root: Path, to: Path) -> dict[str, Path]:
+    """The file, or all files of the directory, by where they go."""
     if not root.is_dir():
         if not root.is_file():
             raise WindlassError(f"cannot upload `{root}`: there is no such file or directory")

@@ -34,7 +34,8 @@ fn pytest(file: &str) {
     let mut command = with_package(node.home());
     command.env("WINDLASS_NODE", node.api()).env("BINARY", testkit::binary());
     command.args(["-m", "pytest", "-p", "no:cacheprovider", "--tb=short", "--basetemp", "tests"]);
-    if file == "test_executor.py" && !rustix::process::geteuid().is_root() {
+    if ["test_executor.py", "test_warm.py"].contains(&file) && !rustix::process::geteuid().is_root()
+    {
         // A limit of memory takes cgroups.
         command.args(["-k", "not lack_of_memory"]);
         testkit::skip(testkit::needs::ROOT);
@@ -50,6 +51,16 @@ fn the_client_submits_and_follows_runs() {
 #[test]
 fn the_executor_runs_functions() {
     pytest("test_executor.py");
+}
+
+#[test]
+fn warm_workers_make_many_calls() {
+    pytest("test_warm.py");
+}
+
+#[test]
+fn both_kinds_of_executor_do_what_people_expect() {
+    pytest("test_both_kinds.py");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The package in `clients/python` while its node fails.
 
 use std::io::{BufRead, BufReader, Read};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use testkit::until;
 
@@ -30,17 +30,51 @@ fn output_and_futures_go_on_at_another_node_when_the_leader_is_killed() {
             .then_some(())
     });
 
+    let api = nodes[0].api().replace("0.0.0.0", "127.0.0.1");
+    let mut python = python(&harness, &api, "through_failure.py");
+    python.arg(nodes[1].name);
+    assert_eq!(
+        shown_around(python, || {
+            nodes[0].kill();
+            std::fs::write(harness.path("go"), "").unwrap();
+        }),
+        "before\nafter\n[0, 1, 4, 9] 25\n(0, 1, 4) in 1 process by the calls 0 1 2\n"
+    );
+}
+
+#[test]
+fn the_call_of_a_lost_warm_worker_fails_or_is_repeated_and_the_others_go_on() {
+    let harness = Harness::new();
+    let a = harness.start_first("a");
+    let [entry, mut doomed] = ["entry", "doomed"].map(|name| harness.join(name, &a, "worker"));
+    for name in ["a", "entry"] {
+        until("it is drained", || harness.json(&a, &["node", "drain", name]));
+    }
+    let token = harness.ask(&a, &["token", "create", "ann", "--role", "submitter"]).stdout;
+    let mut python = python(&harness, entry.api(), "through_loss.py");
+    python.env("WINDLASS_TOKEN", testkit::text(&token).trim());
+    let shown = shown_around(python, || {
+        doomed.kill();
+        harness.json(&a, &["node", "resume", "entry"]).unwrap();
+    });
+    assert_eq!(shown, "running\nNodeLost entry entry\n");
+}
+
+fn python(harness: &Harness, api: &str, script: &str) -> Command {
     let mut python =
         testkit::command(testkit::needs::python("package").as_ref(), &harness.path(""));
     python.env("PYTHONPATH", format!("{PACKAGE}/src")).env("PYTHONDONTWRITEBYTECODE", "1");
-    python.env("WINDLASS_NODE", nodes[0].api().replace("0.0.0.0", "127.0.0.1"));
-    python.arg(format!("{PACKAGE}/tests/through_failure.py")).arg(nodes[1].name);
+    python.env("WINDLASS_NODE", api).arg(format!("{PACKAGE}/tests/{script}"));
+    python
+}
+
+/// All that it prints. `failure` happens after the first line.
+fn shown_around(mut python: Command, failure: impl FnOnce()) -> String {
     let mut python = python.stdout(Stdio::piped()).spawn().unwrap();
     let (mut stdout, mut shown) = (BufReader::new(python.stdout.take().unwrap()), String::new());
     stdout.read_line(&mut shown).unwrap();
-    nodes[0].kill();
-    std::fs::write(harness.path("go"), "").unwrap();
+    failure();
     stdout.read_to_string(&mut shown).unwrap();
     assert!(python.wait().unwrap().success());
-    assert_eq!(shown, "before\nafter\n[0, 1, 4, 9] 25\n");
+    shown
 }

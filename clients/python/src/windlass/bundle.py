@@ -1,0 +1,82 @@
+"""The files that travel with the calls of an executor."""
+
+import contextlib
+import threading
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+import cloudpickle
+
+from . import remote
+from .target import StrPath
+from .transport import Transport
+from .upload import Files, destination, gather, upload
+
+#: A cluster that is short of space keeps an unused upload for 15 minutes.
+UPLOAD_SECONDS = 600
+MAIN = f"{remote.DIRECTORY}/main.py"
+#: Its first argument is the module of `remote` to run.
+SCRIPT = b"""import importlib, os, sys
+if __name__ == "__main__":
+    sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+    importlib.import_module("windlass_remote." + sys.argv[1]).main(*sys.argv[2:])
+"""
+
+
+class Bundle:
+    """The user's files, the code for the node, and the very cloudpickle that pickles the calls."""
+
+    def __init__(self, transport: Transport, files: Sequence[StrPath]) -> None:
+        roots = (destination(one) if _holds_modules(Path(one)) else destination(one).parent for one in files)
+        #: What belongs on `sys.path`.
+        self.paths = list(dict.fromkeys([".", *map(str, roots)]))
+        self._transport = transport
+        # The program may change its directory.
+        self._given = [(Path(one).absolute(), destination(one)) for one in files]
+        self._lock = threading.RLock()
+        self._files: dict[str, Path] = {}
+        self._stamps: list[object] = []
+        self._version = 0
+        self._uploaded: tuple[float, dict[str, str]] | None = None
+        self.version()
+
+    def version(self) -> int:
+        """A number that grows when a file is edited, added or removed."""
+        with self._lock:
+            files = {name: path for root, to in self._given for name, path in gather(root, to).items()}
+            stamps = [(name, _stamp(path)) for name, path in files.items()]
+            if stamps != self._stamps:
+                self._files, self._stamps, self._uploaded = files, list(stamps), None
+                self._version += 1
+            return self._version
+
+    def upload(self) -> tuple[int, dict[str, str]]:
+        """The version, and what a task names it by."""
+        with self._lock:
+            version = self.version()
+            if not self._uploaded or time.monotonic() > self._uploaded[0] + UPLOAD_SECONDS:
+                self._uploaded = time.monotonic(), upload(self._transport, {**self._files, **_runtime()})
+            return version, self._uploaded[1]
+
+
+def _stamp(path: Path) -> object:
+    with contextlib.suppress(OSError):
+        status = path.stat()
+        return status.st_ino, status.st_size, status.st_mtime_ns
+    return None
+
+
+def _holds_modules(path: Path) -> bool:
+    """Whether it belongs on `sys.path` itself, unlike a module or a package."""
+    return path.suffix in (".zip", ".whl") or path.is_dir() and not (path / "__init__.py").exists()
+
+
+def _runtime() -> Files:
+    packages = {"cloudpickle": cloudpickle.__file__, "windlass_remote": remote.__file__}
+    modules = {
+        f"{remote.DIRECTORY}/{name}/{module.name}": module
+        for name, init in packages.items()
+        for module in Path(init).parent.glob("*.py")
+    }
+    return {**modules, MAIN: SCRIPT}

@@ -1,0 +1,98 @@
+"""Makes calls in this process, and says what has become of them."""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import os
+import sys
+import threading
+import traceback
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+from . import DIRECTORY
+
+VERSION = "{}.{}".format(*sys.version_info)
+#: How many new files a report names.
+WRITTEN_MAX = 1000
+
+
+def prepare(paths: list[str]) -> None:
+    """Lets modules that have travelled be imported, and each printed line be in the logs at once."""
+    sys.path[1:1] = map(os.path.abspath, paths)
+    sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
+
+
+def make(version: str, load: Callable[[], tuple[Any, Any]]) -> tuple[dict[str, Any], bytes]:
+    """Calls the function from `load` with each of its arguments, until one call raises.
+
+    Returns what has gone wrong, and the pickled values with the exception.
+    """
+    if version != VERSION:
+        return {"version": VERSION}, b""
+    import cloudpickle
+
+    try:
+        function, chunk = load()
+    except ImportError as error:
+        return {"missing": str(error)}, b""
+    except Exception as error:
+        return {"unread": f"{type(error).__name__}: {error}"}, b""
+    head, values, raised = {}, [], b""
+    try:
+        for args, kwargs in chunk:
+            values.append(function(*args, **kwargs))
+    except BaseException as error:
+        head["raised"] = traceback.format_exc()
+        with contextlib.suppress(Exception):
+            raised = cloudpickle.dumps(error)
+    try:
+        return head, cloudpickle.dumps((values, raised))
+    except Exception as error:
+        return {"unsent": f"{type(error).__name__}: {error}"}, b""
+
+
+def log(head: dict[str, Any]) -> None:
+    """Puts a failure into the logs, after all that the function has printed."""
+    flush()
+    if head:
+        with contextlib.suppress(Exception):
+            print(head.get("raised", head), file=sys.stderr, flush=True)
+
+
+def flush() -> None:
+    for stream in (sys.stdout, sys.stderr):
+        with contextlib.suppress(Exception):
+            stream.flush()
+
+
+def leave(code: int) -> NoReturn:
+    """Exits without waiting for threads that a function has left behind."""
+    left = [one.name for one in threading.enumerate() if not one.daemon and one != threading.main_thread()]
+    if not left:
+        sys.exit(code)
+    print(f"windlass: not waiting for the threads {', '.join(left)}", file=sys.stderr)
+    atexit._run_exitfuncs()
+    flush()
+    os._exit(code)
+
+
+class Written:
+    """Finds the files that functions write in the directory of the task."""
+
+    def __init__(self) -> None:
+        self._root = os.getcwd()
+        self._before = self._list()
+
+    def names(self) -> list[str]:
+        return sorted(name for name, _ in self._list() - self._before)[:WRITTEN_MAX]
+
+    def _list(self) -> set[tuple[str, int]]:
+        found = set()
+        for directory, directories, names in os.walk(self._root):
+            directories[:] = [name for name in directories if name not in (DIRECTORY, "__pycache__")]
+            for path in (os.path.join(directory, name) for name in names):
+                with contextlib.suppress(OSError):
+                    found.add((path[len(self._root) + 1 :], os.lstat(path).st_mtime_ns))
+        return found

@@ -1,0 +1,40 @@
+"""What the two ways to run calls have in common."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from .bundle import Bundle
+from .client import Client
+from .future import Future
+
+#: Its value is the id of the executor.
+LABEL = "python-executor"
+#: Marks the runs that are warm workers.
+WORKER_LABEL = "python-worker"
+
+Call = tuple[tuple[Any, ...], Mapping[str, Any]]
+
+
+@dataclass(frozen=True)
+class Setup:
+    """What the runs of an executor are made of."""
+
+    client: Client
+    python: str
+    bundle: Bundle
+    #: For `Client.submit`, with the label of the executor.
+    options: Mapping[str, Any]
+
+
+class Runner(Protocol):
+    def submit(self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool) -> list[Future[Any]]:
+        """Returns one future for each chunk."""
+
+    def cancel(self, futures: list[Future[Any]]) -> None: ...
+
+    def close(self) -> list[Future[Any]]:
+        """Takes no more calls, and returns those that have not ended."""
+
+    def join(self) -> None:
+        """Waits until all has ended, after `close`."""

@@ -1,0 +1,214 @@
+"""One warm worker as its client sees it: a run, and a connection that is made again when it breaks."""
+
+import contextlib
+import math
+import secrets
+import time
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from .. import outcome
+from ..bundle import MAIN
+from ..errors import CannotStart, NodeLost, Refused, TaskError
+from ..remote import calling, wire
+from ..run import FINAL_STATES
+from ..runner import WORKER_LABEL, Setup
+from ..transport import BROKEN, Tunnel
+from .pieces import Held, Parts, Piece
+
+#: How often an idle or busy worker's node is looked at, for a drain.
+LOOK_SECONDS = 2.0
+#: After so long without an answer, a worker is asked whether it is there before it gets a call.
+FRESH_SECONDS = 0.002
+GREETING_SECONDS = 15.0
+
+
+class Ended(Exception):
+    """The attempt of a worker has ended."""
+
+    def __init__(self, cause: TaskError, is_canceled: bool) -> None:
+        super().__init__(cause)
+        self.cause = cause
+        self.is_canceled = is_canceled
+
+
+class Overdue(Exception):
+    """A call has not ended by its deadline."""
+
+
+class Worker:
+    """Only its own thread uses it, except for `run` and `doom`."""
+
+    def __init__(self, setup: Setup) -> None:
+        self._transport = setup.client._transport
+        self._actor = setup.client._actor
+        self._key = secrets.token_hex(32)
+        #: That of the files that it has.
+        self.version, files = setup.bundle.upload()
+        alone = f"{2 * self._transport.patience:g}"
+        command = [setup.python, MAIN, "serve", alone, calling.VERSION, *setup.bundle.paths]
+        self.run = setup.client.submit(command, **_options(setup.options, self._key), files=[files])
+        self.name = f"run {self.run.id}"
+        #: Why it is to be canceled.
+        self.doom: str | None = None
+        self._keeps_files = bool(setup.options.get("artifacts") or setup.options.get("optional_artifacts"))
+        self._node = ""
+        self._tunnel: Tunnel | None = None
+        #: The process and the attempt that have answered first.
+        self._known: tuple[bytes, int] | None = None
+        self._number = 0
+        #: The last request that it had when the connection was made.
+        self._received = 0
+        self._held = Held()
+        self._heard_at = 0.0
+        self._look_at = 0.0
+
+    def wait_for_start(self, pause: Callable[[float], bool]) -> bool:
+        """Returns false if `pause` does, when the worker is no longer wanted."""
+        begun = time.monotonic()
+        while not self._try_to_connect(math.inf):
+            if not pause(_pause_after(begun)):
+                return False
+        return True
+
+    def ask(self, kind: int, parts: Parts, deadline: float) -> tuple[dict[str, Any], bytes]:
+        """Sends a request once, and waits for its answer."""
+        self._number += 1
+        new, forgotten = self._held.update(parts)
+        references = [one.number if isinstance(one, Piece) else one for one in parts]
+        request = kind, self._number, references, [(one.number, len(one.data)) for one in new], forgotten
+        while True:
+            tunnel = self._connected(deadline)
+            try:
+                tunnel.set_timeout(_left(deadline, wire.SILENT_SECONDS))
+                if self._received == self._number:
+                    wire.send(tunnel, (wire.AGAIN, 0, (), (), ()))
+                else:
+                    wire.send(tunnel, request, [one.data for one in new])
+                head, data = self._answer(tunnel)
+            except BROKEN:
+                self._disconnect()
+                continue
+            if head.get("written") and not self._keeps_files:
+                outcome.warn_of_dropped(self.run, self.name, head["written"], kept=[])
+            return head, data
+
+    def is_fit(self) -> bool:
+        """Whether it should get another call. One that has died meanwhile must not make that call fail."""
+        now = time.monotonic()
+        if now >= self._look_at:
+            self._look_at = now + LOOK_SECONDS
+            if self._is_draining():
+                return False
+        while not self.doom and self._heard_at < now - FRESH_SECONDS:
+            tunnel = self._connected(math.inf)
+            try:
+                tunnel.set_timeout(GREETING_SECONDS)
+                wire.send(tunnel, (wire.PING, 0, (), (), ()))
+                self._answer(tunnel)
+            except BROKEN:
+                self._disconnect()
+        return not self.doom
+
+    def stop(self) -> None:
+        """Lets it exit by itself, so that its run succeeds."""
+        with contextlib.suppress(Ended, Overdue):
+            head, _ = self.ask(wire.STOP, [], time.monotonic() + GREETING_SECONDS)
+            with contextlib.suppress(TimeoutError):
+                self.run.wait(self._transport.patience if not self._keeps_files else None, progress=False)
+            if self._keeps_files:
+                outcome.warn_of_dropped(self.run, self.name, head["written"], outcome.kept(self.run, None))
+
+    def end(self) -> None:
+        """Returns when its run has ended."""
+        self._disconnect()
+        if self.run.status()["state"] not in FINAL_STATES:
+            self.run.cancel(reason=self.doom or "its executor no longer needs it")
+            self.run.wait(progress=False)
+
+    def _answer(self, tunnel: Tunnel) -> tuple[dict[str, Any], bytes]:
+        head, length = wire.receive(tunnel)
+        data = wire.exactly(tunnel, length)
+        self._heard_at = time.monotonic()
+        return head, data
+
+    def _is_draining(self) -> bool:
+        try:
+            return bool(self._transport.get(f"/nodes/{self._node}")["drain"])
+        except Refused:
+            return False
+
+    def _connected(self, deadline: float) -> Tunnel:
+        begun = time.monotonic()
+        while not self._tunnel:
+            if not self._try_to_connect(deadline):
+                time.sleep(_left(deadline, _pause_after(begun)))
+        return self._tunnel
+
+    def _try_to_connect(self, deadline: float) -> bool:
+        element = next(self.run.elements())
+        attempts = element["attempts"]
+        if element["state"] in FINAL_STATES:
+            cause = outcome.failure(element) or outcome.death(self.run, element)
+            raise Ended(cause, element["state"] == "canceled")
+        if self._known and (attempt := attempts[self._known[1] - 1]).get("outcome"):
+            raise Ended(NodeLost(f"{self.name} was stopped: {attempt['summary']}"), False)
+        if element["state"] != "running":
+            return False
+        query = {"actor": self._actor}
+        tunnel = self._transport.tunnel(f"/runs/{self.run.id}/forward", query)
+        if not tunnel:
+            return False
+        try:
+            tunnel.set_timeout(_left(deadline, GREETING_SECONDS))
+            wire.greet_worker(tunnel, self._key.encode())
+            (instance, received), _ = wire.receive(tunnel)
+        except BaseException as error:
+            tunnel.close()
+            if isinstance(error, wire.Stranger):
+                raise CannotStart(f"another program listens at the port of {self.name}") from None
+            if isinstance(error, BROKEN):
+                return False
+            raise
+        self._known = self._known or (instance, len(attempts))
+        if self._known[0] != instance:
+            tunnel.close()
+            return False
+        self._tunnel, self._received, self._node = tunnel, received, attempts[-1]["node"]
+        self.name = f"run {self.run.id} on {self._node}"
+        return True
+
+    def _disconnect(self) -> None:
+        if self._tunnel:
+            self._tunnel.close()
+        self._tunnel = None
+
+
+def _pause_after(begun: float) -> float:
+    return min(max((time.monotonic() - begun) / 10, 0.01), LOOK_SECONDS)
+
+
+def _left(deadline: float, most: float) -> float:
+    if (left := deadline - time.monotonic()) <= 0:
+        raise Overdue
+    return min(left, most)
+
+
+def _options(given: Mapping[str, Any], key: str) -> dict[str, Any]:
+    options = {name: value for name, value in given.items() if name not in ("timeout", "retries")}
+    values = options.get("secrets") or {}
+    if not isinstance(values, Mapping):
+        # A list names secrets of the cluster, and cannot have values beside them.
+        named = {one.partition("=")[0]: one.rpartition("=")[2] for one in values}
+        options["named_secrets"], values = {**(options.get("named_secrets") or {}), **named}, {}
+    # Not each worker gets a call that writes them.
+    kept = [*(options.pop("artifacts", None) or ()), *(options.get("optional_artifacts") or ())]
+    return {
+        "name": WORKER_LABEL,
+        **options,
+        "labels": {**options["labels"], WORKER_LABEL: "true"},
+        "secrets": {**values, wire.KEY: key},
+        "process": {**(options.get("process") or {}), "port": True},
+        "optional_artifacts": kept or None,
+        "on_lost": "fail",
+    }

@@ -1,0 +1,93 @@
+"""What people expect of an executor, with and without warm workers."""
+
+import functools
+import os
+import signal
+import sys
+import threading
+import time
+import warnings
+from pathlib import Path
+
+import cloudpickle
+import joblib
+import pytest
+
+import windlass
+from windlass import Refused
+
+cloudpickle.register_pickle_by_value(sys.modules[__name__])
+
+
+@pytest.fixture(params=[None, 2], ids=["runs", "warm"])
+def executor(request):
+    return functools.partial(windlass.Executor, max_workers=request.param)
+
+
+def save(name):
+    Path(name).parent.mkdir(exist_ok=True)
+    Path(name).write_text("weights")
+
+
+def test_an_edited_module_is_sent_again(executor):
+    Path("src").mkdir()
+    Path("src/lab.py").write_text("VALUE = 'old'")
+    with executor(files=["src"]) as pool:
+        assert pool.submit(lambda: __import__("lab").VALUE).result(60) == "old"
+        Path("src/lab.py").write_text("from added import VALUE")
+        Path("src/added.py").write_text("VALUE = 'new'")
+        os.chdir("/")
+        assert list(pool.map(lambda _: __import__("lab").VALUE, range(4), timeout=60)) == ["new"] * 4
+
+
+def test_a_file_that_a_function_writes_is_kept_or_named(executor):
+    with pytest.warns(UserWarning, match="has written `out/model.txt`, which is deleted"), executor() as pool:
+        pool.submit(save, "out/model.txt").result(60)
+    with warnings.catch_warnings(record=True) as said:
+        warnings.simplefilter("always", UserWarning)
+        with executor(artifacts=["out"]) as pool:
+            future = pool.submit(save, "out/model.txt")
+    assert future.result() is None and future.run.read("out/model.txt") == b"weights"
+    assert not [str(one.message) for one in said if one.category is UserWarning]
+    with pytest.warns(UserWarning, match="`log.txt`"), executor(optional_artifacts=["out"]) as pool:
+        pool.submit(save, "log.txt").result(60)
+
+
+def test_ctrl_c_at_the_end_of_with_cancels(executor, until):
+    def interrupt():
+        until(future.running)
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    with pytest.raises(KeyboardInterrupt), executor() as pool:
+        future = pool.submit(time.sleep, 600)
+        threading.Thread(target=interrupt).start()
+    assert future.cancelled() and future.run.wait(60).state == "canceled"
+
+
+def test_a_thread_that_is_left_behind_delays_nothing(executor):
+    with executor() as pool:
+        future = pool.submit(lambda: threading.Thread(target=time.sleep, args=(600,), name="slow").start())
+        future.result(60)
+    assert future.run.wait(60)
+    assert b"not waiting for the threads slow" in b"".join(piece.data for piece in future.run.output())
+
+
+def test_wrong_options_are_refused_at_once_by_name(executor):
+    with pytest.raises(Refused, match="memroy"):
+        executor(memroy="1GiB")
+    with pytest.raises(Refused, match="cpus"):
+        executor(cpus="many")
+    for name in ("array", "mp_context", "initargs"):
+        with pytest.raises(TypeError, match=name):
+            executor(**{name: "1"})
+
+
+def test_joblib_runs_its_work_here_and_raises_its_errors(executor):
+    def where(_):
+        return os.environ["WINDLASS_NODE_NAME"]
+
+    with executor() as pool, pool.joblib():
+        assert joblib.Parallel(n_jobs=-1)(map(joblib.delayed(where), range(3))) == ["alpha"] * 3
+        with pytest.raises(ZeroDivisionError):
+            joblib.Parallel(n_jobs=2)([joblib.delayed(divmod)(1, 0), joblib.delayed(time.sleep)(600)])
