@@ -7,12 +7,14 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
 
 import cloudpickle
 import dask
+import joblib
 import numpy
 import pytest
 
@@ -60,6 +62,71 @@ def test_calls_share_up_to_so_many_workers_which_start_as_needed(client, tmp_pat
         pool.submit(abs, 1)
 
 
+SCALE, CACHE, OFFSET = 1, {}, 0
+
+
+def test_calls_see_the_globals_of_the_initializer_and_the_present_value_of_others(monkeypatch):
+    def initialize():
+        global SCALE, MODEL
+        SCALE, MODEL, CACHE["calls"] = 10, "loaded", 0
+
+    def call(number):
+        CACHE["calls"] += 1
+        return number * SCALE + OFFSET, MODEL, CACHE["calls"]
+
+    with Executor(1, initializer=initialize) as pool:
+        assert pool.submit(call, 1).result(60) == (10, "loaded", 1)
+        monkeypatch.setitem(globals(), "OFFSET", 5)
+        assert pool.submit(call, 2).result(60) == (25, "loaded", 2)
+
+
+def test_threads_follow_the_cpus_and_durations_may_have_names():
+    for options, threads in [({}, "1"), ({"cpus": 2}, "2"), ({"env": {"OMP_NUM_THREADS": "7"}}, "7")]:
+        with Executor(1, timeout="2 hours", idle_timeout="1min", labels=None, **options) as pool:
+            assert pool.submit(os.getenv, "OMP_NUM_THREADS").result(60) == threads
+
+
+def test_a_worker_is_replaced_before_the_time_of_its_quota_is_over(windlass, monkeypatch):
+    def workers():
+        with Executor(1) as pool:
+            return len(set(pool.map(lambda _: os.getpid(), range(3))))
+
+    monkeypatch.setattr("windlass.warm.worker.OLD_PART", 1e-12)
+    assert workers() == 1
+    try:
+        windlass("quota", "set", "--default", "--max-time", "1h")
+        assert workers() == 3
+        windlass("quota", "set", "--default", "--max-time", "2s")
+        with Executor(1) as pool:
+            assert "`--max-time` of its quota" in str(pool.submit(time.sleep, 600).exception(60))
+    finally:
+        windlass("quota", "set", "--default", "--max-time", "unlimited")
+
+
+def test_a_waiting_worker_that_is_canceled_is_replaced(client, windlass, until):
+    holder = client.submit(["sleep", "600"], locks=["only-one"])
+    until(lambda: holder.status()["state"] == "running")
+    with Executor(1, locks=["only-one"], name="waits") as pool:
+        future = pool.submit(abs, -1)
+        until(lambda: client._transport.get("/runs", name="waits")["runs"])
+        windlass("cancel", "waits")
+        holder.cancel()
+        assert future.result(60) == 1
+
+
+def test_a_cancel_of_everything_does_not_wait_for_a_node_that_is_gone(monkeypatch, until):
+    pool, back = Executor(1), threading.Event()
+    future = pool.submit(time.sleep, 600)
+    until(future.running)
+    monkeypatch.setattr(future.run, "cancel", lambda **_: back.wait())
+    monkeypatch.setattr("windlass.warm.pool.CANCEL_SECONDS", 0.1)
+    pool.shutdown(cancel_futures=True)
+    assert future.cancelled()
+    back.set()
+    monkeypatch.undo()
+    future.run.cancel()
+
+
 def test_output_is_in_the_logs_and_an_exception_leaves_the_worker_running(until):
     with Executor(1) as pool:
         first, failed = pool.submit(print, "epoch 1"), pool.submit(int, "x")
@@ -81,6 +148,7 @@ def test_an_idle_worker_gives_its_room_back_and_another_takes_the_next_call():
 
 def test_a_worker_that_dies_fails_only_its_call():
     with Executor(1) as pool:
+        assert pool.submit(int, "an earlier failure").exception(60)
         dies = pool.submit(lambda: (print("last words", file=sys.stderr), os._exit(9)))
         assert pool.submit(abs, -1).result(60) == 1
         assert type(dies.exception()) is TaskError and "exit code 9\nlast words" in str(dies.exception())
@@ -145,7 +213,7 @@ def test_a_requeued_worker_does_not_repeat_its_call(windlass, tmp_path, until):
         future = pool.submit(wait_for, tmp_path / "never", tmp_path / "calls")
         until(Path("calls").exists)
         windlass("requeue", str(future.run.id))
-        assert type(future.exception(60)) is NodeLost
+        assert type(future.exception(60)) is NodeLost and "stopped: requeue" in str(future.exception())
     assert Path("calls").read_text() == "called\n"
 
 
@@ -285,6 +353,19 @@ def test_options_that_mean_nothing_for_a_worker_are_refused():
         Executor(0)
     with pytest.raises(TypeError, match="initializer needs `max_workers`"):
         Executor(initializer=print)
+
+
+def test_a_failure_in_joblib_cancels_no_other_work(tmp_path):
+    def wait():
+        while not (tmp_path / "go").exists():
+            time.sleep(0.01)
+
+    with Executor(3, cpus=0.1) as pool, pool.joblib():
+        other = joblib.Parallel(n_jobs=2, return_as="generator")([joblib.delayed(wait)()])
+        with pytest.raises(ZeroDivisionError):
+            joblib.Parallel(n_jobs=2)([joblib.delayed(divmod)(1, 0)])
+        (tmp_path / "go").touch()
+        assert list(other) == [None]
 
 
 def test_scikit_learn_and_dask_run_on_workers():

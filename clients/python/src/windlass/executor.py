@@ -65,7 +65,7 @@ class Executor(concurrent.futures.Executor):
             client,
             os.fspath(python or ("python3" if in_container else sys.executable)),
             Bundle(client._transport, files),
-            {**options, "labels": {**options.get("labels", {}), LABEL: str(uuid.uuid4())}},
+            {**options, "labels": {**(options.get("labels") or {}), LABEL: str(uuid.uuid4())}},
         )
         self._runs = Runs(setup)
         self._runner: Runner = Pool(setup, warm) if warm else self._runs

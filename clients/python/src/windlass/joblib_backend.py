@@ -31,7 +31,8 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
         self._executor = executor
         self._workers = workers
         self._cancel = cancel
-        self._futures: set[concurrent.futures.Future[Any]] = set()
+        #: Each with its `Parallel`.
+        self._futures: dict[concurrent.futures.Future[Any], object] = {}
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:
         if n_jobs == 0:
@@ -49,8 +50,8 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
             # joblib submits from callbacks too, where nobody would see it.
             future = concurrent.futures.Future()
             future.set_exception(error)
-        self._futures.add(future)
-        future.add_done_callback(self._futures.discard)
+        self._futures[future] = getattr(callback, "parallel", None)
+        future.add_done_callback(self._futures.pop)
         if callback:
             future.add_done_callback(callback)
         return future
@@ -59,7 +60,9 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
         return future.result()
 
     def abort_everything(self, ensure_ready: bool = True) -> None:
-        self._cancel(list(self._futures))
+        # Several may share this back end, and joblib does not say which one has failed.
+        futures = self._futures.copy().items()
+        self._cancel([future for future, parallel in futures if getattr(parallel, "_aborting", True)])
 
     def terminate(self) -> None:
         self.reset_batch_stats()

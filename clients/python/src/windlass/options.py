@@ -17,7 +17,15 @@ OF_WORKERS = {
     *("nodes", "placement", "priority", "preemptible", "pending_timeout", "start_timeout", "grace"),
     *("artifacts", "optional_artifacts", "timeout", "retries"),
 }
-SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+UNITS = {
+    0.001: "ms msec millisecond milliseconds",
+    1: "s sec secs second seconds",
+    60: "m min mins minute minutes",
+    3600: "h hr hrs hour hours",
+    86400: "d day days",
+    604800: "w week weeks",
+}
+SECONDS = {name: unit for unit, names in UNITS.items() for name in names.split()}
 
 
 def check(client: Client, options: Mapping[str, Any], is_warm: bool) -> None:
@@ -41,7 +49,7 @@ def count(name: str, value: object, least: int) -> int:
 
 def seconds(name: str, value: object) -> float:
     """Reads a duration, such as `1h30m`."""
-    part = r"([0-9]+(?:\.[0-9]+)?)(ms|[smhdw])"
+    part = rf"([0-9]+(?:\.[0-9]+)?) ?({'|'.join(SECONDS)})(?![a-z]) ?"
     if not isinstance(value, str) or not re.fullmatch(f"(?:{part})+", value):
         raise TypeError(f'with `max_workers`, {name} is a duration such as "90s" or "1h30m", not {value!r}')
     return sum(float(amount) * SECONDS[unit] for amount, unit in re.findall(part, value))

@@ -9,6 +9,7 @@ from typing import Any
 from .errors import CannotStart, NodeLost, OutOfMemory, Refused, RemoteTraceback, TaskError, TimedOut
 from .remote.calling import VERSION
 from .remote.once import OUTCOME
+from .remote.wire import GOES_ON
 from .run import Run
 
 OTHER_PYTHON = "choose another interpreter with `python=` or `image=`"
@@ -62,7 +63,7 @@ def death(run: Run, element: dict[str, Any]) -> TaskError:
     """The error for a process that has ended without an answer, with its last words."""
     name, output = element["id"], run.output(_select(element), follow=False)
     stderr = b"".join(one.data for one in output if one.stream == "stderr")
-    tail = stderr[-STDERR_BYTES:].decode(errors="replace")
+    tail = stderr[-STDERR_BYTES:].decode(errors="replace").rpartition(GOES_ON)[2]
     if element["attempts"][-1]["outcome"]["exit_code"] in NOT_EXECUTED:
         return CannotStart(f"{name}: {tail.strip() or _summary(element)}; {OTHER_PYTHON}")
     return TaskError(f"{name} has ended without a result: {_summary(element)}\n{tail}".strip())

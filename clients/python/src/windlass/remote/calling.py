@@ -53,12 +53,12 @@ def make(version: str, load: Callable[[], tuple[Any, Any]]) -> tuple[dict[str, A
         return {"unsent": f"{type(error).__name__}: {error}"}, b""
 
 
-def log(head: dict[str, Any]) -> None:
+def log(head: dict[str, Any], after: str = "") -> None:
     """Puts a failure into the logs, after all that the function has printed."""
     flush()
     if head:
         with contextlib.suppress(Exception):
-            print(head.get("raised", head), file=sys.stderr, flush=True)
+            print(head.get("raised", head), end=f"\n{after}", file=sys.stderr, flush=True)
 
 
 def flush() -> None:

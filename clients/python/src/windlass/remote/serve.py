@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import io
 import os
-import pickle
 import queue
 import socket
 import sys
@@ -19,6 +17,7 @@ import time
 from typing import Any
 
 from . import calling, wire
+from .state import Globals
 
 GREETING_SECONDS = 10
 #: Connections that have not proved yet who they are.
@@ -133,8 +132,8 @@ class _Server:
                 asker.cut()
 
 
-def _load(kind: int, parts: list[bytes]) -> tuple[Any, Any]:
-    load = pickle.Unpickler(io.BytesIO(b"".join(parts))).load
+def _load(kind: int, parts: list[bytes], kept: Globals) -> tuple[Any, Any]:
+    load = kept.loader(b"".join(parts))
     function, shapes = load(), load()
     chunk = [([load() for _ in range(count)], {name: load() for name in names}) for count, names in shapes]
     return (functools.partial(_for_its_effect, function) if kind == wire.INITIALIZE else function), chunk
@@ -146,7 +145,7 @@ def _for_its_effect(function: Any, *args: Any) -> None:
 
 def main(alone_seconds: str, version: str, *paths: str) -> None:
     calling.prepare(list(paths))
-    written, look_at = calling.Written(), 0.0
+    written, look_at, kept = calling.Written(), 0.0, Globals()
     server = _Server(os.environ.pop(wire.KEY).encode(), int(os.environ["WINDLASS_PORT"]))
     threading.Thread(target=server.end_when_alone, args=(float(alone_seconds),), daemon=True).start()
     while True:
@@ -154,8 +153,10 @@ def main(alone_seconds: str, version: str, *paths: str) -> None:
         if kind == wire.STOP:
             server.answer({"written": written.names()}, b"")
             calling.leave(0)
-        head, data = calling.make(version, functools.partial(_load, kind, parts))
-        calling.log(head)
+        head, data = calling.make(version, functools.partial(_load, kind, parts, kept))
+        calling.log(head, after=wire.GOES_ON)
+        if kind == wire.INITIALIZE:
+            kept.keep()
         if kind == wire.CALL and (begun := time.monotonic()) >= look_at:
             head["written"] = written.names()
             look_at = begun + (time.monotonic() - begun) / LOOKING_PART

@@ -15,6 +15,8 @@ from typing import Any, Protocol
 
 #: The secret variable with the key.
 KEY = "PYTHON_WORKER_KEY"
+#: What a worker prints after a call that has failed.
+GOES_ON = "windlass: this call has failed, and the worker goes on\n"
 NONCE_BYTES = 32
 PROOF_BYTES = 32
 #: The lengths of the head, and of the bytes that follow it.

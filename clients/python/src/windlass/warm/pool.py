@@ -27,6 +27,8 @@ from .worker import LOOK_SECONDS, Ended, Overdue, Worker
 
 #: After a worker could not start, the pool makes do with the others for so long.
 BACKOFF_SECONDS = 30.0
+#: How long to wait for workers when all calls are canceled. Without a node, they end by themselves.
+CANCEL_SECONDS = 5.0
 
 
 class _Waiting(Future[Any]):
@@ -62,6 +64,7 @@ class Pool:
         self._changed = threading.Condition(self._lock)
         self._grow_at = 0.0
         self._is_closed = False
+        self._leave_at: float | None = None
         self._broken: Exception | None = None
         _POOLS.add(self)
 
@@ -91,13 +94,15 @@ class Pool:
                 future._parts = []
             if self._is_closed and not self._queue:
                 workers += self._initializing
+                if self._leave_at is None and not any(future._parts for future in self._running):
+                    self._leave_at = time.monotonic() + CANCEL_SECONDS
             for worker in workers:
                 worker.doom = "its call was canceled"
             self._changed.notify_all()
         for future in own:
             future._note_canceled()
         for worker in workers:
-            worker.run.cancel(reason=worker.doom)
+            threading.Thread(target=_stop, args=(worker,), name="windlass-cancel", daemon=True).start()
 
     def close(self) -> list[Future[Any]]:
         with self._lock:
@@ -108,7 +113,8 @@ class Pool:
 
     def join(self) -> None:
         with self._lock:
-            self._changed.wait_for(lambda: not self._places)
+            self._changed.wait_for(lambda: not self._places or self._leave_at is not None)
+            self._changed.wait_for(lambda: not self._places, max((self._leave_at or 0) - time.monotonic(), 0))
 
     def _wake(self) -> None:
         """Always the first one, so that those which are not needed stay idle and end."""
@@ -173,7 +179,7 @@ class Pool:
                 worker.end()
 
     def _wait_for_start(self, worker: Worker) -> bool:
-        """False if the worker is no longer needed, or is lost."""
+        """False if the worker is no longer needed, or is lost or canceled."""
         needed_at = time.monotonic()
 
         def pause(seconds: float) -> bool:
@@ -187,7 +193,7 @@ class Pool:
         try:
             return worker.wait_for_start(pause)
         except Ended as ended:
-            if isinstance(ended.cause, NodeLost):
+            if ended.is_canceled or isinstance(ended.cause, NodeLost):
                 return False
             raise ended.cause from None
 
@@ -214,19 +220,19 @@ class Pool:
 
     def _serve(self, place: int, worker: Worker) -> None:
         calls = 0
-        while calls < self._settings.calls_max and (future := self._take(place, worker)):
+        while calls < self._settings.calls_max and (future := self._take(place, worker, is_new=not calls)):
             self._call(worker, future)
             calls += 1
         if not worker.doom:
             worker.stop()
 
-    def _take(self, place: int, worker: Worker) -> _Waiting | None:
+    def _take(self, place: int, worker: Worker, is_new: bool) -> _Waiting | None:
         """Waits for a call. None if the worker should end."""
         until = time.monotonic() + self._settings.idle_seconds
         while worker.is_fit():
             with self._lock:
                 if self._queue:
-                    if next(iter(self._queue))._version > worker.version:
+                    if next(iter(self._queue))._version > worker.version or (worker.is_old() and not is_new):
                         self._wake()
                         return None
                     future, _ = self._queue.popitem(last=False)
@@ -277,6 +283,11 @@ class Pool:
         except Ended as ended:
             worker.doom = "its attempt has ended"
             return None if ended.is_canceled else ([], ended.cause)
+
+
+def _stop(worker: Worker) -> None:
+    with contextlib.suppress(WindlassError):
+        worker.run.cancel(reason=worker.doom)
 
 
 _POOLS: weakref.WeakSet[Pool] = weakref.WeakSet()

@@ -57,6 +57,6 @@ class Settings:
             initargs,
             math.inf if max_tasks_per_child is None else count("max_tasks_per_child", max_tasks_per_child, 1),
             seconds("idle_timeout", "1m" if idle_timeout is None else idle_timeout),
-            math.inf if timeout is None else seconds("timeout", timeout),
+            math.inf if timeout in (None, 0, "0") else seconds("timeout", timeout) or math.inf,
             count("with `max_workers`, retries", options.get("retries") or 0, 0),
         )

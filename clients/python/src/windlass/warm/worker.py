@@ -9,7 +9,7 @@ from typing import Any
 
 from .. import outcome
 from ..bundle import MAIN
-from ..errors import CannotStart, NodeLost, Refused, TaskError
+from ..errors import CannotStart, NodeLost, Refused, TaskError, TimedOut
 from ..remote import calling, wire
 from ..run import FINAL_STATES
 from ..runner import WORKER_LABEL, Setup
@@ -21,6 +21,10 @@ LOOK_SECONDS = 2.0
 #: After so long without an answer, a worker is asked whether it is there before it gets a call.
 FRESH_SECONDS = 0.002
 GREETING_SECONDS = 15.0
+#: How long a worker that is stopped may take, if a call has set a handler for the signal.
+GRACE = "3s"
+#: After this part of the time that a quota allows, a worker gets no more calls.
+OLD_PART = 0.5
 
 
 class Ended(Exception):
@@ -62,6 +66,9 @@ class Worker:
         self._held = Held()
         self._heard_at = 0.0
         self._look_at = 0.0
+        #: The timeout that a quota has given its run.
+        self._limit_seconds = math.inf
+        self._started_at = math.inf
 
     def wait_for_start(self, pause: Callable[[float], bool]) -> bool:
         """Returns false if `pause` does, when the worker is no longer wanted."""
@@ -69,7 +76,14 @@ class Worker:
         while not self._try_to_connect(math.inf):
             if not pause(_pause_after(begun)):
                 return False
+        self._started_at = time.monotonic()
+        limit_ms = self._transport.get(f"/runs/{self.run.id}")["job"]["tasks"][0]["timeout_ms"]
+        self._limit_seconds = limit_ms / 1000 if limit_ms else math.inf
         return True
+
+    def is_old(self) -> bool:
+        """Whether a longer call could not finish in the time that it has left."""
+        return time.monotonic() - self._started_at > self._limit_seconds * OLD_PART
 
     def ask(self, kind: int, parts: Parts, deadline: float) -> tuple[dict[str, Any], bytes]:
         """Sends a request once, and waits for its answer."""
@@ -150,9 +164,14 @@ class Worker:
         attempts = element["attempts"]
         if element["state"] in FINAL_STATES:
             cause = outcome.failure(element) or outcome.death(self.run, element)
+            if isinstance(cause, TimedOut):
+                cause = TimedOut(
+                    f"{self.name} has reached the `--max-time` of its quota, which ends a worker"
+                )
             raise Ended(cause, element["state"] == "canceled")
         if self._known and (attempt := attempts[self._known[1] - 1]).get("outcome"):
-            raise Ended(NodeLost(f"{self.name} was stopped: {attempt['summary']}"), False)
+            why = attempt["outcome"].get("stopped") or attempt["summary"]
+            raise Ended(NodeLost(f"{self.name} was stopped: {why}"), False)
         if element["state"] != "running":
             return False
         query = {"actor": self._actor}
@@ -194,6 +213,14 @@ def _left(deadline: float, most: float) -> float:
     return min(left, most)
 
 
+def _threads(options: Mapping[str, Any]) -> str:
+    """NumPy and its like would start one for each CPU of the machine, in each worker."""
+    try:
+        return str(max(int(float(options.get("cpus") or options["resources"]["cpus"])), 1))
+    except (KeyError, TypeError, ValueError):
+        return "1"
+
+
 def _options(given: Mapping[str, Any], key: str) -> dict[str, Any]:
     options = {name: value for name, value in given.items() if name not in ("timeout", "retries")}
     values = options.get("secrets") or {}
@@ -205,7 +232,9 @@ def _options(given: Mapping[str, Any], key: str) -> dict[str, Any]:
     kept = [*(options.pop("artifacts", None) or ()), *(options.get("optional_artifacts") or ())]
     return {
         "name": WORKER_LABEL,
+        "grace": GRACE,
         **options,
+        "env": {"OMP_NUM_THREADS": _threads(options), **(options.get("env") or {})},
         "labels": {**options["labels"], WORKER_LABEL: "true"},
         "secrets": {**values, wire.KEY: key},
         "process": {**(options.get("process") or {}), "port": True},
