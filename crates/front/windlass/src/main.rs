@@ -36,6 +36,7 @@ use commands::{
     token, top, trigger, ui, up, usage, version, wait, whoami, why,
 };
 use failure::{Failure, for_task_command};
+use settings::OnDemand;
 
 fn main() -> ExitCode {
     // The supervisor process must stay small, so branch off to it before allocating anything else.
@@ -47,7 +48,7 @@ fn main() -> ExitCode {
         return code;
     }
     complete::exit_if_completing(Cli::command);
-    let line = match run::words::check(&words, Cli::command) {
+    let line = match run::words::check(&words, || Cli::with(Cli::root(), &["run"])) {
         Some(failure) => Err(failure),
         None => settings::command_line::<Cli>(
             &words,
@@ -85,6 +86,9 @@ fn slurm_context() -> Result<slurm::Context, Failure> {
 
 /// Prints the help or the error that clap has instead of a command and exits, unless there is a better error.
 fn not_parsed(words: &[OsString], error: &clap::Error) -> Failure {
+    if error.kind() == ErrorKind::DisplayVersion {
+        error.exit();
+    }
     if let ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand =
         error.kind()
         && let Err(help) = cli::for_help().try_get_matches_from(words)

@@ -1,6 +1,7 @@
 //! The subcommands. The flags of each are defined next to its implementation.
 
 mod groups;
+mod on_demand;
 pub(crate) mod unknown;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -13,6 +14,7 @@ use crate::commands::{
     timeout, token, top, trigger, ui, up, usage, version, wait, whoami, why,
 };
 use crate::global_flags::GlobalFlags;
+use crate::settings::OnDemand;
 use crate::show::color;
 
 const EXIT_CODES: &str = "\
@@ -27,9 +29,9 @@ Exit codes: 0 success, 1 failure, 2 incorrect usage, 3 no node answers.
     subcommand_required = true,
     disable_help_subcommand = true
 )]
-pub(crate) struct Cli {
+pub(crate) struct Line<C: Subcommand> {
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) command: C,
     #[command(flatten)]
     pub(crate) flags: GlobalFlags,
     /// Use colors: `always`, `never` or `auto` (default)
@@ -40,8 +42,10 @@ pub(crate) struct Cli {
     pub(crate) color: color::When,
 }
 
-#[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+/// The command line with all of its commands.
+pub(crate) type Cli = Line<Command>;
+
+on_demand::commands! {
     /// Start a node on this machine
     Up(up::Args),
     /// Start a node on this machine and join a cluster
@@ -162,6 +166,19 @@ pub(crate) enum Command {
     /// Write manual pages
     #[command(hide = true)]
     Man(man::Args),
+}
+
+#[derive(Debug, Subcommand)]
+enum NoCommand {}
+
+impl OnDemand for Cli {
+    fn root() -> clap::Command {
+        Line::<NoCommand>::command()
+    }
+
+    fn with(line: clap::Command, names: &[&str]) -> clap::Command {
+        Command::add_named(line, names)
+    }
 }
 
 /// The command line as its help shows it.

@@ -137,3 +137,19 @@ fn own(help: &str) -> String {
 fn trimmed(help: &str) -> String {
     help.lines().map(str::trim_end).collect::<Vec<_>>().join("\n").trim_end().to_owned()
 }
+
+#[test]
+fn a_command_is_the_same_if_it_is_defined_alone() {
+    use crate::settings::OnDemand;
+    let help = |mut line: clap::Command, name: &str| {
+        line.build();
+        line.find_subcommand_mut(name).unwrap().render_long_help().to_string()
+    };
+    let mut all = Cli::command();
+    all.build();
+    for name in all.get_subcommands().map(clap::Command::get_name) {
+        let alone = Cli::with(Cli::with(Cli::root(), &["nothing", name]), &[name]);
+        assert_eq!(alone.get_subcommands().count(), 1, "{name}");
+        assert_eq!(help(alone, name), help(all.clone(), name));
+    }
+}

@@ -7,12 +7,12 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 use document::{Fault, Position};
 
-use super::paths::{self, File};
+use super::paths::File;
 use super::reading::{self, Checker};
+use super::text::Text;
 use super::tree::{self, Setting, Tree, ValueKind};
 use super::{tilde, variables};
 use crate::failure::Failure;
-use crate::input;
 
 /// Where a value comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl std::fmt::Display for Source {
 }
 
 /// The effective value of every setting, and all faults.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Layers {
     /// For each setting its values and their source.
     pub(crate) values: Vec<Option<(Vec<String>, Source)>>,
@@ -41,49 +41,45 @@ pub(crate) struct Layers {
     pub(crate) files: Vec<String>,
     /// Likely mistakes that are not errors.
     pub(crate) warnings: Vec<String>,
+    pub(super) has_unknown_variables: bool,
 }
 
 impl Layers {
     /// No values set.
     pub(crate) fn empty(tree: &Tree) -> Layers {
-        let values = vec![None; tree.settings.len()];
-        Layers { values, faults: Vec::new(), files: Vec::new(), warnings: Vec::new() }
+        Layers { values: vec![None; tree.settings.len()], ..Layers::default() }
     }
 
-    /// Reads the files and the environment.
-    pub(super) fn read(command: &Command, tree: &Tree, named: Option<&str>) -> Layers {
+    /// The settings of these files and of the environment.
+    pub(super) fn of(command: &Command, tree: &Tree, files: &[Text]) -> Layers {
         let mut layers = Layers::empty(tree);
-        for file in paths::files(named) {
-            layers.add_file(command, tree, &file);
-        }
+        files.iter().for_each(|file| layers.add_text(command, tree, file));
         layers.add_environment(command, tree);
-        layers.warnings = variables::misspelt(tree, std::env::vars_os().map(|(name, _)| name));
+        let unknown = variables::unknown(tree, std::env::vars_os().map(|(name, _)| name));
+        layers.has_unknown_variables = !unknown.is_empty();
+        layers.warnings = variables::misspelt(tree, &unknown);
         layers
     }
 
     pub(crate) fn add_file(&mut self, command: &Command, tree: &Tree, file: &File) {
-        let name = file.path.display().to_string();
-        let read = std::fs::File::open(&file.path).and_then(input::text);
-        let text = match read.and_then(std::io::read_to_string) {
+        Text::of(file).iter().for_each(|text| self.add_text(command, tree, text));
+    }
+
+    fn add_text(&mut self, command: &Command, tree: &Tree, Text { name, content }: &Text) {
+        let text = match content {
             Ok(text) => text,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound && !file.named => return,
-            // A system file that this user may not read does not apply to this user.
-            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied && !file.named => {
-                return;
-            }
             Err(error) => {
                 let fault = Fault::at(Position::default(), format!("cannot be read: {error}"));
-                self.faults.push(fault.show(&name, ""));
-                return;
+                return self.faults.push(fault.show(name, ""));
             }
         };
-        let reading = reading::read(command, tree, &text);
-        self.faults.extend(reading.faults.iter().map(|fault| fault.show(&name, &text)));
+        let reading = reading::read(command, tree, text);
+        self.faults.extend(reading.faults.iter().map(|fault| fault.show(name, text)));
         for given in reading.given {
             let source = Source::File { name: name.clone(), line: given.position.line };
             self.set(tree, given.setting, given.values, source);
         }
-        self.files.push(name);
+        self.files.push(name.clone());
     }
 
     fn add_environment(&mut self, command: &Command, tree: &Tree) {
@@ -137,7 +133,7 @@ impl Layers {
             if !setting.shared {
                 command = set_default(command, &setting.path, setting, values);
                 // `join` accepts all flags of `up`.
-                if setting.path == [tree::UP] {
+                if setting.path == [tree::UP] && command.find_subcommand(tree::JOIN).is_some() {
                     command = set_default(command, &[tree::JOIN.to_owned()], setting, values);
                 }
                 continue;

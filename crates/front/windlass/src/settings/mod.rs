@@ -9,6 +9,7 @@ mod join_settings;
 pub(crate) mod layers;
 pub(crate) mod paths;
 pub(crate) mod reading;
+mod text;
 pub(crate) mod tilde;
 pub(crate) mod tree;
 mod variables;
@@ -16,50 +17,96 @@ mod variables;
 #[cfg(test)]
 mod tests;
 
+use std::cell::OnceCell;
 use std::ffi::OsString;
 
+use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
 
 use crate::failure::Failure;
 
 use layers::Layers;
+use text::Text;
 use tree::Tree;
 
+/// A command line whose commands can be defined one by one.
+pub(crate) trait OnDemand: CommandFactory + FromArgMatches {
+    /// The line without any command.
+    fn root() -> Command;
+
+    /// Adds the commands that have one of these names.
+    fn with(line: Command, names: &[&str]) -> Command;
+}
+
 /// Parses the command line with settings applied. `not_parsed` gets usage errors, and requests for help.
-pub(crate) fn command_line<C: CommandFactory + FromArgMatches>(
+///
+/// At first only the commands are defined that the words or the files may name. If anything is unknown then, all are.
+pub(crate) fn command_line<C: OnDemand>(
     words: &[OsString],
     notify: client::Notify,
     not_parsed: impl FnOnce(clap::Error) -> Failure,
 ) -> Result<C, Failure> {
-    let bare = C::command();
-    let mut command = match PreParsed::of(&bare, words) {
-        Some(named) if named.command != tree::CONFIG => {
-            let tree = Tree::of(&bare);
-            let mut layers = Layers::read(&bare, &tree, named.file.as_deref());
-            if named.command == tree::UP {
-                join_settings::load(&mut layers, &bare, &tree, Some(&named.line));
-            }
-            layers.fail_if_faulty()?;
-            layers.warnings.iter().for_each(|warning| notify(warning));
-            let command = layers.apply(bare, &tree);
-            match named.command == tree::JOIN {
-                true => join_settings::inject(command, &join_settings::text(&tree, &named.line)),
-                false => command,
-            }
-        }
-        // Help, the version and `config` must work even with faulty settings.
-        _ => bare,
+    let named = words.iter().take_while(|word| *word != "--").filter_map(|word| word.to_str());
+    // A file may be a pipe, which can be read only once.
+    let files = OnceCell::new();
+    let some = C::with(C::root(), &Vec::from_iter(named));
+    let parsed = match parse::<C>(some, words, &files) {
+        first if first.is_final() => first,
+        _ => parse::<C>(C::command(), words, &files),
     };
-    let matches = command
-        .try_get_matches_from_mut(words)
-        .or_else(|error| layers::with_required(&command, words, &error).unwrap_or(Err(error)));
-    let matches = matches.map_err(not_parsed)?;
+    if let Some(layers) = &parsed.layers {
+        layers.fail_if_faulty()?;
+        layers.warnings.iter().for_each(|warning| notify(warning));
+    }
+    let matches = parsed.matches.map_err(not_parsed)?;
     Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))
+}
+
+struct Parsed {
+    layers: Option<Layers>,
+    matches: Result<ArgMatches, clap::Error>,
+}
+
+impl Parsed {
+    /// Whether further commands would change nothing.
+    fn is_final(&self) -> bool {
+        let is_known = |layers: &Layers| layers.faults.is_empty() && !layers.has_unknown_variables;
+        self.layers.as_ref().is_none_or(is_known)
+            && self.matches.as_ref().err().is_none_or(|end| end.kind() == ErrorKind::DisplayVersion)
+    }
+}
+
+fn parse<C: OnDemand>(
+    mut line: Command,
+    words: &[OsString],
+    files: &OnceCell<Vec<Text>>,
+) -> Parsed {
+    // Help, the version and `config` must work even with faulty settings.
+    let named = PreParsed::of(&line, words).filter(|named| named.command != tree::CONFIG);
+    let mut layers = None;
+    if let Some(named) = named {
+        let files = files.get_or_init(|| Text::all(named.file.as_deref()));
+        let of_join = (named.command == tree::JOIN).then_some(tree::UP);
+        line = C::with(line, &Vec::from_iter(files.iter().flat_map(Text::words).chain(of_join)));
+        let tree = Tree::of(&line);
+        let layers = layers.insert(Layers::of(&line, &tree, files));
+        if named.command == tree::UP {
+            join_settings::load(layers, &line, &tree, Some(&named.line));
+        }
+        line = layers.apply(line, &tree);
+        if named.command == tree::JOIN {
+            line = join_settings::inject(line, &join_settings::text(&tree, &named.line));
+        }
+    }
+    let matches = line
+        .try_get_matches_from_mut(words)
+        .or_else(|error| layers::with_required(&line, words, &error).unwrap_or(Err(error)));
+    Parsed { layers, matches }
 }
 
 /// Reads all layers, including the settings saved by `join`; `named` is the file given on the command line.
 pub(crate) fn read_layers(command: &Command, tree: &Tree, named: Option<&str>) -> Layers {
-    let mut layers = Layers::read(command, tree, named);
+    let mut layers = Layers::of(command, tree, &Text::all(named));
     join_settings::load(&mut layers, command, tree, None);
     layers
 }

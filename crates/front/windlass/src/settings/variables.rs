@@ -18,10 +18,14 @@ const SHORT: usize = 6;
 /// The most warnings shown.
 const WARNINGS_MAX: usize = 10;
 
-/// Warnings about variables that are probably misspelt.
-pub(super) fn misspelt(tree: &Tree, names: impl Iterator<Item = OsString>) -> Vec<String> {
+fn known(tree: &Tree) -> Vec<&str> {
     let settings = tree.settings.iter().filter_map(|setting| setting.variable.as_deref());
-    let known: Vec<&str> = settings.chain(NON_FLAGS).collect();
+    settings.chain(NON_FLAGS).collect()
+}
+
+/// Those of these variables that have the prefix and no meaning.
+pub(super) fn unknown(tree: &Tree, names: impl Iterator<Item = OsString>) -> Vec<String> {
+    let known = known(tree);
     let names = names.filter_map(|name| name.into_string().ok());
     let mut unknown: Vec<String> = names
         .filter(|name| name.starts_with(PREFIX))
@@ -30,6 +34,12 @@ pub(super) fn misspelt(tree: &Tree, names: impl Iterator<Item = OsString>) -> Ve
         .filter(|name| !name.starts_with("WINDLASS_ITEM_"))
         .collect();
     unknown.sort();
+    unknown
+}
+
+/// Warnings about the unknown variables that are probably misspelt.
+pub(super) fn misspelt(tree: &Tree, unknown: &[String]) -> Vec<String> {
+    let known = known(tree);
     let warnings = unknown.iter().filter_map(|name| {
         Some(format!("${name} has no effect; did you mean ${}?", closest(name, &known)?))
     });
@@ -54,7 +64,8 @@ mod tests {
     use crate::cli::Cli;
 
     fn warnings(names: &[&str]) -> Vec<String> {
-        misspelt(&Tree::of(&Cli::command()), names.iter().map(OsString::from))
+        let tree = Tree::of(&Cli::command());
+        misspelt(&tree, &unknown(&tree, names.iter().map(OsString::from)))
     }
 
     #[test]
