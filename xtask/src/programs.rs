@@ -62,7 +62,7 @@ mod tests {
         let manifest = include_str!("../../Cargo.toml");
         let (release, dist) = manifest.split_once("[profile.dist.package]").unwrap();
         for name in release.lines().filter_map(|line| line.strip_suffix(" = { opt-level = 0 }")) {
-            assert!(dist.contains(&format!("\n{name} = {{ opt-level = 3 }}")), "{name}");
+            assert!(dist.contains(&format!("\n{name} = {{ opt-level = \"s\" }}")), "{name}");
         }
     }
 }

@@ -14,6 +14,10 @@ use crate::workspace;
 /// For the program only, so that its dependencies can be shared with other builds.
 const FLAGS: [&str; 2] = ["target-feature=+crt-static", "strip=symbols"];
 
+/// The table of relocations, which each start reads, shrinks from megabytes to kilobytes. The C library has to know that format.
+const PACKED: &str = "link-arg=-Wl,-z,pack-relative-relocs";
+const GLIBC_THAT_UNPACKS: (u32, u32) = (2, 36);
+
 /// Crates that are optimized for the simulation only. A quick build for tests does not need that.
 const SIMULATED: [&str; 4] = ["machine", "model", "proto", "reactor"];
 
@@ -40,13 +44,24 @@ pub(super) fn command(profile: &str) -> Result<(Command, PathBuf)> {
         cargo.args(SIMULATED.iter().map(quick).flat_map(|quick| ["--config".to_owned(), quick]));
         cargo.args(["--config", "profile.dev.debug=false"]);
     }
-    if let Some(musl) = musl()? {
+    let musl = musl()?;
+    let packs = musl.is_some() || glibc().is_some_and(|version| version >= GLIBC_THAT_UNPACKS);
+    if let Some(musl) = musl {
         cargo.args(["--target", &musl]);
         built.push(musl);
     }
-    cargo.arg("--").args(FLAGS.iter().flat_map(|flag| ["-C", flag]));
+    cargo
+        .arg("--")
+        .args(FLAGS.into_iter().chain(packs.then_some(PACKED)).flat_map(|flag| ["-C", flag]));
     built.push(if profile == "dev" { "debug" } else { profile });
     Ok((cargo, built.join("windlass")))
+}
+
+/// The version of the machine's C library.
+fn glibc() -> Option<(u32, u32)> {
+    let said = Command::new("getconf").arg("GNU_LIBC_VERSION").output().ok()?.stdout;
+    let mut numbers = str::from_utf8(&said).ok()?.trim().strip_prefix("glibc ")?.split('.');
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
 /// The musl target, if the toolchain includes its standard library.
