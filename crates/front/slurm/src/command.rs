@@ -12,6 +12,7 @@ use client::{Client, Target};
 use task_variables::slurm::ALLOCATION;
 use tonic::Status;
 
+use crate::lines::Lines;
 use crate::manual;
 
 /// Clients choose their flags by this.
@@ -141,18 +142,21 @@ pub(crate) fn parse_with_matches<A: Args>(
     Ok((flags, matches))
 }
 
-/// Prints what `show` returns, and with `seconds` again and again.
+/// Prints what `show` writes, and with `seconds` again and again.
 pub(crate) async fn iterate(
     seconds: Option<u32>,
-    mut show: impl AsyncFnMut() -> Result<String, Failure>,
+    mut show: impl AsyncFnMut(&mut Lines) -> Result<(), Failure>,
 ) -> Result<u8, Failure> {
-    let Some(seconds) = seconds else { return print(&show().await?) };
     loop {
-        let text = show().await? + "\n";
-        if io::stdout().write_all(text.as_bytes()).is_err() {
-            return Ok(0);
+        let mut lines = Lines::default();
+        show(&mut lines).await?;
+        lines.text.extend(seconds.map(|_| '\n'));
+        match (lines.finish()?, seconds) {
+            (true, Some(seconds)) => {
+                tokio::time::sleep(std::time::Duration::from_secs(seconds.max(1).into())).await;
+            }
+            _ => return Ok(0),
         }
-        tokio::time::sleep(std::time::Duration::from_secs(seconds.max(1).into())).await;
     }
 }
 

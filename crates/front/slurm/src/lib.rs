@@ -8,6 +8,7 @@ mod accounts;
 mod command;
 mod forms;
 mod job;
+mod lines;
 mod manual;
 mod partitions;
 #[cfg(test)]

@@ -11,6 +11,7 @@ use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 
 use crate::command::{Context, call};
 use crate::forms::ids;
+use crate::lines::Lines;
 use crate::partitions;
 pub(crate) use details::or_null;
 pub(crate) use filter::Filter;
@@ -85,15 +86,39 @@ pub(crate) async fn list(
     client: &mut Client,
     request: ListSlurmJobsRequest,
 ) -> Result<Vec<SlurmJob>, Failure> {
+    stream(client, request, &mut Lines::default(), |_, _| {}).await
+}
+
+/// Gives each page to `write`, which takes out what it has turned into lines. Returns the rest.
+pub(crate) async fn stream(
+    client: &mut Client,
+    request: ListSlurmJobsRequest,
+    lines: &mut Lines,
+    write: impl Fn(&mut String, &mut Vec<SlurmJob>),
+) -> Result<Vec<SlurmJob>, Failure> {
+    let heading = lines.text.len();
     let list = async |client: &mut Client| {
-        let (mut pages, mut jobs) =
+        lines.text.truncate(heading);
+        let (mut pages, mut rest) =
             (client.rpc.list_slurm_jobs(request.clone()).await?.into_inner(), Vec::new());
-        while let Some(page) = pages.message().await? {
-            jobs.extend(page.jobs);
+        loop {
+            let mut page = match pages.message().await {
+                Ok(Some(page)) => page.jobs,
+                Ok(None) => return Ok(Ok(rest)),
+                Err(status) if lines.has_begun => {
+                    return Ok(Err(client.failure("list all jobs", &status)));
+                }
+                Err(status) => return Err(status),
+            };
+            write(&mut lines.text, &mut page);
+            rest.append(&mut page);
+            match lines.pass_on() {
+                Ok(true) => {}
+                ended => return Ok(ended.map(|_| rest)),
+            }
         }
-        Ok(jobs)
     };
-    call(client, "list jobs", list).await
+    call(client, "list jobs", list).await?
 }
 
 pub(crate) fn rows(jobs: &[SlurmJob]) -> impl Iterator<Item = Row<'_>> {

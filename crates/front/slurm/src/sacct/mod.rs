@@ -10,6 +10,7 @@ use proto::api::ListSlurmJobsRequest;
 
 use crate::command::{GetContext, parse, print};
 use crate::forms::{ids, time};
+use crate::lines::Lines;
 use crate::rows::{self, Filter};
 use crate::squeue;
 
@@ -124,26 +125,31 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         until_ms: until_ms.map_or(0, |ms| ms + 1_000),
         ..rows::of_users(&context, &flags.user, !sees_all)
     };
-    let jobs = match has_ids && ids.is_empty() {
-        true => Vec::new(),
-        false => rows::list(&mut context.connect().await?, request).await?,
-    };
-    let mut text = String::new();
-    if !flags.noheader {
-        flags.write(&mut text, &columns, |(name, _)| name.to_owned());
-        if !flags.parsable && !flags.parsable2 {
-            flags.write(&mut text, &columns, |(_, width)| "-".repeat(width.chars));
+    let mut lines = Lines::default();
+    flags.write_heading(&mut lines.text, &columns);
+    let write = |text: &mut String, jobs: &mut Vec<_>| {
+        for row in rows::rows(&std::mem::take(jobs)).filter(|row| filter.allows(row)) {
+            flags.write(text, &columns, |(name, _)| {
+                in_unit(name, value(row, name, now_ms, &context.zone), flags.units.as_deref())
+            });
         }
+    };
+    if !has_ids || !ids.is_empty() {
+        rows::stream(&mut context.connect().await?, request, &mut lines, write).await?;
     }
-    for row in rows::rows(&jobs).filter(|row| filter.allows(row)) {
-        flags.write(&mut text, &columns, |(name, _)| {
-            in_unit(name, value(row, name, now_ms, &context.zone), flags.units.as_deref())
-        });
-    }
-    print(&text)
+    lines.finish().map(|_| 0)
 }
 
 impl Flags {
+    fn write_heading(&self, text: &mut String, columns: &[Column]) {
+        if !self.noheader {
+            self.write(text, columns, |(name, _)| name.to_owned());
+            if !self.parsable && !self.parsable2 {
+                self.write(text, columns, |(_, width)| "-".repeat(width.chars));
+            }
+        }
+    }
+
     fn write(&self, text: &mut String, columns: &[Column], value: impl Fn(Column) -> String) {
         for (at, column) in columns.iter().enumerate() {
             if self.parsable || self.parsable2 {

@@ -64,8 +64,9 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     let flags: Flags = parse("sinfo", words)?;
     let context = context()?;
     let mut client = context.connect().await?;
-    iterate(flags.iterate, async || {
-        flags.show(&partitions::nodes(&mut client).await?, &context.zone)
+    iterate(flags.iterate, async |lines| {
+        lines.text = flags.show(&partitions::nodes(&mut client).await?, &context.zone)?;
+        Ok(())
     })
     .await
 }

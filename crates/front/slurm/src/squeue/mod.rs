@@ -2,6 +2,7 @@
 
 pub(crate) mod fields;
 
+use std::cell::Cell;
 use std::ffi::OsString;
 
 use client::Client;
@@ -12,7 +13,8 @@ use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 use crate::command::{Context, GetContext, iterate, parse};
 use crate::forms::columns::{self, Piece};
 use crate::forms::{ids, time};
-use crate::rows::{self, COMPLETING, Filter, PENDING, RUNNING};
+use crate::lines::Lines;
+use crate::rows::{self, COMPLETING, Filter, PENDING, RUNNING, Row};
 
 /// How long `-t all` shows a job after its end: Slurm's `MinJobAge`.
 pub(crate) const ENDED_SECONDS: u64 = 300;
@@ -89,8 +91,8 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     let pieces = FIELDS.parse(flags.fields.as_deref(), flags.format.as_deref().unwrap_or(usual))?;
     let context = context()?;
     let mut client = context.connect().await?;
-    match iterate(flags.iterate, async || show(&mut client, &context, &flags, &pieces).await).await
-    {
+    let once = async |lines: &mut Lines| show(&mut client, &context, &flags, &pieces, lines).await;
+    match iterate(flags.iterate, once).await {
         Err(failure) if failure.message == UNKNOWN_JOB => {
             eprintln!("{UNKNOWN_JOB}");
             Ok(1)
@@ -104,7 +106,8 @@ async fn show(
     context: &Context,
     flags: &Flags,
     pieces: &[Piece],
-) -> Result<String, Failure> {
+    lines: &mut Lines,
+) -> Result<(), Failure> {
     let unfinished = [PENDING, RUNNING, COMPLETING];
     let mut filter = Filter::new(
         &flags.states,
@@ -124,31 +127,68 @@ async fn show(
         with_starts: columns::letters(pieces).any(|letter| matches!(letter, 'S' | 'e')),
         ..rows::of_users(context, &flags.user, flags.me)
     };
-    let mut jobs = rows::list(client, request).await?;
+    let keys = flags.sort.as_deref().unwrap_or(if flags.start { "S" } else { "" });
+    let write = |text: &mut String, row: Row<'_>| {
+        columns::write(text, pieces, |letter| value(row, letter, now_ms, &context.zone));
+    };
+    write_heading(&mut lines.text, flags, pieces, time::date_line(now_ms, &context.zone));
+    let is_known = Cell::new(false);
+    // What has ended comes first, and there may be millions of it.
+    let write_ended = |text: &mut String, jobs: &mut Vec<SlurmJob>| {
+        is_known.set(is_known.get() || rows::rows(jobs).next().is_some());
+        for job in jobs.iter_mut().filter(|_| keys.is_empty()) {
+            for element in std::mem::take(&mut job.elements) {
+                match (Row { job, element: &element }) {
+                    row if unfinished.contains(&row.state()) => job.elements.push(element),
+                    row if filter.allows(&row) => write(text, row),
+                    _ => {}
+                }
+            }
+        }
+        jobs.retain(|job| !job.elements.is_empty());
+    };
+    let mut jobs = rows::stream(client, request, lines, write_ended).await?;
     // Clients take this failure for the end of a job that has left no other trace.
-    if is_only_id && rows::rows(&jobs).next().is_none() {
+    if is_only_id && !is_known.get() {
         return Err(Failure::new(UNKNOWN_JOB));
     }
-    if flags.array {
-        jobs.iter_mut().for_each(split_elements);
+    // Only these fields tell the waiting elements of an array apart.
+    if flags.array && keys.contains(['i', 'A', 'K', 'δ', 'ε']) {
+        for job in &mut jobs {
+            job.elements = job.elements.iter().flat_map(one_by_one).collect();
+        }
     }
     let mut found: Vec<_> = rows::rows(&jobs).filter(|row| filter.allows(row)).collect();
     found.sort_by_cached_key(|row| unfinished.iter().position(|state| *state == row.state()));
-    let keys = flags.sort.as_deref().unwrap_or(if flags.start { "S" } else { "" });
     FIELDS.sort(&mut found, keys, |row, letter| value(*row, letter, now_ms, &context.zone))?;
-    let mut text = String::new();
+    write_rows(lines, found, flags.array, write)
+}
+
+fn write_heading(text: &mut String, flags: &Flags, pieces: &[Piece], date: String) {
     if !flags.noheader {
-        text.extend(
-            (flags.long || flags.iterate.is_some()).then(|| time::date_line(now_ms, &context.zone)),
-        );
-        columns::write(&mut text, pieces, |letter| {
+        text.extend((flags.long || flags.iterate.is_some()).then_some(date));
+        columns::write(text, pieces, |letter| {
             FIELDS.heading(letter).unwrap_or_default().to_owned()
         });
     }
-    for row in found {
-        columns::write(&mut text, pieces, |letter| value(row, letter, now_ms, &context.zone));
+}
+
+fn write_rows(
+    lines: &mut Lines,
+    rows: Vec<Row<'_>>,
+    splits: bool,
+    write: impl Fn(&mut String, Row<'_>),
+) -> Result<(), Failure> {
+    for row in rows {
+        let whole = (!splits).then(|| row.element.clone());
+        for element in splits.then(|| one_by_one(row.element)).into_iter().flatten().chain(whole) {
+            write(&mut lines.text, Row { element: &element, ..row });
+            if !lines.pass_on()? {
+                return Ok(());
+            }
+        }
     }
-    Ok(text)
+    Ok(())
 }
 
 /// The names in lists. A name may have a comma itself, so each list counts as one too.
@@ -160,14 +200,11 @@ pub(crate) fn names(lists: &[String]) -> Vec<String> {
         .collect()
 }
 
-fn split_elements(job: &mut SlurmJob) {
-    for element in std::mem::take(&mut job.elements) {
-        match ids::indices(&element.indices) {
-            Some(all) => job.elements.extend(
-                all.iter()
-                    .map(|index| SlurmElement { indices: index.to_string(), ..element.clone() }),
-            ),
-            None => job.elements.push(element),
-        }
-    }
+/// The elements that a row stands for.
+fn one_by_one(element: &SlurmElement) -> impl Iterator<Item = SlurmElement> {
+    let ranges = ids::indices(&element.indices).map(|all| Vec::from_iter(all.ranges()));
+    let whole = ranges.is_none().then(|| element.indices.clone());
+    let like = SlurmElement { indices: String::new(), ..element.clone() };
+    let single = ranges.into_iter().flatten().flatten().map(|index| index.to_string());
+    single.chain(whole).map(move |indices| SlurmElement { indices, ..like.clone() })
 }

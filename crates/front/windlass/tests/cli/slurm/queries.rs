@@ -60,6 +60,18 @@ fn squeue_shows_what_has_not_ended() {
 }
 
 #[test]
+fn squeue_holds_no_long_listing_in_memory() {
+    let site = Site::new();
+    site.out("sbatch --hold -a 1-9000000 --wrap true");
+    let limited = "ulimit -d 200000; squeue -h -r";
+    let first = site.out(&format!("{limited} -o '%.1000i' | head -n 40000 | sed -n '1p;$p'"));
+    assert_eq!(Vec::from_iter(first.split_whitespace()), ["1_1", "1_40000"]);
+    site.out("sbatch --hold -a 1-3 --wrap true");
+    let sorted = site.out(&format!("{limited} -S -K -o %K -j $(squeue -h -o %F | tail -n 1)"));
+    assert_eq!(sorted, "3\n2\n1\n");
+}
+
+#[test]
 fn sacct_shows_each_job_and_element_once() {
     let site = busy();
     insta::assert_snapshot!(site.out("sacct -S now-1hour | sed 's/ $//'"), @r"
