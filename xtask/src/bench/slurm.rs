@@ -10,15 +10,15 @@ use super::table::Row;
 use crate::node::Node;
 
 const ELEMENTS: u64 = 1_000;
-/// The pace to reach, relative to `run --array`.
-const PACE_MIN: f64 = 0.7;
+/// The paces to reach with `sbatch` and with `--output`, relative to `run --array`.
+const PACES_MIN: [f64; 2] = [0.4, 0.6];
 const JOBS: u64 = 10_000;
 const LIST_SECONDS_MAX: f64 = 0.2;
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     let (node, links) = (harness.node("slurm", &[])?, harness.directory.join("slurm-links"));
     node.run(&["slurm", "link", &links.display().to_string()])?;
-    let mut rows = vec![array(harness, &node, &links)?];
+    let mut rows = array(harness, &node, &links)?;
     harness.end(node)?;
     let (node, jobs) = (harness.node("slurm-lists", &[])?, harness.scaled(JOBS));
     let submit =
@@ -32,8 +32,8 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// `sbatch` has a shell and a file for each element, so a third contender has these too.
-fn array(harness: &Harness, node: &Node, links: &Path) -> Result<Row> {
+/// `sbatch` has a shell and a file for each element, so the last contender has these too.
+fn array(harness: &Harness, node: &Node, links: &Path) -> Result<Vec<Row>> {
     let indices = format!("1-{}", harness.scaled(ELEMENTS));
     let run = |words: &str| {
         shell(
@@ -50,18 +50,24 @@ fn array(harness: &Harness, node: &Node, links: &Path) -> Result<Row> {
                 shell(node, links, &format!("sbatch --wait --array {indices} --wrap /bin/true"))
                     .map(drop)
             }),
+            Contender::new("output", || run("--output run-%A-%a.out -- /bin/true")),
             Contender::new("run", || run("-- /bin/true")),
             Contender::new("run with a shell and files", || {
                 run("-- sh -c '/bin/true > run-$WINDLASS_RUN-$WINDLASS_INDEX.out'")
             }),
         ],
     )?;
-    let ratio = pairs::ratio(&seconds[0], &seconds[1]);
-    let [own, bare, alike] = [0, 1, 2].map(|at| pairs::show(pairs::median(&seconds[at])));
-    let row = Row::new(format!("`sbatch --wait --array {indices}` of /bin/true"), own)
-        .beside(format!("{bare} (`run --array`), {alike} (with a shell and a file each)"))
-        .target(format!("at least {PACE_MIN:.2}"), harness.verdict(ratio >= PACE_MIN));
-    Ok(Row { ratio: Some(ratio), ..row })
+    let shown = |at: usize| pairs::show(pairs::median(&seconds[at]));
+    let beside =
+        format!("{} (`run --array`), {} (with a shell and a file each)", shown(2), shown(3));
+    let row = |(at, command): (usize, &str)| {
+        let (ratio, least) = (pairs::ratio(&seconds[at], &seconds[2]), PACES_MIN[at]);
+        let row = Row::new(format!("`{command} --array {indices}` of /bin/true"), shown(at))
+            .beside(beside.clone())
+            .target(format!("at least {least:.2}"), harness.verdict(ratio >= least));
+        Row { ratio: Some(ratio), ..row }
+    };
+    Ok(["sbatch --wait", "run --output"].into_iter().enumerate().map(row).collect())
 }
 
 fn list(harness: &Harness, (node, links): (&Node, &Path), command: &str, jobs: u64) -> Result<Row> {

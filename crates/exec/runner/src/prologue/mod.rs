@@ -24,9 +24,6 @@ use proto::supervisor::Prologue;
 
 use crate::spawn::StdinFile;
 
-/// The hidden command that runs this process. Its arguments are the task's command.
-pub const PROLOGUE: &str = "__prologue";
-
 /// Its exit code if it fails. The reason is then beside the result of the attempt, for `why`.
 pub(crate) const FAILED: u8 = 125;
 
@@ -35,8 +32,9 @@ pub(crate) fn script_path(dir: &str, Attempt { element, number }: Attempt) -> St
     format!("{dir}/slurm_script-{}-{}-{}-{number}", element.run, element.task, element.index)
 }
 
-pub(crate) fn main(words: impl Iterator<Item = OsString>) -> ExitCode {
-    let mut command = match prepare(words.collect()) {
+/// Runs in a process of the forker, with the task's command.
+pub(crate) fn main(words: Vec<OsString>) -> ExitCode {
+    let mut command = match prepare(words) {
         Ok(command) => command,
         Err(error) => {
             eprintln!("windlass: {error}");

@@ -84,18 +84,24 @@ pub(super) unsafe extern "C" fn main(arg: *mut c_void) -> ! {
     // SAFETY: guaranteed by the caller.
     let context = unsafe { &*arg.cast::<ChildContext>() };
     // SAFETY: all pointers are valid, see `ChildContext`.
-    context.failure.set(unsafe { prepare_and_exec(context) }.err());
+    let done = unsafe {
+        match prepare(context) {
+            Ok(()) => execute(context),
+            failed => failed,
+        }
+    };
+    context.failure.set(done.err());
     loop {
         // SAFETY: exits without running any of the parent's cleanup.
         unsafe { call(libc::SYS_exit_group, [127, 0, 0, 0, 0]) };
     }
 }
 
-/// Sets up the process and executes its program. The order matters: first the cgroup, the user
+/// Sets up the process for its program. The order matters: first the cgroup, the user
 /// after everything that needs root, then what only that user's rights may allow, and the signal
 /// mask last.
 #[inline(always)]
-unsafe fn prepare_and_exec(context: &ChildContext) -> Result<(), (Step, i32)> {
+pub(super) unsafe fn prepare(context: &ChildContext) -> Result<(), (Step, i32)> {
     // SAFETY: simple system calls; every pointer is static or part of the context.
     unsafe {
         for file in context.cgroups {
@@ -125,7 +131,7 @@ unsafe fn prepare_and_exec(context: &ChildContext) -> Result<(), (Step, i32)> {
         let none = 0_u64;
         let mask = (&raw const none) as usize;
         call(libc::SYS_rt_sigprocmask, [libc::SIG_SETMASK as usize, mask, 0, 8, 0]);
-        execute(context)
+        Ok(())
     }
 }
 

@@ -19,6 +19,7 @@
 //! of the task.
 
 mod child;
+pub(crate) mod forker;
 mod replace;
 mod results;
 mod stdin;
@@ -28,6 +29,7 @@ mod template;
 mod ulimits;
 
 use std::cell::Cell;
+use std::ffi::{CStr, CString};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
@@ -38,6 +40,7 @@ use model::{Attempt, ProcessOptions};
 
 pub use child::Step;
 use child::{ChildContext, Credentials};
+use forker::{FORKER, Forked, Forker};
 pub use results::ResultFiles;
 pub use stdin::StdinFile;
 use streams::Streams;
@@ -97,12 +100,7 @@ impl AttemptStart {
     pub fn environment(&self, template: &ProcessTemplate) -> Vec<u8> {
         let mut pointers = ExecPointers::default();
         pointers.point(template, self.attempt, self.item.as_deref());
-        let variables = pointers.envp.iter().filter(|pointer| !pointer.is_null());
-        // SAFETY: each points to a string of `pointers` or of the template.
-        variables
-            .flat_map(|pointer| unsafe { std::ffi::CStr::from_ptr(*pointer) }.to_bytes_with_nul())
-            .copied()
-            .collect()
+        pointers.variables().flat_map(CStr::to_bytes_with_nul).copied().collect()
     }
 
     /// The pid, once there is a process. It may have ended since.
@@ -142,6 +140,7 @@ pub struct Spawner {
     reset_oom: bool,
     has_clone3: bool,
     pointers: ExecPointers,
+    forker: Option<Forker>,
 }
 
 // SAFETY: the spawner owns the mapping of its stack, and sets its pointers anew for each use.
@@ -160,6 +159,7 @@ impl Spawner {
             // A container's seccomp filter may deny the call with either error.
             has_clone3: ![-libc::ENOSYS, -libc::EPERM].contains(&(probe as i32)),
             pointers: ExecPointers::default(),
+            forker: None,
         })
     }
 
@@ -221,7 +221,10 @@ impl Spawner {
             envp: self.pointers.envp.as_ptr(),
             ..self.context(stdout, stderr, entry, limiting)
         };
-        let pid = self.clone(&context, entry, &start.pid)?;
+        let pid = match template.has_prologue {
+            true => self.fork(&context, entry, template, &start.pid)?,
+            false => self.clone(&context, entry, &start.pid)?,
+        };
         let (stdout, stderr) = streams.into_read_ends();
         Ok(Spawned { pid, stdout, stderr })
     }
@@ -273,6 +276,57 @@ impl Spawner {
         }
     }
 
+    /// Like [`Spawner::clone`], for a process that begins with the prologue.
+    fn fork(
+        &mut self,
+        context: &ChildContext,
+        entry: CgroupEntry<'_>,
+        template: &ProcessTemplate,
+        made: &AtomicI32,
+    ) -> Result<Pid, SpawnFailure> {
+        // The forker may have been killed since its last use.
+        let forked = self.ask_forker(context, entry).or_else(|_| self.ask_forker(context, entry));
+        let forked = forked.and_then(|forked| forked);
+        let forked =
+            forked.map_err(|error| SpawnFailure { step: Step::Clone, error, pid: None })?;
+        let pid = forked.pid;
+        made.store(pid, Relaxed);
+        outcome(pid, forked.begin(template, &self.pointers))
+    }
+
+    fn ask_forker(
+        &mut self,
+        context: &ChildContext,
+        entry: CgroupEntry<'_>,
+    ) -> io::Result<io::Result<Forked>> {
+        let forker = self.forker.take().map_or_else(|| self.start_forker(), Ok)?;
+        let files =
+            [context.stdin, context.stdout, context.stderr].into_iter().chain(context.cgroups);
+        // SAFETY: the descriptors of a context are open while it is used.
+        let files =
+            files.filter(|file| *file >= 0).map(|file| unsafe { BorrowedFd::borrow_raw(file) });
+        let cgroup = if let CgroupEntry::CloneInto(dir) = entry { Some(dir) } else { None };
+        let forked = forker.fork(&Vec::from_iter(files), cgroup)?;
+        self.forker = Some(forker);
+        Ok(forked)
+    }
+
+    /// It is reaped like an orphan.
+    fn start_forker(&mut self) -> io::Result<Forker> {
+        let ((forker, socket), name) = (Forker::new()?, CString::new(FORKER)?);
+        let (programs, none) = ([template::OWN_PROGRAM.as_ptr(), null()], self.null.as_raw_fd());
+        let argv = [c"windlass".as_ptr(), name.as_ptr(), null()];
+        let context = ChildContext {
+            stdin: socket.as_raw_fd(),
+            programs: programs.as_ptr(),
+            argv: argv.as_ptr(),
+            envp: argv[2..].as_ptr(),
+            ..self.context(none, none, CgroupEntry::NoCgroup, [-1; 4])
+        };
+        let started = self.clone(&context, CgroupEntry::NoCgroup, &AtomicI32::new(0));
+        started.map(|_| forker).map_err(|failure| failure.error)
+    }
+
     fn clone(
         &mut self,
         context: &ChildContext,
@@ -315,15 +369,13 @@ impl Spawner {
             let error = io::Error::from_raw_os_error(-result as i32);
             return Err(SpawnFailure { step: Step::Clone, error, pid: None });
         }
-        let pid = result as Pid;
-        match context.failure.get() {
-            None => Ok(pid),
-            Some((step, errno)) => {
-                let error = io::Error::from_raw_os_error(errno);
-                Err(SpawnFailure { step, error, pid: Some(pid) })
-            }
-        }
+        outcome(result as Pid, context.failure.get())
     }
+}
+
+fn outcome(pid: Pid, failure: Option<(Step, i32)>) -> Result<Pid, SpawnFailure> {
+    let Some((step, errno)) = failure else { return Ok(pid) };
+    Err(SpawnFailure { step, error: io::Error::from_raw_os_error(errno), pid: Some(pid) })
 }
 
 /// `struct clone_args` as of Linux 5.7.

@@ -1,6 +1,6 @@
 //! What the attempts of one task have in common, prepared once for all of them.
 
-use std::ffi::{CString, NulError, c_char};
+use std::ffi::{CStr, CString, NulError, c_char};
 use std::fmt::Display;
 use std::io::Write as _;
 use std::sync::Arc;
@@ -15,6 +15,8 @@ use crate::user::User;
 
 /// The file mode creation mask, unless the task sets one.
 pub(super) const UMASK: u32 = 0o022;
+/// Until it executes a program, a child has the supervisor's, even if that file was replaced.
+pub(super) const OWN_PROGRAM: &CStr = c"/proc/self/exe";
 
 /// A task's program, arguments, environment, working directory and user, and the options of its
 /// process.
@@ -35,6 +37,7 @@ pub struct ProcessTemplate {
     pub(super) stdin: Option<Arc<StdinFile>>,
     /// Where its attempts write their results.
     pub results: Option<ResultFiles>,
+    pub(super) has_prologue: bool,
     fence: Fence,
 }
 
@@ -74,17 +77,14 @@ impl ProcessTemplate {
             ulimits: options.ulimits.iter().map(RawUlimit::from).collect(),
             stdin: None,
             results: None,
+            has_prologue: false,
             fence,
         })
     }
 
-    /// Runs a hidden command of this binary instead, with the task's command as its arguments.
-    pub fn through(&mut self, hidden: &str) -> Result<(), NulError> {
-        // Until it executes a program, a child has the supervisor's, even if that file was replaced.
-        self.programs = vec![c"/proc/self/exe".into()];
-        self.argv.splice(..0, [c"windlass".into(), CString::new(hidden)?]);
-        self.replaced.iter_mut().for_each(|word| word.position += 2);
-        Ok(())
+    /// Lets its processes begin with the prologue, which executes the command.
+    pub fn through_prologue(&mut self) {
+        self.has_prologue = true;
     }
 
     /// The same with files for its results.
@@ -98,7 +98,10 @@ impl ProcessTemplate {
     pub fn through_shim(&mut self) -> Result<(), NulError> {
         // They are for the task, which may have fewer rights than the shim.
         (self.options.nice, self.ulimits) = (None, Vec::new());
-        self.through(container::SHIM)
+        self.programs = vec![OWN_PROGRAM.into()];
+        self.argv.splice(..0, [c"windlass".into(), CString::new(container::SHIM)?]);
+        self.replaced.iter_mut().for_each(|word| word.position += 2);
+        Ok(())
     }
 
     /// The user, unless it is the supervisor's own.
@@ -197,6 +200,16 @@ impl ExecPointers {
         self.envp.push(std::ptr::null());
     }
 
+    /// The command.
+    pub(super) fn words(&self) -> impl Iterator<Item = &CStr> {
+        strings(&self.argv)
+    }
+
+    /// Each as `NAME=VALUE`.
+    pub(super) fn variables(&self) -> impl Iterator<Item = &CStr> {
+        strings(&self.envp)
+    }
+
     /// Points to words with `value` in place of the text that is replaced.
     fn replace_words(&mut self, template: &ProcessTemplate, value: &[u8]) {
         for replaced in &template.replaced {
@@ -247,6 +260,11 @@ impl ExecPointers {
             self.envp.push(self.attempt_env[*start..].as_ptr().cast());
         }
     }
+}
+
+fn strings(pointers: &[*const c_char]) -> impl Iterator<Item = &CStr> {
+    // SAFETY: each points to a string of the `ExecPointers`, or of the template that they are used with.
+    pointers.iter().filter(|one| !one.is_null()).map(|one| unsafe { CStr::from_ptr(*one) })
 }
 
 fn fill(pointers: &mut Vec<*const c_char>, strings: &[CString]) {

@@ -11,6 +11,12 @@ pub(super) struct RawUlimit {
     pub(super) limit: libc::rlimit64,
 }
 
+impl RawUlimit {
+    pub(super) fn ulimit(&self) -> Ulimit {
+        Ulimit { resource: self.resource, soft: self.limit.rlim_cur, hard: self.limit.rlim_max }
+    }
+}
+
 impl From<&Ulimit> for RawUlimit {
     fn from(ulimit: &Ulimit) -> Self {
         // Both sides use the highest number for "unlimited".

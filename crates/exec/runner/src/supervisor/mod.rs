@@ -46,6 +46,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use crate::args::{self, Args};
+use crate::spawn::forker;
 
 /// Runs a supervisor, or one of the small processes around it, to its end if the `arguments` (without the program's name) ask for
 /// one; returns `None` otherwise.
@@ -58,7 +59,7 @@ pub fn start(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
         args::GUARD => guard::main,
         crate::exec::EXEC => return Some(crate::exec::main()),
         crate::exec::connect::CONNECT => return Some(crate::exec::connect::main(arguments)),
-        crate::prologue::PROLOGUE => return Some(crate::prologue::main(arguments)),
+        forker::FORKER => return Some(forker::main(crate::prologue::main)),
         container::ENTER => return Some(container::enter(arguments)),
         container::SHIM => return Some(container::shim(arguments)),
         container::criu::TRIAL => return Some(container::criu::trial(arguments)),

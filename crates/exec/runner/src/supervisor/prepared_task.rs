@@ -255,7 +255,7 @@ fn set_stdin(
         }
         (Some((sha256, Some(content))), None) => (sha256, content),
         (own, Some(order)) => {
-            template.through(crate::prologue::PROLOGUE).map_err(refused)?;
+            template.through_prologue();
             let order =
                 Prologue { stdin: own.and_then(|(_, content)| content), ..order }.encode_to_vec();
             (Sha256::digest(&order).into(), order)

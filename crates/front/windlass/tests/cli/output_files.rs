@@ -71,3 +71,37 @@ fn the_file_is_opened_as_the_user_of_the_task() {
     assert_eq!(read(&node, "of-root"), "kept");
     assert_eq!(node.home().path().join("own").metadata().unwrap().uid(), NOBODY);
 }
+
+#[test]
+fn a_task_with_a_file_starts_like_any_other() {
+    let node = Home::new().up();
+    let flags = "--nice 3 --umask 027 --ulimit core=0:5 --env A=b";
+    let script = "nice; umask; ulimit -Hc; ulimit -n; echo $A; pwd; ls /proc/self/fd
+        grep -E '^Sig(Blk|Ign)' /proc/self/status; cat /proc/self/oom_score_adj; cut -d' ' -f6 /proc/$$/stat | grep -cx $$";
+    let plain = done(run(&node, flags, script));
+    done(run(&node, &format!("{flags} --output out"), script));
+    assert_eq!(read(&node, "out"), plain);
+    for (flags, why) in [("--cwd /nowhere", "/nowhere"), ("--ulimit nofile=9:unlimited", "nofile")]
+    {
+        refused(run(&node, &format!("{flags} --output out"), "true"), why);
+    }
+}
+
+#[test]
+fn the_forker_is_replaced_and_leaves_a_task_none_of_its_descriptors() {
+    let node = Home::new().up();
+    // Both the copier and the forkers are children of the supervisor.
+    let script = r#"echo copied; until test -s out; do :; done; for dir in /proc/[0-9]*; do
+            read -r pid name _ parent _ < $dir/stat && test $parent = $PPID || continue
+            case $name in "(task-output)") ls -l $dir/fd;; "(exe)") kill -9 $pid && echo killed;; esac
+        done > held 2> /dev/null; true"#;
+    for _ in 0..8 {
+        done(run(&node, "--output out", script));
+        let held = read(&node, "held");
+        assert!(held.contains("killed"), "{held}");
+        assert!(
+            held.contains("/out") && !held.contains("socket") && !held.contains("cgroup"),
+            "{held}"
+        );
+    }
+}
