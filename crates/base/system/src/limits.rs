@@ -1,4 +1,4 @@
-//! The soft limits of this process, as a text that another one can adopt: `STACK=8388608 CORE=unlimited`.
+//! The soft limits of this process, also as a text that another one can adopt: `STACK=8388608 CORE=unlimited`.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -15,6 +15,11 @@ pub const ALL: [(&str, Resource); 10] = [
     ("RSS", Resource::Rss),
     ("STACK", Resource::Stack),
 ];
+
+/// How many files this process may have open.
+pub fn open_files() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
 
 /// Those whose names are wanted.
 pub fn own(is_wanted: impl Fn(&str) -> bool) -> String {

@@ -10,6 +10,8 @@ use crate::table::{Table, Unanswered};
 pub const ROUND_MS: u64 = 1_000;
 /// A worker that does not listen and has a session calls only in one of so many rounds.
 const QUIET_ROUNDS: u64 = 3;
+/// In a larger cluster, nodes that do not listen leave out rounds, so that together they call no more often than so many.
+const CALLERS_MAX: usize = 500;
 /// One of so many rounds goes to a silent member, so that the parts of a split cluster meet again.
 const SEARCH_ROUNDS: u64 = 4;
 /// A member that does not answer is left alone for an eighth of that time, but no longer than this.
@@ -33,7 +35,11 @@ impl Table {
         session: Option<NodeId>,
         now_ms: u64,
     ) -> Option<Call> {
-        self.rounds += 1;
+        self.left_out += 1;
+        if self.left_out < self.told_size.div_ceil(CALLERS_MAX) {
+            return None;
+        }
+        (self.rounds, self.left_out) = (self.rounds + 1, 0);
         let random = self.draw();
         let (node, address) = self.choose(contacts, session, random, now_ms)?;
         let call = Call { node, address: address.to_owned() };

@@ -1,6 +1,6 @@
 //! The latest record of each member, and the messages that spread them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use model::{Load, NodeId};
@@ -27,9 +27,15 @@ const URGENT_MAX: usize = 64;
 pub struct Table {
     pub(crate) own: Record,
     pub(crate) others: BTreeMap<NodeId, Entry>,
+    /// Those of them that listen. Most workers do not, and ask only for these.
+    listening: BTreeSet<NodeId>,
     /// When each member was last called, unless it has answered since.
     pub(crate) unanswered: BTreeMap<NodeId, Unanswered>,
     pub(crate) rounds: u64,
+    /// How many members the last partner knew of. A node that does not listen hears of few.
+    pub(crate) told_size: usize,
+    /// The rounds since the last one that counted.
+    pub(crate) left_out: usize,
     /// The latest partners, and when they were.
     partners: VecDeque<(NodeId, u64)>,
     /// The members with a new address, the latest first, and when that became known here.
@@ -73,8 +79,11 @@ impl Table {
         Table {
             own: Record { node, version, ..Record::default() },
             others: BTreeMap::new(),
+            listening: BTreeSet::new(),
             unanswered: BTreeMap::new(),
             rounds: 0,
+            told_size: 0,
+            left_out: 0,
             partners: VecDeque::new(),
             urgent: VecDeque::new(),
             random: seed,
@@ -90,9 +99,9 @@ impl Table {
     /// Adds a member to call, of which nothing was heard since the start.
     pub fn remember(&mut self, node: NodeId, address: &str, now_ms: u64) {
         let record = Record { node, address: address.to_owned(), ..Record::default() };
-        if node != self.own.node && record.is_valid() && self.others.len() < MEMBERS_MAX {
-            let entry = Entry { record: Arc::new(record), stored_ms: now_ms, age_ms: None };
-            self.others.entry(node).or_insert(entry);
+        let is_new = node != self.own.node && !self.others.contains_key(&node);
+        if is_new && record.is_valid() && self.others.len() < MEMBERS_MAX {
+            self.insert(Entry { record: Arc::new(record), stored_ms: now_ms, age_ms: None });
         }
     }
 
@@ -102,6 +111,7 @@ impl Table {
             let age_ms = entry.age_ms(now_ms).unwrap_or(now_ms.saturating_sub(entry.stored_ms));
             age_ms < FORGET_MS && !is_removed(*node)
         });
+        self.listening.retain(|node| self.others.contains_key(node));
         self.unanswered.retain(|_, calls| now_ms.saturating_sub(calls.last_ms) < FORGET_MS);
     }
 
@@ -118,12 +128,12 @@ impl Table {
         let urgent = urgent.map(|(node, _)| *node).filter(|node| *node != to).take(most / 2);
         let mut first: Vec<NodeId> = urgent.chain([to]).collect();
         first.sort_unstable();
-        let rest = self.others.range(start..).chain(self.others.range(..start));
-        let rest = rest.filter(|(node, entry)| {
-            (wants_all || entry.record.listens()) && first.binary_search(node).is_err()
-        });
-        let entries = first.iter().filter_map(|node| self.others.get(node));
-        let entries = entries.chain(rest.map(|(_, entry)| entry));
+        let all = self.others.range(start..).chain(self.others.range(..start));
+        let all = wants_all.then_some(all.map(|(node, _)| node));
+        let listening = self.listening.range(start..).chain(self.listening.range(..start));
+        let rest = all.into_iter().flatten().chain(listening.take_while(|_| !wants_all));
+        let rest = rest.filter(|node| first.binary_search(node).is_err());
+        let entries = first.iter().chain(rest).filter_map(|node| self.others.get(node));
         [own].into_iter().chain(entries.filter_map(|entry| entry.news(now_ms))).take(most).collect()
     }
 
@@ -134,6 +144,11 @@ impl Table {
         for news in message.into_iter().take(RECORDS_MAX) {
             self.take(from, news, now_ms);
         }
+    }
+
+    /// Notes of how many members a partner knows. It matters only to a node that does not listen.
+    pub fn note_size(&mut self, members: usize) {
+        self.told_size = if self.own.listens() { 0 } else { members.min(MEMBERS_MAX) };
     }
 
     /// The latest news from a member, which may be this node.
@@ -147,13 +162,18 @@ impl Table {
     /// The age from which a member counts as silent. Records travel more slowly once a message has
     /// room for only a part of them.
     pub fn silent_after_ms(&self) -> u64 {
-        SILENT_MS * self.others.len().div_ceil(RECORDS_MAX / 2).max(1) as u64
+        SILENT_MS * self.len().max(self.told_size).div_ceil(RECORDS_MAX / 2).max(1) as u64
     }
 
     /// The other members that listen, with their addresses.
     pub fn listeners(&self) -> impl Iterator<Item = (NodeId, &str)> {
-        let listeners = self.others.iter().filter(|(_, entry)| entry.record.listens());
-        listeners.map(|(node, entry)| (*node, entry.record.address.as_str()))
+        let address = |node| Some(self.others.get(node)?.record.address.as_str());
+        self.listening.iter().filter_map(move |node| Some((*node, address(node)?)))
+    }
+
+    /// How many other members are known.
+    pub fn len(&self) -> usize {
+        self.others.len()
     }
 
     /// Whether no other member is known.
@@ -190,7 +210,16 @@ impl Table {
             put_first(&mut self.urgent, node, now_ms, URGENT_MAX);
             self.unanswered.remove(&node);
         }
-        self.others.insert(node, Entry { record, stored_ms: now_ms, age_ms: Some(age_ms) });
+        self.insert(Entry { record, stored_ms: now_ms, age_ms: Some(age_ms) });
+    }
+
+    fn insert(&mut self, entry: Entry) {
+        let node = entry.record.node;
+        match entry.record.listens() {
+            true => self.listening.insert(node),
+            false => self.listening.remove(&node),
+        };
+        self.others.insert(node, entry);
     }
 }
 

@@ -244,3 +244,26 @@ fn invalid_records_are_dropped_and_a_member_corrects_hearsay() {
     table.forget(|node| node == other, 0);
     assert!(table.is_empty());
 }
+
+#[test]
+fn workers_of_a_large_cluster_call_less_often_and_hear_only_of_listeners() {
+    let id = |number| NodeId(uuid::Uuid::from_u128(number));
+    let (mut control, contacts) =
+        (Table::new(id(1), 1, 1), [(id(1), "alpha:7401".to_owned())].into());
+    control.describe("alpha:7401", None);
+    for number in 2..=10_001 {
+        control.receive(id(number), Table::new(id(number), 1, 1).message(id(1), 0), 0);
+    }
+    let (mut worker, mut calls) = (Table::new(id(2), 2, 1), 0);
+    for now_ms in (0..600).map(|round| round * ROUND_MS) {
+        if worker.next_call(&contacts, Some(id(1)), now_ms).is_some() {
+            calls += 1;
+            control.receive(id(2), worker.message(id(1), now_ms), now_ms);
+            worker.note_size(control.len());
+            worker.receive(id(1), control.message(id(2), now_ms), now_ms);
+        }
+    }
+    assert!((10..=11).contains(&calls), "{calls}");
+    assert_eq!(worker.len(), 1);
+    assert!(60 * ROUND_MS < control.silent_after_ms());
+}

@@ -28,6 +28,8 @@ const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
 /// Heartbeats and commits need little CPU time, and tasks run in other processes.
 const THREADS: usize = 2;
+/// Each worker has a connection with a control node, and the usual soft limit is 1,024.
+const OPEN_FILES: u64 = 1 << 16;
 /// How long the node may take to close its files.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the supervisor may take to exit after the last task.
@@ -52,6 +54,7 @@ enum ShutdownCause {
 
 /// Serves until the node is stopped. `on_ready` is called once clients can call it.
 pub fn serve(config: Config, on_ready: impl FnOnce(&Ready)) -> Result<Ended, Failure> {
+    system::limits::adopt(&format!("NOFILE={}", system::limits::open_files().max(OPEN_FILES)));
     let api_listener = ApiListener::at(config.api, config.tls.clone(), &config.node.data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(THREADS)

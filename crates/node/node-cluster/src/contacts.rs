@@ -30,6 +30,8 @@ pub struct Contacts {
     moves: Mutex<BTreeMap<NodeId, Move>>,
     /// The committed members, for their names.
     members: Mutex<Members>,
+    /// The control nodes among them, which each worker asks for regularly.
+    listed: Mutex<Vec<proto::peer::Member>>,
 }
 
 /// Lists name the old address until the new one is committed, which may need the new one first.
@@ -44,8 +46,8 @@ impl Contacts {
     pub fn open(data_dir: &Path, own: NodeId, dialer: Arc<Dialer>) -> Contacts {
         let dir = data_dir.join("peer");
         let text = fs::read_to_string(dir.join(FILE)).unwrap_or_default();
-        let (known, moves, members) = Default::default();
-        let contacts = Contacts { dir, own, dialer, known, moves, members };
+        let (known, moves, members, listed) = Default::default();
+        let contacts = Contacts { dir, own, dialer, known, moves, members, listed };
         contacts.replace(text.lines().take(CONTACTS_MAX).filter_map(line).collect());
         contacts
     }
@@ -95,8 +97,19 @@ impl Contacts {
         if !members.is_empty() {
             *self.members.lock().unwrap_or_else(PoisonError::into_inner) = members.clone();
             let control = members.iter().filter(|(_, member)| member.roles.control);
-            self.set(control.map(|(node, member)| (node, member.address.clone())));
+            let control =
+                Vec::from_iter(control.map(|(node, member)| (node, member.address.clone())));
+            let listed = control.iter().cloned();
+            let listed = listed
+                .map(|(node, address)| proto::peer::Member { node_id: node.to_bytes(), address });
+            *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = listed.collect();
+            self.set(control.into_iter());
         }
+    }
+
+    /// The control nodes as they are committed, including this one.
+    pub(crate) fn listed(&self) -> Vec<proto::peer::Member> {
+        self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Takes the contacts that another node sent. A list without any address comes from a node that
@@ -117,9 +130,13 @@ impl Contacts {
         members.get(node).map_or_else(|| node.to_string(), |member| member.name.clone())
     }
 
-    /// The other control nodes and their addresses.
+    /// The other control nodes and their addresses. Callers try them in turn, so which one is first differs from node to node.
     pub fn all(&self) -> Vec<(NodeId, String)> {
-        self.known.borrow().iter().map(|(node, address)| (*node, address.clone())).collect()
+        let known = self.known.borrow();
+        let mut all = Vec::from_iter(known.iter().map(|(node, address)| (*node, address.clone())));
+        let first = self.own.0.as_u128().checked_rem(all.len() as u128).unwrap_or(0);
+        all.rotate_left(first as usize);
+        all
     }
 
     /// The same, with their changes.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use journal::Group;
 use journal::{LeaderId, Leadership};
 use model::{Attempt, NodeId, Refused};
-use peer::{CallError, Dialer, journal_number};
+use peer::{CallError, Dialer, Lane, journal_number};
 use prost::Message;
 use proto::peer::{Placed, Request, Response, request, response};
 
@@ -153,13 +153,25 @@ pub async fn ask_node(
     node: NodeId,
     request: request::Kind,
 ) -> Result<response::Kind, AskError> {
+    ask_node_on(Lane::Bulk, dialer, node, request).await
+}
+
+/// The same on the connection of any lane.
+pub async fn ask_node_on(
+    lane: Lane,
+    dialer: &Dialer,
+    node: NodeId,
+    request: request::Kind,
+) -> Result<response::Kind, AskError> {
     let request = Request { kind: Some(request) }.encode_to_vec().into();
     let answer =
-        dialer.forward(node, 0, request, ASK_TIMEOUT).await.map_err(|error| match error {
-            CallError::NoAddress(_) | CallError::NotConnected { .. } => AskError::NotDone,
-            CallError::Refused { .. } => AskError::NotDone,
-            CallError::Unreachable { .. } => AskError::Unknown,
-        })?;
+        dialer.forward_on(lane, node, 0, request, ASK_TIMEOUT).await.map_err(
+            |error| match error {
+                CallError::NoAddress(_) | CallError::NotConnected { .. } => AskError::NotDone,
+                CallError::Refused { .. } => AskError::NotDone,
+                CallError::Unreachable { .. } => AskError::Unknown,
+            },
+        )?;
     match Response::decode(answer).ok().and_then(|response| response.kind) {
         Some(response::Kind::Refused(refusal)) => Err(AskError::Refused(wire::refused(refusal))),
         Some(response) => Ok(response),

@@ -114,6 +114,8 @@ struct PublishBatch {
     entries: Vec<(u64, Vec<Fact>)>,
     /// Runs that changed.
     runs: BTreeSet<RunId>,
+    /// A connection has changed, which may concern any run.
+    has_connections: bool,
     ended: Vec<Attempt>,
     /// Events by the index of their journal entry.
     events: Vec<(u64, Vec<events::Event>)>,
@@ -243,7 +245,9 @@ impl Publisher {
                 let now_ms = system::now_ms();
                 let events = events::connections(&view.connections, &connections, state, now_ms);
                 batch.events.push((state.applied(), events));
-                batch.runs.extend(state.runs().ids());
+                if !std::mem::replace(&mut batch.has_connections, true) {
+                    batch.runs.extend(state.runs().ids());
+                }
                 view.connections_version += 1;
                 view.connections = connections;
             }

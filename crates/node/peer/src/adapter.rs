@@ -44,8 +44,8 @@ const SESSIONS_OF_NODE_MAX: u32 = 8;
 const OUTPUTS_MAX: usize = 1;
 /// The same for copied files.
 const PIECES_MAX: usize = 2;
-/// Concurrent streams on one connection.
-const STREAMS_MAX: u32 = 4096;
+/// Concurrent streams on one connection. A control node relays the sessions of all its workers on one.
+const STREAMS_MAX: u32 = 20_000;
 /// How long a snapshot may make no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 

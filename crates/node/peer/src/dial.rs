@@ -36,7 +36,7 @@ pub enum Lane {
     Urgent,
     /// Snapshots, forwarded requests and renewals.
     Bulk,
-    /// A worker's session.
+    /// A worker's session, and the small requests that it makes regularly, so that it mostly needs no other connection.
     Session,
     /// API requests that a worker node forwards.
     Api,
@@ -149,11 +149,23 @@ impl Dialer {
         request: Bytes,
         deadline: Duration,
     ) -> Result<Bytes, CallError> {
+        self.forward_on(Lane::Bulk, node, hops, request, deadline).await
+    }
+
+    /// The same on the connection of any lane.
+    pub async fn forward_on(
+        &self,
+        lane: Lane,
+        node: NodeId,
+        hops: u32,
+        request: Bytes,
+        deadline: Duration,
+    ) -> Result<Bytes, CallError> {
         if hops >= HOPS_MAX {
             let why = "it was forwarded already, and this node does not lead either".to_owned();
             return Err(CallError::Refused { node, why });
         }
-        let mut client = self.client(node, Lane::Bulk)?;
+        let mut client = self.client(node, lane)?;
         let message = ForwardRequest { hops: hops + 1, request: request.into() };
         let call = client.forward(with_deadline(message, deadline));
         Ok(answer_within(deadline, node, call).await?.answer.into())

@@ -21,7 +21,9 @@ use crate::service::Service;
 use crate::{CertificateInfo, verify};
 
 /// The maximum number of connections in total.
-const CONNECTIONS_MAX: usize = 4096;
+const CONNECTIONS_MAX: u64 = 60_000;
+/// Of the limit of open files, so many are left for the journal and for clients, but at most half.
+const OTHER_FILES: u64 = 2_048;
 /// The maximum number of connections from one node.
 const CONNECTIONS_OF_NODE_MAX: u32 = 16;
 /// The maximum number of handshakes in progress and, counted separately, of connections without a
@@ -67,7 +69,7 @@ impl Listener {
             config,
             closing: closing.clone(),
             refusals: sender,
-            all: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            all: Arc::new(Semaphore::new(connections_max(system::limits::open_files()))),
             handshakes: Arc::new(Semaphore::new(HANDSHAKES_MAX)),
             uncertified: Arc::new(Semaphore::new(UNCERTIFIED_MAX)),
             of_node: CallLimit::new(CONNECTIONS_OF_NODE_MAX),
@@ -114,6 +116,10 @@ impl Drop for Listener {
         self.closing.send_replace(true);
         self.tasks.iter().for_each(JoinHandle::abort);
     }
+}
+
+fn connections_max(open_files: u64) -> usize {
+    (open_files - OTHER_FILES.min(open_files / 2)).min(CONNECTIONS_MAX) as usize
 }
 
 struct Acceptor {
@@ -232,5 +238,14 @@ impl Acceptor {
     fn refuse(&self, remote: SocketAddr, why: String) {
         tracing::warn!(%remote, why, "a peer is refused");
         self.refusals.send_replace(Some((remote, why)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn peers_leave_descriptors_for_the_journal() {
+        let limits = [1_024, 20_000, u64::MAX];
+        assert_eq!(limits.map(super::connections_max), [512, 17_952, 60_000]);
     }
 }

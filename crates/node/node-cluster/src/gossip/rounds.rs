@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use gossip::{Call, ROUND_MS};
 use model::{Load, NodeId};
-use peer::Dialer;
+use peer::{Dialer, Lane};
 use proto::peer::{request, response};
 use system::durable;
 use tokio::sync::watch;
@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use crate::contacts;
 use crate::heard::now_ms;
 use crate::identity::NodeIdentity;
-use crate::leader::{AskError, ask_node};
+use crate::leader::{AskError, ask_node_on};
 
 const FILE: &str = "listeners";
 /// How many connections stay open between calls. A small cluster then needs no handshakes.
@@ -63,9 +63,18 @@ impl Rounds {
                 (call, table.listeners().map(|(node, at)| format!("{node} {at}\n")).collect())
             };
             if let Some(call) = call {
-                let is_quiet = session == Some(call.node) && self.address.borrow().is_empty();
-                connections.open(&call, if is_quiet { 1 } else { CONNECTIONS_MAX });
-                calls.spawn(exchange(self.this_node.clone(), connections.dialer.clone(), call));
+                let is_listed = contacts.borrow().get(&call.node) == Some(&call.address);
+                let way = if is_listed
+                    && session == Some(call.node)
+                    && self.address.borrow().is_empty()
+                {
+                    connections.keep(0);
+                    (Lane::Session, self.this_node.dialer.clone())
+                } else {
+                    connections.open(&call);
+                    (Lane::Bulk, connections.dialer.clone())
+                };
+                calls.spawn(exchange(self.this_node.clone(), way, call));
             }
             if listeners != stored {
                 stored = listeners;
@@ -95,10 +104,14 @@ impl Rounds {
 }
 
 /// Exchanges records with a member. Returns it if it could not be reached.
-async fn exchange(this_node: Arc<NodeIdentity>, dialer: Arc<Dialer>, call: Call) -> Option<NodeId> {
+async fn exchange(
+    this_node: Arc<NodeIdentity>,
+    (lane, dialer): (Lane, Arc<Dialer>),
+    call: Call,
+) -> Option<NodeId> {
     let Call { node, address } = call;
     let message = request::Kind::Gossip(this_node.gossip.message(node));
-    match ask_node(&dialer, node, message).await {
+    match ask_node_on(lane, &dialer, node, message).await {
         Ok(response::Kind::Gossip(answer)) => {
             let own = answer.records.first().filter(|own| own.node_id == node.to_bytes());
             if own.is_some_and(|own| own.address == address) {
@@ -121,8 +134,8 @@ struct Connections {
 }
 
 impl Connections {
-    /// Prepares a call, and closes all but `most` connections.
-    fn open(&mut self, call: &Call, most: usize) {
+    /// Prepares a call.
+    fn open(&mut self, call: &Call) {
         // An answer has to prove that the node is at this address, not at an earlier one.
         if !self.open.contains(call) {
             self.close(call.node);
@@ -130,6 +143,11 @@ impl Connections {
         self.open.retain(|open| open != call);
         self.open.push_front(call.clone());
         self.dialer.set_address(call.node, &call.address);
+        self.keep(CONNECTIONS_MAX);
+    }
+
+    /// Closes all but the latest connections.
+    fn keep(&mut self, most: usize) {
         for old in self.open.split_off(most.min(self.open.len())) {
             self.dialer.remove(old.node);
         }

@@ -61,11 +61,12 @@ impl Gossip {
     }
 
     pub(crate) fn message(&self, to: NodeId) -> Message {
-        let news = self.table().message(to, now_ms());
-        wire::encode(&news)
+        let mut table = self.table();
+        wire::encode(&table.message(to, now_ms()), table.len())
     }
 
     pub(crate) fn receive(&self, from: NodeId, message: Message) {
+        self.table().note_size(message.members as usize);
         let news = wire::decode(message);
         let news = news.filter(|news| !self.credentials.is_revoked(news.record.node)).collect();
         self.table().receive(from, news, now_ms());

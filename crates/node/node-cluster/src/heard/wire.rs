@@ -6,7 +6,7 @@ use gossip::{News, RECORDS_MAX, Record};
 use model::NodeId;
 use proto::peer::{Gossip as Message, gossip as message};
 
-pub(super) fn encode(news: &[News]) -> Message {
+pub(super) fn encode(news: &[News], members: usize) -> Message {
     let records = news.iter().map(|News { record, age_ms }| message::Record {
         node_id: record.node.to_bytes(),
         version: record.version,
@@ -15,7 +15,7 @@ pub(super) fn encode(news: &[News]) -> Message {
         load: record.load.map(Into::into),
         partners: record.partners.iter().map(|node| node.to_bytes()).collect(),
     });
-    Message { records: records.collect() }
+    Message { records: records.collect(), members: members as u32 }
 }
 
 /// Leaves out records whose ids cannot be read.

@@ -25,12 +25,12 @@ impl MemberWatcher {
     /// Runs until the node stops.
     pub async fn run(mut self) {
         let mut known = Members::default();
-        let mut first = true;
         loop {
             let members = self.views.borrow_and_update().state.members().clone();
-            if first || !members.ptr_eq(&known) {
-                self.apply(&members).await;
-                (known, first) = (members, false);
+            // Without members nothing is known yet, or all nodes still have to join again.
+            if !members.is_empty() && !members.ptr_eq(&known) {
+                self.apply(&members, &known).await;
+                known = members;
             }
             if self.views.changed().await.is_err() {
                 return;
@@ -38,20 +38,23 @@ impl MemberWatcher {
         }
     }
 
-    async fn apply(&mut self, members: &Members) {
-        if members.is_empty() {
-            return; // Nothing is known yet, or all nodes still have to join again.
-        }
-        self.this_node.contacts.update_from_members(members);
+    fn revoke(&self, members: &Members) {
         let now_s = self.this_node.credentials.clock().now_s();
-        let revoked: Vec<_> = members.revoked().collect();
         self.this_node.credentials.change_trust(|trust| {
-            for (node, until_ms) in revoked {
+            for (node, until_ms) in members.revoked() {
                 if !trust.revoke(node, None, until_ms / 1000, now_s) {
                     tracing::error!(%node, "too many nodes were removed: this one is still believed");
                 }
             }
         });
+    }
+
+    async fn apply(&mut self, members: &Members, before: &Members) {
+        self.this_node.contacts.update_from_members(members);
+        // Each connection looks at a change of trust, and a node that joins is none.
+        if !members.revoked().eq(before.revoked()) {
+            self.revoke(members);
+        }
         let others = members.iter().any(|(node, _)| node != self.this_node.node());
         if others && !self.has_others {
             match self.this_node.mark_joined(&self.data_dir) {

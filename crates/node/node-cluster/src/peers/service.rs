@@ -20,7 +20,7 @@ use proto::peer::{
 };
 use proto::record::command::Kind;
 use proto::session::{Output, OutputRequest, Tails, ToControl, ToWorker};
-use query::{View, assigned_before};
+use query::assigned_before;
 use tokio::sync::mpsc;
 use tonic::body::Body;
 
@@ -133,9 +133,7 @@ impl PeerService {
             request::Kind::Keys(_) if control => {
                 Ok(response::Kind::Keys(self.sessions.secrets.text().into_bytes()))
             }
-            request::Kind::Contacts(asked) => {
-                Ok(response::Kind::Contacts(contacts(&self.state.applied_view(), asked.removed)))
-            }
+            request::Kind::Contacts(asked) => Ok(self.contacts(asked.removed)),
             request::Kind::Placed(placed) => {
                 let supervisor = SupervisorId::from_bytes(&placed.supervisor_id);
                 let supervisor = supervisor.ok_or_else(|| invalid("no supervisor has this id"))?;
@@ -166,6 +164,15 @@ impl PeerService {
             | request::Kind::Gossip(_)
             | request::Kind::OpenExec(_) => Err(forbidden()),
         }
+    }
+
+    /// The control nodes, and on request the removed nodes.
+    fn contacts(&self, with_removed: bool) -> response::Kind {
+        let (members, view) = (self.this_node.contacts.listed(), self.state.applied_view());
+        let removed = view.state.members().revoked().filter(|_| with_removed);
+        let removed =
+            removed.map(|(node, until_ms)| Removed { node_id: node.to_bytes(), until_ms });
+        response::Kind::Contacts(ContactList { members, removed: removed.collect() })
     }
 
     fn health(&self) -> Health {
@@ -208,18 +215,6 @@ fn connection((node, connection): (&NodeId, &reactor::control::Connection)) -> C
         forwarding: connection.forwarding.clone(),
         foreign: Some(connection.limits.foreign.into()),
     }
-}
-
-/// The control nodes in the state that this node has applied, and on request the removed nodes.
-fn contacts(view: &View, with_removed: bool) -> ContactList {
-    let control = view.state.members().iter().filter(|(_, member)| member.roles.control);
-    let members = control.map(|(node, member)| proto::peer::Member {
-        node_id: node.to_bytes(),
-        address: member.address.clone(),
-    });
-    let removed = view.state.members().revoked().filter(|_| with_removed);
-    let removed = removed.map(|(node, until_ms)| Removed { node_id: node.to_bytes(), until_ms });
-    ContactList { members: members.collect(), removed: removed.collect() }
 }
 
 fn announces(set: &proto::record::SetMember, node: NodeId) -> bool {

@@ -3,6 +3,7 @@
 //! Messages must not be lost unnoticed: when a session ends the worker is told, and sends a hello
 //! in the next one.
 
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,10 +12,12 @@ use futures::{Stream, StreamExt};
 use model::NodeId;
 use output_reader::LocalOutput;
 use peer::{Dialer, Lane};
-use proto::session::{ToControl, ToWorker};
+use proto::session::{ToControl, ToWorker, to_worker};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Status};
 
 use super::link::{Link, SessionEvent, WorkerSession};
 use super::output_mux::OutputMux;
@@ -27,6 +30,8 @@ const RETRIES: Backoff = Backoff::ms(20, 1_000);
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// How long a control node may take to answer.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The part of a lease that is needed to find another control node. Half of the rest may be spent on one that has no leader.
+const SEARCH_TIME: Duration = Duration::from_secs(15);
 const MESSAGES_MAX: usize = 64;
 /// Forwarded messages that may wait for the worker.
 const EVENTS_MAX: usize = 1024;
@@ -45,6 +50,43 @@ pub enum ControlEndpoints {
     },
 }
 
+/// Which control node is called.
+///
+/// During an election all of them refuse. If thousands of workers went from one to the next then, their handshakes would
+/// keep it from ending. So a worker stays with a node that answers, for as long as its lease allows.
+#[derive(Default)]
+struct Choice {
+    turn: usize,
+    lease: Duration,
+    /// Since when that node has refused sessions.
+    refused_since: Option<Instant>,
+    /// The node itself has ended the last session, so its connection works.
+    has_answered: bool,
+}
+
+impl Choice {
+    fn note(&mut self, answer: &Result<ToWorker, Status>) {
+        match answer {
+            Ok(ToWorker { kind: Some(to_worker::Kind::Welcome(welcome)) }) => {
+                (self.lease, self.refused_since) = (Duration::from_millis(welcome.lease_ms), None);
+            }
+            Ok(_) => {}
+            Err(end) => {
+                self.has_answered = end.code() == Code::Unavailable && end.source().is_none()
+            }
+        }
+    }
+
+    /// Returns whether the next session is with the same node.
+    fn stays(&mut self, now: Instant) -> bool {
+        let patience = self.lease.saturating_sub(SEARCH_TIME) / 2;
+        let stays = std::mem::take(&mut self.has_answered)
+            && now < *self.refused_since.get_or_insert(now) + patience;
+        self.turn += usize::from(!stays);
+        stays
+    }
+}
+
 /// Keeps a session open.
 pub struct SessionClient {
     node: NodeId,
@@ -61,10 +103,10 @@ impl SessionClient {
 
     /// Runs until the receiver of the events is gone.
     async fn run(self) {
-        let mut pauses = RETRIES;
-        for turn in 0usize.. {
-            let begun = tokio::time::Instant::now();
-            if self.run_session(turn).await.is_err() {
+        let (mut pauses, mut choice) = (RETRIES, Choice::default());
+        loop {
+            let begun = Instant::now();
+            if self.run_session(&mut choice).await.is_err() {
                 return;
             }
             if begun.elapsed() > STABLE_AFTER {
@@ -79,7 +121,7 @@ impl SessionClient {
 
     /// Opens a session and runs it until it ends. Returns an error if the receiver of the events is
     /// gone.
-    async fn run_session(&self, turn: usize) -> Result<(), ()> {
+    async fn run_session(&self, choice: &mut Choice) -> Result<(), ()> {
         let (to_control, from_worker) = mpsc::channel(MESSAGES_MAX);
         match &self.endpoints {
             ControlEndpoints::Local(server) => {
@@ -98,7 +140,9 @@ impl SessionClient {
             }
             ControlEndpoints::Remote { dialer, contacts, local, at } => {
                 let all = contacts.all();
-                let Some((node, address)) = all.get(turn % all.len().max(1)) else { return Ok(()) };
+                let Some((node, address)) = all.get(choice.turn % all.len().max(1)) else {
+                    return Ok(());
+                };
                 let (outgoing, mut output_mux) = OutputMux::new(local.clone(), from_worker);
                 let opening = dialer.session(*node, None, ReceiverStream::new(outgoing));
                 let answers = match tokio::time::timeout(OPEN_TIMEOUT, opening).await {
@@ -110,11 +154,13 @@ impl SessionClient {
                     Err(_) => None,
                 };
                 let Some(answers) = answers else {
+                    choice.turn += 1;
                     dialer.forget(*node, Lane::Session);
                     return Ok(());
                 };
                 tracing::debug!(%node, address, "a session is open");
-                let answers = answers.filter_map(move |answer| {
+                let answers = answers.filter_map(|answer| {
+                    choice.note(&answer);
                     let why = |status: &tonic::Status| {
                         tracing::debug!(why = status.message(), "the session is over");
                     };
@@ -126,9 +172,10 @@ impl SessionClient {
                 let ended =
                     self.forward_messages(to_control, answers, std::future::pending()).await;
                 at.send_replace(None);
-                // The next session may be with another node, and behind NAT an idle connection
-                // needs keep-alive pings.
-                dialer.forget(*node, Lane::Session);
+                // Behind NAT an idle connection would need keep-alive pings.
+                if !choice.stays(Instant::now()) {
+                    dialer.forget(*node, Lane::Session);
+                }
                 ended
             }
         }
@@ -164,5 +211,31 @@ impl SessionClient {
             () = served => {}
         }
         self.out.send(SessionEvent::Closed).await.map_err(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::session::Welcome;
+
+    use super::*;
+
+    #[test]
+    fn a_worker_stays_with_a_node_that_answers_while_its_lease_allows() {
+        let (mut choice, start) = (Choice::default(), Instant::now());
+        let mut stays = |lease_s: Option<u64>, end: Option<Status>, at_s| {
+            let welcome = lease_s.map(|s| Welcome { lease_ms: s * 1000, ..Welcome::default() });
+            let welcome = welcome.map(|one| ToWorker { kind: Some(to_worker::Kind::Welcome(one)) });
+            welcome.map(Ok).into_iter().chain(end.map(Err)).for_each(|answer| choice.note(&answer));
+            choice.stays(start + Duration::from_secs(at_s))
+        };
+        let refused = || Some(Status::unavailable("no leader is known at the moment"));
+        assert!(stays(Some(30), refused(), 0) && stays(None, refused(), 7));
+        assert!(!stays(None, refused(), 8) && !stays(None, refused(), 9));
+        assert!(stays(Some(30), refused(), 100));
+        assert!(!stays(Some(30), None, 101), "the worker has left a session without answers");
+        let broken = Status::from_error(Box::new(std::io::Error::other("reset")));
+        assert!(!stays(Some(30), Some(broken), 102));
+        assert!(!stays(Some(10), refused(), 200));
     }
 }

@@ -19,4 +19,4 @@ pub mod tickets;
 
 pub use client::{ControlEndpoints, SessionClient};
 pub use link::WorkerSession;
-pub use server::SessionServer;
+pub use server::{RefusalPace, SessionServer};

@@ -13,6 +13,7 @@ use output_reader::{Inbound, TailReplicator};
 use peer::service::Refused as ServiceRefusal;
 use proto::session::{OpenExec, ToControl, ToWorker, to_worker};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::link::DirectLink;
@@ -29,6 +30,22 @@ use node_base::secrets::Secrets;
 const WAITING_MAX: usize = 100_000;
 /// How long sending one message may take.
 const SEND_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The time between two refusals of sessions, and the longest delay of one.
+const REFUSAL_INTERVAL: Duration = Duration::from_millis(1);
+const REFUSAL_DELAY_MAX: Duration = Duration::from_secs(4);
+
+/// Spreads the ends of many sessions over time.
+#[derive(Default)]
+pub struct RefusalPace(Mutex<Option<Instant>>);
+
+impl RefusalPace {
+    fn next_turn(&self, now: Instant) -> Instant {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = last.map_or(now, |last| last + REFUSAL_INTERVAL);
+        *last.insert(next.clamp(now, now + REFUSAL_DELAY_MAX))
+    }
+}
 
 /// Serves sessions on a control node.
 pub struct SessionServer {
@@ -48,6 +65,7 @@ pub struct SessionServer {
     pub workers: Mutex<HashMap<NodeId, mpsc::WeakUnboundedSender<ToWorker>>>,
     /// The clients that wait here for a command inside of a task.
     pub tickets: Arc<Tickets>,
+    pub refusals: RefusalPace,
 }
 
 impl SessionServer {
@@ -128,7 +146,9 @@ impl SessionServer {
         from_worker: mpsc::Receiver<ToControl>,
         to_worker: mpsc::Sender<ToWorker>,
     ) -> Result<(), ServiceRefusal> {
-        match self.leader.now() {
+        // A worker tries again as soon as it learns of the end. So they learn of it one after the other.
+        let _keeps_stream_open = to_worker.clone();
+        let served = match self.leader.now() {
             Some(LeaderLocation::Local) => {
                 // Only for its tails: this node's output is read directly.
                 let (from_worker, _output) = OutputMux::new(self.own_output(node), from_worker);
@@ -138,7 +158,11 @@ impl SessionServer {
                 self.relay(leader, node, from_worker, to_worker).await
             }
             None => Err(unavailable("no leader is known at the moment")),
+        };
+        if served.is_err() {
+            tokio::time::sleep_until(self.refusals.next_turn(Instant::now())).await;
         }
+        served
     }
 
     /// Serves the session as the leader, or refuses it if this node does not lead.
@@ -260,5 +284,20 @@ impl Drop for OpenSession {
             let control = self.control.clone();
             runtime.spawn(async move { control.send(closed).await });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_refusals_in_a_crowd_are_delayed_and_none_for_long() {
+        let (pace, now) = (RefusalPace::default(), Instant::now());
+        let delays = Vec::from_iter((0..10_000).map(|_| pace.next_turn(now) - now));
+        assert_eq!([delays[0], delays[1_000]], [Duration::ZERO, Duration::from_secs(1)]);
+        assert_eq!(delays[9_999], REFUSAL_DELAY_MAX);
+        let later = now + 2 * REFUSAL_DELAY_MAX;
+        assert_eq!(pace.next_turn(later), later);
     }
 }

@@ -110,9 +110,8 @@ pub(super) async fn start(
     let life = data_dir.next_life()?;
     #[cfg(feature = "noop-workers")]
     noop_workers::start(
-        config.noop,
+        &config,
         info.node,
-        &info.version,
         life,
         &parts.peers.sessions,
         &parts.stores.outputs.remote,

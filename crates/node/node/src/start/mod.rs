@@ -5,6 +5,7 @@
 
 mod alone;
 mod background;
+mod contacts;
 mod control;
 mod gossip;
 #[cfg(feature = "noop-workers")]

@@ -181,6 +181,7 @@ fn session_server(
     let (local_sessions, received) = mpsc::unbounded_channel();
     let outputs = stores.outputs.clone();
     let server = SessionServer {
+        refusals: node_cluster::session::RefusalPace::default(),
         leader: leader.clone(),
         contacts: this_node.contacts.clone(),
         control: control.clone(),

@@ -3,19 +3,20 @@
 //!
 //! It opens a session with any control node, and gets all other information from control nodes too.
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::NodeId;
+use model::{Attempt, NodeId};
 use output_reader::{LiveOutput, LocalOutput};
 use peer::renew;
-use proto::peer::{Contacts as Asked, request, response};
-use proto::record;
 use segments::Store;
 use tokio::sync::watch;
 
+use super::contacts::refresh_contacts;
 use super::gossip;
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
@@ -26,17 +27,15 @@ use node_base::data_dir::DataDir;
 use node_base::error::StartError;
 use node_cluster::api_proxy::ApiProxy;
 use node_cluster::files::Files;
-use node_cluster::gossip::{WorkerService, refuse_removed};
+use node_cluster::gossip::WorkerService;
 use node_cluster::identity::NodeIdentity;
-use node_cluster::leader::{ask_node, ask_placed_attempts};
+use node_cluster::leader::ask_placed_attempts;
 use node_cluster::peer_listener::PeerListener;
 use node_cluster::session::ControlEndpoints;
 use node_services::WorkerHandle;
 use node_worker::exec::LocalExecs;
 use node_worker::task::AssignmentSource;
 
-/// How often the addresses of the control nodes are refreshed.
-const CONTACTS_EVERY: Duration = Duration::from_secs(30);
 /// How often old output is removed.
 const PRUNE_EVERY: Duration = Duration::from_secs(10);
 
@@ -80,15 +79,12 @@ pub(super) async fn start(
     let api_proxy = api_proxy(&this_node, session.clone());
     let removal_watch = spawn_removal_watch(&this_node, stopped_tx.clone());
     let files = Files::open(&data_dir.path, config.storage.for_files(), this_node.clone(), None)?;
+    let endpoints =
+        ControlEndpoints::Remote { dialer: dialer.clone(), contacts: contacts.clone(), local, at };
     let links = Links {
         authority: peer::files::certificate_pem(&this_node.credentials.trust().authority),
         contact: contacts.all().into_iter().next().map(|(_, address)| address),
-        endpoints: ControlEndpoints::Remote {
-            dialer: dialer.clone(),
-            contacts: contacts.clone(),
-            local,
-            at,
-        },
+        endpoints,
         execs: LocalExecs::new(info.node, dialer.clone(), None),
         assignments: AssignmentSource::Remote { dialer, contacts },
         output: output.clone(),
@@ -99,16 +95,20 @@ pub(super) async fn start(
         stopped: stopped_tx,
     };
     let life = data_dir.next_life()?;
+    #[cfg(feature = "noop-workers")]
+    super::noop_workers::join(&config, &data_dir.path, life);
     let WorkerPart { supervisor_pid, registered, session: session_client, forwarder, .. } =
         worker_part::start(&config, data_dir, &info, life, links);
     spawn_shutdown(down_rx, None, closed, None);
+    let refresh =
+        refresh_contacts(this_node.clone(), config.name.clone(), address, session.clone());
     let mut tasks = vec![
         removal_watch,
         session_client,
         gossip::spawn(this_node.clone(), &data_dir.path, &peer_listener, session, stopped.clone()),
         tokio::spawn(renewer(&this_node).run()),
         tokio::spawn(files.upkeep(None)),
-        tokio::spawn(refresh_contacts(this_node.clone(), config.name.clone(), address)),
+        tokio::spawn(refresh),
         tokio::spawn(prune(output, this_node.clone(), config.storage.output_bytes)),
     ];
     if let Some(limit) = config.exit_when_alone {
@@ -162,53 +162,40 @@ fn renewer(this_node: &NodeIdentity) -> renew::Renewer {
     }
 }
 
-/// Announces this node's name and address once, and regularly updates the addresses of the control
-/// nodes and which nodes were removed.
-async fn refresh_contacts(this_node: Arc<NodeIdentity>, name: String, address: String) {
-    let member = record::Member {
-        node_id: this_node.node().to_bytes(),
-        name,
-        address,
-        control: this_node.roles.control,
-        worker: this_node.roles.worker,
-        ..record::Member::default()
-    };
-    let set = record::command::Kind::SetMember(record::SetMember { member: Some(member) });
-    let mut introduced = false;
-    loop {
-        for (node, _) in this_node.contacts.all() {
-            if !introduced {
-                let command = record::Command { kind: Some(set.clone()) };
-                let asked =
-                    ask_node(&this_node.dialer, node, request::Kind::Command(command)).await;
-                introduced = asked.is_ok();
-            }
-            let asked = request::Kind::Contacts(Asked { removed: true });
-            let response = ask_node(&this_node.dialer, node, asked).await;
-            if let Ok(response::Kind::Contacts(list)) = response {
-                refuse_removed(&this_node.credentials, &list.removed);
-                this_node.contacts.update_from_peer(list);
-                break;
-            }
-        }
-        tokio::time::sleep(CONTACTS_EVERY).await;
-    }
-}
-
 /// Removes output that exceeds the limits, while a control node can tell what still runs here.
 async fn prune(output: Arc<Store>, this_node: Arc<NodeIdentity>, bytes_max: u64) {
     loop {
         tokio::time::sleep(PRUNE_EVERY).await;
+        // Mostly nothing is beyond the limits, and thousands of workers should not ask for that.
+        if !prune_except(&output, bytes_max, None).await {
+            continue;
+        }
         // No supervisor has this id, so the answer includes all assigned attempts.
         let nobody = vec![0; 16];
         let live = ask_placed_attempts(&this_node.dialer, &this_node.contacts, nobody).await;
-        let Some(live) = live else { continue };
-        let output = output.clone();
-        let pruned = tokio::task::spawn_blocking(move || {
-            prune_output(&output, bytes_max, &|attempt| live.contains(&attempt))
-        });
-        if let Ok(Err(error)) = pruned.await {
-            tracing::warn!(%error, "old output could not be removed");
+        if live.is_some() {
+            prune_except(&output, bytes_max, live).await;
         }
     }
+}
+
+/// Keeps the output of the `live` attempts, or of all. Returns whether that has mattered.
+async fn prune_except(
+    output: &Arc<Store>,
+    bytes_max: u64,
+    live: Option<BTreeSet<Attempt>>,
+) -> bool {
+    let output = output.clone();
+    let prune = move || {
+        let has_mattered = Cell::new(false);
+        let is_live = |attempt| {
+            has_mattered.set(true);
+            live.as_ref().is_none_or(|live| live.contains(&attempt))
+        };
+        if let Err(error) = prune_output(&output, bytes_max, &is_live) {
+            tracing::warn!(%error, "old output could not be removed");
+        }
+        has_mattered.get()
+    };
+    tokio::task::spawn_blocking(prune).await.unwrap_or(false)
 }
