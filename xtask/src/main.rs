@@ -6,6 +6,7 @@
 
 mod bench;
 mod chaos;
+mod metrics;
 mod mutants;
 mod node;
 mod package;

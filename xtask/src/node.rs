@@ -34,7 +34,16 @@ impl Node {
 
     /// Starts a node that joins the cluster of `first`, which must have a peer listener.
     pub(crate) fn join(first: &Node, directory: &Path, args: &[&str]) -> Result<Self> {
-        let token = first.ask(&["cluster", "token"])?;
+        Self::join_with(&first.ask(&["cluster", "token"])?, first, directory, args)
+    }
+
+    /// The same with a token that was made before.
+    pub(crate) fn join_with(
+        token: &str,
+        first: &Node,
+        directory: &Path,
+        args: &[&str],
+    ) -> Result<Self> {
         let peer = first.daemon.ready["peer"].as_str().unwrap_or_default();
         Self::new(&first.programs, directory, &["join", peer, "--token", token.trim()], args)
     }

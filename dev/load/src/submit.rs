@@ -28,6 +28,9 @@ pub(super) struct Args {
     /// Ask for N different amounts of memory and CPUs, in turn
     #[arg(long, value_name = "N", default_value_t = 1)]
     shapes: u64,
+    /// Submit as N owners, in turn
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    owners: u64,
     /// The CPUs of the largest shape
     #[arg(long, value_name = "N", value_parser = text::parse_cpus, default_value = "1")]
     cpus: u64,
@@ -46,6 +49,7 @@ pub(super) async fn work(args: &Args, target: &Target) -> Result<Value> {
     let submit = Submit {
         array: args.array,
         shapes: args.shapes.max(1),
+        owners: args.owners,
         cpu_milli: args.cpus,
         priority: args.priority,
         runner: args.runner,
@@ -65,6 +69,7 @@ fn runner(text: &str) -> Result<Runner, String> {
 struct Submit {
     array: Option<ArraySpec>,
     shapes: u64,
+    owners: u64,
     cpu_milli: u64,
     priority: u32,
     runner: Runner,
@@ -97,7 +102,12 @@ impl Submit {
         // The shapes differ in memory as well, so that requests stay small enough for many tasks to run at once.
         task.resources.cpu_milli = self.cpu_milli.saturating_sub(shape % 10).max(1);
         task.resources.memory_bytes = (shape / 10) << 10;
-        job_spec::with_task(task)
+        let mut job = job_spec::with_task(task);
+        if self.owners > 1 {
+            job.owner = format!("load{}", number % self.owners);
+            job.actor = format!("user:{}", job.owner);
+        }
+        job
     }
 }
 
@@ -112,6 +122,7 @@ mod tests {
         let submit = Submit {
             array: None,
             shapes: 1_000,
+            owners: 1,
             cpu_milli: 1_000,
             priority: 50,
             runner: Runner::Noop,

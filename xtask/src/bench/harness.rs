@@ -36,8 +36,17 @@ impl Harness {
 
     /// Starts three voters, the leader first. `args` are additional flags for the first one.
     pub(super) fn cluster(&self, name: &str, args: &[&str]) -> Result<Vec<Node>> {
+        self.cluster_with_lease(name, "10s", args)
+    }
+
+    pub(super) fn cluster_with_lease(
+        &self,
+        name: &str,
+        lease: &str,
+        args: &[&str],
+    ) -> Result<Vec<Node>> {
         let names: [String; 3] = [1, 2, 3].map(|number| format!("{name}-{number}"));
-        let up = |name| ["--peer", "127.0.0.1:0", "--lease", "10s", "--name", name];
+        let up = |name| ["--peer", "127.0.0.1:0", "--lease", lease, "--name", name];
         let mut nodes = vec![self.node(&names[0], &[&up(&names[0]), args].concat())?];
         for name in &names[1..] {
             nodes.push(Node::join(&nodes[0], &self.directory.join(name), &up(name))?);

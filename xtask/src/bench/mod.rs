@@ -40,6 +40,7 @@ mod rest;
 mod scale;
 mod schedules;
 mod shapes;
+mod size;
 mod slurm;
 mod snapshot;
 mod submit;
@@ -101,6 +102,7 @@ const SCALE: &[Work] = &[
     Work { name: "etcd", rows: etcd::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },
+    Work { name: "size", rows: size::rows },
     Work { name: "failover", rows: failover::rows },
 ];
 

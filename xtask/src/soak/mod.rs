@@ -17,7 +17,6 @@ mod damage;
 mod disk;
 mod jobs;
 mod line;
-mod metrics;
 mod options;
 mod pace;
 mod readers;
@@ -31,13 +30,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
+use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::programs::Programs;
 use crate::workspace;
 use damage::Damage;
 use disk::Disk;
 use jobs::Jobs;
-use metrics::Metrics;
 use options::Options;
 use pace::Pace;
 use samples::Samples;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::metrics::Metrics;
 use super::tally::Tally;
+use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::proc;
 

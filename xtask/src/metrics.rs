@@ -13,10 +13,10 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 
 /// The answer to `GET /metrics`.
 #[derive(Default)]
-pub(super) struct Metrics(String);
+pub(crate) struct Metrics(String);
 
 impl Metrics {
-    pub(super) fn of(node: &Node) -> Result<Metrics> {
+    pub(crate) fn of(node: &Node) -> Result<Metrics> {
         let token = fs::read_to_string(node.data().join("token")).context("reading the token")?;
         let (host, token, mut answer) = (node.api(), token.trim(), String::new());
         let mut ask = || {
@@ -32,7 +32,7 @@ impl Metrics {
     }
 
     /// The value of a metric without labels; `name` is what follows `windlass_`.
-    pub(super) fn get(&self, name: &str) -> Option<f64> {
+    pub(crate) fn get(&self, name: &str) -> Option<f64> {
         let start = format!("windlass_{name} ");
         self.0.lines().find_map(|line| line.strip_prefix(&start)?.parse().ok())
     }
