@@ -68,7 +68,9 @@ impl Terminal {
         let slave = || File::options().read(true).write(true).open(&name).unwrap();
         // `setsid --ctty` makes it the controlling terminal, so that Ctrl-C sends a signal.
         let mut inside = Command::new("setsid");
-        inside.arg("--ctty").arg(command.get_program()).args(command.get_args()).env_clear();
+        // A shell starts its background jobs with that signal ignored, and the tests may be one.
+        inside.args(["--ctty", "/usr/bin/env", "--default-signal=INT,QUIT"]);
+        inside.arg(command.get_program()).args(command.get_args()).env_clear();
         for (name, value) in command.get_envs() {
             inside.env(name, value.unwrap_or_default());
         }
