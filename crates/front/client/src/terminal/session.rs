@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use proto::api::terminal_event::Kind;
 use proto::api::{TerminalEvent, TerminalRequest, TerminalRun, TerminalStart, terminal_request};
-use proto::job::ExecInput;
+use proto::job::{ExecInput, exec_input};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -77,11 +77,17 @@ impl Session {
             (watch(SignalKind::window_change())?, watch(SignalKind::terminate())?);
         let (_raw, keys) = (RawMode::enter()?, requests.clone());
         let _ = requests.try_send(input(resized()));
-        read_stdin(move |piece| keys.blocking_send(input(piece)).is_ok());
+        // A raw terminal has no end of input, unless it is closed. Passing that on would be a Ctrl-D for the task.
+        let (close, mut closed) = mpsc::channel(1);
+        read_stdin(move |piece| match &piece.kind {
+            Some(exec_input::Kind::Stdin(bytes)) if bytes.is_empty() => close.try_send(()).is_ok(),
+            _ => keys.blocking_send(input(piece)).is_ok(),
+        });
         loop {
             let event = tokio::select! {
                 event = events.message() => event,
                 _ = ends.recv() => return Ok(Some(SignalKind::terminate().as_raw_value())),
+                Some(()) = closed.recv() => return Ok(Some(SignalKind::hangup().as_raw_value())),
                 _ = resizes.recv() => {
                     let _ = requests.try_send(input(resized()));
                     continue;

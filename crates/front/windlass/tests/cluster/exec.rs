@@ -78,7 +78,14 @@ fn shells_in_tmux_reach_a_worker_through_a_follower_and_end_with_their_window() 
     for (number, start) in [
         (1, "srun -w w --pty env PS1=in1''1: sh".to_owned()),
         (2, "salloc -w w -n2 env PS1=in2''2: sh".to_owned()),
-        (3, format!("{} run -it --on w -- env PS1=in3''3: sh", binary.display())),
+        // Without SIGHUP, the client learns that the window is closed only from the end of its input.
+        (
+            3,
+            format!(
+                "env --ignore-signal=HUP {} run -it --on w -- env PS1=in3''3: sh",
+                binary.display()
+            ),
+        ),
     ] {
         tmux.enter(&format!("clear; {start}; echo code $?"), &format!("in{number}{number}:"));
         tmux.enter("echo on $WINDLASS_NODE_NAME $(stty size)", "on w 40 100");
@@ -93,7 +100,8 @@ fn shells_in_tmux_reach_a_worker_through_a_follower_and_end_with_their_window() 
     tmux.call(&["resize-window", "-x", "90", "-y", "30"]);
     tmux.enter("until [ \"$(stty size)\" = '30 90' ]; do :; done; echo resized$?", "resized0");
     drop(tmux);
-    until("it has ended", || {
-        harness.json(&other, &["status", "3"]).filter(|it| it["run"]["state"] == "canceled")
+    let ended = until("it has ended", || {
+        harness.json(&other, &["status", "3"]).filter(|it| !it["run"]["ended_at"].is_null())
     });
+    assert_eq!(ended["run"]["state"], "canceled", "{ended}");
 }

@@ -16,7 +16,7 @@ use crate::reply::streams::{ResponseSender, ResponseStream, stream_response};
 
 const TERM_BYTES_MAX: usize = 256;
 
-/// How long the terminal outlasts its caller. The cancel gets to the task first, so it does not count as failed.
+/// How long the terminal outlasts the cancel, which thus gets to the task first, so that it does not count as failed.
 const HANG_UP_DELAY: Duration = Duration::from_secs(1);
 
 /// Cancels a run when it is dropped, unless that has ended, and then hangs up on it.
@@ -28,15 +28,13 @@ struct CancelOnDrop {
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         let Some((handle, run, cause)) = self.run.take() else { return };
-        // If this fails, the task ends by itself: it is hung up on, or nobody attaches to it.
-        tokio::spawn(
-            async move { handle.run_control().cancel(&run.to_string(), cause, false).await },
-        );
-        let Some(mut streams) = self.streams.take() else { return };
+        let streams = self.streams.take();
         tokio::spawn(async move {
+            // If this fails, the task ends by itself: it is hung up on, or nobody attaches to it.
+            let _ = handle.run_control().cancel(&run.to_string(), cause, false).await;
+            let Some(mut streams) = streams else { return };
             let ended = async { while streams.output.recv().await.is_some() {} };
             let _ = tokio::time::timeout(HANG_UP_DELAY, ended).await;
-            drop(streams);
         });
     }
 }
