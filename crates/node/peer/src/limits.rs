@@ -11,8 +11,9 @@ pub(crate) const HOPS_MAX: u32 = 1;
 /// limits how many outdated messages precede a new one: a call that times out while it waits for a free slot
 /// is never sent.
 pub(crate) const UNANSWERED_MAX: usize = 16;
+/// A connection that is silent for this long gets a ping. The usual heartbeats come sooner, so sessions need none.
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(6);
 /// A peer is considered gone if it does not answer a ping within this time.
-pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// How much data may be in flight before it is acknowledged.
 pub(crate) const STREAM_WINDOW: u32 = 1 << 20;

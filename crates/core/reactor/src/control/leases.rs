@@ -25,6 +25,9 @@ const CHECK_MS_MIN: u64 = 100;
 const CHECK_MS_MAX: u64 = 1_000;
 /// A leader that has not checked for this long was suspended or paused, in milliseconds.
 const PAUSED_MS: u64 = 3_000;
+/// Between two confirmations there is a millisecond for every so many nodes, up to [`CHECK_MS_MIN`]. Otherwise nearly
+/// each heartbeat of a large cluster would get its own, which costs more than the heartbeat does.
+const NODES_PER_PAUSE_MS: u64 = 50;
 
 /// A heartbeat that is waiting for its acknowledgement.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +50,8 @@ pub(super) struct Leases {
     /// The confirmation in flight, and the heartbeats it covers.
     in_flight: Option<(u64, Vec<Heartbeat>)>,
     last_number: u64,
+    /// No confirmation is requested before this time.
+    pause_end_ms: u64,
     /// When to check each leased node. Its lease cannot have expired before. A heartbeat does not
     /// change this; the next check takes it into account.
     due: BTreeSet<(u64, NodeId)>,
@@ -91,14 +96,19 @@ impl Leases {
 
     /// The number of the next confirmation to request, if heartbeats are waiting and none is in
     /// flight.
-    pub(super) fn next_confirmation(&mut self) -> Option<u64> {
-        if self.confirmed_ms.is_none() || self.in_flight.is_some() || self.waiting.is_empty() {
-            return None;
-        }
+    pub(super) fn next_confirmation(&mut self, now_ms: u64) -> Option<u64> {
+        self.next_confirmation_ms().filter(|at_ms| *at_ms <= now_ms)?;
+        let pause_ms = self.last_contact.len() as u64 / NODES_PER_PAUSE_MS;
+        self.pause_end_ms = now_ms + pause_ms.min(CHECK_MS_MIN);
         self.last_number += 1;
         let waiting = std::mem::take(&mut self.waiting);
         self.in_flight = Some((self.last_number, waiting.into_values().collect()));
         Some(self.last_number)
+    }
+
+    fn next_confirmation_ms(&self) -> Option<u64> {
+        let is_needed = self.in_flight.is_none() && !self.waiting.is_empty();
+        self.confirmed_ms.filter(|_| is_needed).map(|_| self.pause_end_ms)
     }
 
     /// Returns the heartbeats that may be acknowledged now.
@@ -208,7 +218,33 @@ impl Leases {
         let check_ms =
             self.due.first().map(|(due_ms, _)| (*due_ms).max(self.checked_ms + CHECK_MS_MIN));
         let check_ms = check_ms.filter(|_| self.confirmed_ms.is_some());
-        let due_ms = check_ms.into_iter().chain(self.recovery_ms).min()?;
+        let others_ms = self.recovery_ms.into_iter().chain(self.next_confirmation_ms());
+        let due_ms = check_ms.into_iter().chain(others_ms).min()?;
         Some(due_ms.min(self.checked_ms + CHECK_MS_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heartbeats_of_a_large_cluster_share_their_confirmations() {
+        let node = |number: u64| NodeId::from_bytes(&u128::from(number).to_be_bytes()).unwrap();
+        for (nodes, pause_ms) in [(49, 0), (1_000, 20), (20_000, CHECK_MS_MIN)] {
+            let mut leases = Leases::default();
+            leases.begin(1_000);
+            (1..=nodes).for_each(|number| leases.note_contact(node(number), 1_000));
+            let beat =
+                |session| Heartbeat { session, node: node(session), number: 1, at_ms: 1_000 };
+            leases.heartbeat(beat(1));
+            let first = leases.next_confirmation(1_000).unwrap();
+            assert_eq!(leases.confirmed(first, true).len(), 1);
+            (2..5).for_each(|session| leases.heartbeat(beat(session)));
+            assert_eq!(leases.due_ms(), Some(1_000 + pause_ms));
+            assert_eq!(leases.next_confirmation(999 + pause_ms), None);
+            let second = leases.next_confirmation(1_000 + pause_ms).unwrap();
+            assert_eq!(leases.confirmed(second, true).len(), 3);
+        }
     }
 }

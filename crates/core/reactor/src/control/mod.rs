@@ -186,7 +186,7 @@ impl Control {
             }
             Event::Close => self.closing = true,
         }
-        if let Some(number) = self.leases.next_confirmation() {
+        if let Some(number) = self.leases.next_confirmation(now.steady_ms) {
             effects.push(Effect::ConfirmLeadership { number });
         }
         self.advance_time(now, &mut effects);
