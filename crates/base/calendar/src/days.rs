@@ -150,7 +150,7 @@ impl DaysOfWeek {
             } else if let Some((day, number)) = item.text.split_once('#') {
                 let number = number.parse::<usize>().ok().filter(|number| (1..=5).contains(number));
                 let (Some(day), Some(number)) = (value(day), number) else {
-                    let problem = format!("`{}` is not a certain day of the month", item.text);
+                    let problem = format!("`{}` is not a specific day of the month", item.text);
                     let advice = "write `5#1` for the first Friday";
                     return Err(item.error(Field::DayOfWeek, problem, advice));
                 };

@@ -31,7 +31,9 @@ impl Exclusions {
             None => {
                 let expression = Expression::parse(text, false)?;
                 if expression.has_choice() {
-                    let problem = "`H` would exclude times that nobody has chosen".to_owned();
+                    let problem =
+                        "`H` cannot be used in an exclusion, because it selects arbitrary times"
+                            .to_owned();
                     return Err(error(text, problem, "write the times that you mean"));
                 }
                 self.times.push(*expression.pattern());

@@ -146,7 +146,7 @@ fn named(text: &str) -> Result<&'static str, SyntaxError> {
         let names = NAMES.map(|(name, _)| format!("`{name}`")).join(", ");
         let advice = match text.split_whitespace().next() {
             Some("@every") => {
-                "an interval is no expression: write `schedule: {every: 15m}`, or `--every 15m`"
+                "an interval is not a cron expression: write `schedule: {every: 15m}`, or `--every 15m`"
                     .to_owned()
             }
             Some("@once" | "@at") => {

@@ -125,7 +125,7 @@ fn range_of_choice(word: Word<'_>, field: Field) -> Result<Option<(u32, u32)>, S
             let range = rest.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
             let range = range.and_then(|range| range.split_once('-'));
             range.ok_or_else(|| {
-                let problem = format!("`{}` is not a choice", word.text);
+                let problem = format!("`{}` is not a valid use of `H`", word.text);
                 word.error(field, problem, "write `H`, or `H(1-5)` to choose from a range")
             })?
         }

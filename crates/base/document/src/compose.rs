@@ -128,7 +128,10 @@ impl<'a> Composer<'a> {
 
     fn alias(&mut self, id: usize, at: Position, depth: usize) -> Result<(Position, Node), Fault> {
         let Some(anchored) = self.anchors.get(&id) else {
-            return Err(Fault::at(at, "an alias cannot be a part of what it stands for"));
+            return Err(Fault::at(
+                at,
+                "an alias cannot be used inside the anchor that it refers to",
+            ));
         };
         if depth + anchored.depth > DEPTH_MAX {
             return Err(too_deep(at));

@@ -6,7 +6,7 @@ pub const MARK_BYTES_MAX: usize = 4;
 /// The text is not UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "it is in {0}, and is read in UTF-8 alone; save it so, or turn it into that with `iconv -f {0} -t UTF-8`"
+    "the file is encoded in {0}, but only UTF-8 is supported; save it as UTF-8, or convert it with `iconv -f {0} -t UTF-8`"
 )]
 pub struct OtherEncoding(&'static str);
 

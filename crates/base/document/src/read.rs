@@ -43,7 +43,8 @@ pub fn read_items(
 /// The text as the parser needs it.
 fn prepare(text: &str, bytes_max: usize) -> Result<Cow<'_, str>, Fault> {
     if text.len() > bytes_max {
-        let problem = format!("the file has {} bytes, at most {bytes_max} are read", text.len());
+        let problem =
+            format!("the file has {} bytes, which exceeds the limit of {bytes_max}", text.len());
         return Err(Fault::at(Position::default(), problem));
     }
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);

@@ -61,7 +61,7 @@ impl Budget {
     }
 
     pub(crate) fn add_anchor(&mut self, size: Size, position: Position) -> Result<(), Fault> {
-        let problem = "the anchors stand for too much: more than 1,000,000 values or 32 MiB";
+        let problem = "the anchors exceed the size limit: more than 1,000,000 values or 32 MiB";
         let fits = self.anchored.grow(size, ANCHORED_MAX);
         if fits { Ok(()) } else { Err(Fault::at(position, problem)) }
     }
@@ -74,7 +74,7 @@ impl Budget {
         } else {
             return Ok(());
         };
-        Err(Fault::at(position, format!("the aliases expand to too much: more than {limit}")))
+        Err(Fault::at(position, format!("the aliases exceed the size limit: more than {limit}")))
     }
 
     fn add_to_part(&mut self, size: Size) -> bool {

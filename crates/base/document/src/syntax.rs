@@ -84,7 +84,7 @@ fn unusual_space(space: char) -> String {
 
 /// The fault for an alias without an anchor, which is mostly a pattern or a cron expression.
 pub(crate) fn no_anchor(name: &str, position: Position) -> Fault {
-    let problem = format!("YAML takes `*{name}` for an alias, and there is no anchor `&{name}`");
+    let problem = format!("YAML reads `*{name}` as an alias, and there is no anchor `&{name}`");
     Fault::at(position, problem).hint(format!("as text, `*{name}` needs quotes"))
 }
 

@@ -25,7 +25,7 @@ pub(crate) fn check(event: &Event<'_>, span: Span) -> Result<(), Fault> {
         return Ok(());
     }
     let problem = format!(
-        "a value that begins with `!` needs quotes: YAML takes `{}` for a tag",
+        "a value that begins with `!` needs quotes: YAML reads `{}` as a tag",
         tag.original()
     );
     let position = syntax::position(span.tag_span().unwrap_or(span));

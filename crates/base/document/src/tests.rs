@@ -79,7 +79,7 @@ fn anchors_and_merge_keys_work() {
     check("a: &m {x: 01, y: [02]}\nb: {<<: *m, x: 3}", "{a={x=01 y=[02]} b={x=3 y=[02]}}");
     check("- &a {x: 1}\n- {<<: [*a, {x: 2, y: 2}], '<<': 3}", "[{x=1} {<<=3 x=1 y=2}]");
     check_fault("a: {<<: b}", "1:9", "takes a map");
-    check_fault("a: &a [*a]", "1:8", "cannot be a part of what it stands for");
+    check_fault("a: &a [*a]", "1:8", "cannot be used inside the anchor that it refers to");
     let many = format!("- &m {{x: 1}}\n{}", "- {<<: *m}\n".repeat(11_000));
     assert!(read(&many, BYTES_MAX).is_ok());
 }
@@ -88,9 +88,9 @@ fn anchors_and_merge_keys_work() {
 fn aliases_that_multiply_are_refused() {
     let level = |n: u32| format!("a{n}: &a{n} [{}]\n", format!("*a{}, ", n - 1).repeat(9));
     let text = format!("a0: &a0 x\n{}", (1..12).map(level).collect::<String>());
-    check_fault(&text, "", "too much");
+    check_fault(&text, "", "exceed the size limit");
     let long = format!("a: &a {}\nb: [{}]", "x".repeat(1 << 20), "*a, ".repeat(65));
-    check_fault(&long, "2:", "the aliases expand to too much");
+    check_fault(&long, "2:", "the aliases exceed the size limit");
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn a_large_document_on_one_line_is_read() {
     let text = format!("{{\"a\":[{}1]}}", "1.50,".repeat(260_000));
     let Ok(Node::Map(entries)) = read(&text, BYTES_MAX) else { panic!() };
     assert!(matches!(&entries[0].3, Node::List(items) if items.len() == 260_001));
-    assert!(read(&text, 100).unwrap_err().problem.ends_with("at most 100 are read"));
+    assert!(read(&text, 100).unwrap_err().problem.ends_with("exceeds the limit of 100"));
 }
 
 #[test]

@@ -132,7 +132,7 @@ impl Direct {
         });
         let found = network.or_else(|| is_name.then(|| Direct::Domain(name.to_ascii_lowercase())));
         found.ok_or_else(|| {
-            format!("`{text}` in `--no-proxy` is no name, address or network such as `10.0.0.0/8`")
+            format!("`{text}` in `--no-proxy` is not a host name, address or network such as `10.0.0.0/8`")
         })
     }
 

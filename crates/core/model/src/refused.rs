@@ -66,7 +66,7 @@ pub enum Refused {
     Unavailable(String),
     /// The request may or may not have been executed. Retrying with the same idempotency key is
     /// safe.
-    #[error("the outcome is unknown; ask again with the same idempotency key")]
+    #[error("the outcome is unknown; repeat the request with the same idempotency key")]
     OutcomeUnknown,
     /// An internal error.
     #[error("{0}")]

@@ -165,17 +165,14 @@ pub enum Refusal {
     },
     /// A new token would share what a person owns, and does not run as her.
     #[error(
-        "`{owner}` is a person who has logged in, and the token would get her runs and secrets\nhint: if it is hers, add `--run-as {owner}`; if not, give it another `--owner`"
+        "`{owner}` is a person who has logged in, and the token would get that person's runs and secrets\nhint: if the token is for that person, add `--run-as {owner}`; if not, give it another `--owner`"
     )]
     OwnerIsPerson {
         /// The owner of the token.
         owner: String,
     },
     /// The limit on tokens is reached.
-    #[error(
-        "there are {} tokens, as many as may be; revoke those that nobody uses",
-        crate::Tokens::MAX
-    )]
+    #[error("the limit of {} tokens is reached; revoke unused tokens", crate::Tokens::MAX)]
     TokensFull,
     /// There is no such token.
     #[error("there is no token `{id}`")]
@@ -185,7 +182,7 @@ pub enum Refusal {
     },
     /// The limit on join tokens is reached.
     #[error(
-        "there are {} join tokens, as many as may be; they go when they expire",
+        "the limit of {} join tokens is reached; wait until some expire",
         crate::Members::TOKENS_MAX
     )]
     JoinTokensFull,
@@ -193,7 +190,7 @@ pub enum Refusal {
     #[error("the cluster does not know this join token, or it has expired")]
     UnknownJoinToken,
     /// The join token does not allow the requested roles.
-    #[error("the node may have the roles {allowed}, and no others")]
+    #[error("the node may only have the roles {allowed}")]
     JoinTokenRoles {
         /// The roles it allows.
         allowed: Roles,
@@ -211,7 +208,7 @@ pub enum Refusal {
         node: NodeId,
     },
     /// The limit on members is reached.
-    #[error("the cluster has {} nodes, as many as may be", crate::Members::MAX)]
+    #[error("the cluster has reached the limit of {} nodes", crate::Members::MAX)]
     MembersFull,
     /// The node was removed, and its id cannot be used again.
     #[error("node {node} was removed from the cluster")]
@@ -276,7 +273,7 @@ pub enum Refusal {
         given: u64,
     },
     /// The run has ended or never existed.
-    #[error("run {run} has ended or never was")]
+    #[error("run {run} has ended or does not exist")]
     UnknownRun {
         /// The run.
         run: RunId,
@@ -320,7 +317,7 @@ pub enum Refusal {
         name: String,
     },
     /// The job or secret has another owner than when the caller's rights were checked.
-    #[error("`{name}` has just got another owner; try again")]
+    #[error("the owner of `{name}` has just changed; try again")]
     OtherOwner {
         /// The job or the secret.
         name: String,
@@ -372,7 +369,7 @@ pub enum Refusal {
     #[error("{0}\nhint: `windlass quota ls` shows quotas, which an operator can change")]
     Quota(String),
     /// A limit is reached.
-    #[error("there are as many {what} as may be")]
+    #[error("the limit on the number of {what} is reached")]
     Full {
         /// What there are too many of.
         what: &'static str,

@@ -146,7 +146,7 @@ impl Import {
     /// The last step: warns of flags without effect, and puts the notes in order without repeats.
     pub(crate) fn finish(mut self, choices: &Choices) -> Import {
         for flag in choices.unused() {
-            let text = format!("`{flag}` has no effect: nothing asks for it");
+            let text = format!("`{flag}` has no effect: nothing in the input uses it");
             self.note(Place::FILE, "flag", Verdict::Warning, text);
         }
         let mut seen = BTreeSet::new();

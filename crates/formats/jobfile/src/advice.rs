@@ -10,8 +10,9 @@ const TASKS_MAX: usize = 3;
 
 /// The first scripts of a valid job that go on after a command has failed.
 pub fn advice(job: &JobSpec) -> Vec<Fault> {
-    let problem = "goes on after a command has failed, and only its last one decides whether it \
-        succeeds; give the job `shell: bash -euo pipefail`, or begin with `set -e`, or with `set +e` if that is meant";
+    let problem = "continues after a command has failed, and only its last one decides whether \
+         it succeeds; give the job `shell: bash -euo pipefail`, or begin with `set -e`, or with \
+         `set +e` if that is meant";
     let tasks = job.tasks.iter().enumerate();
     let found = tasks
         .filter(|(_, task)| ShellScript::of(task).is_some_and(|it| it.goes_on_after_failure()));

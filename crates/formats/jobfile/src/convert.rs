@@ -102,7 +102,7 @@ impl<'a, 'b> Converter<'a, 'b> {
                         "list the receivers instead: `failed: [ann@example.org, bob@example.org]`",
                     ),
                     Some("on") => Some(
-                        "it says who is told, as in `on: {failed: ann@example.org}`; `schedule` or `windlass run NAME` starts a job",
+                        "this field lists who is notified, as in `on: {failed: ann@example.org}`; `schedule` or `windlass run NAME` starts a job",
                     ),
                     _ => wants_text.then_some("a text that begins with `[` needs quotes"),
                 },

@@ -78,7 +78,7 @@ fn assignment(text: &str) -> Result<(&str, String, &str), &'static str> {
     let (end, after) = first_line(after);
     match end.trim_start().chars().next() {
         None | Some('#') => Ok((name, value, after)),
-        Some(_) => Err("goes on after the closing quote"),
+        Some(_) => Err("has text after the closing quote"),
     }
 }
 

@@ -43,11 +43,11 @@ pub(crate) fn of(path: &str, given: &Node, wanted: &[Alternative]) -> Option<Str
         let value = value.as_deref().unwrap_or("…");
         return Some(match key {
             "on" if !value.contains(['@', ':']) => {
-                "it says who is told, as in `on: {failed: ann@example.org}`; `schedule`, `webhook` or `watch` starts a job".to_owned()
+                "this field lists who is notified, as in `on: {failed: ann@example.org}`; `schedule`, `webhook` or `watch` starts a job".to_owned()
             }
             "nodes" if value.contains('=') => format!("write `nodes: {{constraints: [{value}]}}`"),
             "nodes" if value.parse::<u32>().is_ok() => {
-                format!("`gang: {value}` runs it on so many nodes at once")
+                format!("`gang: {value}` runs it on that number of nodes at once")
             }
             _ => format!("write `{key}: {}`", form.replace("VALUE", value)),
         });

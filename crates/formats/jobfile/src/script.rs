@@ -25,7 +25,7 @@ pub(crate) fn shell_problem(shell: &str) -> Option<&'static str> {
     } else if shell.contains(['"', '\'', '$']) {
         Some("is only split at spaces, so it cannot have quotes, variables or references")
     } else if words.any(|word| ["-c", "{0}"].contains(&word)) {
-        Some("gets the script by itself; leave out `-c` and `{0}`")
+        Some("receives the script automatically; leave out `-c` and `{0}`")
     } else {
         None
     }

@@ -66,7 +66,7 @@ fn of_tied_task(definition: &JobDefinition) -> Option<Fault> {
         task.nodes.names.len() == 1 && task.each_node.is_none() && limits == [0; 3]
     })?;
     let problem = format!(
-        "while `{}` is down, the run waits and holds up later ticks, and nobody is told; give the task a `pending_timeout`, or the job `on: {{missed: …}}`",
+        "while `{}` is down, the run waits and delays later ticks, and nobody is notified; give the task a `pending_timeout`, or the job `on: {{missed: …}}`",
         job.tasks[at].nodes.names[0]
     );
     Some(Fault::new(&format!("{}.nodes", job.task_field(at)), &problem))
@@ -88,7 +88,7 @@ fn of_script(task: &TaskSpec) -> Option<Fault> {
 fn of_shell(task: &TaskSpec) -> Option<Fault> {
     let word = ShellScript::of(task)?.word_of_bash()?;
     let problem = format!(
-        "has `{word}`, which is of bash, but is run by `sh`; give the job `shell: bash -euo pipefail`"
+        "has `{word}`, which requires bash, but is run by `sh`; give the job `shell: bash -euo pipefail`"
     );
     Some(Fault::new("command", &problem))
 }

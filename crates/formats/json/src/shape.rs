@@ -125,7 +125,7 @@ impl Items {
 }
 
 /// What is wrong with a text that [`sha256`] does not accept.
-pub(crate) const SHA256_EXPECTED: &str = "must be 64 hexadecimal digits, as an upload answers";
+pub(crate) const SHA256_EXPECTED: &str = "must be 64 hexadecimal digits, as returned by an upload";
 
 /// Parses the hash of an upload.
 pub(crate) fn sha256(text: &str) -> Option<[u8; 32]> {

@@ -100,7 +100,7 @@ impl Faults {
     fn references(&mut self, definition: &JobDefinition, has_blanks: bool) {
         let JobDefinition { job, params, .. } = definition;
         self.no_reference("run_as", pieces(&job.run_as), |_| {
-            "the user must be written out".to_owned()
+            "the user must be a literal name, without references".to_owned()
         });
         for (key, value) in &job.labels {
             self.known_references(&format!("labels.{key}"), pieces(value), params);
@@ -129,13 +129,11 @@ impl Faults {
             let field = format!("{at}.command[{position}]");
             if position == 0 {
                 self.no_reference(&field, checked(word), |_| {
-                    "the program must be written out".to_owned()
+                    "the program must be a literal name, without references".to_owned()
                 });
             } else if Some(position) == script {
                 self.no_reference(&field, checked(word), |variable| {
-                    format!(
-                        "the shell would run what its value says; write \"${variable}\" instead"
-                    )
+                    format!("the shell would run the value as code; write \"${variable}\" instead")
                 });
             } else {
                 self.known_references(&field, checked(word), params);
@@ -174,7 +172,7 @@ impl Faults {
             }
             Piece::Task(reference) => {
                 format!(
-                    "`${{{reference}}}` can only be used by a task that has that one in `needs`"
+                    "`${{{reference}}}` can only be used by a task that lists the referenced task in `needs`"
                 )
             }
             Piece::Unclosed => "a reference lacks its `}`".to_owned(),

@@ -253,7 +253,7 @@ impl Faults {
             (definition.job.main_tasks() < 2, "is the only task; add one that works on a key"),
             (
                 task.graph.get().is_some() || tasks.iter().any(needs_it),
-                "runs alone, so it can have no part in the graph",
+                "runs separately, so it cannot be part of the task graph",
             ),
             (
                 task.array.is_some() || task.each_node.is_some() || task.poll_ms > 0,

@@ -26,7 +26,7 @@ pub(super) fn on(text: &str, shell: &str) -> Vec<String> {
     );
     add(
         any(&|command| command.outputs.iter().any(|file| file == "/dev/null")),
-        "output is thrown away; without `> /dev/null` Windlass keeps it, and mails nothing",
+        "output is discarded; without `> /dev/null` Windlass keeps it, and mails nothing",
     );
     let is_relative = |file: &&String| !file.starts_with(['/', '~', '$']);
     if let Some(file) = commands.iter().flat_map(|command| &command.outputs).find(is_relative) {

@@ -138,7 +138,7 @@ fn workarounds_get_advice() {
     check("@daily flock -n /a b", "Warning advice: `flock -n`");
     check("@daily flock /a b && c", "Warning advice: `flock` holds");
     check("@daily nice timeout 5 a", "Warning advice: `timeout`");
-    check("@daily a >/dev/null 2>&1", "Warning advice: output is thrown away");
+    check("@daily a >/dev/null 2>&1", "Warning advice: output is discarded");
     check("@daily a 2>>a.log", "Warning advice: `a.log` is relative to the home");
     check("@daily sleep $RANDOM; a", "Warning advice: `RANDOM`");
     check("@daily a &>/a", "Warning advice: `&>`");

@@ -89,7 +89,7 @@ fn a_shell_that_cannot_work_is_refused() {
         r##"tasks: [{shell: zsh, script: "#!/bin/sh\na"}]"##,
         "1 tasks[0].shell: cannot be used",
     );
-    refused(&job("shell: bash {0}"), "1 shell: gets the script by itself");
+    refused(&job("shell: bash {0}"), "1 shell: receives the script automatically");
     refused(&job("defaults: {shell: ''}"), "1 defaults.shell: is empty");
     refused(
         "params: {a: b}\nshell: python3\ntasks: [{script: 'print(${params.a})'}]",

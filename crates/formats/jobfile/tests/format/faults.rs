@@ -72,7 +72,7 @@ fn faults_of_a_task() {
         ("retries: {on: [1, often]}", "3:21 tasks[0].retries.on[1]: `often` is not"),
         ("warn: {signal: USR1}", "3:3 tasks[0].warn.before: is missing"),
         ("warn: {signal: USR1, before: 1}", "3:32 tasks[0].warn.before: `1` is not"),
-        ("warn: {signal: USR1, before: 1s}", "3:3 tasks[0].warn: needs a `timeout`"),
+        ("warn: {signal: USR1, before: 1s}", "3:3 tasks[0].warn: requires a `timeout`"),
         ("timeout: x\n  warn: {signal: 1, before: 1s}", "3:12 tasks[0].timeout: `x`"),
         ("placement: {headroom_percent: 5}", "3:33 tasks[0].placement.headroom_percent: is for"),
         ("locks: [a, a=2]", "3:14 tasks[0].locks[1]: `a` is listed twice"),

@@ -17,7 +17,7 @@ impl Faults {
             self.criu(task, run_as);
         } else {
             let is_fit = (1..=64).contains(&signal) && !UNFIT_SIGNALS.contains(&signal);
-            let problem = "must be a signal that a program can set aside for it, such as `USR1`; a program without one needs `criu`";
+            let problem = "must be a signal that a program can handle as a checkpoint request, such as `USR1`; a program without one needs `criu`";
             self.check(is_fit, "checkpoint.signal", problem);
             let is_free = !task.success_codes.contains(&Checkpoint::EXIT_CODE);
             let problem =

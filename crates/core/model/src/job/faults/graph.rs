@@ -22,7 +22,9 @@ struct Node<'a> {
 
 fn approvers_fault(graph: &crate::TaskGraph, by: &[String]) -> Option<String> {
     if graph.approval.is_none() || by.len() > 100 {
-        return Some("names at most 100 who may give it, and only if it is needed".to_owned());
+        return Some(
+            "can name at most 100 approvers, and only if an approval is required".to_owned(),
+        );
     }
     let is_valid = |name: &str| match name.split_once(':') {
         None | Some(("oidc", _)) => format!("user:{name}").parse::<crate::Subject>().is_ok(),
@@ -55,7 +57,7 @@ impl Faults {
             first_finally = first_finally.or(task.graph.is_finally.then_some(position));
             is_sorted &= task.graph.is_finally || first_finally.is_none();
         }
-        self.check(is_sorted, "tasks", "those with `finally` must come last");
+        self.check(is_sorted, "tasks", "tasks with `finally` must come last");
         self.check(fan_outs <= limits::FAN_OUTS_MAX, "tasks", "more than 1,000 have `each`");
         if edges > limits::EDGES_MAX {
             self.check(false, "tasks", "have more than 2,000,000 `needs` together");
@@ -100,7 +102,7 @@ impl Faults {
     fn node(&mut self, node: &Node<'_>, last_child: &mut [Option<TaskPosition>]) {
         let Some(graph) = node.task.graph.get() else { return };
         if graph.needs.is_empty() && graph.rule != Rule::default() {
-            self.add_to(node, "rule", "is about the tasks in `needs`, and there are none");
+            self.add_to(node, "rule", "applies to the tasks in `needs`, but `needs` is empty");
         }
         if graph.approval.as_ref().is_some_and(|asked| asked.len() > limits::REASON_BYTES_MAX) {
             self.add_to(node, "approval", "must be at most 1,000 bytes");
@@ -139,9 +141,9 @@ impl Faults {
         let script = script_position(&task.command);
         for (position, word) in task.command.iter().enumerate() {
             let why_not = match position {
-                0 => Some("the program must be written out"),
+                0 => Some("the program must be a literal name, without references"),
                 _ if Some(position) == script => Some(
-                    "the shell would run what its value says; put it into `env`, and use that variable",
+                    "the shell would run the value as code; put it into `env`, and use that variable",
                 ),
                 _ if !task.process.replace.is_empty() => Some(
                     "`replace` would change its value; put it into `env`, or use `$WINDLASS_ITEM`",

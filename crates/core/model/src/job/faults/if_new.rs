@@ -65,7 +65,7 @@ fn value_in_script(task: &TaskSpec, has_params: bool) -> Option<String> {
         None => return None,
     };
     Some(format!(
-        "`{what}` would become part of the shell script of `{program} -c`, which could then run what a value says; {advice}"
+        "`{what}` would become part of the shell script of `{program} -c`, which could then run a value as code; {advice}"
     ))
 }
 

@@ -215,7 +215,7 @@ impl Faults {
         let problem = "must be at most 100 %";
         self.check(task.max_failed.is_none_or(percent), "max_failed", problem);
         let counted = task.items.is_none() || task.array.is_some_and(|array| array.first >= 1);
-        let problem = "must be there, and begin at 1 or above, where its elements are given items";
+        let problem = "is required, and must begin at 1 or above, if the elements have items";
         self.check(counted, "array", problem);
         let sane = task.resources.cpu_milli <= 1 << 30 && task.resources.memory_bytes <= 1 << 60;
         self.check(sane, "resources", "no node has that much");
@@ -224,7 +224,7 @@ impl Faults {
     fn placement(&mut self, field: &str, placement: Placement) {
         let Placement { policy, headroom_percent, .. } = placement;
         let some_left = headroom_percent <= Placement::HEADROOM_PERCENT_MAX;
-        self.check(some_left, field, "must be at most 99 %: nothing would be left to run in");
+        self.check(some_left, field, "must be at most 99 %: no capacity would be left for tasks");
         if headroom_percent > 0 && policy != Policy::Spread {
             self.add(field, &format!("is for `spread`; `{}` keeps nothing free", policy.name()));
         }
@@ -252,7 +252,7 @@ impl Faults {
         if let Some(warn) = task.warn {
             let real = (1..=64).contains(&warn.signal);
             self.check(real, "warn", "must be a signal's number, 1 to 64");
-            let problem = "needs a `timeout` to come before";
+            let problem = "requires a `timeout`, because the warning is sent before it";
             self.check(task.timeout_ms > 0, "warn", problem);
         }
         let few = retries.attempts <= limits::RETRIES_MAX && task.losses_max <= limits::RETRIES_MAX;
@@ -285,7 +285,11 @@ impl Faults {
             let good = !name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0');
             self.check(good, field, &format!("`{name}` is not a variable's name and value"));
             let own = name.starts_with("WINDLASS_");
-            self.check(!own, field, &format!("`{name}`: names in WINDLASS_ are Windlass's own"));
+            self.check(
+                !own,
+                field,
+                &format!("`{name}`: names that begin with WINDLASS_ are reserved"),
+            );
             self.check(names.insert(name), field, &format!("`{name}` is set twice"));
         }
         let field = "secrets";
@@ -299,7 +303,11 @@ impl Faults {
             let good = secret.key > 0 || text;
             self.check(good, field, &format!("`{name}`: its value must be text without a NUL"));
             let own = name.starts_with("WINDLASS_");
-            self.check(!own, field, &format!("`{name}`: names in WINDLASS_ are Windlass's own"));
+            self.check(
+                !own,
+                field,
+                &format!("`{name}`: names that begin with WINDLASS_ are reserved"),
+            );
             self.check(names.insert(name), field, &format!("`{name}` is set twice"));
         }
         let field = "named_secrets";

@@ -66,7 +66,7 @@ impl Faults {
             let occurs = task.command.iter().any(|word| word.contains(replace.as_str()));
             self.check(occurs, at, &format!("`{replace}` does not occur in the command"));
             let problem = format!(
-                "`{replace}` would become part of a shell script, which could then run what an item says; write \"$WINDLASS_ITEM\" there"
+                "`{replace}` would become part of a shell script, which could then run an item as code; write \"$WINDLASS_ITEM\" there"
             );
             let script = script_position(&task.command).map(|at| &task.command[at]);
             self.check(!script.is_some_and(|script| script.contains(replace)), at, &problem);

@@ -59,7 +59,7 @@ impl Faults {
         let field = if slurm.is_some() { "process.slurm" } else { "secrets" };
         let names: usize = slurm.iter().flat_map(|slurm| &slurm.exported).map(String::len).sum();
         let all = task.secrets.iter().filter(|one| one.name == ENVIRONMENT);
-        self.check(all.clone().count() <= 1, field, "the exported variables are there twice");
+        self.check(all.clone().count() <= 1, field, "the exported variables are given twice");
         // A sealed value was checked before it was sealed.
         let plain = all.filter(|one| one.key == 0);
         let values: usize = plain.clone().map(|one| one.value.len()).sum();

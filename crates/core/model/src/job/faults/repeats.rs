@@ -44,7 +44,7 @@ impl Faults {
             "needs a total timeout, which says how long the task waits",
         );
         let problem =
-            "would look more than 20,000 times within the total timeout; choose a longer interval";
+            "would poll more than 20,000 times within the total timeout; choose a longer interval";
         self.check(task.total_timeout_ms / task.poll_ms <= LOOKS_MAX, "poll", problem);
         for (is_used, what) in [
             (task.retries.attempts > 0, "`retries`: it is repeated until it succeeds"),

@@ -85,7 +85,8 @@ impl Faults {
         );
         let refers =
             |value: &String| value.contains("${params.") || value.contains(reference::OPENING);
-        let problem = "has a reference, which is not filled in there; write it into the command";
+        let problem =
+            "has a reference, which is not substituted in this field; write it into the command";
         self.check(!values().any(refers), field, problem);
         for (item, number) in sweep.list.iter().zip(1..) {
             if let Err(problem) = Values::of(item.as_bytes(), &sweep.fields) {
@@ -108,10 +109,10 @@ impl Faults {
                     "is in the name of the program; write it and each argument as a word of its own"
                         .to_owned()
                 }
-                0 => "cannot be the program, which must be written out".to_owned(),
+                0 => "cannot be the program, which must be a literal name".to_owned(),
                 _ if Some(at) == other_language_position(&task.command) => continue,
                 _ if Some(at) == script => format!(
-                    "would become part of a shell script, which could then run what a value says; write \"${}\" there",
+                    "would become part of a shell script, which could then run a value as code; write \"${}\" there",
                     variable(name, sweep)
                 ),
                 _ if refers(word) => mixed.to_owned(),
@@ -171,7 +172,7 @@ impl TaskSpec {
                     return Some(format!("`{{{name}}}` is not filled in within a script; read the variable `{variable}`"));
                 }
                 if is_code(&self.command[..at]) {
-                    return Some(format!("`{{{name}}}` becomes part of a program, which could then run what a value says; read the variable `{variable}` instead"));
+                    return Some(format!("`{{{name}}}` becomes part of a program, which could then run a value as code; read the variable `{variable}` instead"));
                 }
             }
             let stray =
