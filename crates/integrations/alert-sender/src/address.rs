@@ -16,7 +16,7 @@ pub(crate) fn refusal(address: IpAddr, allow_loopback: bool) -> Option<&'static 
         IpAddr::V6(address) => address.is_unicast_link_local() || address == EC2_METADATA,
     };
     if is_link_local {
-        return Some("a link-local address, to which no webhook may go");
+        return Some("a link-local address, which webhooks are not allowed to call");
     }
     let is_loopback = address.is_loopback() || address.is_unspecified();
     (is_loopback && !allow_loopback)

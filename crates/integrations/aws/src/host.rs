@@ -38,7 +38,7 @@ fn metadata_service(address: IpAddr) -> Option<&'static str> {
         IpAddr::V4(address) => address.is_link_local(),
         IpAddr::V6(address) => address.segments()[..2] == [0xfd00, 0xec2],
     };
-    is_one.then_some("a metadata service, and the role of this machine was not asked for")
+    is_one.then_some("a metadata service, and use of this machine's role was not enabled")
 }
 
 fn failed(cause: impl ToString) -> Error {

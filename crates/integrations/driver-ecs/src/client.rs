@@ -98,7 +98,7 @@ impl Client {
                     "`aws logs create-log-group --region {region} --log-group-name '{group}'` creates it"
                 ),
                 _ if matches!(why, aws::Error::NotSent(_) | aws::Error::NoAnswer(_)) => {
-                    "check the way to CloudWatch Logs, or `--aws-logs-endpoint`".to_owned()
+                    "check the network connection to CloudWatch Logs, or `--aws-logs-endpoint`".to_owned()
                 }
                 _ => "`windlass help cloud` lists the permissions".to_owned(),
             };
@@ -146,13 +146,13 @@ impl Client {
             Ok(Launched { mut tasks, failures }) => match (tasks.pop(), failures.first()) {
                 (Some(task), _) => task,
                 (None, Some(failure)) => return failed(failure).map(Some),
-                (None, None) => return Err(Error::Unknown("it answers with no task".to_owned())),
+                (None, None) => return Err(Error::Unknown("ECS returned no task".to_owned())),
             },
             Err(aws::Error::Refused { code, body, message, .. }) if code == "ConflictException" => {
                 let body: Value = serde_json::from_slice(&body).unwrap_or_default();
                 let arn = body["resourceIds"][0].as_str();
-                let arn =
-                    arn.ok_or_else(|| Error::Unknown(format!("it sees a conflict: {message}")))?;
+                let arn = arn
+                    .ok_or_else(|| Error::Unknown(format!("ECS reports a conflict: {message}")))?;
                 Task::named(arn.to_owned(), name)
             }
             Err(error) => {
@@ -200,7 +200,7 @@ impl Driver for Client {
                 return Ok(None);
             }
             if !may_ask(job) {
-                let why = "ECS has not taken it within 45 min of its placement";
+                let why = "ECS has not accepted the task within 45 min of its placement";
                 return Ok(Some(NotStarted::Transient(why.to_owned())));
             }
             match Request::of(&self.api.settings, job) {

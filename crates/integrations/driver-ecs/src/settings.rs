@@ -58,7 +58,9 @@ pub fn complete(processor: &mut Processor) -> Result<(), String> {
         return Err("expected `ecs://CLUSTER`, with the name of the cluster and not its ARN".into());
     }
     if !processor.ca.is_empty() {
-        return Err("an authority is for a processor with `https`, not for ECS".to_owned());
+        return Err(
+            "a CA certificate applies only to a processor with `https`, not to ECS".to_owned()
+        );
     }
     if processor.memory_bytes == 0 {
         processor.memory_bytes = u64::from(processor.slots) * SLOT_MEMORY_BYTES;

@@ -74,7 +74,7 @@ impl Task {
             || own.exit_code.is_some_and(|_| !said.contains("ContainerError"));
         let ending = match own.exit_code {
             _ if own.image == NO_IMAGE => Ending::NotStarted(NotStarted::Transient(
-                "it was given up before ECS had heard of it".to_owned(),
+                "it was abandoned before ECS received it".to_owned(),
             )),
             _ if is_interrupted => Ending::Gone,
             _ if !has_run && (was_killed || self.stop_code == "TaskFailedToStart") => {

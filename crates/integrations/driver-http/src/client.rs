@@ -39,10 +39,10 @@ impl Client {
         let mut http = http_client::Client::new(TIMEOUT, BODY_BYTES_MAX);
         match base.scheme_str().filter(|_| is_valid) {
             Some("http" | "https") if ca.is_empty() => {}
-            Some("http") => return Err("an authority is for a URL with `https`".to_owned()),
+            Some("http") => return Err("a CA certificate requires a URL with `https`".to_owned()),
             Some("https") => {
                 http.authorities =
-                    Authorities::from_pem(ca).ok_or("the authority is not a certificate in PEM")?;
+                    Authorities::from_pem(ca).ok_or("the CA certificate is not in PEM format")?;
             }
             _ => return Err(invalid()),
         }
@@ -95,7 +95,7 @@ impl Driver for Client {
             let body = serde_json::to_vec(&new_job(job)).expect("a job is valid JSON");
             let (status, body) = self.exchange(Method::POST, "job/new", body).await?;
             let Err(error) = accept((status, body)) else { return Ok(None) };
-            let why = format!("its processor does not take it: {error}");
+            let why = format!("its processor rejected it: {error}");
             match status.as_u16() {
                 429 | 503 | 507 => Ok(Some(NotStarted::Transient(why))),
                 400 | 403 | 413 | 415 | 422 => Ok(Some(NotStarted::Refused(why))),
@@ -178,7 +178,7 @@ fn failure(error: http_client::Error) -> Error {
         InvalidUrl | Forbidden { .. } => Error::Unreachable(error.to_string()),
         Unreachable { cause, .. } => Error::Unreachable(cause.to_string()),
         Late(time) => Error::Unknown(format!("it has not answered within {} s", time.as_secs())),
-        Broken(_) => Error::Unknown("its answer has broken off".to_owned()),
+        Broken(_) => Error::Unknown("its response was interrupted".to_owned()),
     }
 }
 

@@ -197,7 +197,7 @@ fn identity(
         || !groups.iter().all(|group| group.is_string() || group.is_number())
     {
         return Err(Error::Refused(format!(
-            "has a claim `{groups_claim}` that is no list of at most {GROUPS_MAX} names"
+            "has a claim `{groups_claim}` that is not a list of at most {GROUPS_MAX} names"
         )));
     }
     let groups = groups

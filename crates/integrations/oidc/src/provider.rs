@@ -150,7 +150,7 @@ impl Provider {
         request: http::Result<Request<Vec<u8>>>,
     ) -> Result<Response<Vec<u8>>, Error> {
         let request = request
-            .map_err(|error| Error::Refused(format!("has named what cannot be called: {error}")))?;
+            .map_err(|error| Error::Refused(format!("has returned an unusable URL: {error}")))?;
         let _turn = self
             .requests
             .try_acquire()

@@ -116,8 +116,12 @@ impl Provider {
     pub async fn begin_device_flow(&self) -> Result<DeviceFlow, Error> {
         let metadata = self.metadata().await?;
         let url = metadata.additional_metadata().device_authorization_endpoint.as_deref();
-        let url = url
-            .ok_or_else(|| Error::Refused("has no device flow, which terminals need".to_owned()))?;
+        let url = url.ok_or_else(|| {
+            Error::Refused(
+                "does not support the device flow, which is required to log in from a terminal"
+                    .to_owned(),
+            )
+        })?;
         let scope = [&["openid".to_owned()], &self.scopes(&metadata)[..]].concat().join(" ");
         let params =
             self.settings.params.iter().map(|(name, value)| (name.as_str(), value.as_str()));

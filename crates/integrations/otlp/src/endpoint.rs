@@ -27,7 +27,7 @@ impl FromStr for Endpoint {
             Some("http") => {}
             Some("https") => {
                 return Err(
-                    "encryption is not spoken: name a collector on this machine or in a network that you trust, http://HOST:4317"
+                    "TLS is not supported: use a collector on this machine or in a network that you trust, http://HOST:4317"
                         .to_owned(),
                 );
             }
@@ -51,7 +51,9 @@ impl FromStr for Endpoint {
 }
 
 fn wrong() -> String {
-    format!("written http://HOST:PORT, where a collector takes OTLP over gRPC; usually {PORT}")
+    format!(
+        "expected http://HOST:PORT of a collector that accepts OTLP over gRPC; the port is usually {PORT}"
+    )
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ impl SpanCollector {
         let sent = client.export(ExportTraceServiceRequest { resource_spans });
         // The channel's own timeout starts only once it is connected.
         let sent = tokio::time::timeout(CONNECT_TIMEOUT + SEND_TIMEOUT, sent).await;
-        match sent.unwrap_or_else(|_| Err(Status::deadline_exceeded("it takes too long"))) {
+        match sent.unwrap_or_else(|_| Err(Status::deadline_exceeded("the request timed out"))) {
             Ok(answer) => match answer.into_inner().partial_success {
                 Some(part) if part.rejected_spans > 0 => Sent::PartlyTaken {
                     rejected: part.rejected_spans.unsigned_abs(),

@@ -82,13 +82,13 @@ impl Destination {
     /// Checks the URLs of a node, and reads the files that they name. Nothing is contacted.
     pub fn parse_all(urls: &[String]) -> Result<Vec<Destination>, Error> {
         if urls.len() > DESTINATIONS_MAX {
-            return Err(Error::Url("a node forwards to at most 8 places"));
+            return Err(Error::Url("a node forwards to at most 8 destinations"));
         }
         let mut all: Vec<Destination> = Vec::new();
         for url in urls {
             let new = Destination::parse(url)?;
             if all.iter().any(|other| other.identity == new.identity) {
-                return Err(Error::Url("the same place is given twice"));
+                return Err(Error::Url("the same destination is given twice"));
             }
             all.push(new);
         }
@@ -254,7 +254,7 @@ fn headers(text: &str) -> Option<HeaderMap> {
 
 fn decode(text: &str) -> Result<String, Error> {
     let decoded = percent_decode_str(text).decode_utf8();
-    decoded.map(Into::into).map_err(|_| Error::Url("a `%` stands for something that is not UTF-8"))
+    decoded.map(Into::into).map_err(|_| Error::Url("a `%` escape in the URL is not valid UTF-8"))
 }
 
 /// What follows the `?`.
@@ -338,7 +338,7 @@ mod tests {
             ("file:///x?hidden", "takes `every`"),
             ("file:///x?every=1s&every=2s", "given twice"),
             ("file:///x?every=hidden", "from 100ms"),
-            ("file:///hidden file:///hidden/?every=2s", "same place"),
+            ("file:///hidden file:///hidden/?every=2s", "same destination"),
             ("s3://id:hid/den@bucket", "no user or password"),
             ("s3://b?endpoint=http://a:hidden%40localhost", "endpoint=https"),
             ("s3://b?endpoint=hidden", "endpoint=https"),

@@ -141,7 +141,7 @@ async fn store_names(source: Arc<Source>) {
         let Ok(stored) = blocking(move || source.names.store(&source.dir)).await else { return };
         if let (Err(error), true) = (&stored, has_worked) {
             tracing::warn!(target: LOG_TARGET, %error,
-                "cannot store the names of tasks; after a restart their output is forwarded without");
+                "cannot store the names of tasks; after a restart their output is forwarded without names");
         }
         has_worked = stored.is_ok();
     }

@@ -154,7 +154,9 @@ async fn write_and_close(
     }
     match stream.read(&mut [0]).await {
         Ok(0) => Ok(()),
-        Ok(_) => Err(io::Error::other("the receiver answers, which syslog never does")),
+        Ok(_) => {
+            Err(io::Error::other("the receiver sent a response, so it is not a syslog server"))
+        }
         // Many receivers close without the alert that TLS asks for.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
         Err(error) => Err(error),

@@ -72,7 +72,7 @@ impl Provider {
             // Whatever is listed and unknown gets stopped, so a wrong list must not count.
             if incarnation_of(&self.pool, id).is_none() {
                 let id = printable(id, INSTANCE_CHARS_MAX);
-                let why = format!("the provider lists `{id}`, which is no machine of this pool");
+                let why = format!("the provider lists `{id}`, which is not a machine of this pool");
                 return Err(CallError::Refused(why));
             }
             *reason = printable(reason, REASON_CHARS_MAX);

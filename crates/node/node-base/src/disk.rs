@@ -24,7 +24,7 @@ pub(crate) fn make_room(data_dir: &Path) {
     if !is_full() || !journal.exists() {
         return;
     }
-    tracing::warn!(dir = %data_dir.display(), "the disk is full: old output goes, so that the node can start");
+    tracing::warn!(dir = %data_dir.display(), "the disk is full: old output is deleted, so that the node can start");
     if let Err(error) = remove_old_output(data_dir) {
         tracing::warn!(%error, "old output could not be removed");
     }
@@ -103,7 +103,7 @@ impl Disk {
             match low {
                 true => tracing::warn!(
                     %dir, free, reserve,
-                    "the disk is nearly full: submits are refused until some space is freed; what was accepted goes on"
+                    "the disk is nearly full: new jobs are refused until some space is freed; accepted jobs continue"
                 ),
                 false => tracing::info!(%dir, free, "there is space on the disk again"),
             }

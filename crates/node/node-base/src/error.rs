@@ -46,7 +46,7 @@ pub enum StartError {
     },
     /// The node's identity file is unreadable.
     #[error(
-        "`{}` does not tell which node this is: {why}\nhint: restore it from a copy, or start with an empty data directory",
+        "`{}` does not contain a valid node identity: {why}\nhint: restore it from a copy, or start with an empty data directory",
         path.display()
     )]
     Identity {
@@ -97,7 +97,7 @@ pub enum StartError {
         hint: &'static str,
     },
     /// The journal failed during startup.
-    #[error("the journal ended while the node started: {0}")]
+    #[error("the journal stopped while the node was starting: {0}")]
     JournalDied(String),
     /// History cannot be opened.
     #[error(transparent)]
@@ -134,12 +134,12 @@ pub enum StartError {
     NoCertificate,
     /// The certificate in the data directory belongs to another node.
     #[error(
-        "the certificate in the data directory is of another node\nhint: restore `peer` in it from a copy, or join again: `windlass join HOST:PORT --token TOKEN`"
+        "the certificate in the data directory belongs to another node\nhint: restore `peer` in it from a copy, or join again: `windlass join HOST:PORT --token TOKEN`"
     )]
     ForeignCertificate,
     /// The node's certificate expired while it was offline.
     #[error(
-        "the node's certificate expired {days} day(s) ago: it was away for too long\nhint: forget it at a control node, `windlass node rm NAME`, then `windlass join` with a new token and an empty data directory"
+        "the node's certificate expired {days} day(s) ago: the node was offline for too long\nhint: remove it at a control node, `windlass node rm NAME`, then `windlass join` with a new token and an empty data directory"
     )]
     CertificateExpired {
         /// Days since it expired.
@@ -147,7 +147,7 @@ pub enum StartError {
     },
     /// The cluster was restored or recovered without this control node.
     #[error(
-        "the cluster goes on in incarnation {found}, without this node, whose journal is from an earlier one\nhint: keep this data directory as long as you may need something in it, and `windlass join` with a new token and an empty one"
+        "the cluster continues in incarnation {found}, without this node, whose journal is from an earlier one\nhint: keep this data directory as long as you may need something in it, and `windlass join` with a new token and an empty one"
     )]
     StaleIncarnation {
         /// The incarnation of the cluster now.
@@ -155,11 +155,11 @@ pub enum StartError {
     },
     /// A new member cannot reach any control node.
     #[error(
-        "no control node of the cluster can be reached\nhint: start this again once one is; `windlass cluster status` there tells who is up"
+        "no control node of the cluster can be reached\nhint: try again when a control node is reachable; `windlass cluster status` on a control node shows which nodes are running"
     )]
     NoControlNode,
     /// A part of the node stopped during startup.
-    #[error("the node ended while it started: {0}")]
+    #[error("the node stopped during startup: {0}")]
     Ended(String),
     /// A thread cannot be spawned.
     #[error("cannot start a thread")]

@@ -278,7 +278,7 @@ impl WriterThread {
         }
         self.full_until = Some(Instant::now() + DISK_FULL_RETRY);
         let why = format!(
-            "history is behind: {error}: the disk is full; free some space there, it goes on by itself"
+            "history is behind: {error}: the disk is full; free some space there, and writing resumes automatically"
         );
         if self.write_error.send_replace(Some(why.clone())).is_none() {
             tracing::warn!("{why}");

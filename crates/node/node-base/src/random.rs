@@ -8,6 +8,6 @@ pub fn random_bytes<const BYTES: usize>() -> Result<[u8; BYTES], Refused> {
     let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
     match filled {
         Ok(count) if count == BYTES => Ok(bytes),
-        _ => Err(Refused::Failed("the system gives no random bytes".to_owned())),
+        _ => Err(Refused::Failed("cannot get random bytes from the operating system".to_owned())),
     }
 }

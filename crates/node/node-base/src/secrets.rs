@@ -44,10 +44,12 @@ pub struct Secrets {
 #[derive(Debug, thiserror::Error)]
 pub enum UnsealError {
     #[error(
-        "the secret `{name}` is sealed with key {key}, which this node does not have; restore `{FILE}` in its data directory"
+        "the secret `{name}` is encrypted with key {key}, which this node does not have; restore `{FILE}` in its data directory"
     )]
     NoKey { name: String, key: u32 },
-    #[error("the secret `{name}` does not open with key {key}: it, or the key, was changed")]
+    #[error(
+        "the secret `{name}` cannot be decrypted with key {key}: the secret or the key was changed"
+    )]
     Changed { name: String, key: u32 },
     #[error("the secret `{name}` was removed, or has another owner now")]
     Removed { name: String },
@@ -108,7 +110,7 @@ impl Secrets {
         let sealed = self
             .cipher(self.newest)
             .and_then(|cipher| cipher.encrypt(XNonce::from_slice(&nonce), payload).ok());
-        let failed = || Refused::Failed(format!("the secret `{name}` cannot be sealed"));
+        let failed = || Refused::Failed(format!("the secret `{name}` cannot be encrypted"));
         Ok([&nonce[..], &sealed.ok_or_else(failed)?].concat())
     }
 

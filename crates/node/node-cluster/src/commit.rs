@@ -186,7 +186,7 @@ impl Committer {
             Ok(answer) => TryOutcome::Done(Ok(answer)),
             Err(Unavailable::NotLeader) => TryOutcome::NotDone(None),
             Err(Unavailable::Overloaded) => {
-                TryOutcome::Done(Err(overloaded("too many requests wait")))
+                TryOutcome::Done(Err(overloaded("too many requests are waiting")))
             }
             Err(Unavailable::OutcomeUnknown) => TryOutcome::Unknown,
         })

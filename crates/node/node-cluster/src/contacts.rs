@@ -88,7 +88,7 @@ impl Contacts {
         let lines = new.iter().map(|(node, address)| format!("{node} {address}\n"));
         let text: String = lines.collect();
         if let Err(error) = durable::write(&self.dir.join(FILE), text.as_bytes()) {
-            tracing::warn!(%error, "the addresses of the control nodes cannot be kept");
+            tracing::warn!(%error, "the addresses of the control nodes cannot be saved");
         }
     }
 

@@ -155,7 +155,7 @@ impl HealthMonitor {
         if is_wrong && !was_wrong {
             tracing::error!(
                 ahead_ms = own,
-                "this machine's clock is not what the other voters' say, so this node does not lead; set the clock"
+                "this machine's clock differs from the clocks of the other voters, so this node cannot be the leader; set the clock"
             );
         } else if was_wrong && !is_wrong {
             tracing::info!("this machine's clock is right again");
@@ -210,7 +210,7 @@ impl HealthMonitor {
             let nodes: Vec<String> = unheard.iter().map(|node| self.contacts.name(*node)).collect();
             tracing::error!(
                 nodes = nodes.join(", "),
-                "other control nodes cannot call this one, so it resigns; check its `--peer` and the firewalls"
+                "other control nodes cannot connect to this node, so it steps down as leader; check its `--peer` and the firewalls"
             );
         }
         !unheard.is_empty()

@@ -95,7 +95,7 @@ impl<E: fmt::Display> fmt::Display for TooFew<E> {
         write!(f, "on {copies} of {holders} control nodes, and {needed} copies are needed")?;
         failure
             .iter()
-            .try_for_each(|(name, why)| write!(f, "; node {name} does not take one: {why}"))
+            .try_for_each(|(name, why)| write!(f, "; node {name} does not accept a copy: {why}"))
     }
 }
 
@@ -139,7 +139,7 @@ mod tests {
         for (needed, others) in [(1, ""), (1, "?"), (2, "?+"), (2, "--+"), (3, "-?++")] {
             assert_eq!(check(needed, others).await, Ok(()), "{needed} of {others}");
         }
-        let refusal = "on 2 of 4 control nodes, and 3 copies are needed; node b does not take one: it is full";
+        let refusal = "on 2 of 4 control nodes, and 3 copies are needed; node b does not accept a copy: it is full";
         assert_eq!(check(3, "-+-").await.unwrap_err(), refusal);
     }
 }

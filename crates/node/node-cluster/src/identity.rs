@@ -224,7 +224,7 @@ fn load(
     if config.roles.is_some_and(|wanted| wanted != roles) {
         return Err(StartError::Roles {
             why: format!("this node is in its cluster as `{roles}`"),
-            hint: "leave out `--roles`; for other roles remove the node and join anew, with an empty data directory",
+            hint: "leave out `--roles`; for other roles remove the node and join again, with an empty data directory",
         });
     }
     let now_s = Clock::wall().now_s();

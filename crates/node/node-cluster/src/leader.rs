@@ -105,7 +105,7 @@ impl LeaderClient {
     pub(crate) fn no_leader(&self) -> Refused {
         let takes = match self.store {
             Some(_) => "until a control node has taken the lock in etcd",
-            None => "which takes a majority of the voters",
+            None => "which requires a majority of the voters",
         };
         self.unavailable(format!("no leader is known at the moment, {takes}; try again"))
     }

@@ -19,5 +19,5 @@ pub(super) async fn next_piece(pieces: &mut Streaming<Piece>) -> Result<Piece, S
 pub(super) async fn next_piece_or_status(pieces: &mut Streaming<Piece>) -> Result<Piece, Status> {
     let piece = tokio::time::timeout(PIECE_TIMEOUT, pieces.message()).await;
     let piece = piece.map_err(|_| Status::unavailable("it stands still"))??;
-    piece.ok_or_else(|| Status::unavailable("it was cut off"))
+    piece.ok_or_else(|| Status::unavailable("the transfer was interrupted"))
 }

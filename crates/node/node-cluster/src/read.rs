@@ -194,7 +194,8 @@ impl StateReader {
             Ok(Ok(view)) => Ok(view.clone()),
             Ok(Err(_)) => Err(Refused::stopping()),
             Err(_) => Err(Refused::Unavailable(
-                "this node is far behind the leader; ask another one, or later".to_owned(),
+                "this node is far behind the leader; use another node, or try again later"
+                    .to_owned(),
             )),
         }
     }

@@ -44,8 +44,8 @@ impl Awaited<'_> {
                 group.reasons.retain(|reason| !misleads.contains(&reason.code));
                 group.reasons.insert(0, Reason::new(
                     ReasonCode::WaitsForFiles,
-                    format!("it waits for {what}, which no control node that answers has"),
-                    "a control node that is away comes back; `windlass cluster status` shows which",
+                    format!("it waits for {what}, which no reachable control node has"),
+                    "an unreachable control node comes back; `windlass cluster status` shows which",
                 ));
             }
         });

@@ -380,7 +380,7 @@ impl Handle {
             tokio::time::timeout(AUDIT_TIMEOUT, self.committer.audit("down", name, because, None))
                 .await;
         if !matches!(audited, Ok(Ok(()))) {
-            tracing::warn!("the audit will not tell that this node was taken down");
+            tracing::warn!("the audit log will not record that this node was shut down");
         }
         self.parts.down.send_replace(true);
     }

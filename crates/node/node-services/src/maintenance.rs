@@ -213,7 +213,7 @@ impl Maintenance<'_> {
         let is_lost = |view: &Arc<View>| view.state.node(node.id).is_none_or(|node| node.is_lost);
         let view = match tokio::time::timeout(timeout, views.wait_for(is_lost)).await {
             Ok(Ok(view)) => view.clone(),
-            _ => return Err(removal_pending(node, "its lease has not run out yet", "when it has")),
+            _ => return Err(removal_pending(node, "its lease has not expired yet", "when it has")),
         };
         let Some(worker) = view.state.node(node.id) else { return Ok(0) };
         if !is_dead && !worker.assigned.is_empty() {
@@ -221,7 +221,7 @@ impl Maintenance<'_> {
             return Err(removal_pending(
                 node,
                 why,
-                "with `--force`, where its machine is surely off",
+                "with `--force`, if you are sure that its machine is off",
             ));
         }
         self.commit_removal(&view, node.id, is_dead, because).await
@@ -256,7 +256,7 @@ fn may_be_cut_off(view: &View, node: NodeId) -> bool {
 fn removal_pending(node: &NodeStatus, why: &str, when: &str) -> Refused {
     let name = &node.name;
     Refused::Conflict(format!(
-        "node `{name}` is cut off, and {why}\nhint: `windlass node rm {name}` {when}"
+        "node `{name}` is disconnected, and {why}\nhint: `windlass node rm {name}` {when}"
     ))
 }
 
@@ -276,7 +276,7 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
             return None;
         }
         let hint = format!(
-            "`windlass node drain {name}` first; if it does not answer and is surely off, `--force` removes it"
+            "`windlass node drain {name}` first; if it does not answer and you are sure that it is off, `--force` removes it"
         );
         ("tasks are placed there".to_owned(), hint)
     } else if view.is_ready(*id) {
@@ -285,15 +285,17 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
         return None;
     } else if worker.lease_ms > 0 && !worker.is_lost {
         let hint = match may_be_cut_off(view, *id) {
-            true => "try again when it is lost; `--force` cuts it off and waits until it is",
+            true => {
+                "try again when the node is marked as lost; `--force` disconnects it and waits until then"
+            }
             false => {
-                "try again when it is lost; where its machine is surely off, `--force` removes it now"
+                "try again when the node is marked as lost; if you are sure that its machine is off, `--force` removes it now"
             }
         };
         let lease = model::text::duration_ms(worker.lease_ms);
-        (format!("its lease of {lease} has not run out"), hint.to_owned())
+        (format!("its lease of {lease} has not expired"), hint.to_owned())
     } else if placed > 0 {
-        let hint = "start it again, so that it reports how they ended; where its machine is surely off, `--force` removes it anyway";
+        let hint = "start it again, so that it reports how they ended; if you are sure that its machine is off, `--force` removes it anyway";
         let are = if placed == 1 { "attempt is" } else { "attempts are" };
         (format!("{placed} {are} placed there"), hint.to_owned())
     } else {
@@ -394,7 +396,7 @@ mod tests {
     fn a_node_that_may_be_alive_cannot_be_removed() {
         let mut view = nodes(&["alpha"]);
         let why = refused(&view, false).unwrap();
-        assert!(why.contains("its lease of 30.0s has not run out\nhint: "), "{why}");
+        assert!(why.contains("its lease of 30.0s has not expired\nhint: "), "{why}");
         assert_eq!(refused(&view, true), None, "somebody vouches for it");
         connect(&mut view);
         for force in [false, true] {

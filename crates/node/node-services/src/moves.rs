@@ -39,7 +39,7 @@ impl RunControl<'_> {
         if run.held.is_some() {
             let run = resolved.run;
             return Err(Refused::Conflict(format!(
-                "run {run} is held, so it would not start again\nhint: `windlass release {run}` lets it go on"
+                "run {run} is held, so it would not start again\nhint: `windlass release {run}` lets it continue"
             )));
         }
         to.map_or(Ok(()), |node| check_room(&view, node, &run, &elements))?;

@@ -93,7 +93,7 @@ impl Processors<'_> {
         }
         driver(processor, views, secrets)?.probe().await.map_err(|why| {
             let hint =
-                "check that it runs, that the URL is what comes before `/job/new`, and its token";
+                "check that the processor is running, that the URL is the part before `/job/new`, and that the token is correct";
             format!("no processor answers at `{}`: {why}\nhint: {hint}", processor.url)
         })
     }
@@ -112,7 +112,7 @@ fn check(name: &str, processor: &Processor, labels: &[Label]) -> Result<(), &'st
     } else if !(1..=SLOTS_MAX).contains(&processor.slots) || processor.memory_bytes > 1 << 60 {
         Err("a processor has 1 to 10,000 slots, and at most 1 EiB of memory")
     } else if processor.url.len() > URL_BYTES_MAX || processor.ca.len() > CA_BYTES_MAX {
-        Err("a URL has at most 2,000 bytes, and an authority 64 KiB")
+        Err("a URL has at most 2,000 bytes, and a CA certificate at most 64 KiB")
     } else if labels.len() > LABELS_MAX || !labels.iter().all(is_label) {
         Err("a node has at most 64 labels, each KEY=VALUE with at most 200 bytes on either side")
     } else {
@@ -159,7 +159,8 @@ fn secret(
     Some(Box::new(move || {
         let sealed = views.borrow().state.secrets().sealed(&secret.name, &secret);
         let value = secrets.unseal(&sealed).ok().map(|variable| variable.value);
-        let missing = || format!("the secret `{}` is gone, or cannot be opened", secret.name);
+        let missing =
+            || format!("the secret `{}` was removed, or cannot be decrypted", secret.name);
         value.filter(|value| !value.is_empty()).ok_or_else(missing)
     }))
 }

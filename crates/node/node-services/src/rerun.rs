@@ -108,10 +108,10 @@ fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
     let latest = view.state.jobs().get(&id).map(|job| job.current().number);
     match plan.spec.source.as_ref().map(|source| source.version).zip(latest) {
         Some((used, latest)) if used != latest => all.push(format!(
-            "this repeats version {used} of `{id}`, although there is version {latest}; `--latest` takes that"
+            "this repeats version {used} of `{id}`, although there is version {latest}; `--latest` uses that version"
         )),
         None if has_old_files => all.push(format!(
-            "this uses the files that were uploaded for run {}; `--upload PATH` or `--file FILE` sends them anew",
+            "this uses the files that were uploaded for run {}; `--upload PATH` or `--file FILE` uploads them again",
             plan.rerun.of
         )),
         _ => {}

@@ -183,7 +183,7 @@ impl RunControl<'_> {
         because: Cause,
     ) -> Result<RunId, Refused> {
         if timeout_ms > model::job::limits::DURATION_MS_MAX {
-            return Err(Refused::Invalid("timeout_ms: is longer than a timeout may be".to_owned()));
+            return Err(Refused::Invalid("timeout_ms: exceeds the maximum timeout".to_owned()));
         }
         let what = "change the timeout of";
         let run = self.run_to_change(id, what, &because).await?;

@@ -74,7 +74,7 @@ impl Sharing<'_> {
             quota.counted.insert(gpus::NAME.to_owned(), whole.saturating_mul(gpus::WHOLE));
         }
         let are_names = quota.counted.keys().all(|name| counted::is_name(name));
-        check(are_names, "counted: a name is not that of a counted resource")?;
+        check(are_names, "counted: a name is not a valid resource name")?;
         let is_time =
             |ms| ms == Quota::NO_LIMIT || (1..=model::job::limits::DURATION_MS_MAX).contains(&ms);
         check(

@@ -134,7 +134,7 @@ impl Tokens<'_> {
         let overlap_ms = overlap_ms.unwrap_or(OVERLAP_MS.0);
         if lasts_ms > Some(LASTS_MS_MAX) {
             return Err(Refused::Invalid(
-                "lasts_ms: must be at most 100 years, or 0 for ever".to_owned(),
+                "lasts_ms: must be at most 100 years, or 0 for no expiry".to_owned(),
             ));
         }
         if overlap_ms > OVERLAP_MS.1 {

@@ -90,7 +90,7 @@ impl Config {
             && (gpus.devices.is_empty() || !rustix::process::geteuid().is_root())
         {
             tracing::warn!(
-                "GPUs are closed only by variables: their device files can be closed by root, for whole GPUs that the node has found itself"
+                "access to GPUs is restricted only by environment variables: restricting their device files requires root, and whole GPUs that the node has detected itself"
             );
         }
         Info {

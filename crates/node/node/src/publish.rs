@@ -213,7 +213,7 @@ impl Publisher {
             Some(true) => self.history.adopt()?,
             None | Some(false) => {
                 tracing::error!(
-                    "no other node has given the history of the entries before this node's snapshot: what ended before is not told here until one does"
+                    "no other node has provided the history from before this node's snapshot: runs that ended earlier are not shown here until one does"
                 );
                 self.history.set_incomplete(true)?;
             }
@@ -335,7 +335,7 @@ fn log(index: u64, event: &Event) {
             tracing::debug!(%node, epoch, index, "a node is registered");
         }
         Event::NodeLost { node, epoch } => {
-            tracing::warn!(%node, epoch, index, "a node is lost: what it ran is returned");
+            tracing::warn!(%node, epoch, index, "a node is lost: its attempts are released");
         }
         Event::NodeDraining { node } => {
             tracing::info!(%node, index, "a node is drained from now on");

@@ -175,7 +175,7 @@ impl Task {
             }
             Err(JournalError::Dead { .. }) => CompactionResult::NodeStops,
             Err(error) => {
-                tracing::warn!(index, %error, "no snapshot could be kept; the journal grows until one can");
+                tracing::warn!(index, %error, "no snapshot could be saved; the journal grows until one can");
                 CompactionResult::Failed
             }
         }

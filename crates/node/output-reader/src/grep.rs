@@ -46,7 +46,7 @@ impl Pattern {
         let hir = hir.map_err(|error| {
             let why = error.to_string();
             let why = why.rsplit("error: ").next().unwrap_or_default();
-            invalid(&format!("is no regular expression: {why}\nhint: a `\\` before `(`, `[` or `*` means that character itself"))
+            invalid(&format!("is not a valid regular expression: {why}\nhint: a `\\` before `(`, `[` or `*` means that character itself"))
         })?;
         let config = Regex::config().nfa_size_limit(Some(COMPILED_BYTES_MAX)).utf8_empty(false);
         let regex = Regex::builder().configure(config).build_from_hir(&hir);

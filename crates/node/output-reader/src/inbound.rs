@@ -59,7 +59,7 @@ impl Inbound {
                 () = tokio::time::sleep_until(deadline), if self.deadline.is_some() => {
                     tracing::warn!(target: crate::LOG_TARGET,
                         node = %self.session.node(),
-                        "the last of some output is not kept in time: ends are taken without it"
+                        "the end of some output was not stored in time: results are recorded without it"
                     );
                     // The tasks continue in the background.
                     self.storing.detach_all();

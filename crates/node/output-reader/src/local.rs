@@ -29,7 +29,8 @@ const PIECE_BYTES: usize = 32 << 10;
 const DAMAGED: &str = "history is damaged there: the output of this element, and perhaps of some that follow, cannot be found";
 
 /// Shown in place of output of an attempt whose node was lost before it reported the end.
-const GIVEN_UP: &str = "its node was given up while it ran, and nothing tells where it wrote";
+const GIVEN_UP: &str =
+    "its node was marked as lost while it ran, and the location of its output is unknown";
 
 /// The output stored on this node.
 #[derive(Clone)]

@@ -127,8 +127,8 @@ async fn forward_output(
     loop {
         let answer = answers.message().await;
         let answer = answer.map_err(|status| ReadError::interrupted(status.message()))?;
-        let answer = answer
-            .ok_or_else(|| ReadError::interrupted("the control node that leads broke off"))?;
+        let answer =
+            answer.ok_or_else(|| ReadError::interrupted("the leader closed the connection"))?;
         let (piece, end) = wire::piece(run, answer);
         if let Some(piece) = piece
             && sender.send(Ok(piece)).await.is_err()

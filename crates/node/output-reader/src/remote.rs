@@ -193,7 +193,7 @@ impl NodeSession {
             if let mpsc::error::TrySendError::Full(_) = error {
                 tracing::warn!(target: crate::LOG_TARGET,
                     node = %self.node,
-                    "the node sends more output than it may; that reading of it ends"
+                    "the node sent more output than allowed; reading is aborted"
                 );
                 if let Some(messages) = &session.messages {
                     let _ = messages.send(stop(number)); // Fails if the session has ended.
@@ -217,7 +217,7 @@ impl Drop for NodeSession {
 /// Interrupts the readers of a session that has ended.
 fn interrupt_readers(session: Option<Session>) {
     for reader in session.into_iter().flat_map(|session| session.reads.into_values()) {
-        let error = ReadError::interrupted("its session was cut off");
+        let error = ReadError::interrupted("its session was interrupted");
         let pieces = reader.pieces;
         if let Err(mpsc::error::TrySendError::Full(error)) = pieces.try_send(Err(error)) {
             // The buffer is full: deliver the error once the reader has caught up.

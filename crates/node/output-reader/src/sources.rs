@@ -90,8 +90,7 @@ impl OutputSources {
         let request = ReadRequest::begin(request);
         let reader = self.read_here(node, &request).filter(|_| !request.is_too_long());
         let Some(mut reader) = reader else {
-            let error =
-                ReadError::interrupted("it has no session with the control node that leads");
+            let error = ReadError::interrupted("it has no session with the leader");
             // The other node may have disconnected.
             let _ = answers.send(wire::output(0, Some(Err(error)))).await;
             return;

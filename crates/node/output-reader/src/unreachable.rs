@@ -187,7 +187,7 @@ impl FallbackReader {
         }
         if is_lost {
             let description = format!(
-                "[windlass: output may be missing here: it lay on {}]",
+                "[windlass: output may be missing here: it was stored on {}]",
                 self.unreachable.description
             );
             let position = ReadPosition { marks: position.marks + 1, ..position };
@@ -211,7 +211,7 @@ impl FallbackReader {
         let missing = model::text::size(to - position.bytes);
         let description = &self.unreachable.description;
         let description =
-            format!("[windlass: {missing} of output missing here: it lay on {description}]");
+            format!("[windlass: {missing} of output missing here: it was stored on {description}]");
         *position = ReadPosition { bytes: to, marks: 0 };
         PositionedChunk { chunk: Chunk::mark(attempt, time_us, &description), position: *position }
     }

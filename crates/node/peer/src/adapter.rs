@@ -119,7 +119,7 @@ impl GrpcService {
         let from = caller(request)?;
         let call = self.calls.begin(from.identity.node);
         let call = call.ok_or_else(|| {
-            Status::resource_exhausted("the node has too many calls under way here")
+            Status::resource_exhausted("the node has too many calls in progress here")
         })?;
         Ok((from, call))
     }
@@ -130,7 +130,7 @@ impl GrpcService {
     ) -> Result<(CertificateInfo, CallPermit), Status> {
         let (from, call) = self.begin(request)?;
         if !from.identity.roles.control {
-            return Err(Status::permission_denied("only control nodes do that"));
+            return Err(Status::permission_denied("only control nodes may make this call"));
         }
         Ok((from, call))
     }
@@ -144,8 +144,9 @@ impl GrpcService {
             return Err(Status::permission_denied("only control nodes read the output of others"));
         }
         let call = self.readings.begin(from.identity.node);
-        let call =
-            call.ok_or_else(|| Status::resource_exhausted("the node reads too much output here"))?;
+        let call = call.ok_or_else(|| {
+            Status::resource_exhausted("the node has too many reads of output in progress here")
+        })?;
         Ok((from, call))
     }
 }
@@ -185,7 +186,7 @@ impl Peer for GrpcService {
         let (from, _call) = self.begin_control(&request)?;
         let mut parts = request.into_inner();
         let Some(Part::Head(head)) = next(&mut parts).await?.and_then(|part| part.part) else {
-            return Err(Status::invalid_argument("a snapshot begins with its head"));
+            return Err(Status::invalid_argument("a snapshot must begin with its header"));
         };
         let (sender, chunks) = mpsc::channel(4);
         // The journal can tell the end of a snapshot from a failure of the sender.
@@ -235,13 +236,12 @@ impl Peer for GrpcService {
     ) -> Result<Response<Self::RelayStream>, Status> {
         let from = caller(&request)?;
         if !from.identity.roles.control {
-            return Err(Status::permission_denied("only control nodes hand sessions on"));
+            return Err(Status::permission_denied("only control nodes may forward sessions"));
         }
         let value = request.metadata().get_bin(RELAYED_NODE).and_then(|node| node.to_bytes().ok());
         let node = value.and_then(|bytes| NodeId::from_bytes(&bytes));
-        let node = node.ok_or_else(|| {
-            Status::invalid_argument("a session that is handed on names its node")
-        })?;
+        let node =
+            node.ok_or_else(|| Status::invalid_argument("a forwarded session must name its node"))?;
         // A node's limit applies to all its sessions, direct or relayed.
         let call = begin_session(&self.sessions, node)?;
         let service = self.service.clone();
@@ -302,7 +302,7 @@ impl Peer for GrpcService {
     ) -> Result<Response<KeepListReply>, Status> {
         let (from, _call) = self.begin_control(&request)?;
         let list = request.into_inner().list.and_then(|list| list.try_into().ok());
-        let list = list.ok_or_else(|| Status::invalid_argument("it names no list"))?;
+        let list = list.ok_or_else(|| Status::invalid_argument("the request names no list"))?;
         self.service.keep_list(from, list).await.map_err(status)?;
         Ok(Response::new(KeepListReply {}))
     }
@@ -323,7 +323,7 @@ impl Peer for GrpcService {
         let Some(exec_output::Kind::Ticket(ticket)) =
             outputs.message().await?.and_then(|first| first.kind)
         else {
-            return Err(Status::invalid_argument("it begins with its ticket"));
+            return Err(Status::invalid_argument("the stream must begin with its ticket"));
         };
         let (mut input, output) = self
             .service
@@ -372,7 +372,7 @@ impl Peer for GrpcService {
         let key =
             key.filter(|key| key.is_proved(&proof, from.identity.cluster, from.identity.node));
         let outcome = match key {
-            None => Err(Refused::Forbidden("the key is not proved".to_owned())),
+            None => Err(Refused::Forbidden("possession of the key is not proved".to_owned())),
             Some(key) => self.service.renew(from, key).await,
         };
         let outcome = match outcome {
@@ -385,19 +385,19 @@ impl Peer for GrpcService {
 
 #[allow(clippy::result_large_err)]
 fn check_hops(hops: u32) -> Result<(), Status> {
-    let why = || format!("the request was forwarded {hops} times, and may be {HOPS_MAX} time(s)");
+    let why = || format!("the request was forwarded {hops} times, but the limit is {HOPS_MAX}");
     (1..=HOPS_MAX).contains(&hops).then_some(()).ok_or_else(|| Status::failed_precondition(why()))
 }
 
 #[allow(clippy::result_large_err)]
 fn parse_node_id(node_id: &[u8]) -> Result<NodeId, Status> {
-    NodeId::from_bytes(node_id).ok_or_else(|| Status::invalid_argument("it names no node"))
+    NodeId::from_bytes(node_id).ok_or_else(|| Status::invalid_argument("the request names no node"))
 }
 
 #[allow(clippy::result_large_err)]
 async fn next(parts: &mut Streaming<RaftSnapshotPart>) -> Result<Option<RaftSnapshotPart>, Status> {
     let part = tokio::time::timeout(STALL_TIMEOUT, parts.message()).await;
-    part.map_err(|_| Status::deadline_exceeded("the snapshot stands still"))?
+    part.map_err(|_| Status::deadline_exceeded("the transfer of the snapshot has stalled"))?
 }
 
 #[allow(clippy::result_large_err)]

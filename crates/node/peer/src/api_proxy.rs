@@ -48,7 +48,7 @@ fn remove_prefix(uri: &Uri) -> Option<Uri> {
 /// If the other node did not process the request, returns its reason.
 pub(crate) fn unserved<T>(answer: &http::Response<T>) -> Option<String> {
     let why = answer.headers().get(UNSERVED)?.to_str().ok();
-    Some(why.unwrap_or("it does not say why").to_owned())
+    Some(why.unwrap_or("no reason was given").to_owned())
 }
 
 /// The state of the route for forwarded requests.
@@ -74,7 +74,7 @@ async fn serve(state: ProxyState, mut request: Request) -> Response {
     };
     *request.uri_mut() = uri;
     let Some(call) = state.under_way.begin(from.identity.node) else {
-        let why = "the node has handed on too many requests that are still under way";
+        let why = "the node has too many forwarded requests in progress";
         return unserved_response(StatusCode::TOO_MANY_REQUESTS, why);
     };
     match state.service.handle_api_request(from, request.map(Body::new)).await {

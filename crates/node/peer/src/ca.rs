@@ -84,7 +84,7 @@ impl Authority {
         now_s: u64,
     ) -> Result<CertificateDer<'static>, Error> {
         if identity.cluster != self.cluster {
-            return Err(Error::Unfit { why: "the node is of another cluster" });
+            return Err(Error::Unfit { why: "the node belongs to another cluster" });
         }
         if !(identity.roles.control || identity.roles.worker) {
             return Err(Error::Unfit { why: "the node has no role" });
@@ -148,7 +148,7 @@ pub fn fingerprint_text(certificate: &CertificateDer<'_>) -> String {
 /// The start and end of a certificate's validity.
 fn times(life: Duration, now_s: u64) -> Result<(u64, u64), Error> {
     if life > LIFE_MAX || life < Duration::from_secs(1) {
-        return Err(Error::Unfit { why: "its life must be between a second and 366 days" });
+        return Err(Error::Unfit { why: "its lifetime must be between a second and 366 days" });
     }
     // Short lifetimes are backdated less, so that this does not double them.
     let backdated = BACKDATED.min(life / 4).as_secs();

@@ -155,7 +155,7 @@ fn presented(
     provider: &CryptoProvider,
 ) -> Result<PresentedCertificate, Error> {
     let key = provider.key_provider.load_private_key(own.key.to_der());
-    let key = key.map_err(|_| Error::Unfit { why: "TLS does not take the node's key" })?;
+    let key = key.map_err(|_| Error::Unfit { why: "the node's key cannot be used for TLS" })?;
     let chain = vec![own.certificate.clone(), authority.clone()];
     let key = Arc::new(CertifiedKey::new(chain, key));
     Ok(PresentedCertificate { key, certified: own.certified })

@@ -162,7 +162,7 @@ impl Dialer {
         deadline: Duration,
     ) -> Result<Bytes, CallError> {
         if hops >= HOPS_MAX {
-            let why = "it was forwarded already, and this node does not lead either".to_owned();
+            let why = "it was forwarded already, and this node is not the leader either".to_owned();
             return Err(CallError::Refused { node, why });
         }
         let mut client = self.client(node, lane)?;

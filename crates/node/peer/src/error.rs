@@ -45,10 +45,10 @@ pub enum Error {
     },
     /// Sealed data could not be opened.
     #[error(
-        "the authority's key does not open: it was sealed for another node, with another token, or changed"
+        "the authority's key cannot be decrypted: it was encrypted for another node or with another token, or it was modified"
     )]
     Sealed,
     /// The operating system provided no random bytes.
-    #[error("the system gives no random bytes")]
+    #[error("cannot get random bytes from the operating system")]
     NoRandomness,
 }

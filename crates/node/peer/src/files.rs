@@ -55,7 +55,8 @@ impl OwnCertificate {
     ) -> Result<OwnCertificate, Error> {
         let unfit = |why| Error::Unfit { why };
         let certified = CertificateInfo::read(&certificate);
-        let certified = certified.ok_or_else(|| unfit("the certificate is not one of a node"))?;
+        let certified =
+            certified.ok_or_else(|| unfit("the certificate is not a node certificate"))?;
         let read = webpki::EndEntityCert::try_from(&certificate);
         let read = read.map_err(|_| unfit("the certificate cannot be read"))?;
         let spki = rcgen::PublicKeyData::subject_public_key_info(&key.public());

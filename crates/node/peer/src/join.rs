@@ -68,7 +68,7 @@ pub enum JoinError {
         why: String,
     },
     /// The cluster refused to admit the node.
-    #[error("`{address}` does not let this node in: {why}")]
+    #[error("`{address}` does not allow this node to join: {why}")]
     Refused {
         /// The address that was called.
         address: String,
@@ -76,7 +76,7 @@ pub enum JoinError {
         why: String,
     },
     /// The answer could not be used or stored.
-    #[error("cannot use what the cluster answered")]
+    #[error("cannot use the response of the cluster")]
     OwnCertificate(#[from] Error),
 }
 
@@ -206,9 +206,9 @@ fn check_answer(
     let usage = webpki::KeyUsage::client_auth();
     let certified = verify::check(&trust, &certificate, usage, now_s);
     let certified =
-        certified.map_err(|_| unfit("the certificate does not count in its own cluster"))?;
+        certified.map_err(|_| unfit("the certificate is not valid in its own cluster"))?;
     if certified.identity.node != joining.node || certified.identity.roles != joining.roles {
-        return Err(unfit("the certificate is of another node, or of other roles"));
+        return Err(unfit("the certificate was issued for another node, or for other roles"));
     }
     let authority = match joining.roles.control {
         true => {

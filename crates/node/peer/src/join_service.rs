@@ -48,7 +48,7 @@ impl Door for JoinService {
 
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinReply>, Status> {
         let Ok(_one) = self.joins.try_acquire() else {
-            return Err(Status::resource_exhausted("too many nodes join at this moment"));
+            return Err(Status::resource_exhausted("too many nodes are joining at the moment"));
         };
         let (cluster, request) = (self.cluster, request.into_inner());
         let outcome = match joining_node(request, cluster) {
@@ -83,7 +83,7 @@ fn joining_node(request: JoinRequest, cluster: ClusterId) -> Result<JoiningNode,
         return Err("name and address have at most 256 bytes");
     }
     if !key.is_proved(&request.proof, cluster, node) {
-        return Err("the key is not proved");
+        return Err("possession of the key is not proved");
     }
     Ok(JoiningNode { token: TokenId(token), secret, node, name, roles, key, address, etcd_prefix })
 }

@@ -205,7 +205,10 @@ impl Acceptor {
             }
             None => {
                 let uncertified = self.uncertified.clone().try_acquire_owned();
-                Ok(Box::new((one, uncertified.map_err(|_| "too many join at this moment")?)))
+                Ok(Box::new((
+                    one,
+                    uncertified.map_err(|_| "too many nodes are joining at the moment")?,
+                )))
             }
         }
     }

@@ -27,7 +27,7 @@ impl Dialer {
         wanted: OutputRequest,
     ) -> Result<Streaming<Output>, CallError> {
         if hops >= HOPS_MAX {
-            let why = "it was asked through another node already".to_owned();
+            let why = "the request was already forwarded by another node".to_owned();
             return Err(CallError::Refused { node, why });
         }
         let mut client = self.client(node, Lane::Bulk)?;

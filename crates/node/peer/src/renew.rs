@@ -98,7 +98,7 @@ impl Renewer {
         let certified = verify::check(&trust, &certificate, usage, now_s);
         let certified = certified.map_err(|refusal| refusal.to_string())?;
         if certified.identity.node != self.credentials.node() {
-            return Err("the new certificate is of another node".to_owned());
+            return Err("the new certificate belongs to another node".to_owned());
         }
         let own = OwnCertificate::new(certificate, key).map_err(text)?;
         self.files.save_own(&own).map_err(text)?;

@@ -212,6 +212,6 @@ pub trait Service: Send + Sync + 'static {
 }
 
 fn not_served<T: Send + 'static>() -> ResponseFuture<'static, Result<T, Refused>> {
-    let refused = Refused::Unavailable("this node does not serve that".to_owned());
+    let refused = Refused::Unavailable("this node does not support this request".to_owned());
     Box::pin(std::future::ready(Err(refused)))
 }

@@ -88,7 +88,7 @@ fn check(message: &ToControl, node: NodeId) -> Result<(), Status> {
     let text = match &message.kind {
         Some(to_control::Kind::Hello(hello)) => {
             if NodeId::from_bytes(&hello.node_id) != Some(node) {
-                let why = "the hello is of another node than the certificate";
+                let why = "the hello and the certificate name different nodes";
                 return Err(Status::permission_denied(why));
             }
             let labels = hello.labels.iter().flat_map(|label| [&label.key, &label.value]);
@@ -101,7 +101,7 @@ fn check(message: &ToControl, node: NodeId) -> Result<(), Status> {
     match text <= NODE_INFO_BYTES_MAX {
         true => Ok(()),
         false => Err(Status::invalid_argument(format!(
-            "what the node says of itself has {text} bytes, and at most {NODE_INFO_BYTES_MAX} are kept\nhint: give it fewer labels"
+            "the description of the node has {text} bytes, which exceeds the limit of {NODE_INFO_BYTES_MAX}\nhint: give it fewer labels"
         ))),
     }
 }

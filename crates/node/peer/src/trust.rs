@@ -27,13 +27,13 @@ pub struct Trust {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// It is not the certificate of a Windlass node.
-    #[error("the certificate is not one of a node of a Windlass cluster")]
+    #[error("the certificate does not belong to a node of a Windlass cluster")]
     Unreadable,
     /// It was signed by another authority, or is not valid for this purpose.
     #[error("the certificate was not issued by this cluster's authority")]
     UnknownAuthority,
     /// It belongs to another cluster.
-    #[error("the certificate is of cluster {found}, and this one is {expected}")]
+    #[error("the certificate belongs to cluster {found}, but this cluster is {expected}")]
     Cluster {
         /// The cluster of this node.
         expected: ClusterId,
@@ -42,7 +42,7 @@ pub enum Refusal {
     },
     /// It was issued before a restore or a recovery, or after one that this node does not know of yet.
     #[error(
-        "the certificate is of incarnation {found} of the cluster, which is in incarnation {expected}\nhint: after a restore or a recovery a node joins again"
+        "the certificate is for incarnation {found} of the cluster, which is in incarnation {expected}\nhint: after a restore or a recovery, a node must join again"
     )]
     Incarnation {
         /// The incarnation known to this node.
@@ -51,7 +51,7 @@ pub enum Refusal {
         found: u16,
     },
     /// It belongs to another node than the one that was called.
-    #[error("the certificate is of node {found}, and node {expected} was called")]
+    #[error("the certificate belongs to node {found}, but node {expected} was called")]
     AnotherNode {
         /// The node that was called.
         expected: NodeId,
@@ -68,16 +68,16 @@ pub enum Refusal {
     },
     /// It belongs to a worker, and only control nodes can admit nodes.
     #[error(
-        "the certificate is of a worker, and only control nodes let nodes in\nhint: give the address of a control node"
+        "the certificate belongs to a worker, and only control nodes accept new nodes\nhint: give the address of a control node"
     )]
     NotControl,
     /// It has expired.
     #[error(
-        "the certificate has expired\nhint: compare the clocks of the two machines; a node that was away for long joins again"
+        "the certificate has expired\nhint: compare the clocks of the two machines; a node that was offline for a long time must join again"
     )]
     Expired,
     /// It is not valid yet.
-    #[error("the certificate is not good yet\nhint: compare the clocks of the two machines")]
+    #[error("the certificate is not valid yet\nhint: compare the clocks of the two machines")]
     NotYetValid,
 }
 

@@ -168,14 +168,14 @@ pub(crate) fn explain(error: &rustls::Error) -> String {
         rustls::Error::AlertReceived(alert) => refuses(match alert {
             AlertDescription::CertificateExpired => "it has expired, or a clock is wrong",
             AlertDescription::CertificateRevoked => "it was revoked",
-            AlertDescription::UnknownCA => "it is not of the other side's cluster",
+            AlertDescription::UnknownCA => "it does not belong to the other side's cluster",
             AlertDescription::CertificateUnknown => {
-                "it is of another cluster or incarnation, or not of the node that was called"
+                "it belongs to another cluster or incarnation, or not to the node that was called"
             }
-            AlertDescription::BadCertificate => "it is not one of a node",
+            AlertDescription::BadCertificate => "it is not a node certificate",
             other => return format!("the other side ends the handshake: {other:?}"),
         }),
-        rustls::Error::InvalidMessage(_) => "the other side does not speak TLS".to_owned(),
+        rustls::Error::InvalidMessage(_) => "the other side does not use TLS".to_owned(),
         other => other.to_string(),
     }
 }
@@ -219,7 +219,7 @@ macro_rules! signatures {
             _: &CertificateDer<'_>,
             _: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, rustls::Error> {
-            Err(rustls::Error::General("only TLS 1.3 is spoken here".to_owned()))
+            Err(rustls::Error::General("only TLS 1.3 is supported".to_owned()))
         }
 
         fn verify_tls13_signature(

@@ -7,10 +7,10 @@ pub fn lack_of_criu(constraint: &Constraint) -> Option<(&'static str, &'static s
     match constraint {
         Constraint::Has(key) if key == Checkpoint::CRIU_LABEL => Some((
             "a CRIU that works",
-            "install CRIU, and start the node again as root; its log says why a trial fails",
+            "install CRIU, and start the node again as root; its log says why the test of CRIU fails",
         )),
         Constraint::Has(key) if key == Checkpoint::CRIU_ENGINE_LABEL => Some((
-            "a Docker that takes checkpoints",
+            "a Docker that supports checkpoints",
             "install CRIU, start Docker with `--experimental`, and start the node again as root",
         )),
         _ => None,

@@ -134,14 +134,14 @@ pub(crate) fn describe_stop(cause: StopCause) -> &'static str {
     match cause {
         StopCause::Cancel => "canceled",
         StopCause::Timeout => "it ran longer than its timeout",
-        StopCause::Down => "its node goes down",
+        StopCause::Down => "its node is shutting down",
         StopCause::Deadline => "it took longer than its total timeout",
         StopCause::Drain => "its node is drained",
         StopCause::Preemption => "it is preempted",
         StopCause::Gang => "its gang is stopped",
         StopCause::Requeue => "it is requeued",
         StopCause::Checkpoint => "it is asked for a checkpoint",
-        StopCause::Lease => "its node has not heard of a leader for as long as its lease",
+        StopCause::Lease => "its node had no contact with a leader for the duration of its lease",
     }
 }
 

@@ -86,7 +86,7 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
     if selector.indices.is_some() && selector.task.is_some() && is_unsized(positions.start) {
         return Err(Refused::NotFound(
             Missing::Element,
-            format!("`{text}` selects no element yet: the task has not got its items"),
+            format!("`{text}` selects no element yet: the task has not received its items"),
         ));
     }
     let tasks: Vec<_> = positions
@@ -171,7 +171,7 @@ fn no_run(view: &View, history: &History, run: RunId) -> Refused {
 /// The run may be in files that are still being copied from another node.
 pub(crate) fn copy_pending_error() -> Refused {
     Refused::Unavailable(
-        "this node is still fetching the history of another one; ask another node, or again in a moment"
+        "this node is still fetching the history from another node; use another node, or try again in a moment"
             .to_owned(),
     )
 }

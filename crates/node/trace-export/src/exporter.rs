@@ -165,7 +165,7 @@ impl Exporter {
         }
         if self.queue.may_log(now) {
             let dropped = measured.dropped.get();
-            tracing::warn!(target: LOG_TARGET, endpoint = %self.endpoint, why, dropped, "traces cannot be sent; the node goes on without");
+            tracing::warn!(target: LOG_TARGET, endpoint = %self.endpoint, why, dropped, "traces cannot be sent; the node continues without them");
         }
     }
 }

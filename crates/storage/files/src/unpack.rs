@@ -48,7 +48,7 @@ pub fn unpack(
             Some((known, dir)) if known == parent => dir,
             _ => beneath::dir(top.as_fd(), parent).map_err(|error| match error {
                 Errno::NOTDIR | Errno::LOOP => {
-                    Error::invalid(parent, "is in the way: it is not a directory")
+                    Error::invalid(parent, "already exists, and is not a directory")
                 }
                 error => failed(error),
             })?,
@@ -131,6 +131,6 @@ fn fill(
         chunk if chunk.len() == size => {
             file.write_all(&chunk).map_err(|error| Error::io("write", path, error))
         }
-        _ => Err(Error::invalid(path, "has another size than its list says")),
+        _ => Err(Error::invalid(path, "has a different size than in the file list")),
     })
 }

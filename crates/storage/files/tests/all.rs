@@ -162,7 +162,7 @@ fn links_on_the_disk_are_never_followed() {
     let refused =
         unpack(&scan.stored.tree, work.path(), None, Modes::Exact, |hash| scan.read(hash, 3))
             .unwrap_err();
-    assert_eq!(refused.to_string(), "`out` is in the way: it is not a directory");
+    assert_eq!(refused.to_string(), "`out` already exists, and is not a directory");
     assert_eq!(fs::read_to_string(outside.path().join("secret")).unwrap(), "s");
 }
 

@@ -118,7 +118,7 @@ fn open_parts(dir: &Path) -> Result<Vec<Arc<Part>>, OpenError> {
             Some(part) => {
                 if part.is_damaged() {
                     let path = path.display();
-                    tracing::error!(%path, "a file of history is damaged; what is whole of it is served");
+                    tracing::error!(%path, "a file of history is damaged; its intact parts are still served");
                 }
                 parts.push(Arc::new(part));
             }

@@ -45,7 +45,7 @@ impl Incoming {
         let known = is_of_log || name == deleted::NAME || part::parse_name(name).is_some();
         let path = self.dir.join(name);
         if !known {
-            let why = format!("`{}` is no file of history", name.escape_debug());
+            let why = format!("`{}` is not a history file", name.escape_debug());
             return Err(failed(&self.dir)(io::Error::other(why)));
         }
         self.file = Some(File::create_new(&path).map_err(failed(&path))?);
@@ -55,7 +55,9 @@ impl Incoming {
     /// Appends to the current file.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
         let Some(file) = &mut self.file else {
-            return Err(failed(&self.dir)(io::Error::other("the bytes are of no file")));
+            return Err(failed(&self.dir)(io::Error::other(
+                "the received bytes belong to no file",
+            )));
         };
         io::Write::write_all(file, bytes).map_err(failed(&self.dir))
     }

@@ -109,7 +109,7 @@ impl Maintenance {
             let damaged = parts.iter().find(|part| part.is_damaged());
             if let Some(part) = damaged {
                 let path = part.path.display();
-                tracing::error!(%path, "a file of history is damaged; what is whole is served");
+                tracing::error!(%path, "a file of history is damaged; its intact parts are still served");
             }
         }
         if let MergeProgress::Done(part) = progress {

@@ -128,7 +128,7 @@ impl<'a, T: Table> Scan<'a, T> {
         let Some(rows) = part.cached_rows::<T>(&meta, from == to) else {
             if part.mark_damaged() {
                 let path = part.path.display();
-                tracing::error!(%path, "a file of history is damaged; what is whole is served");
+                tracing::error!(%path, "a file of history is damaged; its intact parts are still served");
             }
             return Some(meta);
         };

@@ -11,7 +11,7 @@ use crate::address::Address;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Correct the address.
-    #[error("this is no address of a journal: {fault}; write `etcd://HOST:2379,HOST:2379/PREFIX`")]
+    #[error("invalid journal address: {fault}; write `etcd://HOST:2379,HOST:2379/PREFIX`")]
     Address {
         /// What is wrong with it.
         fault: String,
@@ -130,9 +130,10 @@ impl Error {
             cause: format!(
                 "the journal at `{address}` has lost entries, as when etcd is restored from a backup, so nothing is changed any more"
             ),
-            cure: "if etcd has only started without its data, give that back and restart the control nodes; otherwise \
-                   go on in a new incarnation: stop all control nodes, run `windlass cluster recover` on one that \
-                   has saved `rescued.snap`, or else on any, `windlass node rm` the others, and join them again with empty directories"
+            cure: "if etcd has only started without its data, restore the data and restart the \
+                 control nodes; otherwise continue in a new incarnation: stop all control nodes, \
+                 run `windlass cluster recover` on one that has saved `rescued.snap`, or else on \
+                 any, `windlass node rm` the others, and join them again with empty directories"
                 .to_owned(),
         })
     }

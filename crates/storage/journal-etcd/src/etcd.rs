@@ -283,7 +283,7 @@ impl Journal for Etcd {
             if let Some(file) = &self.file
                 && let Err(error) = file.write(head).await
             {
-                tracing::warn!(%error, "the last entry that this node has seen was not noted");
+                tracing::warn!(%error, "the last entry that this node has seen could not be recorded");
             }
         })
     }

@@ -8,7 +8,7 @@ use crate::{Index, LeaderId, RECORD_BYTES_MAX};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Final for this leader id: the record is not in the journal under it, and never will be.
-    #[error("leader {requested} does not lead any more (now: {})", leader_name(.current))]
+    #[error("leader {requested} is no longer the leader (now: {})", leader_name(.current))]
     NotLeader {
         /// The leader that the proposal was made for.
         requested: LeaderId,
@@ -16,10 +16,10 @@ pub enum ProposeError {
         current: Option<LeaderId>,
     },
     /// An election has just taken place and nothing was written. Propose again.
-    #[error("the journal is between two leaders, propose again")]
+    #[error("the journal is changing its leader, propose again")]
     Retry,
     /// The record may or may not be committed; following the journal shows which.
-    #[error("the journal lost sight of the record: it may or may not be committed")]
+    #[error("the journal lost track of the record: it may or may not be committed")]
     Unknown,
     /// Nothing was written.
     #[error("a record of {bytes} bytes is over the limit of {RECORD_BYTES_MAX}")]
@@ -29,7 +29,7 @@ pub enum ProposeError {
     },
     /// The journal has stopped. A record in flight at that moment may turn out to be committed when the
     /// journal is opened again.
-    #[error("the journal is dead: {reason}")]
+    #[error("the journal has stopped working: {reason}")]
     Dead {
         /// Why, for the operator.
         reason: Arc<str>,
@@ -40,7 +40,7 @@ pub enum ProposeError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JournalError {
     /// Ask the leader instead.
-    #[error("this node does not lead (leader: {})", leader_name(.current))]
+    #[error("this node is not the leader (leader: {})", leader_name(.current))]
     NotLeader {
         /// The current leader, if known.
         current: Option<LeaderId>,
@@ -67,7 +67,7 @@ pub enum JournalError {
     /// The snapshot could not be written. The journal continues with its full log, and the compaction can be
     /// tried again.
     #[error(
-        "the snapshot at entry {requested} was not written: {reason}; the journal goes on with its log"
+        "the snapshot at entry {requested} was not written: {reason}; the journal continues with its log"
     )]
     Compaction {
         /// The entry that the compaction was requested for.
@@ -76,7 +76,7 @@ pub enum JournalError {
         reason: Arc<str>,
     },
     /// The journal has stopped.
-    #[error("the journal is dead: {reason}")]
+    #[error("the journal has stopped working: {reason}")]
     Dead {
         /// Why, for the operator.
         reason: Arc<str>,

@@ -58,14 +58,14 @@ impl GapReason {
             GapReason::Failed(errno) => {
                 format!("the disk failed: {}", std::io::Error::from_raw_os_error(errno))
             }
-            GapReason::Rotated => "the oldest goes beyond the limit of one attempt".to_owned(),
+            GapReason::Rotated => "the oldest output exceeds the limit of one attempt".to_owned(),
             GapReason::Gone => "its file is gone".to_owned(),
             GapReason::Damaged => {
                 "its machine lost power just after it was written, or its file is damaged"
                     .to_owned()
             }
             GapReason::Unreadable => "its file cannot be read".to_owned(),
-            GapReason::NeverWritten => "the disk did not take it".to_owned(),
+            GapReason::NeverWritten => "writing to the disk failed".to_owned(),
             GapReason::Removed => "it was removed (retention)".to_owned(),
             GapReason::NotFound => {
                 "it was not found again after its supervisor had ended".to_owned()

@@ -46,7 +46,8 @@ impl<'a> Dumps<'a> {
     pub(crate) fn of(task: &'a Task) -> Result<Option<Dumps<'a>>, NotStarted> {
         let Some(key) = &task.launch.dump_key else { return Ok(None) };
         if task.launch.is_other_user || task.launch.criu.is_empty() {
-            let why = "`criu` needs a task of root, on a node whose trial of CRIU has succeeded";
+            let why =
+                "`criu` requires a task that runs as root, on a node that has passed the CRIU test";
             return Err(NotStarted::Refused(why.to_owned()));
         }
         let made = task.dir.make_home(task.launch.uid).and_then(|home| {
@@ -83,7 +84,9 @@ impl<'a> Dumps<'a> {
         });
         self.clear();
         let report = |why: &String| {
-            eprintln!("windlass: it starts anew, since its checkpoint cannot be restored: {why}");
+            eprintln!(
+                "windlass: the task restarts from the beginning, because its checkpoint cannot be restored: {why}"
+            );
         };
         restored.inspect_err(report).ok()
     }
@@ -146,7 +149,7 @@ impl<'a> Dumps<'a> {
     /// Says in the output of the task why it has no new checkpoint.
     pub(crate) fn failed(&self, why: &str) {
         eprintln!(
-            "windlass: it goes on without a new checkpoint, since its dump has failed: {why}"
+            "windlass: the task continues without a new checkpoint, because its dump has failed: {why}"
         );
         self.clear();
     }

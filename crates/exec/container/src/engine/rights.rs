@@ -65,7 +65,9 @@ fn check_path(path: &Path, groups: &[u32]) -> Result<(), String> {
                 (dir.display(), if groups.contains(&group) { 0o010 } else { 0o001 });
             let is_sticky = mode & 0o1000 != 0 && found.uid() == 0;
             if owner != 0 || (mode & 0o022 != 0 && !is_sticky) {
-                return Err(format!("not only root can change `{dir}`; mount that instead"));
+                return Err(format!(
+                    "users other than root can modify `{dir}`; mount that directory instead"
+                ));
             }
             if mode & may_enter == 0 {
                 return Err(format!("the user may not enter `{dir}`"));

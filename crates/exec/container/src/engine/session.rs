@@ -112,7 +112,9 @@ fn create(task: &Task, engine: &Engine) -> Result<(String, Controllers), NotStar
     let results = results.map_err(cannot("make a directory for its results"))?;
     let body = request::create(task, &results);
     let body = body.ok_or_else(|| {
-        NotStarted::Refused("an engine takes only items that are UTF-8".to_owned())
+        NotStarted::Refused(
+            "a container engine supports only items that are valid UTF-8".to_owned(),
+        )
     })?;
     let (name, traits) = (request::name(task), task.traits());
     let (request, body) = match libpod::is_needed(&traits.podman_version, &body) {
@@ -239,7 +241,7 @@ impl Session<'_> {
                 dumps.failed(&why);
                 match self.resume(checkpoint) {
                     Ok(attached) => return ControlFlow::Continue(attached),
-                    Err(why) => eprintln!("windlass: its container cannot go on: {why}"),
+                    Err(why) => eprintln!("windlass: its container cannot continue: {why}"),
                 }
                 Ending::Gone
             }

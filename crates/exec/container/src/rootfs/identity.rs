@@ -35,7 +35,9 @@ impl User {
         let (name, group) =
             wanted.split_once(':').map_or((wanted, None), |(name, group)| (name, Some(group)));
         let unknown = |name: &str| {
-            NotStarted::Refused(format!("its root file system does not know `{name}`"))
+            NotStarted::Refused(format!(
+                "the user or group `{name}` does not exist in its root file system"
+            ))
         };
         let entry = find(root, "etc/passwd", name);
         let field = |at: usize| entry.as_ref().and_then(|fields| fields.get(at));

@@ -70,7 +70,7 @@ pub(super) fn enter(
     let dirs: Vec<_> = targets.chain(SHARED_DIRS.map(Path::new)).chain([cwd]).collect();
     let files: Vec<_> = copies.iter().flatten().map(|(path, _)| Path::new(path)).collect();
     let root = overlay(lower, scratch, &dirs, &files)
-        .map_err(cannot("lay a writable copy over its root file system"))?;
+        .map_err(cannot("mount a writable overlay on its root file system"))?;
     pivot(&root).map_err(cannot("enter its root file system"))?;
     for (path, content) in copies.into_iter().flatten() {
         // There may be no `/etc`, and the task may well do without.

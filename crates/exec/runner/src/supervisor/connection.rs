@@ -24,7 +24,7 @@ pub(super) enum ConnectionError {
     Closed,
     #[error("cannot read from or write to the daemon")]
     Io(#[from] io::Error),
-    #[error("the daemon does not speak this protocol")]
+    #[error("the daemon does not support this protocol")]
     Protocol(#[from] FrameError),
 }
 

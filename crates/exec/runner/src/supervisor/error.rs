@@ -16,6 +16,6 @@ pub(super) enum Error {
     Containment(#[from] containment::Error),
     #[error("cannot prepare this process")]
     Process(#[source] io::Error),
-    #[error("the event loop cannot go on")]
+    #[error("the event loop cannot continue")]
     Loop(#[source] io::Error),
 }

@@ -85,7 +85,7 @@ impl ItemLists {
         };
         self.holders.replicate(copy).await.map_err(|too_few| {
             Refused::Unavailable(format!(
-                "the list is {too_few}\nhint: submit again once more nodes are there"
+                "the list is {too_few}\nhint: submit again when more nodes are available"
             ))
         })
     }

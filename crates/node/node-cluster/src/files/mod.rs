@@ -166,7 +166,7 @@ impl Source for Files {
             Err(Error::Missing) => {
                 self.at_any_other(|other| other.get(hashes)).map_err(|error| match error {
                     Error::Unavailable(why) => Error::Unavailable(format!(
-                        "the files are on no control node that answers: {why}"
+                        "no reachable control node has the files: {why}"
                     )),
                     other => other,
                 })

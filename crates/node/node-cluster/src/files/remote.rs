@@ -69,7 +69,7 @@ impl Files {
                 .into_iter()
                 .try_for_each(|id| self.keep(id).map(drop))
                 .map(|()| Vec::new()),
-            Err(_) => Err(Error::Invalid("this version does not know that request".to_owned())),
+            Err(_) => Err(Error::Invalid("this version does not support the request".to_owned())),
         });
         let (refusal, error) = match answer.await {
             Ok(values) => return FilesReply { values, ..FilesReply::default() },

@@ -98,7 +98,7 @@ impl Rounds {
         let dir = self.data_dir.join("peer");
         let write = move || durable::write(&dir.join(FILE), text.as_bytes());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-            tracing::warn!(%error, "the addresses of the members cannot be kept");
+            tracing::warn!(%error, "the addresses of the members cannot be saved");
         }
     }
 }

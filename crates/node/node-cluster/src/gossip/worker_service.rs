@@ -45,7 +45,7 @@ pub fn refuse_removed(credentials: &Credentials, removed: &[Removed]) {
         let Some(node) = node else { continue };
         credentials.change_trust(|trust| {
             if !trust.revoke(node, None, until_ms / 1000, now_s) {
-                tracing::error!(%node, "too many nodes were removed: this one is still believed");
+                tracing::error!(%node, "too many nodes were removed: this removed node is still trusted");
             }
         });
     }

@@ -43,7 +43,7 @@ impl MemberWatcher {
         self.this_node.credentials.change_trust(|trust| {
             for (node, until_ms) in members.revoked() {
                 if !trust.revoke(node, None, until_ms / 1000, now_s) {
-                    tracing::error!(%node, "too many nodes were removed: this one is still believed");
+                    tracing::error!(%node, "too many nodes were removed: this removed node is still trusted");
                 }
             }
         });
@@ -60,14 +60,14 @@ impl MemberWatcher {
             match self.this_node.mark_joined(&self.data_dir) {
                 Ok(()) => self.has_others = true,
                 Err(error) => {
-                    tracing::warn!(%error, "this node could found its cluster anew if its journal were lost");
+                    tracing::warn!(%error, "this node could create its cluster again if its journal were lost");
                 }
             }
         }
         if (others || members.join_tokens().next().is_some())
             && let Err(error) = self.peer_listener.open(None).await
         {
-            tracing::warn!(%error, "peers cannot be listened to");
+            tracing::warn!(%error, "cannot listen for peers");
         }
     }
 }

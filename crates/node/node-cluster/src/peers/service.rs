@@ -230,7 +230,7 @@ fn invalid(why: &str) -> Refused {
 }
 
 fn forbidden() -> Refused {
-    Refused::Forbidden("only a control node may ask that of another node".to_owned())
+    Refused::Forbidden("only a control node may send this request to another node".to_owned())
 }
 
 impl Service for PeerService {

@@ -24,7 +24,7 @@ impl Voting {
         let (count, gone) = (voters.len(), voters.intersection(&self.gone).count());
         let tolerated = self.tolerated_losses();
         let said = match (&self.sets[..], gone, tolerated) {
-            ([], ..) => return "unknown while nobody leads".to_owned(),
+            ([], ..) => return "unknown while there is no leader".to_owned(),
             ([one], ..) if one.len() == 1 => {
                 "any crash of the one voter, but not the loss of its disk"
             }
@@ -35,7 +35,7 @@ impl Voting {
                 "the loss of any one machine while copies are missing"
             }
             (_, 1.., 0) => "no other loss",
-            (_, 0, 0) => "any crash, but not the loss of a machine: who votes is being changed",
+            (_, 0, 0) => "any crash, but not the loss of a machine: the set of voters is changing",
             (_, 0, 1) => "the loss of any one machine",
             (_, 0, _) => "the loss of any two machines",
             (..) => "the loss of any one other machine",
@@ -87,7 +87,7 @@ mod tests {
             assert_eq!(voting.survives(), survives, "{sets:?} without {gone:?}");
         };
         let (three, five) = (&[1, 2, 3][..], &[1, 2, 3, 4, 5][..]);
-        check(&[], &[], "unknown while nobody leads");
+        check(&[], &[], "unknown while there is no leader");
         check(&[&[1]], &[], "any crash of the one voter, but not the loss of its disk");
         check(&[three], &[], "the loss of any one machine");
         check(&[three], &[9], "the loss of any one machine");
@@ -96,7 +96,7 @@ mod tests {
         check(&[five], &[3], "the loss of any one other machine: 1 of 5 voters does not answer");
         check(&[five], &[2, 3], "no other loss: 2 of 5 voters do not answer");
 
-        let changing = "any crash, but not the loss of a machine: who votes is being changed";
+        let changing = "any crash, but not the loss of a machine: the set of voters is changing";
         check(&[&[1], three], &[], changing);
         check(&[three, &[1]], &[], changing);
         check(&[&[1], three], &[3], "no other loss: 1 of 3 voters does not answer");

@@ -86,7 +86,9 @@ impl VoterManager {
         };
         match done {
             Ok(()) | Err(ChangeError::UnderWay | ChangeError::NotLeader) => {}
-            Err(error) => tracing::warn!(%error, "who votes was not changed; it is tried again"),
+            Err(error) => {
+                tracing::warn!(%error, "the set of voters could not be changed; retrying")
+            }
         }
     }
 
@@ -98,7 +100,9 @@ impl VoterManager {
             let leased = views
                 .wait_for(|view| view.state.node(self.node).is_none_or(|node| node.lease_ms > 0));
             if !matches!(tokio::time::timeout(LEASE_TIMEOUT, leased).await, Ok(Ok(_))) {
-                tracing::warn!("the node's own worker has no lease yet, so nobody else votes yet");
+                tracing::warn!(
+                    "the node's own worker has no lease yet, so no other voters are added yet"
+                );
                 return Ok(());
             }
         }

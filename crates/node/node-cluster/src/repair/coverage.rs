@@ -106,7 +106,7 @@ impl Coverage {
     fn lacks(&self, holder: &Holder) -> Vec<String> {
         match &holder.answer {
             Answer::Down => Vec::new(),
-            Answer::Late => vec!["has not said in time which copies it has".to_owned()],
+            Answer::Late => vec!["has not reported in time which copies it has".to_owned()],
             Answer::Older => {
                 vec!["runs an older version, which does not restore copies".to_owned()]
             }
@@ -185,7 +185,7 @@ mod tests {
         let new = |all: &mut [Holder]| _ = report(&mut all[2]).sources.remove(0);
         let unknown = "`c` is not known to have the files and output that `a` has";
         check(&new, 2, &[unknown]);
-        let late = "`a` has not said in time which copies it has";
+        let late = "`a` has not reported in time which copies it has";
         check(&|all| (new(all), all[0].answer = Answer::Late).0, 1, &[late, unknown]);
         check(&|all| (new(all), all[0].answer = Answer::Down).0, 2, &[]);
         let full = |all: &mut [Holder]| {

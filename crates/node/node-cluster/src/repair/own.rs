@@ -37,7 +37,7 @@ impl Repair {
                 let repair = self.clone();
                 // Tails are best effort: a full disk must not keep a drain from ending.
                 if let Err(error) = on_thread(move || repair.collect_tails(&state)).await {
-                    tracing::warn!(%error, "the last of some output of this node cannot be kept");
+                    tracing::warn!(%error, "cannot store the end of some output of this node");
                 }
                 let mut progress = self.progress();
                 (progress.has_own_tails, progress.drained_since_ms) = (true, drained);

@@ -172,7 +172,7 @@ impl SessionServer {
         mut from_worker: mpsc::Receiver<ToControl>,
         to_worker: mpsc::Sender<ToWorker>,
     ) -> Result<(), ServiceRefusal> {
-        let deposed = self.deposed().ok_or_else(|| unavailable("this node does not lead"))?;
+        let deposed = self.deposed().ok_or_else(|| unavailable("this node is not the leader"))?;
         let (messages, mut inbox) = mpsc::unbounded_channel();
         let (session, opened) = self.open(node, messages.clone());
         let stops = || unavailable("the node stops");
@@ -208,7 +208,7 @@ impl SessionServer {
         tokio::select! {
             ended = up => ended,
             ended = down => ended,
-            () = deposed => Err(unavailable("another node leads now")),
+            () = deposed => Err(unavailable("another node is the leader now")),
         }
     }
 
@@ -248,7 +248,7 @@ impl SessionServer {
         };
         tokio::select! {
             ended = down => ended,
-            () = leader_changed => Err(unavailable("another node leads now")),
+            () = leader_changed => Err(unavailable("another node is the leader now")),
         }
     }
 }
@@ -259,7 +259,7 @@ async fn send(
     message: ToWorker,
 ) -> Result<bool, ServiceRefusal> {
     let sent = tokio::time::timeout(SEND_TIMEOUT, to_worker.send(message)).await;
-    let sent = sent.map_err(|_| unavailable("the worker is silent"))?;
+    let sent = sent.map_err(|_| unavailable("the worker does not respond"))?;
     Ok(sent.is_ok())
 }
 

@@ -7,7 +7,7 @@ use std::io;
 pub enum Fault {
     /// The file is not a snapshot, or has an unknown format.
     #[error(
-        "this is no snapshot of a cluster that this version can read: {found}\nhint: a snapshot is made by `windlass cluster snapshot save FILE`"
+        "this is not a cluster snapshot that this version can read: {found}\nhint: a snapshot is made by `windlass cluster snapshot save FILE`"
     )]
     Other {
         /// What the file contains instead.
@@ -15,7 +15,7 @@ pub enum Fault {
     },
     /// The file is truncated.
     #[error(
-        "the snapshot is cut off: it ends at byte {at}, before its own end\nhint: use another copy of it, or an older snapshot"
+        "the snapshot is truncated: it ends unexpectedly at byte {at}\nhint: use another copy of it, or an older snapshot"
     )]
     Truncated {
         /// The size of the file.
@@ -33,7 +33,7 @@ pub enum Fault {
     },
     /// It was taken by a newer version.
     #[error(
-        "the snapshot was taken by version {version}, and needs level {level}, which this one does not know\nhint: use that version, or a later one"
+        "the snapshot was taken by version {version}, and needs level {level}, which this version does not support\nhint: use that version, or a later one"
     )]
     TooNew {
         /// That version.

@@ -68,11 +68,10 @@ impl<R: Read> Parts<R> {
     /// Reads the first part, whose checksum seeds all others.
     pub(super) fn head(&mut self) -> Result<Head, Fault> {
         let (Kind::Head, body) = self.next()? else {
-            return Err(self.damaged("its first part is not a head"));
+            return Err(self.damaged("its first part is not a header"));
         };
-        let head: Head = serde_json::from_slice(&body).map_err(|error| Fault::Other {
-            found: format!("its head does not say what it is: {error}"),
-        })?;
+        let head: Head = serde_json::from_slice(&body)
+            .map_err(|error| Fault::Other { found: format!("its header is invalid: {error}") })?;
         (self.seed, self.is_newer) = (self.last_crc, head.level > level::HIGHEST);
         Ok(head)
     }
@@ -80,7 +79,7 @@ impl<R: Read> Parts<R> {
     pub(super) fn expect_end(&mut self) -> Result<(), Fault> {
         match fill(&mut self.source, &mut [0])? {
             0 => Ok(()),
-            _ => Err(self.damaged("more bytes behind its end")),
+            _ => Err(self.damaged("extra bytes after its end")),
         }
     }
 

@@ -157,7 +157,7 @@ impl<R: Read> Reader<'_, R> {
             (cluster.id.0, cluster.incarnation) == (head.cluster_id, head.incarnation)
         });
         if !same || state.applied() != head.index {
-            return Err(self.parts.damaged("its head is that of another state"));
+            return Err(self.parts.damaged("its header does not match its state"));
         }
         Ok((state, ended))
     }

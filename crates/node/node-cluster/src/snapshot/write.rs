@@ -155,7 +155,7 @@ impl Parts<'_> {
                 Ok(count) => count,
                 Err(error) => {
                     // Part of the list has been written already, so the snapshot ends here.
-                    tracing::error!(list = %hex::encode(items.blob_sha256), %error, "a list cannot be read on");
+                    tracing::error!(list = %hex::encode(items.blob_sha256), %error, "cannot read the rest of a list");
                     return Err(Aborted);
                 }
             };

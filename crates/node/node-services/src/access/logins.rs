@@ -82,8 +82,7 @@ impl Access<'_> {
         };
         let flow = open().ok_or_else(|| {
             Refused::Forbidden(
-                "this login has taken too long, or was not begun here\nhint: begin it again"
-                    .to_owned(),
+                "this login has expired, or was not started here\nhint: log in again".to_owned(),
             )
         })?;
         let (granted, nonce) = match &flow {

@@ -65,7 +65,7 @@ impl Access<'_> {
         }
         let because = Cause::new(
             model::Actor::parse(actor(&person)),
-            "her account or her groups have changed",
+            "the user's account or groups have changed",
         );
         self.commit(change_access::Kind::SetPerson(person), because).await
     }
@@ -124,7 +124,7 @@ fn refusal(person: &Person, why: &Unadmitted) -> Refused {
             )
         }
         Unadmitted::Denied(_) => {
-            "ask an admin, who can take that back with `windlass access rm`".to_owned()
+            "ask an admin, who can remove the rule with `windlass access rm`".to_owned()
         }
         Unadmitted::Left => "ask an admin of this machine".to_owned(),
     };

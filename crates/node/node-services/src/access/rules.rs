@@ -46,7 +46,7 @@ impl Access<'_> {
                 answer.removed = access.rules_of(&subject.to_string()).cloned().collect();
                 if answer.removed.is_empty() {
                     return Err(Refused::Conflict(format!(
-                        "there is no rule for `{subject}`\nhint: `windlass access ls` shows the rules; `windlass access deny` keeps out somebody whom a group's rule admits"
+                        "there is no rule for `{subject}`\nhint: `windlass access ls` shows the rules; `windlass access deny` blocks a user whom a group's rule allows"
                     )));
                 }
                 Kind::RemoveRules(subject.to_string())
@@ -90,7 +90,7 @@ impl Access<'_> {
             SubjectKind::User => match self.directory.find(&Key::Name(name.clone())).await.user {
                 Err(Error::Unknown) => Some(format!("this node knows no user `{name}`")),
                 Ok(user) if user.name != *name => {
-                    Some(format!("that user is spelled `{}`, so the rule means nobody", user.name))
+                    Some(format!("that user is spelled `{}`, so the rule matches nobody", user.name))
                 }
                 _ => None,
             },
@@ -103,10 +103,10 @@ impl Access<'_> {
             SubjectKind::OidcUser if !rule.id.is_empty() => {
                 let has_same_name = |person: &&Arc<Person>| person.name.split_once('+').is_some_and(|(first, _)| first == name);
                 let others: Vec<_> = state.access().people().filter(has_same_name).take(10).map(|person| actor(person)).collect();
-                (!others.is_empty()).then(|| format!("this means only the first who has logged in as `{name}`, and not `{}`", others.join("`, `")))
+                (!others.is_empty()).then(|| format!("this matches only the first person who logged in as `{name}`, and not `{}`", others.join("`, `")))
             }
             SubjectKind::OidcUser if !means_somebody() => Some(format!(
-                "nobody known as `{name}` has logged in so far, so the rule is for whoever has that as her subject or her verified mail address"
+                "nobody known as `{name}` has logged in so far, so the rule applies to anyone who has that name as subject or verified mail address"
             )),
             _ => None,
         }
@@ -122,7 +122,7 @@ impl Access<'_> {
             let Ok(user) = &lookup.user else { continue };
             if view.state.access().rights(&self.unix_person(&user.name, &lookup)).is_ok() {
                 return Some(format!(
-                    "whoever has this token can act as `{}`, whom a rule admits: a task that runs as her can call the node as her",
+                    "anyone who has this token can act as `{}`, whom a rule allows: a task that runs as that user can call the node with that user's permissions",
                     user.name
                 ));
             }
@@ -172,7 +172,7 @@ fn impersonators(state: &State, subject: &Subject, rule: &AccessRule) -> Option<
         .find(can)
         .filter(|_| subject.kind == SubjectKind::User && !rule.is_denied)?;
     Some(format!(
-        "the token `{}` runs commands as `{}`, so whoever has it can act as her",
+        "the token `{}` runs commands as `{}`, so anyone who has it can act as that user",
         token.name, subject.name
     ))
 }
@@ -190,7 +190,7 @@ fn new_owner(
     access.people().find_map(|person| {
         let (old, new) = (access.rights(person).ok()?.owner, Rights::by(after.iter().copied(), person).ok()?.owner);
         (old != new).then(|| format!(
-            "`{}` gets the owner `{new}`; her runs, jobs and secrets so far stay with `{old}`, where only an operator can change them",
+            "`{}` gets the owner `{new}`; existing runs, jobs and secrets stay with `{old}`, where only an operator can change them",
             actor(person)
         ))
     })

@@ -140,5 +140,5 @@ pub fn name_of(
 }
 
 fn unavailable(error: &Error) -> Refused {
-    Refused::Unavailable(format!("cannot tell who you are: {error}"))
+    Refused::Unavailable(format!("cannot identify your user: {error}"))
 }

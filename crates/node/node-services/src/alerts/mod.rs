@@ -70,7 +70,7 @@ impl Alerts<'_> {
         });
         drop(tokio::time::timeout(TEST_TIMEOUT, has_ended).await);
         let late =
-            "the leader has not sent it yet\nhint: `windlass alert ls` shows what becomes of it";
+            "the leader has not sent it yet\nhint: `windlass alert ls` shows its delivery status";
         found.ok_or_else(|| Refused::Failed(late.to_owned()))
     }
 

@@ -96,7 +96,7 @@ impl Execs<'_> {
             |node: &state_machine::Node| !node.capabilities().contains(Capabilities::EXEC);
         if view.state.node(node).is_some_and(lacks_exec) {
             return Err(Refused::Conflict(format!(
-                "it runs on the processor {name}, whose protocol has no such request"
+                "it runs on the processor {name}, whose protocol does not support this request"
             )));
         }
         if view.limits(node).task_level < level {

@@ -247,12 +247,12 @@ fn other_author(view: &View, id: &JobId, own_token: &str) -> Option<String> {
     if let Some(person) = view.state.access().person(author) {
         let who = crate::access::actor(person);
         return Some(format!(
-            "`{id}` is unchanged, so it keeps the rights of `{who}`, and its schedules pause when she loses them; apply it again then"
+            "`{id}` is unchanged, so it keeps the rights of `{who}`, and its schedules pause when that user loses them; apply it again then"
         ));
     }
     let token = view.state.tokens().get(author)?;
     Some(format!(
-        "`{id}` is unchanged, so it keeps the rights of the token `{0}`, and its schedules pause when that token ends; apply it again then, or keep the token and replace its text with `windlass token rotate {0}`",
+        "`{id}` is unchanged, so it keeps the rights of the token `{0}`, and its schedules pause when that token expires or is revoked; apply it again then, or keep the token and replace its value with `windlass token rotate {0}`",
         token.name
     ))
 }

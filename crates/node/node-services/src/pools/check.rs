@@ -34,13 +34,13 @@ pub(super) fn complete(mut pool: Pool) -> Result<Pool, &'static str> {
             "a pool's name has 1 to 40 of the letters a to z, digits and `-`, and begins with a letter",
         )
     } else if pool.min > pool.max || pool.max > MACHINES_MAX {
-        Err("a pool's minimum is at most its maximum, which is at most 1,000")
+        Err("a pool's minimum must not exceed its maximum, and the maximum must not exceed 1,000")
     } else if !TIMES_MS.contains(&pool.idle_ms) || !TIMES_MS.contains(&pool.start_timeout_ms) {
-        Err("the idle time and the start timeout are from 1s to 1d")
+        Err("the idle time and the start timeout must be from 1s to 1d")
     } else if pool.exit_when_alone_ms > 0
         && !(1_000..=365 * 86_400_000).contains(&pool.exit_when_alone_ms)
     {
-        Err("a machine waits for its cluster from 1s to 365d")
+        Err("the time that a machine waits for its cluster must be from 1s to 365d")
     } else if !(1..=1_000_000_000).contains(&given.cpu_milli)
         || !(1..=1 << 60).contains(&given.memory_bytes)
     {

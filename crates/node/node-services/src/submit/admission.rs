@@ -46,13 +46,13 @@ impl Admission<'_> {
         let rerun_bytes = submit.rerun.as_ref().map_or(0, Message::encoded_len);
         if rerun_bytes > RERUN_BYTES_MAX {
             return Err(Refused::Invalid(
-            "what the rerun repeats and carries over takes more than 6 MiB: repeat the whole run, or fewer separate ranges, such as `ID[1-100000]`"
+            "the list of repeated and reused elements exceeds 6 MiB: repeat the whole run, or fewer separate ranges, such as `ID[1-100000]`"
                 .to_owned(),
         ));
         }
         if bytes > JOB_BYTES_MAX {
             let problem = format!(
-                "the job has {}, at most {} are taken; give long lists as items of a file",
+                "the job has {}, which exceeds the limit of {}; give long lists as items of a file",
                 model::text::size(bytes as u64),
                 model::text::size(JOB_BYTES_MAX as u64)
             );

@@ -37,7 +37,7 @@ pub(crate) fn lock_faults(locks: &Locks, tasks: TasksToRun<'_>) -> Vec<Fault> {
         for (name, amount) in wanted.iter().filter(|(name, amount)| *amount > locks.size(name)) {
             let size = locks.size(name);
             let problem = format!(
-                "the lock `{name}` has the size {size}, so nobody can take {amount}; `windlass lock set {name} {amount}` makes it larger"
+                "the lock `{name}` has the size {size}, so no task can acquire {amount}; `windlass lock set {name} {amount}` makes it larger"
             );
             faults.push(Fault { field: format!("{}.locks", spec.task_field(at)), problem });
         }
@@ -76,8 +76,9 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
     };
     if has(|misfit| *misfit == Misfit::TooSmallForHeadroom).is_some() {
         let share = task.placement.headroom_percent;
-        let problem =
-            format!("no node can hold {wants} and keep {share}% free; the most there is: {most}");
+        let problem = format!(
+            "no node can hold {wants} and keep {share}% free; the maximum on any node: {most}"
+        );
         return fault("placement.headroom", problem);
     }
     if let Some(Misfit::TooFew(name)) = has(|misfit| matches!(misfit, Misfit::TooFew(_))) {
@@ -88,9 +89,11 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
         let name = counted::shown_name(name);
         let problem = match is_elsewhere {
             true => format!(
-                "no node has both {count} of `{name}` and all else that it asks for, such as {wants}"
+                "no node has both {count} of `{name}` and the other requested resources, such as {wants}"
             ),
-            false => format!("no suitable node has {count} of `{name}`; the most there is: {most}"),
+            false => {
+                format!("no suitable node has {count} of `{name}`; the maximum on any node: {most}")
+            }
         };
         return fault("resources.counted", problem);
     }
@@ -102,7 +105,7 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
             (false, true) => ".memory_bytes",
             _ => "",
         };
-        let problem = format!("no node has {wants}; the most there is: {most}");
+        let problem = format!("no node has {wants}; the maximum on any node: {most}");
         return fault(&format!("resources{which}"), problem);
     }
     excluded(nodes, &misfits, task)

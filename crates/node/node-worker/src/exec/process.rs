@@ -57,7 +57,7 @@ pub(super) async fn attach(
             Err(_) => return Err(io::Error::other(model::refused::NOT_STARTED)),
         }
     }
-    Err(io::Error::other("it does not wait for a terminal: another call has that"))
+    Err(io::Error::other("it does not wait for a terminal: another client is already attached"))
 }
 
 fn connect(address: &SocketAddr, pid: u32) -> io::Result<net::UnixStream> {

@@ -48,7 +48,7 @@ impl SocketConnection {
         let first = hello.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         match first.kind {
             Some(from_supervisor::Kind::Hello(hello)) => connection.hello = hello,
-            _ => return Err(io::Error::other("its first message is no hello")),
+            _ => return Err(io::Error::other("its first message is not a hello")),
         }
         Ok(connection)
     }

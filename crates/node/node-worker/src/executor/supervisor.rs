@@ -46,7 +46,7 @@ enum OldSupervisor {
 #[derive(Debug, thiserror::Error)]
 enum ConnectError {
     #[error(
-        "the supervisor in this data directory speaks version {theirs}, this binary {ours}\nhint: end its tasks with `windlass down` of the version that started it"
+        "the supervisor in this data directory uses protocol version {theirs}, this binary {ours}\nhint: end its tasks with `windlass down` of the version that started it"
     )]
     Version { theirs: u32, ours: u32 },
     #[error(transparent)]

@@ -85,7 +85,7 @@ impl Limit {
         let most_milli = self.tasks.saturating_mul(TASK_MILLI);
         if usable_capacity.cpu_milli > most_milli {
             tracing::warn!(
-                "this node offers {} CPUs instead of {}, for it can run no more tasks at once: its limit of {} is {}",
+                "this node offers {} CPUs instead of {}, because it cannot run more tasks at once: its limit of {} is {}",
                 self.tasks,
                 model::text::cpus(usable_capacity.cpu_milli),
                 self.what,

@@ -75,7 +75,7 @@ impl HostChangeGuard {
         if self.since.is_none() {
             tracing::warn!(
                 lease_ms = lease.lease_ms,
-                "this data directory may have been on another machine, where its tasks may still run; the node takes work when their lease is over"
+                "this data directory may have been on another machine, where its tasks may still run; the node accepts work when their lease has expired"
             );
         }
         self.since.get_or_insert(now);
@@ -109,7 +109,7 @@ impl HostChangeGuard {
         if let Err(error) =
             in_place(|| durable::write(&self.dir.join(FILE), self.current.as_bytes()))
         {
-            tracing::warn!(%error, "it cannot be noted on which machine the data directory is");
+            tracing::warn!(%error, "cannot record which machine the data directory is on");
         }
     }
 }

@@ -135,7 +135,7 @@ impl Images {
             (Some(id), _) if has_pulled || policy != Pull::Always => Some(id),
             (_, Pull::Never) => {
                 return Err(PullError::Final(
-                    "the node lacks it, and `pull` is `never`".to_owned(),
+                    "the image is not on the node, and `pull` is `never`".to_owned(),
                 ));
             }
             (before, _) => {

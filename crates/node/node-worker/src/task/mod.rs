@@ -140,7 +140,7 @@ impl<C: Connector> Task<C> {
                 }
                 ConnectionEnd::Lost => {
                     tracing::warn!(
-                        "the supervisor is gone; its attempts are unknown until a new one has proved their processes gone"
+                        "the supervisor has exited; the state of its attempts is unknown until a new supervisor confirms that their processes have ended"
                     );
                     self.step(Event::SupervisorLost, &mut Vec::new());
                 }
@@ -228,7 +228,7 @@ impl<C: Connector> Task<C> {
                 // Without a majority the reports are never acknowledged. The supervisor exits too,
                 // and has the ends on disk.
                 () = tokio::time::sleep_until(report_deadline), if ended_at.is_some() => {
-                    tracing::warn!("the node goes down before the cluster has heard how its tasks ended");
+                    tracing::warn!("the node is shutting down before it could report to the cluster how its tasks ended");
                     return ConnectionEnd::Lost;
                 }
                 () = tokio::time::sleep_until(wake), if self.timer.is_some() => {

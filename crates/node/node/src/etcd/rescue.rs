@@ -55,7 +55,7 @@ async fn rescue(store: &dyn JournalStore, handle: &Handle, entry: Index, path: &
             path.display()
         ),
         Err(error) => format!(
-            "this node has more, but cannot save it ({error}): before you stop it, run `windlass cluster snapshot save --stale FILE`, and later restore that with `--replace --journal {}`",
+            "this node has newer state, but cannot save it ({error}): before you stop it, run `windlass cluster snapshot save --stale FILE`, and later restore that with `--replace --journal {}`",
             store.address()
         ),
     };

@@ -36,12 +36,12 @@ pub enum Error {
     },
     /// There is no journal under the prefix.
     #[error(
-        "`{0}` has no journal to recover\nhint: check the prefix. If etcd has lost its data, recover a control node that has saved `rescued.snap`, or run `windlass cluster snapshot save --stale FILE` at one that still runs; `windlass cluster snapshot restore FILE --replace --journal {0}` goes on from any snapshot"
+        "`{0}` has no journal to recover\nhint: check the prefix. If etcd has lost its data, recover a control node that has saved `rescued.snap`, or run `windlass cluster snapshot save --stale FILE` at one that still runs; `windlass cluster snapshot restore FILE --replace --journal {0}` continues from any snapshot"
     )]
     NotInEtcd(String),
     /// The cluster has left this journal.
     #[error(
-        "the journal at `{0}` is closed: its cluster has gone on elsewhere, in incarnation {1}\nhint: `windlass join` that cluster with an empty directory; if it is lost, restore its latest snapshot"
+        "the journal at `{0}` is closed: its cluster has continued elsewhere, in incarnation {1}\nhint: `windlass join` that cluster with an empty directory; if it is lost, restore its latest snapshot"
     )]
     ClosedInEtcd(String, u64),
     /// A node holds the lock in etcd.
@@ -65,7 +65,7 @@ pub enum Error {
         there: uuid::Uuid,
     },
     /// The journal is empty.
-    #[error("the journal in `{}` names no cluster: nothing was ever acknowledged from it\nhint: start anew in an empty directory, or restore a snapshot", .0.display())]
+    #[error("the journal in `{}` names no cluster: nothing was ever acknowledged from it\nhint: start again in an empty directory, or restore a snapshot", .0.display())]
     NoCluster(PathBuf),
     /// The snapshot cannot be used.
     #[error(transparent)]

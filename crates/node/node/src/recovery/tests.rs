@@ -173,9 +173,11 @@ async fn a_failed_restore_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let into = dir.path().join("data");
     let whole = fs::read(&fixture.file).unwrap();
-    for (bytes, told) in
-        [(&whole[..whole.len() - 1], "cut off"), (&whole[..100], "cut off"), (b"x", "no snapshot")]
-    {
+    for (bytes, told) in [
+        (&whole[..whole.len() - 1], "truncated"),
+        (&whole[..100], "truncated"),
+        (b"x", "not a cluster snapshot"),
+    ] {
         fs::write(&fixture.file, bytes).unwrap();
         let error = restore(fixture.restore(&into)).await.unwrap_err().to_string();
         assert!(error.contains(told) && error.contains("\nhint: "), "{error}");

@@ -26,7 +26,7 @@ pub(super) async fn end_after(
         tokio::select! {
             _ = registered.wait_for(|is_so| *is_so) => {}
             () = is_due => {
-                tracing::warn!(seconds = limit.as_secs(), "the node ends: it has had no contact with its cluster");
+                tracing::warn!(seconds = limit.as_secs(), "the node is shutting down: it has had no contact with its cluster");
                 down.send_replace(true);
                 return;
             }

@@ -72,7 +72,7 @@ fn spawn_publisher(
         publisher.history_writer.stop();
         // The writer has recorded its reason, unless it panicked.
         if history_writer.join().is_err() {
-            stop(&stopped, StopReason::Failed("the keeper of history failed".to_owned()));
+            stop(&stopped, StopReason::Failed("the history writer failed".to_owned()));
         }
     })
 }

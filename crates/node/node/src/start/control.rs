@@ -445,7 +445,7 @@ pub(super) async fn wait_caught_up(parts: &Parts) -> Result<Arc<View>, StartErro
             Err(dead(why))
         }
         () = tokio::time::sleep(LEADER_TIMEOUT), if needs_others => {
-            tracing::warn!("no leader is known yet: the node serves what it knows");
+            tracing::warn!("no leader is known yet: the node serves its local state, which may be outdated");
             Ok(parts.views.borrow().clone())
         }
     }

@@ -13,7 +13,7 @@ use node_cluster::control_input::Input;
 use node_cluster::identity::NodeIdentity;
 
 /// The reason that a node gives when it was removed from the cluster.
-const REMOVED: &str = "this node was removed from the cluster; what it runs ends with its lease\nhint: to bring its machine back, remove the data directory and `windlass join` with a new token";
+const REMOVED: &str = "this node was removed from the cluster; its tasks stop when its lease expires\nhint: to bring its machine back, remove the data directory and `windlass join` with a new token";
 
 /// Shuts the node down on request. The control part stops placing tasks first, or it would place
 /// again what the worker part stops. If there are other voters, one of them takes over the lead.

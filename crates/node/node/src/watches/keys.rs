@@ -24,7 +24,7 @@ pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look
         {
             None => {
                 last.refusal = format!(
-                    "line {number} of its output is no key: at most 4 KiB of UTF-8 without NUL"
+                    "line {number} of its output is not a valid key: at most 4 KiB of UTF-8 without NUL"
                 )
             }
             Some(key) if printed.insert(hash) && !known.keys.contains(&hash) => {
@@ -41,7 +41,7 @@ pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look
         gone.chunks(HASHES_MAX).map(|some| Look { forgotten: some.concat(), ..Look::default() }),
     );
     if known.keys.len() - gone.len() + new.len() > Watch::KEYS_MAX {
-        last.error = "it would know more than 1,000,000 keys; `windlass trigger forget` drops those that it no longer prints".to_owned();
+        last.error = "the watch would exceed 1,000,000 keys; `windlass trigger forget` drops those that it no longer prints".to_owned();
     } else if watch.skip_existing && !known.watch.has_succeeded {
         let skipped = |some: &[(&str, Hash)]| Look {
             skipped: some.iter().flat_map(|(_, hash)| *hash).collect(),

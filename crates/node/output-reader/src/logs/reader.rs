@@ -350,8 +350,9 @@ impl Reader {
         for ended in ended.iter().filter(|ended| ended.output_index != OutputIndex::Damaged) {
             if let Some(missing) = self.merger.skip_rest(ended.attempt, ended.bytes) {
                 let size = model::text::size(missing);
-                let description =
-                    format!("[windlass: {size} of output missing here: the disk did not take it]");
+                let description = format!(
+                    "[windlass: {size} of output missing here: writing to the disk failed]"
+                );
                 self.send(Chunk::mark(ended.attempt, ended.ended_us, &description)).await?;
             }
         }

@@ -242,7 +242,7 @@ async fn for_a_lost_node_tails_and_marks_are_shown() {
     session.disconnect().await;
     world.lose(2);
     world.apply(Kind::Cancel(record::Cancel { run: RUN.0, ..Default::default() }));
-    let gone = "it lay on node w2, which is gone]\n";
+    let gone = "it was stored on node w2, which is gone]\n";
     // The reader has seen all output of the finished attempts. For the other one nobody knows.
     assert_eq!(rest(&mut logs).await, format!("[windlass: output may be missing here: {gone}"));
     let tail = std::str::from_utf8(&words[words.len() - (64 << 10)..]).unwrap();
@@ -270,7 +270,7 @@ async fn a_node_that_does_not_return_in_time_is_named_in_marks() {
     let all = rest(&mut world.read("1[1-2]", false)).await;
     let reason = "on node w2, which cannot be reached: it has no session]\n";
     let running = "[windlass: what one attempt has written so far cannot be shown: it lies ";
-    let missing = "[windlass: 6 B of output missing here: it lay ";
+    let missing = "[windlass: 6 B of output missing here: it was stored ";
     let mut lines: Vec<&str> = all.split_inclusive('\n').collect();
     lines.sort();
     assert_eq!(lines, [format!("{missing}{reason}"), format!("{running}{reason}")]);
@@ -296,7 +296,7 @@ async fn output_lost_to_a_full_disk_is_marked_once() {
     world.end(2, 1, &some);
     world.end(2, 2, &none);
     let mark = |size: &str| {
-        format!("[windlass: {size} of output missing here: the disk did not take it]\n")
+        format!("[windlass: {size} of output missing here: writing to the disk failed]\n")
     };
     let expected = format!("some\n{}{}", mark("2 KiB"), mark("3 KiB"));
     assert_eq!(rest(&mut world.read("1[1-2]", false)).await, expected);

@@ -56,7 +56,7 @@ pub(crate) async fn fetch(
     let _ = tokio::time::timeout(FETCH_TIMEOUT, all).await;
     let stored = blocking(tails, move |tails| tails.keep(node, &found)).await;
     if let Some(Err(error)) = stored {
-        tracing::warn!(target: crate::LOG_TARGET, %node, %error, "what others have of the node's output cannot be kept here");
+        tracing::warn!(target: crate::LOG_TARGET, %node, %error, "cannot store the copies of this node's output that other nodes have");
     }
 }
 

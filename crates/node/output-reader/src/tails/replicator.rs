@@ -50,7 +50,7 @@ impl TailReplicator {
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };
-        tracing::warn!(target: crate::LOG_TARGET, %node, error, "the last of some output of the node cannot be kept here");
+        tracing::warn!(target: crate::LOG_TARGET, %node, error, "cannot store the end of some output of the node here");
     }
 
     async fn replicate(&self, node: NodeId, message: Arc<Message>) {

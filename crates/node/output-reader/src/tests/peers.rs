@@ -132,7 +132,7 @@ async fn output_is_read_through_the_leader() {
     assert_eq!(text(&some(&mut reader).await.unwrap().unwrap()), "live\n");
     session.disconnect().await;
     let error = some(&mut reader).await.unwrap().unwrap_err();
-    assert!(error.retry && error.why.contains("cut off"), "{error:?}");
+    assert!(error.retry && error.why.contains("was interrupted"), "{error:?}");
     let mut again = pair.follower.sources.read(node(2), &request).unwrap();
     let none = some(&mut again).await.unwrap().unwrap_err();
     assert!(none.retry && none.why.contains("no session"), "{none:?}");
@@ -191,7 +191,7 @@ async fn missing_tails_are_fetched_from_other_control_nodes() {
         all += &text(&piece.unwrap());
     }
     assert!(all.contains("its last words\n"), "{all}");
-    assert!(all.contains("17 B of output missing here: it lay on node two"), "{all}");
+    assert!(all.contains("17 B of output missing here: it was stored on node two"), "{all}");
     let kept = pair.follower.sources.tails.find(node(2), RUN, &[attempt(1)].into());
     assert_eq!(kept.len(), 1, "it is kept here from now on");
 }

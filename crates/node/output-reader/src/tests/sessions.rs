@@ -182,7 +182,7 @@ async fn unrecoverable_output_is_marked() {
     };
     let mut reader = control.sources.read(node(2), &request).unwrap();
     let piece = some(&mut reader).await.unwrap().unwrap();
-    assert!(text(&piece).contains("its node was given up while it ran"), "{}", text(&piece));
+    assert!(text(&piece).contains("its node was marked as lost while it ran"), "{}", text(&piece));
     assert_eq!(piece.chunks[0].chunk.attempt, attempt(1));
     assert!(some(&mut reader).await.is_none());
 }

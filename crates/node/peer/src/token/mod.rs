@@ -98,11 +98,11 @@ pub enum Fault {
     )]
     NotAToken,
     /// The text is truncated or mistyped.
-    #[error("the join token was cut off or mistyped\nhint: copy it again, all of it")]
+    #[error("the join token is incomplete or mistyped\nhint: copy the whole token again")]
     Mistyped,
     /// It has a newer format.
     #[error(
-        "the join token is of form {version}, which this program does not know\nhint: install the cluster's version of windlass on this machine"
+        "the join token has format {version}, which this version does not support\nhint: install the cluster's version of windlass on this machine"
     )]
     Version {
         /// The version of its format.
@@ -110,7 +110,7 @@ pub enum Fault {
     },
     /// It is for another cluster than the node is in.
     #[error(
-        "the join token is of cluster {found}, and this node is in {expected}\nhint: another data directory makes another node"
+        "the join token is for cluster {found}, but this node is in {expected}\nhint: use another data directory to join as a new node"
     )]
     Cluster {
         /// The cluster of this node.
@@ -128,7 +128,7 @@ pub enum Fault {
     },
     /// It does not allow the requested roles.
     #[error(
-        "the join token is for nodes with {allowed}, and this one is to have {requested}\nhint: ask for `--roles {allowed}`, or for another token"
+        "the join token is for nodes with {allowed}, but this node requests {requested}\nhint: ask for `--roles {allowed}`, or for another token"
     )]
     Roles {
         /// The allowed roles.

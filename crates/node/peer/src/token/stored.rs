@@ -91,7 +91,7 @@ pub enum Refused {
     },
     /// There is a node with this id already, and nothing shows that it is the same one.
     #[error(
-        "node {node} is a member already\nhint: a copied data directory is no node of its own: join with an empty one"
+        "node {node} is a member already\nhint: a copied data directory cannot be used for a new node: join with an empty one"
     )]
     Member {
         /// The id of the node.
@@ -111,7 +111,9 @@ impl StoredToken {
         now_s: u64,
     ) -> Result<(JoinToken, StoredToken), Error> {
         if life > LIFE_MAX || life.as_secs() == 0 {
-            return Err(Error::Unfit { why: "a join token lives between a second and 7 days" });
+            return Err(Error::Unfit {
+                why: "the lifetime of a join token must be between a second and 7 days",
+            });
         }
         if !(1..=USES_MAX).contains(&uses_max) || !(roles.control || roles.worker) {
             return Err(Error::Unfit { why: "a join token is for 1 to 1,000 nodes with a role" });

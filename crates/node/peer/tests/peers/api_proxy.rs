@@ -87,7 +87,7 @@ async fn requests_per_node_are_limited() {
         held.push(dialer.forward_http(server.id(), request("/lasts", "")).await.unwrap());
     }
     let one_more = dialer.forward_http(server.id(), request("/v1/x", "")).await.unwrap_err();
-    assert!(one_more.to_string().contains("too many requests"), "{one_more}");
+    assert!(one_more.to_string().contains("too many forwarded requests"), "{one_more}");
     held.truncate(255);
     until("a free permit", async || {
         let again = dialer.forward_http(server.id(), request("/v1/x", "")).await;

@@ -93,7 +93,7 @@ async fn joining_node_sends_nothing_to_another_cluster() {
     let key = NodeKey::generate().unwrap();
     let error = join(&worker.address, &token, &joining, key, &clock).await;
     let error = error.unwrap_err().to_string();
-    assert!(error.contains("only control nodes let nodes in"), "{error}");
+    assert!(error.contains("only control nodes accept new nodes"), "{error}");
 }
 
 #[tokio::test]

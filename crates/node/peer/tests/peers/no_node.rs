@@ -67,7 +67,7 @@ async fn cannot_impersonate_a_node() {
     let caller = Dialer::new(world.credentials(2, Roles::BOTH));
     caller.set_address(node(1), &address);
     let error = call(&caller, node(1)).await.unwrap_err().to_string();
-    assert!(error.contains("not one of a node of a Windlass cluster"), "{error}");
+    assert!(error.contains("does not belong to a node of a Windlass cluster"), "{error}");
 
     let (cluster, authority) = (world.authority.cluster(), world.authority.certificate());
     let hour = std::time::Duration::from_secs(3600);
@@ -83,7 +83,10 @@ async fn cannot_impersonate_a_node() {
     };
     let key = NodeKey::generate().unwrap();
     let error = join(&address, &token, &joining, key, &world.clock()).await.unwrap_err();
-    assert!(error.to_string().contains("not one of a node of a Windlass cluster"), "{error}");
+    assert!(
+        error.to_string().contains("does not belong to a node of a Windlass cluster"),
+        "{error}"
+    );
 }
 
 #[test]

@@ -32,14 +32,14 @@ async fn node_of_another_authority_is_refused_by_both_sides() {
     let stranger = Dialer::new(other.credentials(2, Roles::BOTH));
     let (caller, called) = refused(&stranger, &server).await;
     check_contains(&caller, "not issued by this cluster's authority");
-    check_contains(&called, "not of the other side's cluster");
+    check_contains(&called, "does not belong to the other side's cluster");
     // A caller that trusts the server gets as far as presenting its own certificate.
     other.incarnation = world.incarnation;
     let own = other.own(&other.identity(2, Roles::BOTH), peer::ca::LIFE);
     let credentials = Credentials::new(world.trust(), &own, world.clock()).unwrap();
     let server = world.node(3, Roles::BOTH);
     let (caller, called) = refused(&Dialer::new(credentials), &server).await;
-    check_contains(&caller, "not of the other side's cluster");
+    check_contains(&caller, "does not belong to the other side's cluster");
     check_contains(&called, "not issued by this cluster's authority");
 }
 
@@ -70,7 +70,7 @@ async fn other_cluster_with_the_same_authority_is_refused() {
     let (caller, called) = refused(&Dialer::new(credentials), &server).await;
     assert!(caller.contains("refuses this node's certificate"), "{caller}");
     // Depending on the check that fails first, as the name of the issuer differs too.
-    assert!(called.contains("authority") || called.contains("is of cluster"), "{called}");
+    assert!(called.contains("authority") || called.contains("belongs to cluster"), "{called}");
 }
 
 #[tokio::test]
@@ -136,9 +136,9 @@ async fn false_node_id_is_refused() {
     let error = call(&caller, node(3)).await.unwrap_err().to_string();
     check_contains(
         &error,
-        &format!("the certificate is of node {}, and node {} was called", node(2), node(3)),
+        &format!("the certificate belongs to node {}, but node {} was called", node(2), node(3)),
     );
-    check_contains(&impostor.refusal().await, "not of the node that was called");
+    check_contains(&impostor.refusal().await, "not to the node that was called");
     assert_eq!(impostor.service.calls.load(Ordering::SeqCst), 0);
 }
 
@@ -161,7 +161,7 @@ async fn plain_text_is_refused() {
         let answer = answering.await.unwrap();
         assert!(answer.len() < 20, "{answer:?}");
         assert!(start.elapsed() < Duration::from_secs(4), "refused before the handshake times out");
-        check_contains(&server.refusal().await, "does not speak TLS");
+        check_contains(&server.refusal().await, "does not use TLS");
     }
 }
 

@@ -145,7 +145,7 @@ async fn hello_for_another_node_is_refused() {
     messages.send(hello(3)).await.unwrap();
     let status = answers.message().await.unwrap_err();
     assert_eq!(status.code(), tonic::Code::PermissionDenied);
-    assert!(status.message().contains("of another node"), "{status}");
+    assert!(status.message().contains("name different nodes"), "{status}");
 }
 
 /// Every control node stores a worker's name and labels, so their size is limited.

@@ -112,7 +112,7 @@ impl Describer<'_> {
                 self.add_node_event(EventKind::NodeRegistered, *node, format!("in epoch {epoch}"));
             }
             state_machine::Event::NodeLost { node, epoch } => {
-                let summary = format!("not heard of for longer than its lease; epoch {epoch}");
+                let summary = format!("unreachable for longer than its lease; epoch {epoch}");
                 self.add_node_event(EventKind::NodeLost, *node, summary);
             }
             state_machine::Event::NodeDraining { node } => {

@@ -87,7 +87,7 @@ impl Facts {
             tracing::warn!(target: "node::query",
                 run = run.0,
                 unknown,
-                "the snapshot does not tell which elements of a run did not succeed"
+                "the snapshot does not record which elements of a run did not succeed"
             );
             return;
         }

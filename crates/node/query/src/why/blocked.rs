@@ -55,7 +55,7 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
         );
         let name = &spec.name;
         let mut change = format!(
-            "`windlass approve {id}/{name}` lets it start; `windlass cancel {id}/{name}` turns it down"
+            "`windlass approve {id}/{name}` lets it start; `windlass cancel {id}/{name}` rejects it"
         );
         let mut until_ms = 0;
         if let Some(((limit_ms, end), since_ms)) = spec.approval_limit().zip(run.ready_ms(task)) {
@@ -66,7 +66,7 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
         return Reason { until_ms, ..Reason::new(ReasonCode::Approval, text, change) };
     }
     if spec.graph.is_finally && graph.finally_ms.is_none() {
-        let text = "it runs when all other tasks and their children have ended, however they did";
+        let text = "it runs when all other tasks and their children have ended, in any state";
         return Reason::new(
             ReasonCode::Finally,
             text,

@@ -162,8 +162,8 @@ fn reason(
     }
     let change = match succeeded {
         false if may_miss_its_files(spec, status) => {
-            text.push_str("; it started in a new directory, as each task of a job with `artifacts` or `files` does, and no file was sent along");
-            "if it misses its script or its input, name them in `files:`, or with `--upload`, and run the job again".to_owned()
+            text.push_str("; it started in a new directory, as each task of a job with `artifacts` or `files` does, and no file was uploaded");
+            "if its script or its input is missing, name them in `files:`, or with `--upload`, and run the job again".to_owned()
         }
         _ if spec.process.terminal => {
             "nothing, it is final; `windlass run -it` opens another terminal".to_owned()

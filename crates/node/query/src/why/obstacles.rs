@@ -120,8 +120,8 @@ impl Context<'_> {
                     .flat_map(|pool| pool.machines.values())
                     .any(|one| one.node == Some(id) && one.ending.is_some())
                 {
-                    true => "nothing: its pool is ending it".to_owned(),
-                    false => format!("`windlass node resume {name}` takes it back"),
+                    true => "nothing: its pool is shutting it down".to_owned(),
+                    false => format!("`windlass node resume {name}` returns it to service"),
                 },
             )
         } else if let Some(cloud) = node.cloud().filter(|_| node.is_lost) {
@@ -129,7 +129,7 @@ impl Context<'_> {
                 ReasonCode::NodeNotReady,
                 format!("node {name} has not stopped its tasks from before the recovery yet"),
                 format!(
-                    "{} says that they have stopped; if they surely have, `windlass node rm --force {name}`",
+                    "{} reports that they have stopped; if you are sure that they have, `windlass node rm --force {name}`",
                     cloud.name
                 ),
             )
@@ -176,13 +176,13 @@ impl Context<'_> {
             Misfit::Disk => disk(name, self.view.limits(node.id).free_disk_percent, headroom),
             Misfit::TooSmall => Reason::new(
                 ReasonCode::NodeTooSmall,
-                format!("node {name} can never hold it: it wants {wants}, the node has {has}"),
-                "submit it again with less, or give the node more",
+                format!("node {name} is too small for it: it requests {wants}, the node has {has}"),
+                "submit it again with fewer resources, or give the node more",
             ),
             Misfit::TooSmallForHeadroom => Reason::new(
                 ReasonCode::NodeTooSmall,
                 format!(
-                    "node {name} can never hold it and keep {headroom}% free: it wants {wants}, the node has {has}"
+                    "node {name} is too small to run it and keep {headroom}% free: it requests {wants}, the node has {has}"
                 ),
                 "submit it again with less or with a smaller headroom, or give the node more",
             ),
@@ -254,12 +254,12 @@ fn tasks_max(name: &str, node: &Node, crowding: &str) -> Reason {
         "" => Reason::new(
             ReasonCode::NoRoom,
             format!("{runs}, and its limits of open files and processes allow no more"),
-            "one of those that run there ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
+            "a task on that node ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
         ),
         why if !node.has_driver() => Reason::new(
             ReasonCode::NodeNotReady,
             format!("node {name} takes no work: {why}"),
-            "that command succeeds; it is run again and again",
+            "that command succeeds; it is retried continuously",
         ),
         why => Reason::new(
             ReasonCode::NoRoom,
@@ -329,7 +329,7 @@ fn busy(name: &str, foreign: Resources) -> Reason {
     Reason::new(
         ReasonCode::NodeBusy,
         format!(
-            "node {name} has room, but other things on its machine were measured to use {foreign}"
+            "node {name} has room, but other processes on its machine were measured to use {foreign}"
         ),
         "they end, or it is submitted again without `by=measured`",
     )
@@ -360,7 +360,7 @@ fn too_few(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
     Reason::new(
         ReasonCode::NodeTooSmall,
         format!(
-            "node {name} can never hold it: it wants {wants} of `{resource}`, the node has {has}"
+            "node {name} is too small for it: it requests {wants} of `{resource}`, the node has {has}"
         ),
         "submit it again with less, or start the node with more (`--resource`)",
     )
@@ -378,6 +378,6 @@ fn in_use(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
         format!(
             "node {name} has too little of `{resource}` free: it wants {wants}, {free} of {all} are free{split}"
         ),
-        "one of those that reserve it ends or is canceled",
+        "a task that reserves it ends or is canceled",
     )
 }

@@ -48,13 +48,13 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
     let (text, change) = match run {
         0 => (
             format!("it is placed on node {name}, where its program has not started for {waited}"),
-            "the program can be read: it may lie on a file server that does not answer",
+            "the program can be read: it may be on a file server that does not answer",
         ),
         run => (
             format!(
                 "it is placed on node {name}, which has not started it for {waited}: it runs {run} and may have no open files or processes for more"
             ),
-            "one of those that run there ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
+            "a task on that node ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
         ),
     };
     Reason::new(ReasonCode::Starting, text, change)

@@ -134,7 +134,7 @@ impl Context<'_> {
         let wants = self.spec(task).resources;
         let mut reason = Reason::new(
             ReasonCode::WaitsForSeat,
-            format!("it is placed on node {name} ahead of room and waits there for {wants}"),
+            format!("it is placed on node {name} in advance and waits there for {wants}"),
             "one of those that hold the room ends or is canceled",
         );
         if let Some(node) = self.view.state.node(node) {
@@ -151,26 +151,26 @@ fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
     match (cloud, trouble.filter(|why| !why.is_empty())) {
         (Some(cloud), None) => Reason::new(
             ReasonCode::Starting,
-            format!("{cloud} has not said that it runs on node {name}"),
+            format!("{cloud} has not reported that it runs on node {name}"),
             format!("{cloud} finds a machine and pulls its image, or says why not"),
         ),
         (Some(cloud), Some(why)) => Reason::new(
             ReasonCode::NodeSilent,
             format!("it may be running on node {name}, but {why}"),
             format!(
-                "{cloud} answers; if nothing runs there, `windlass node rm --force {name}` vouches for that"
+                "{cloud} answers; if nothing runs there, `windlass node rm --force {name}` confirms that"
             ),
         ),
         (None, None) => Reason::new(
             ReasonCode::Starting,
-            format!("the processor {name} has not said that it runs"),
+            format!("the processor {name} has not reported that it runs"),
             "the processor starts it, or says why not",
         ),
         (None, Some(why)) => Reason::new(
             ReasonCode::NodeSilent,
             format!("it may be running on the processor {name}, but {why}"),
             format!(
-                "the processor answers; if it is surely off, `windlass node rm --force {name}`"
+                "the processor answers; if you are sure that it is off, `windlass node rm --force {name}`"
             ),
         ),
     }
@@ -270,10 +270,10 @@ fn moving(
         to.unwrap_or_default()
     );
     let change = match checkpoint.criu {
-        true => "its dump is stored; if that fails it goes on, and `windlass logs` has the reason"
+        true => "its dump is stored; if that fails the task continues, and `windlass logs` has the reason"
             .to_owned(),
         false => format!(
-            "it handles {signal} and exits with 85, and the checkpoint is stored; without a handler it goes on"
+            "it handles {signal} and exits with 85, and the checkpoint is stored; without a handler the task continues"
         ),
     };
     let drain = context.view.state.node(live.node).and_then(|node| node.drain.as_ref());
@@ -284,7 +284,7 @@ fn moving(
 fn stopping(live: &ActiveAttempt, name: &str, grace_ms: u64) -> Reason {
     let who = match &live.stop {
         Some((cause, because)) => format!("{}{}", describe_stop(*cause), cause_suffix(because)),
-        None => "a stop is under way".to_owned(),
+        None => "it is being stopped".to_owned(),
     };
     Reason::new(
         ReasonCode::Stopping,

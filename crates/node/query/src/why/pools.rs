@@ -22,7 +22,7 @@ impl Context<'_> {
         let retry_ms = reactor::pools::retry_ms(pool);
         let cannot = |text, change| Reason::new(ReasonCode::PoolCannotGrow, text, change);
         Some(if !pool.problem.is_empty() {
-            let text = format!("pool {name} is held up: {}", pool.problem);
+            let text = format!("pool {name} is blocked: {}", pool.problem);
             cannot(text, "the leader keeps trying; `windlass pool ls` shows the pool".to_owned())
         } else if starting > 0 && is_served {
             let text = format!("pool {name} is starting {}", count_of(starting, "machine"));

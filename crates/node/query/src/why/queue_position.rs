@@ -106,7 +106,7 @@ impl QueuePosition {
             text.push_str(&format!(", {} of higher priority", self.higher));
         }
         let cure = match self.priority_max + 1 {
-            above @ ..=100 => format!("`windlass priority {above} {run}` lets it pass them"),
+            above @ ..=100 => format!("`windlass priority {above} {run}` moves it ahead of them"),
             _ => "`windlass priority` can lower theirs".to_owned(),
         };
         let change = format!("those before it are placed or canceled; {cure}");

@@ -85,7 +85,7 @@ impl<'a> Turn<'a> {
             .map(|amount| shortage.resource.describe(amount));
         let (rest, change) = match kept_for {
             Some(run) => (
-                format!("what is free of it is kept for run {run}, which is ahead"),
+                format!("the free part is kept for run {run}, which is ahead"),
                 format!("run {run} starts or is canceled, or "),
             ),
             None => (
@@ -119,7 +119,7 @@ impl<'a> Turn<'a> {
                     ""
                 };
                 format!(
-                    "run {run} starts; a task with a `--timeout` below {}{or} may pass it",
+                    "run {run} starts; a task with a `--timeout` below {}{or} may start before it",
                     text::exact_duration_ms(ms)
                 )
             }
@@ -188,9 +188,9 @@ impl<'a> Turn<'a> {
         };
         let change = match start.is_certain {
             true => {
-                "what runs there ends, by its timeouts at the latest; only a higher priority can delay it"
+                "the tasks there end, by their timeouts at the latest; only a higher priority can delay it"
             }
-            false => "what runs there ends, which may be sooner or later than expected",
+            false => "the tasks there end, which may be sooner or later than expected",
         };
         let reason =
             Reason { until_ms: start.at_ms, ..Reason::new(ReasonCode::Next, text, change) };

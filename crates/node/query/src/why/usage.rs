@@ -35,7 +35,11 @@ pub(super) fn reasons(task: &TaskSpec, outcome: &Outcome) -> Vec<Reason> {
     let unenforced = (!unenforced.is_empty()).then(|| {
         let text =
             format!("it ran without its limits of {unenforced}, which its node cannot enforce");
-        Reason::new(ReasonCode::NotEnforced, text, "`--enforce required` keeps it from such nodes")
+        Reason::new(
+            ReasonCode::NotEnforced,
+            text,
+            "`--enforce required` prevents placement on such nodes",
+        )
     });
     [unenforced, memory(task, outcome), cpus(task, outcome)].into_iter().flatten().collect()
 }

@@ -165,13 +165,13 @@ fn beside_room(reasons: &[Reason], chosen: u64) -> Option<Reason> {
             count_of(chosen, "element"),
             if chosen == 1 { "is placed" } else { "are placed" },
         );
-        return Some(Reason::new(Behind, text, "one of those that run ends"));
+        return Some(Reason::new(Behind, text, "one of the running elements ends"));
     }
     // The codes listed before it concern a single node.
     reasons.iter().all(|reason| reason.code < KeptFree).then(|| {
         Reason::new(
             KeptFree,
-            "the room that is free is kept for tasks further ahead",
+            "the free resources are reserved for tasks further ahead",
             "those tasks start or are canceled; `windlass node ls` shows where tasks wait",
         )
     })
@@ -186,7 +186,7 @@ fn own_limits(context: &Context<'_>, whole: &Run, task: TaskPosition, chosen: u6
         reasons.push(Reason::new(
             ReasonCode::Held,
             format!("the run is held by {}{colon}{}", because.actor, because.reason),
-            format!("`windlass release {run}` lets it go on"),
+            format!("`windlass release {run}` lets it continue"),
         ));
     }
     if whole.parallel_left() <= chosen {

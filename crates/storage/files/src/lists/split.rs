@@ -179,9 +179,9 @@ impl Splitter {
             (State::Before, _) => return Err(SplitError::NotAList("`[`")),
             (State::First | State::After, b']') => State::End,
             (State::After, b',') => State::Next,
-            (State::After, _) => return Err(SplitError::NotAList("`,` or `]` behind an item")),
+            (State::After, _) => return Err(SplitError::NotAList("`,` or `]` after an item")),
             (State::Next, b',' | b']') => return Err(SplitError::NotAList("an item behind `,`")),
-            (State::First, b',') => return Err(SplitError::NotAList("an item or `]` behind `[`")),
+            (State::First, b',') => return Err(SplitError::NotAList("an item or `]` after `[`")),
             (State::First | State::Next, _) => {
                 self.start = self.at - 1;
                 self.state = ITEM;
@@ -305,9 +305,9 @@ mod tests {
         check("{}", SplitError::NotAList("`[`"));
         check("[1", SplitError::NotAList("`]` at its end"));
         check("[1,]", SplitError::NotAList("an item behind `,`"));
-        check("[,1]", SplitError::NotAList("an item or `]` behind `[`"));
+        check("[,1]", SplitError::NotAList("an item or `]` after `[`"));
         check("[1] x", SplitError::NotAList("nothing behind its `]`"));
-        check(r#"["a" 1]"#, SplitError::NotAList("`,` or `]` behind an item"));
+        check(r#"["a" 1]"#, SplitError::NotAList("`,` or `]` after an item"));
         for bad in ["[tru]", "[{1}]", "[01]", "[\"\\x\"]", "[}]"] {
             let found = items(ItemsKind::Json, bad.as_bytes(), 9);
             assert!(matches!(found, Err(SplitError::InvalidJson(_))), "{bad}: {found:?}");

@@ -76,7 +76,7 @@ impl Store {
             path: path.to_owned(),
             limits,
             when_full: format!(
-                "files that are in use take the {most} that `up --files-disk` allows"
+                "files that are in use have reached the limit of {most} set by `up --files-disk`"
             ),
             bytes: bytes.into(),
             arriving: Arc::default(),

@@ -123,7 +123,7 @@ impl<T: Record> Log<T> {
                 if inner.length < bytes.len() as u64 {
                     tracing::warn!(
                         dir = %dir.display(),
-                        "the end of the {} is not whole; what the journal still has of it is written again", T::NAME
+                        "the end of the {} is incomplete; it is rewritten from the entries that the journal still has", T::NAME
                     );
                 }
             }

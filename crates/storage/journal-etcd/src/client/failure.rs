@@ -58,7 +58,7 @@ impl Failure {
                 "check its members, their disks and the network with `etcdctl endpoint status`",
             ),
             Self::NoMajority => (
-                "etcd has no leader, which takes a majority of its members".to_owned(),
+                "etcd has no leader, which requires a majority of its members".to_owned(),
                 "start or reconnect the members that are missing",
             ),
             Self::Certificate(detail) => (

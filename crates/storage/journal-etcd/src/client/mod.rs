@@ -342,7 +342,9 @@ impl Client {
                 Ok(answer) => link.token = answer.into_inner().token.parse().ok(),
                 // So the nodes can get their password before etcd asks for it.
                 Err(status) if status.message().ends_with("authentication is not enabled") => {
-                    tracing::warn!("a user is given for etcd, but etcd lets everybody in");
+                    tracing::warn!(
+                        "a user is given for etcd, but authentication is disabled in etcd"
+                    );
                 }
                 Err(status) => return Err(status.into()),
             }

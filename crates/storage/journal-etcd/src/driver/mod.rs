@@ -68,7 +68,7 @@ impl Driver {
         shared.set_leadership(Leadership::Follower { leader: None });
         let head = shared.known().head;
         if let Err(error) = file.write(head).await {
-            tracing::warn!(%error, "the last entry that this node has seen was not noted");
+            tracing::warn!(%error, "the last entry that this node has seen could not be recorded");
         }
     }
 

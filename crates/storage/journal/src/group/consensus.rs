@@ -36,13 +36,13 @@ pub trait Consensus: Group {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// Ask the leader instead.
-    #[error("this node does not lead the journal's group, so it cannot change who takes part")]
+    #[error("this node does not lead the journal's group, so it cannot change the membership")]
     NotLeader,
     /// Only one change can run at a time.
-    #[error("another change of who takes part is under way; ask again when it has ended")]
+    #[error("another membership change is in progress; try again when it has ended")]
     UnderWay,
     /// There is no such member.
-    #[error("member {number:x} takes no part in the journal's group; add it first")]
+    #[error("member {number:x} is not in the journal's group; add it first")]
     Unknown {
         /// The number that was given.
         number: u64,
@@ -68,10 +68,10 @@ pub enum ChangeError {
         behind: u64,
     },
     /// The change may or may not take effect; the membership will show it.
-    #[error("the change is not confirmed by a majority yet: it may still come about")]
+    #[error("the change is not confirmed by a majority yet: it may still take effect")]
     Unconfirmed,
     /// The journal has stopped.
-    #[error("the journal is dead: {reason}")]
+    #[error("the journal has stopped working: {reason}")]
     Dead {
         /// Why, for the operator.
         reason: Arc<str>,

@@ -45,7 +45,7 @@ impl DiskFullRetry {
                 Err(error) if error.is_full() => {
                     if !std::mem::replace(&mut warned, true) {
                         let reason = error.reason();
-                        tracing::warn!(%reason, "the journal waits for room on the disk; it goes on by itself");
+                        tracing::warn!(%reason, "the journal waits for free disk space; it resumes automatically");
                     }
                     if !self.wait() {
                         return Err(error);

@@ -81,10 +81,10 @@ pub enum OpenError {
     },
     /// The log was trimmed, and no intact snapshot covers its beginning. No acknowledged data was changed.
     #[error(
-        "the journal in `{}` cannot be opened: its log begins behind entry {purged}, and there is no sound snapshot \
-         of what came before ({}); nothing that was acknowledged was cut or changed. \
-         Put one of these files, or the whole directory, back from a backup and start again, \
-         or move the directory away to start with an empty journal; and check the disk",
+        "the journal in `{}` cannot be opened: its log begins after entry {purged}, and there is \
+         no valid snapshot of what came before ({}); nothing that was acknowledged was cut or \
+         changed. Put one of these files, or the whole directory, back from a backup and start \
+         again, or move the directory away to start with an empty journal; and check the disk",
         dir.display(), list(.unusable)
     )]
     NoSnapshot {

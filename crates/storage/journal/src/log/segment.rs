@@ -338,7 +338,7 @@ impl<'a> Reader<'a> {
         self.body.resize(decoded.len, 0);
         self.file.read_exact(&mut self.body).map_err(DiskError::on("read", self.path))?;
         if !decoded.checksum_matches(&head, &self.body) {
-            return Ok(Err("a record whose checksum does not fit"));
+            return Ok(Err("a record whose checksum does not match"));
         }
         if decoded.id.index != expected {
             return Ok(Err("a record of another index"));
@@ -365,7 +365,7 @@ pub(crate) fn read_entry(
     file.read_exact_at(&mut body, offset + HEADER_BYTES as u64)
         .map_err(|error| wrong(error.to_string()))?;
     if !decoded.checksum_matches(&head, &body) {
-        return Err(wrong("a record whose checksum does not fit".to_owned()));
+        return Err(wrong("a record whose checksum does not match".to_owned()));
     }
     if decoded.id.index != index {
         return Err(wrong(format!("entry {}", decoded.id.index)));

@@ -53,7 +53,7 @@ impl State {
             && bytes.starts_with(MAGIC)
             && read_u32(&bytes, LEN - 4) == crc32c::crc32c(&bytes[..LEN - 4]);
         if !sound {
-            return Err(OpenError::damaged(&path, 0, "the checksum of the vote does not fit"));
+            return Err(OpenError::damaged(&path, 0, "the checksum of the vote does not match"));
         }
         Ok(Some(Self::decode(&bytes)))
     }

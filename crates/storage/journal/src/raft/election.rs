@@ -149,7 +149,7 @@ impl Elections {
             tracing::info!("this leader does not vote any more: it lets another one lead");
             self.resign().await;
         } else if voters.len() > 1 && self.has_lost_majority(metrics, since) {
-            tracing::warn!("no majority answers this leader any more: it gives up");
+            tracing::warn!("a majority no longer responds to this leader, so it steps down");
             self.resign().await;
         }
     }

@@ -333,12 +333,12 @@ async fn end(Compactions { core, in_progress }: Compactions) {
     let Core { raft, log, snapshots, .. } = core;
     snapshots.cancel();
     if tokio::time::timeout(BREAKS_OFF_WITHIN, in_progress.lock()).await.is_err() {
-        tracing::warn!("what makes a snapshot does not end; the snapshot will not be kept");
+        tracing::warn!("the snapshot writer does not stop; the snapshot is discarded");
     }
     if let Err(error) = raft.shutdown().await {
-        tracing::error!(%error, "the raft core did not end in order");
+        tracing::error!(%error, "the raft core did not stop cleanly");
     }
     if let Err(error) = log.blocking().run(move || log.close()).await {
-        tracing::error!(%error, "the journal's files were not closed in order");
+        tracing::error!(%error, "the journal's files were not closed cleanly");
     }
 }

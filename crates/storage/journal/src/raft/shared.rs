@@ -129,7 +129,7 @@ impl Shared {
             let is_new = !now.removed;
             if is_new {
                 tracing::warn!(
-                    "the others say that this node takes no part in the journal's group any more"
+                    "other members report that this node is no longer in the journal's group"
                 );
             }
             now.removed = true;

@@ -152,14 +152,14 @@ fn report(unusable: &[UnusableSnapshot], chosen: Option<&Path>) {
         match chosen {
             Some(chosen) => tracing::warn!(
                 %snapshot, %found, instead = %chosen.display(),
-                "a snapshot of the journal is damaged; the one before it and the log behind that hold \
-                 everything, so nothing is lost; check the disk: there is no third one. \
-                 The damaged file goes with the next checkpoint"
+                "a snapshot of the journal is damaged; the previous snapshot and the log after \
+                 it hold everything, so nothing is lost; check the disk: there is no third \
+                 snapshot. The damaged file is deleted at the next checkpoint"
             ),
             None => tracing::warn!(
                 %snapshot, %found,
-                "a snapshot of the journal is damaged; the log is whole, so nothing is lost; check the disk. \
-                 The damaged file goes with the next checkpoint"
+                "a snapshot of the journal is damaged; the log is complete, so nothing is lost; \
+                 check the disk. The damaged file is deleted at the next checkpoint"
             ),
         }
     }

@@ -87,7 +87,7 @@ impl SnapshotHeader {
     ) -> Result<(Self, u32), &'static str> {
         let crc = crc32c::crc32c_append(crc32c::crc32c(&fixed[12..]), &membership);
         if crc != read_u32(fixed, 8) {
-            return Err("a header whose checksum does not fit");
+            return Err("a header whose checksum does not match");
         }
         let flags = read_u64(fixed, 40);
         if flags & !INSTALLED != 0 {

@@ -108,14 +108,14 @@ impl<R: Read> ChunkReader<R> {
         self.chunk.resize(len, 0);
         fill(&mut self.source, &mut self.chunk, at)?;
         if !format::checksum_matches(&head, &self.chunk, self.seed) {
-            return Err(damaged("a chunk whose checksum does not fit"));
+            return Err(damaged("a chunk whose checksum does not match"));
         }
         if next == Part::Footer {
             if read_u64(&self.chunk, 0) != self.bytes {
                 return Err(damaged("a footer that counts other bytes"));
             }
             if self.source.read(&mut [0]).map_err(ReadFault::Io)? != 0 {
-                return Err(damaged("more bytes behind the footer"));
+                return Err(damaged("extra bytes after the footer"));
             }
             return Ok(None);
         }

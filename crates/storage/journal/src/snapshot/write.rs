@@ -47,7 +47,7 @@ impl Default for Pace {
 pub(crate) enum WriteError {
     #[error("{_0}: {}", source_of(_0))]
     Disk(DiskError),
-    #[error("what was to be written could not be made: {0}")]
+    #[error("cannot produce the data to write: {0}")]
     Content(io::Error),
     #[error("the journal ends")]
     Cancelled,

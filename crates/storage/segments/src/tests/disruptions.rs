@@ -215,7 +215,7 @@ fn a_loss_after_rotated_output_has_its_own_mark() {
     let chunks = read(&Store::open(dir.path()), attempt(0), &outcome);
     check_account(&chunks, &outcome);
     let rotated = "[windlass: 8 bytes of output dropped here: \
-                   the oldest goes beyond the limit of one attempt]";
+                   the oldest output exceeds the limit of one attempt]";
     let refused = "[windlass: 24 bytes of output dropped here: the disk failed: \
                    Input/output error (os error 5)]";
     assert_eq!(marks(&chunks), [rotated, refused]);

@@ -135,7 +135,7 @@ fn truncation_and_trailing_bytes_are_detected() {
     }
     for behind in [&b"x"[..], &bytes] {
         let error = check(&[&bytes, behind].concat()[..]).unwrap_err().to_string();
-        assert!(error.contains("behind its end") && error.contains("hint: "), "{error}");
+        assert!(error.contains("after its end") && error.contains("hint: "), "{error}");
     }
 }
 
@@ -179,7 +179,7 @@ fn a_head_that_does_not_match_the_state_is_detected() {
         Head { cluster_id: uuid::Uuid::new_v4(), ..sound.clone() },
     ] {
         let error = check(&bytes(&head, &state, &stored_lists)[..]).unwrap_err().to_string();
-        assert!(error.contains("another state"), "{error}");
+        assert!(error.contains("does not match its state"), "{error}");
     }
 }
 

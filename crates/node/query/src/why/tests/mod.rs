@@ -194,7 +194,7 @@ fn a_drained_node_is_reported_with_the_actor() {
     let reason = &why[0].reasons[0];
     assert_eq!(reason.code, ReasonCode::NodeDrained, "{why:?}");
     assert_eq!(reason.text, "node n0 takes no work: it is drained by user:ann: disk");
-    assert_eq!(reason.change, "`windlass node resume n0` takes it back");
+    assert_eq!(reason.change, "`windlass node resume n0` returns it to service");
     assert!(world.plan(0).is_empty());
     world.report(1, None);
     let why = world.why("1");
@@ -303,7 +303,7 @@ fn an_overdue_start_does_not_count_as_running() {
     assert_eq!(world.view.overdue(node, 13_000), 2);
     let waits = &world.why("1/main[2]")[0].reasons[0];
     assert!(waits.text.contains("not started it for 12.0s: it runs 1 and"), "{waits:?}");
-    assert!(waits.change.starts_with("one of those that run there ends"), "{waits:?}");
+    assert!(waits.change.starts_with("a task on that node ends"), "{waits:?}");
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn the_priority_that_passes_the_others_is_named() {
     world.submit(TaskSpec { priority: 70, ..task(1_000) });
     world.submit(task(1_000));
     let change = |world: &World| world.why("3")[0].reasons[1].change.clone();
-    assert!(change(&world).ends_with("`windlass priority 71 3` lets it pass them"));
+    assert!(change(&world).ends_with("`windlass priority 71 3` moves it ahead of them"));
     world.submit(TaskSpec { priority: 100, ..task(1_000) });
     assert!(change(&world).ends_with("can lower theirs"));
 }

@@ -213,9 +213,10 @@ impl Connection {
                 if self.link.note_lost(self.target.number()) {
                     tracing::error!(
                         member = %self.target,
-                        "a member of the group has lost entries that it had acknowledged: its directory was put back \
-                         from a copy, or its disk lies; it is not counted any more. Stop it, set its journal aside, \
-                         and let it join again"
+                        "a member of the group has lost entries that it had acknowledged: its \
+                         directory was restored from a copy, or its disk lost synced writes; it \
+                         is not counted any more. Stop it, set its journal aside, and let it \
+                         join again"
                     );
                 }
                 unreachable_for(RaftUnreachable::new(&self.lost()))

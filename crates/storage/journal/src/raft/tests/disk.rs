@@ -110,7 +110,7 @@ async fn compaction_on_a_full_disk_fails_with_a_remedy() {
     let upto = journal.propose(leader, record(1)).await.unwrap();
     disk.disruptions.full.store(true, SeqCst);
     let refused = with_timeout(journal.compact(upto, content(upto))).await.unwrap_err().to_string();
-    for part in ["the disk is full", "free space on", "goes on with its log"] {
+    for part in ["the disk is full", "free space on", "continues with its log"] {
         assert!(refused.contains(part), "`{part}` in: {refused}");
     }
     journal.propose(leader, "and on".into()).await.unwrap();

@@ -40,11 +40,11 @@ pub(crate) struct Opinion {
 pub(crate) enum Refusal {
     #[error("the message cannot be read")]
     Malformed,
-    #[error("it speaks version {known} of the journal's messages")]
+    #[error("it uses version {known} of the journal's messages")]
     Version { known: u8 },
-    #[error("it is of another cluster")]
+    #[error("it belongs to another cluster")]
     OtherCluster,
-    #[error("it is of another incarnation of the cluster ({known})")]
+    #[error("it belongs to another incarnation of the cluster ({known})")]
     Incarnation { known: u64 },
     #[error("the message names another sender than its certificate")]
     WrongSender,
@@ -54,7 +54,7 @@ pub(crate) enum Refusal {
     Dead,
     #[error("it is busy with another snapshot")]
     Busy,
-    #[error("the snapshot ended before it was whole")]
+    #[error("the snapshot ended before it was complete")]
     Incomplete,
 }
 
