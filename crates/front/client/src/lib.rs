@@ -261,7 +261,7 @@ impl Client {
         match status.code() {
             Code::Unauthenticated if self.channel.login().is_some() => {
                 Failure::new(format!("cannot {what}: your login has ended, or your rights have changed"))
-                    .hint("run `windlass login` again, or `windlass logout` to go on without a login")
+                    .hint("run `windlass login` again, or `windlass logout` to continue without a login")
             }
             Code::Unauthenticated => Failure::new(format!(
                 "cannot {what}: the node at {} does not accept the token: it is unknown there, expired or revoked",

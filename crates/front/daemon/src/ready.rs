@@ -18,7 +18,7 @@ const NAME: &str = "ready.json";
 pub fn address(data_dir: &Path) -> Result<String, Failure> {
     let path = data_dir.join(NAME);
     let none = |why: String| {
-        Failure::new(format!("no running node is known in `{}`: {why}", data_dir.display()))
+        Failure::new(format!("no running node was found in `{}`: {why}", data_dir.display()))
             .hint("`windlass up` prints the address of a node; name it with `--node ADDR`")
     };
     let text = fs::read_to_string(&path).map_err(|error| none(error.to_string()))?;
@@ -116,7 +116,7 @@ mod tests {
     fn the_address_is_found_by_the_data_directory() {
         let dir = tempfile::tempdir().unwrap();
         let refused = address(dir.path()).unwrap_err().to_string();
-        assert!(refused.contains("no running node is known in"), "{refused}");
+        assert!(refused.contains("no running node was found in"), "{refused}");
         Ready { data_dir: dir.path().to_owned(), ..ready("0.0.0.0:7400") }.write_copy();
         assert_eq!(address(dir.path()).unwrap(), "127.0.0.1:7400");
     }

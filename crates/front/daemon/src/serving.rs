@@ -194,7 +194,7 @@ async fn close(node: Node, signals: &mut Signals) {
     tokio::select! {
         () = node.close() => {}
         _ = signals.next() => tracing::warn!(target: LOG_TARGET, "ended by a second signal"),
-        () = tokio::time::sleep(CLOSE_TIMEOUT) => tracing::warn!(target: LOG_TARGET, "the node took too long to end"),
+        () = tokio::time::sleep(CLOSE_TIMEOUT) => tracing::warn!(target: LOG_TARGET, "the node took too long to shut down"),
     }
 }
 

@@ -24,7 +24,9 @@ pub(crate) fn load_or_create(dir: &Path) -> Result<String, Failure> {
     if mode & 0o077 != 0 {
         let hint = format!("chmod 600 {}", path.display());
         return Err(Failure::new(format!("others can read the token in `{}`", path.display()))
-            .hint(format!("they may know it: delete it to get a new one, or `{hint}`")));
+            .hint(format!(
+                "the token may be compromised: delete the file to get a new one, or `{hint}`"
+            )));
     }
     read(&path)
 }

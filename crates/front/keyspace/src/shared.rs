@@ -49,7 +49,9 @@ impl Shared {
         match tokio::time::timeout(FOLLOWER_TIMEOUT, reached).await {
             Ok(Ok(revisions)) => Ok(revisions.clone()),
             Ok(Err(_)) => Err(unavailable(&Refused::stopping())),
-            Err(_) => Err(Status::unavailable("the keys are far behind the journal; ask later")),
+            Err(_) => {
+                Err(Status::unavailable("the keys are far behind the journal; try again later"))
+            }
         }
     }
 

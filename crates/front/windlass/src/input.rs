@@ -58,7 +58,7 @@ mod tests {
             [(false, "\u{feff}one"), (true, "\u{feff}one"), (false, "[1]"), (true, "[1]")]
         {
             let error = read(&utf16(big, text)).unwrap_err();
-            assert!(error.starts_with("it is in UTF-16, "), "{error}");
+            assert!(error.starts_with("the file is encoded in UTF-16, "), "{error}");
         }
         assert!(read(b"\xff\xfe\0\0a\0\0\0").unwrap_err().contains("UTF-32"));
     }

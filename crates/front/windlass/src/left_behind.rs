@@ -16,7 +16,7 @@ pub(crate) fn in_file(job: &JobSpec, directory: &Path) -> Option<Fault> {
     job.tasks.iter().enumerate().take(TASKS_MAX).find_map(|(at, task)| {
         let path = first(task, directory)?;
         let problem = format!(
-            "names `{path}`, but starts in a new directory without it, as each task of a job with `artifacts` or `files` does; take it along with `files: [{path}]`"
+            "names `{path}`, but starts in a new directory without it, as each task of a job with `artifacts` or `files` does; upload it with `files: [{path}]`"
         );
         Some(Fault::new(&format!("{}.command", job.task_field(at)), &problem))
     })
@@ -27,7 +27,7 @@ pub(crate) fn in_command(task: &TaskSpec) -> Option<String> {
     let path = first(task, Path::new("."))?;
     let upload = model::words::shell_line(["--upload", &path]);
     Some(format!(
-        "with `--get` the task starts in an empty directory; `{upload}` takes that file along"
+        "with `--get` the task starts in an empty directory; `{upload}` uploads that file"
     ))
 }
 

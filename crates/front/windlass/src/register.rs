@@ -33,7 +33,7 @@ impl Source {
     pub(crate) fn check(&self, paths: &[PathBuf]) -> Result<(), Failure> {
         match paths.iter().find(|path| self.prune && !path.is_dir()) {
             Some(path) => Err(Failure::usage(format!(
-                "`--prune` takes directories, and `{}` is none",
+                "`--prune` takes directories, and `{}` is not a directory",
                 path.display()
             ))
             .hint("name the directory with all files of the source")),

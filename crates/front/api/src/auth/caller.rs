@@ -208,11 +208,11 @@ impl Caller {
                 _ => "that role, which `windlass access allow` gives",
             };
             return Err(Refused::Forbidden(format!(
-                "`{name}` has the role {has}, to {what} takes the role {role}\nhint: ask an admin for {how}"
+                "`{name}` has the role {has}, but the role {role} is required to {what}\nhint: ask an admin for {how}"
             )));
         }
         Err(Refused::Forbidden(format!(
-            "the token `{name}` is a {has}'s, to {what} takes the role {role}\nhint: ask an admin of the cluster for a token with it"
+            "the token `{name}` has the role {has}, but the role {role} is required to {what}\nhint: ask an admin of the cluster for a token with that role"
         )))
     }
 

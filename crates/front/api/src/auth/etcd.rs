@@ -52,14 +52,14 @@ pub(crate) async fn authenticate(
         return Status::unauthenticated("etcdserver: invalid auth token").into_http();
     };
     if caller.narrowing.hides_any() {
-        let why = "the keyspace has the details of all runs, and this token is narrowed; hint: ask an admin for one with `windlass token create NAME --role viewer`";
+        let why = "the keyspace has the details of all runs, and this token is restricted; hint: ask an admin for one with `windlass token create NAME --role viewer`";
         return Status::permission_denied(why).into_http();
     }
     request.extensions().get().into_iter().for_each(ConnectionInfo::set_authenticated);
     let response = while_valid(&auth, caller, request, next).await;
     match Status::from_header_map(response.headers()) {
         Some(status) if status.code() == Code::Unimplemented && status.message().is_empty() => {
-            let why = "the keyspace of Windlass is read only and lacks this call; hint: it answers `get`, `watch`, `endpoint` and `member list`";
+            let why = "the keyspace of Windlass is read only and does not support this call; hint: it supports `get`, `watch`, `endpoint` and `member list`";
             Status::unimplemented(why).into_http()
         }
         _ => response,

@@ -45,13 +45,13 @@ pub(crate) fn kind(refused: &Refused) -> Kind {
             (Code::InvalidArgument, Http::UNPROCESSABLE_ENTITY, "unfit", "the request is not valid")
         }
         Refused::Conflict(_) => {
-            (Code::FailedPrecondition, Http::CONFLICT, "in-the-way", "something is in the way")
+            (Code::FailedPrecondition, Http::CONFLICT, "in-the-way", "there is a conflict")
         }
         Refused::Forbidden(_) => {
-            (Code::PermissionDenied, Http::FORBIDDEN, "forbidden", "the token does not allow it")
+            (Code::PermissionDenied, Http::FORBIDDEN, "forbidden", "permission is denied")
         }
         Refused::NotFound(..) => {
-            (Code::NotFound, Http::NOT_FOUND, "not-found", "there is no such thing")
+            (Code::NotFound, Http::NOT_FOUND, "not-found", "the object was not found")
         }
         Refused::KeyUsed { .. } => (
             Code::AlreadyExists,
@@ -63,16 +63,16 @@ pub(crate) fn kind(refused: &Refused) -> Kind {
             Code::ResourceExhausted,
             Http::TOO_MANY_REQUESTS,
             "overloaded",
-            "too much waits already",
+            "too much work is already waiting",
         ),
         Refused::NoSpace { .. } => (
             Code::ResourceExhausted,
             Http::INSUFFICIENT_STORAGE,
             "no-space",
-            "the disk has no room for it",
+            "there is not enough disk space",
         ),
         Refused::TooOld { .. } => {
-            (Code::OutOfRange, Http::GONE, "too-old", "what happened then can no longer be told")
+            (Code::OutOfRange, Http::GONE, "too-old", "that history is no longer stored")
         }
         Refused::Unavailable(_) => (
             Code::Unavailable,
@@ -84,7 +84,7 @@ pub(crate) fn kind(refused: &Refused) -> Kind {
             Code::Unavailable,
             Http::SERVICE_UNAVAILABLE,
             "outcome-unknown",
-            "it may or may not have been done",
+            "the outcome of the request is unknown",
         ),
         Refused::Failed(_) => (
             Code::Internal,
@@ -103,10 +103,8 @@ fn hint(refused: &Refused) -> Option<&'static str> {
             split_hint(what).1.is_none().then(|| list_hint(*missing))
         }
         Refused::KeyUsed { .. } => Some("give this job a key of its own, or leave the key out"),
-        Refused::TooOld { .. } => {
-            Some("look at the state as it is now, then go on after the index it has")
-        }
-        Refused::Failed(_) => Some("the node's log may tell more"),
+        Refused::TooOld { .. } => Some("read the current state, then continue after its index"),
+        Refused::Failed(_) => Some("see the node's log for details"),
         _ => None,
     }
 }

@@ -47,7 +47,7 @@ impl<T> ResponseSender<T> {
 
     async fn put(&self, message: T, guard: Option<Box<dyn Any + Send>>) -> Result<(), Status> {
         let queued = QueuedMessage { message: Ok(message), _guard: guard };
-        self.0.send(queued).await.map_err(|_| Status::cancelled("the caller has left"))
+        self.0.send(queued).await.map_err(|_| Status::cancelled("the client has disconnected"))
     }
 }
 

@@ -153,7 +153,10 @@ impl ChangeFeed {
             self.waiting.push_back(id.into_iter().fold(sent, |sent, id| sent.id(id.to_string())));
         }
         if batch.damaged > 0 {
-            let note = format!("{} stretches are damaged, changes may be missing", batch.damaged);
+            let note = format!(
+                "{} parts of the audit log are damaged, changes may be missing",
+                batch.damaged
+            );
             self.waiting.push_back(SseEvent::default().comment(note));
         }
         let nothing = || SseEvent::default().id(batch.index.to_string());

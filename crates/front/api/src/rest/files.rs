@@ -124,7 +124,7 @@ pub(super) async fn in_time<T>(
         .map_err(|_| timeout_problem("the next piece"))?;
     piece.map_err(|error| match error.status() {
         StatusCode::PAYLOAD_TOO_LARGE => Problem::bad_request(
-            "the form has more than 1 GiB; `windlass run --upload` takes more".to_owned(),
+            "the form exceeds 1 GiB; use `windlass run --upload` for larger uploads".to_owned(),
         ),
         _ => Problem::bad_request(format!("the form cannot be read: {}", error.body_text())),
     })

@@ -58,7 +58,8 @@ pub(super) async fn deliver(
 /// It does not tell which jobs there are.
 fn unsigned() -> Problem {
     let detail =
-        "no job of this name has a webhook whose secret this request is signed with".to_owned();
+        "no job of this name has a webhook whose secret matches the signature of this request"
+            .to_owned();
     Problem::new(StatusCode::UNAUTHORIZED, "unsigned", "the delivery is not signed", detail)
         .hint("send `X-Hub-Signature-256`, `X-Gitlab-Token`, or the headers of Standard Webhooks with the present time")
 }

@@ -30,7 +30,7 @@ impl Limiter {
     pub(super) fn acquire(&self) -> Result<OwnedSemaphorePermit, Problem> {
         let permit = Arc::clone(&self.permits).try_acquire_owned();
         permit.map_err(|_| {
-            let why = format!("as many {} as may be are under way", self.what);
+            let why = format!("too many {} are in progress", self.what);
             Problem::from(Refused::Overloaded { why, retry_after: RETRY_AFTER })
         })
     }

@@ -35,8 +35,9 @@ pub(crate) fn choose(
         }
     }
     best.map(|(kind, _)| kind).ok_or_else(|| {
-        let detail = format!("none of what is accepted is offered: {}", offered.join(", "));
-        let title = "the answer has no such form";
+        let detail =
+            format!("none of the accepted media types is available: {}", offered.join(", "));
+        let title = "the response is not available in the requested format";
         Problem::new(StatusCode::NOT_ACCEPTABLE, "not-acceptable", title, detail)
     })
 }

@@ -34,7 +34,7 @@ pub(super) fn states(lists: &[String]) -> Result<Vec<TaskState>, Problem> {
 pub(super) fn instant(name: &str, text: Option<&str>) -> Result<u64, Problem> {
     let Some(text) = text else { return Ok(0) };
     model::instant::parse_ms(text).ok_or_else(|| {
-        let problem = format!("`{text}` is no instant such as `2026-11-20T16:50:03Z`, in UTC");
+        let problem = format!("`{text}` is not a timestamp such as `2026-11-20T16:50:03Z`, in UTC");
         Problem::parameter(name, problem)
     })
 }

@@ -73,7 +73,10 @@ impl<S: Send + Sync> FromRequestParts<S> for Id {
         let id = path.0.into_iter().find(|(name, _)| name == "id").map(|(_, id)| id);
         let id = id.unwrap_or_default();
         if id.contains(['/', '[', '#']) {
-            let problem = Problem::parameter("id", format!("`{id}` is more than a run"));
+            let problem = Problem::parameter(
+                "id",
+                format!("`{id}` selects a part of a run, but a whole run is expected"),
+            );
             let hint = "name the run in the path and parts of it in `?select=`: `/v1/runs/812?select=main[3-7]`";
             return Err(problem.hint(hint));
         }
@@ -193,7 +196,7 @@ pub(super) async fn while_wanted<T: Send + 'static>(
 
 fn unsupported(detail: &str) -> Problem {
     let (status, title) =
-        (StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body is not of a type that is understood");
+        (StatusCode::UNSUPPORTED_MEDIA_TYPE, "the content type of the body is not supported");
     Problem::new(status, "unsupported-media-type", title, detail.to_owned())
 }
 
@@ -228,8 +231,8 @@ pub(super) async fn read(mut body: HttpBody, bytes_max: usize) -> Result<Bytes, 
 
 /// The problem for a client that is too slow.
 pub(super) fn timeout_problem(what: &str) -> Problem {
-    let detail = format!("{what} did not come within {} s", BODY_TIMEOUT.as_secs());
-    Problem::new(StatusCode::REQUEST_TIMEOUT, "timeout", "the request takes too long", detail)
+    let detail = format!("{what} did not arrive within {} s", BODY_TIMEOUT.as_secs());
+    Problem::new(StatusCode::REQUEST_TIMEOUT, "timeout", "the request timed out", detail)
 }
 
 fn media_type(headers: &HeaderMap) -> String {

@@ -220,9 +220,11 @@ async fn refuse_members(request: Request, next: Next) -> Result<Response, Proble
 
 async fn method_not_allowed(request: Request) -> Problem {
     let (method, path) = (request.method(), request.uri().path());
-    let detail = format!("`{path}` does not take {method}; `Allow` says what it takes");
+    let detail = format!(
+        "`{path}` does not support {method}; the `Allow` header lists the supported methods"
+    );
     let status = StatusCode::METHOD_NOT_ALLOWED;
-    Problem::new(status, "method-not-allowed", "the route does not take this method", detail)
+    Problem::new(status, "method-not-allowed", "the route does not support this method", detail)
 }
 
 /// A browser must never interpret a task's output as a web page.

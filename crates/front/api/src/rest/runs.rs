@@ -188,12 +188,12 @@ pub(super) async fn check_etag(
     if has_etag(headers, IF_MATCH, &etag) == Some(true) {
         return Ok(());
     }
-    let title = "the run is not as it was";
+    let title = "the run has changed";
     let detail = format!("run `{id}` is not in the state that `If-Match` names any more");
     let mut problem =
         Problem::new(StatusCode::PRECONDITION_FAILED, "precondition-failed", title, detail);
     problem.etag = Some(etag);
-    Err(problem.hint("look at it again and decide anew"))
+    Err(problem.hint("fetch the run again, then retry if needed"))
 }
 
 /// Whether a header lists this `ETag`; `None` if there is no such header.

@@ -165,8 +165,8 @@ pub(super) async fn purge(
     };
     if (filter == api::RunFilter::default()) != purge.all {
         let problem = match purge.all {
-            true => "is said beside which runs are meant",
-            false => "must be said where nothing else says which runs are meant",
+            true => "cannot be combined with other filters",
+            false => "is required if no other filter selects runs",
         };
         let fault = model::job::Fault { field: "all".to_owned(), problem: problem.to_owned() };
         return Err(Problem::faults(vec![fault]));

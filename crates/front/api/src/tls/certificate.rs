@@ -26,7 +26,7 @@ pub enum CertificateError {
     #[error("the certificate cannot be read: {0}")]
     Unreadable(String),
     /// The key belongs to another certificate.
-    #[error("the key is not that of the certificate, which has to be the first of its chain")]
+    #[error("the key does not match the certificate, which must be the first in its chain")]
     KeyMismatch,
     /// The certificate is not for servers.
     #[error("the certificate is not for servers")]
@@ -35,7 +35,7 @@ pub enum CertificateError {
     #[error("the certificate has expired")]
     Expired,
     /// The certificate is not valid yet.
-    #[error("the certificate is not good yet")]
+    #[error("the certificate is not valid yet")]
     NotYetValid,
 }
 
@@ -78,9 +78,10 @@ impl Certificate {
 
     /// Reasons why some clients may reject it, although it can be used.
     pub fn warnings(&self) -> Vec<&'static str> {
-        let for_clients = "it is for clients alone, and clients that look at that refuse it";
+        let for_clients =
+            "it is only valid for client authentication, so clients that check this will reject it";
         let nameless =
-            "it has no name (`subjectAltName`), and most clients look for the node's there alone";
+            "it has no `subjectAltName`, which most clients require to verify the node's name";
         let warnings =
             [(!is_for_servers(self.own()), for_clients), (!has_names(self.own()), nameless)];
         warnings.into_iter().filter(|(doubted, _)| *doubted).map(|(_, why)| why).collect()

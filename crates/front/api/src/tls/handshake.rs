@@ -48,7 +48,7 @@ impl OptionalTls {
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != CLIENT_HELLO {
                 refuse_plain(stream).await;
-                return Err(io::Error::other("it does not speak TLS"));
+                return Err(io::Error::other("the client does not use TLS"));
             }
             Ok(Either::Right(Box::new(acceptor.accept(stream).await?)))
         };

@@ -130,7 +130,7 @@ async fn readyz(State(handle): State<WorkerHandle>) -> Result<&'static str, Prob
 }
 
 async fn refuse_cluster_call(request: Request) -> Response {
-    let why = "this node only works, and its own token speaks with it alone: `windlass down`, `windlass version`\nhint: make a token for the cluster at a control node, `windlass token create NAME`, and give it with `--token-file FILE` or WINDLASS_TOKEN";
+    let why = "this node is only a worker, and its own token is valid only for local commands: `windlass down`, `windlass version`\nhint: make a token for the cluster at a control node, `windlass token create NAME`, and give it with `--token-file FILE` or WINDLASS_TOKEN";
     refused(&Refused::Forbidden(why.to_owned()), is_grpc(request.headers())).into_response()
 }
 

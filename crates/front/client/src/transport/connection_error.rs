@@ -24,7 +24,7 @@ pub(crate) enum ConnectionError {
     #[error("it does not answer")]
     Unresponsive,
     /// The certificate was issued by an unknown authority.
-    #[error("its certificate is of an unknown authority")]
+    #[error("its certificate was issued by an unknown authority")]
     UnknownAuthority,
     /// The certificate is valid for these names only.
     #[error("its certificate is for other names")]
@@ -96,7 +96,7 @@ impl ConnectionError {
             ),
             ConnectionError::UnknownAuthority => {
                 let message = match ca {
-                    Some(path) => format!("{certificate} is from no authority in `{}`", path.display()),
+                    Some(path) => format!("{certificate} was not issued by any authority in `{}`", path.display()),
                     None => format!("{certificate} is from an unknown authority"),
                 };
                 (message, "copy DATA_DIR/peer/authority.crt from one of its nodes, where `windlass cluster ca` prints it, and use it with `--ca FILE`".to_owned())

@@ -108,13 +108,14 @@ fn read(certificate: &Path, key: &Path, clock: &Clock) -> Result<Certificate, Fa
     }
     let private = PrivateKeyDer::from_pem_slice(&text);
     let private = private.map_err(|error| {
-        cannot("the key", key, error.to_string()).hint("it has to be a PEM without a passphrase")
+        cannot("the key", key, error.to_string())
+            .hint("the key must be in PEM format, without a passphrase")
     })?;
     let unusable = |why: CertificateError| cannot("the certificate", certificate, why.to_string());
     let read = Certificate::new(chain, private).map_err(unusable)?;
     read.check(clock.now_s()).map_err(unusable)?;
     for why in read.warnings() {
-        tracing::warn!(target: LOG_TARGET, "the certificate `{}` may not do: {why}", certificate.display());
+        tracing::warn!(target: LOG_TARGET, "the certificate `{}` may be rejected by clients: {why}", certificate.display());
     }
     Ok(read)
 }

@@ -111,7 +111,7 @@ impl Tls {
 /// A service may have no home directory; its clients then have to configure the authority.
 fn pin(pins: &mut Pins, certificate: &Certificate) {
     if let Err(error) = pins.publish(certificate.own()) {
-        tracing::warn!(target: LOG_TARGET, %error, "cannot leave the certificate for clients of this user");
+        tracing::warn!(target: LOG_TARGET, %error, "cannot save the certificate for clients of this user");
     }
 }
 

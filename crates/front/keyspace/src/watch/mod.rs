@@ -212,7 +212,7 @@ impl Stream {
 
     async fn send(&self, response: WatchResponse) -> Result<(), Status> {
         let sent = self.responses.send(Ok(response)).await;
-        sent.map_err(|_| Status::cancelled("the client has left"))
+        sent.map_err(|_| Status::cancelled("the client has disconnected"))
     }
 }
 

@@ -158,7 +158,7 @@ fn read_stdin(is_asked_for: bool) -> Result<Vec<u8>, Failure> {
     if poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&SILENCE)) == Ok(0) {
         if is_inherited {
             eprintln!(
-                "srun: standard input is silent, so the job gets none; `--input all` waits for it, and `--input none` saves this second"
+                "srun: standard input has sent no data, so the job gets no input; `--input all` waits for it, and `--input none` saves this second"
             );
             return Ok(bytes);
         }

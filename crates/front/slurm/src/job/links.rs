@@ -110,7 +110,7 @@ pub(super) async fn alerts(
             other if OTHER_MAIL.contains(&other) => {}
             _ => {
                 return Err(Failure::new(format!(
-                    "--mail-type: `{kind}` is none of END, FAIL, ALL and NONE"
+                    "--mail-type: `{kind}` is not one of END, FAIL, ALL and NONE"
                 )));
             }
         }

@@ -57,7 +57,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let listed =
         transfer::list(&mut client, id, matches!(args.command, Command::Ls { .. })).await?;
-    let none = format!("`{id}` has left no artifacts so far");
+    let none = format!("`{id}` has produced no artifacts so far");
     match &args.command {
         Command::Ls { json: true, .. } => out::json(&json::Artifacts::from(&listed))?,
         Command::Ls { .. } if listed.elements.is_empty() => out::note(none),

@@ -94,7 +94,7 @@ pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Re
             }
             Some(Kind::Ticket(_) | Kind::Opened(_)) | None => {
                 return Err(Failure::new(
-                    "the command was cut off: its task was killed, or a node has stopped",
+                    "the command was interrupted: its task was killed, or a node has stopped",
                 ));
             }
         }

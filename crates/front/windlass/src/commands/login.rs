@@ -52,7 +52,7 @@ pub(crate) async fn log_in(target: Target) -> Result<u8, Failure> {
         .map_or(Ok(()), make_private_dir)
         .and_then(|()| write_atomic(&path, token.as_bytes()));
     kept.map_err(|error| {
-        Failure::new(format!("cannot keep the login in `{}`: {error}", path.display()))
+        Failure::new(format!("cannot save the login in `{}`: {error}", path.display()))
     })?;
     let me = whoami::ask(&Client::connect_as(&target, token).await?).await?;
     out::line(format!(
@@ -118,7 +118,7 @@ pub(crate) async fn log_out(target: Target) -> Result<u8, Failure> {
         .map_err(|error| Failure::new(format!("cannot remove `{}`: {error}", path.display())))?;
     ended.map_err(|failure| {
         failure
-            .hint("the login is gone from this machine, but a copy of it would work until it ends")
+            .hint("the login was deleted from this machine, but a copy of it stays valid until it expires")
     })?;
     out::line("logged out").map(|()| 0)
 }
@@ -141,6 +141,7 @@ async fn without_token(target: &Target) -> Result<Client, Failure> {
 fn path(target: &Target) -> Result<PathBuf, Failure> {
     let path = client::token::login_path(&Address::parse(&target.node)?.text);
     path.ok_or_else(|| {
-        Failure::new("there is no directory to keep a login in").hint("set HOME or XDG_STATE_HOME")
+        Failure::new("there is no directory in which to save the login")
+            .hint("set HOME or XDG_STATE_HOME")
     })
 }

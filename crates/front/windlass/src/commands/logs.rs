@@ -220,9 +220,10 @@ async fn all_ids(
             ids.push((run.run, id));
         }
     }
-    for (count, why) in
-        [(hidden, "only their owners see their output"), (lacking, "they have no such part")]
-    {
+    for (count, why) in [
+        (hidden, "only their owners see their output"),
+        (lacking, "they have no matching task or element"),
+    ] {
         if count > 0 {
             out::note(format!("{count} of {} runs are left out: {why}", runs.len()));
         }

@@ -144,7 +144,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             };
             if quota.priority.is_some_and(|highest| highest < model::TaskSpec::PRIORITY_DEFAULT) {
                 out::note(
-                    "tasks have the priority 50 unless they give another, and are then refused",
+                    "tasks have the default priority 50 unless they set another, so this quota refuses them",
                 );
             }
             let request = SetQuotaRequest {

@@ -172,7 +172,7 @@ fn note_lost_flags(old: &JobSpec, new: &JobSpec) {
     lost.extend((old.alerts.len() > new.alerts.len()).then(|| "alerts".to_owned()));
     if !lost.is_empty() {
         out::note(format!(
-            "the rerun has only what the file says, unlike the old run in: {}",
+            "the rerun uses only the settings in the file, and differs from the old run in: {}",
             lost.join(", ")
         ));
     }

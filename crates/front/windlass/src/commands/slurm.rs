@@ -43,7 +43,7 @@ pub(crate) fn execute(Args { command: Command::Link { dir } }: &Args) -> Result<
         |link: &&PathBuf| link.symlink_metadata().is_ok() && !link.read_link().is_ok_and(is_own);
     if let Some(taken) = links.iter().find(is_taken) {
         return Err(Failure::new(format!(
-            "`{}` exists, and is no link to Windlass",
+            "`{}` exists, and is not a link to Windlass",
             taken.display()
         ))
         .hint("nothing was changed; name another directory, and put that first in PATH"));

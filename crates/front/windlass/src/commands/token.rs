@@ -205,7 +205,7 @@ fn print_text(made: CreateTokenResponse, json: bool) -> Result<u8, Failure> {
     ));
     if token.old_text_until_ms > 0 {
         out::note(format!(
-            "its old text works until {}",
+            "its old value is valid until {}",
             time::human_utc_ms(token.old_text_until_ms)
         ));
     }
@@ -244,7 +244,7 @@ pub(super) fn note_paused(schedules: &[String], is_dry_run: bool) {
     if !schedules.is_empty() {
         let verb = if is_dry_run { "would pause" } else { "has paused" };
         out::note(format!(
-            "this {verb} the schedules of {}\nhint: they go on when somebody with the rights for them applies their jobs again, or a rule gives their author the rights back",
+            "this {verb} the schedules of {}\nhint: they resume when somebody with permission applies their jobs again, or a rule restores the permissions of their author",
             schedules.join(", ")
         ));
     }
@@ -315,7 +315,7 @@ pub(super) fn details(text: &str) -> Result<Details, &'static str> {
 }
 
 pub(super) fn role(text: &str) -> Result<Role, String> {
-    text.parse().map_err(|()| format!("it is one of {}", Role::ALL.map(Role::name).join(", ")))
+    text.parse().map_err(|()| format!("expected one of {}", Role::ALL.map(Role::name).join(", ")))
 }
 
 #[cfg(test)]

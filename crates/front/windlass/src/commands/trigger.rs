@@ -132,7 +132,7 @@ fn trouble(status: &TriggerStatus) -> Option<String> {
             .trim_end_matches(": ")
             .to_owned(),
         _ if !status.is_authorized => {
-            "the rights of its author are gone; apply the job again".to_owned()
+            "its author no longer has permission; apply the job again".to_owned()
         }
         (_, Some(watch)) if watch.failures > 0 => {
             format!("failed looks in a row: {}; {}", watch.failures, watch.error)

@@ -43,7 +43,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         client.sharing().get_usage(GetUsageRequest { since_ms, until_ms, by: args.by }).await;
     let report = answer.map_err(|status| client.failure("sum up the usage", &status))?.into_inner();
     if !report.is_complete {
-        out::note("this is not all: there are more than 10,000 rows, or some records are damaged");
+        out::note(
+            "the report is incomplete: there are more than 10,000 rows, or some records are damaged",
+        );
     }
     if args.json { out::json(&json::UsageReport::from(&report)) } else { out::data(page(report)) }
         .map(|()| 0)

@@ -44,7 +44,7 @@ pub(crate) async fn owner_if(me: bool, client: &Client) -> Result<String, Failur
 pub(crate) fn warn_of_subject(owner: Option<&String>) {
     if let Some(owner) = owner.filter(|owner| model::SubjectKind::split(owner).is_some()) {
         out::note(format!(
-            "warning: this is for the owner `{owner}`, and not for a subject as in rules; `windlass whoami` shows each person her owner"
+            "warning: this is for the owner `{owner}`, and not for a subject as in rules; `windlass whoami` shows each person's owner name"
         ));
     }
 }

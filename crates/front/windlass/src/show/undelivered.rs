@@ -10,7 +10,7 @@ pub(crate) fn line(undelivered: &UndeliveredAlert, now_ms: u64) -> String {
     let UndeliveredAlert { schedule, alert, job, error, failed_ms, retried } = undelivered;
     let what = match (job.as_str(), retried) {
         ("", true) => "has not reached its receiver, and is tried again".to_owned(),
-        ("", false) => "has not reached its receiver, and is given up".to_owned(),
+        ("", false) => "has not reached its receiver, and will not be retried".to_owned(),
         (job, _) => format!("has not started `{job}`"),
     };
     let ago = time::ago(now_ms, *failed_ms);

@@ -79,7 +79,7 @@ fn a_drain_continues_without_its_client_and_lists_remaining_tasks() {
     assert_eq!(shown.json()["state"], "draining");
     assert_eq!(shown.json()["drain"]["until_at"], serde_json::Value::Null);
     let status = node.windlass(&["node", "status"]).stdout();
-    assert!(status.contains("waits as long as it takes"), "{status}");
+    assert!(status.contains("waits without a deadline"), "{status}");
     assert!(status.contains("1/main[1]") && status.contains("1/main[2]"), "{status}");
     let ls = node.windlass(&["node", "ls"]).to_string();
     assert!(ls.contains("windlass: alpha is draining: drained by user:ann\n"), "{ls}");
@@ -133,6 +133,6 @@ fn errors_about_nodes_suggest_alternatives() {
     exit code: 2
     --- stderr ---
     error: cannot ask for confirmation without a terminal
-    hint: use `-y` to cut it off or, if it is not connected, to confirm that its machine is off
+    hint: use `-y` to disconnect the node or, if it is not connected, to confirm that its machine is off
     ");
 }

@@ -232,7 +232,10 @@ fn lists_with_byte_order_marks_are_read() {
         let refused = run(kind, &utf16);
         assert_eq!(refused.0.status.code(), Some(125), "{refused}");
         let stderr = String::from_utf8(refused.0.stderr).unwrap();
-        assert!(stderr.starts_with("error: cannot read `list`: it is in UTF-16"), "{stderr}");
+        assert!(
+            stderr.starts_with("error: cannot read `list`: the file is encoded in UTF-16"),
+            "{stderr}"
+        );
     }
     // Secrets and tokens are text files as well.
     std::fs::write(&path, format!("{mark}key\r\n")).unwrap();

@@ -38,7 +38,7 @@ fn invalid_placements_are_rejected() {
     check!(node, ["run", "--cpus", "4", "--placement", "spread,headroom=25%", "--", "true"], @r"
     exit code: 125
     --- stderr ---
-    error: cannot submit: the job is not valid: --placement: no node can hold cpus 4 and keep 25% free; the most there is: cpus 4, memory 1 GiB
+    error: cannot submit: the job is not valid: --placement: no node can hold cpus 4 and keep 25% free; the maximum on any node: cpus 4, memory 1 GiB
     hint: ask for less; `windlass node ls` shows what nodes have
     ");
     check!(node, ["run", "--placement", "pack,headroom=25%", "--", "true"], @r"

@@ -78,7 +78,7 @@ fn items_and_indices_replace_a_text_in_the_command() {
     check!(node, [&list[..], &["sh", "-c", "rm {}"]].concat(), @r#"
     exit code: 2
     --- stderr ---
-    error: --replace: `{}` would become part of a shell script, which could then run what an item says; write "$WINDLASS_ITEM" there
+    error: --replace: `{}` would become part of a shell script, which could then run an item as code; write "$WINDLASS_ITEM" there
     "#);
 }
 

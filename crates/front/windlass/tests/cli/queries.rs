@@ -363,7 +363,7 @@ fn ids_that_select_nothing_are_explained() {
     check!(node, ["status", "2/main["], @r"
     exit code: 2
     --- stderr ---
-    error: `2/main[` is no id: expected a run number (`812`), a task (`812/crunch`), elements (`812/crunch[3,7-9]`), an attempt (`812#2`), `last`, a job's name, or an element's UUID
+    error: `2/main[` is not a valid id: expected a run number (`812`), a task (`812/crunch`), elements (`812/crunch[3,7-9]`), an attempt (`812#2`), `last`, a job's name, or an element's UUID
     ");
     check!(node, ["status", "2/other"], @r"
     exit code: 1

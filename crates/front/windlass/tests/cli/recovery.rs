@@ -124,7 +124,8 @@ fn invalid_snapshots_are_rejected_with_a_hint() {
     let check = ["cluster", "snapshot", "check", "c.snap"];
     let mut damaged = whole.clone();
     damaged[whole.len() / 2] ^= 1;
-    for (bytes, error) in [(&whole[..whole.len() - 7], "cut off"), (&damaged, "damaged at byte")] {
+    for (bytes, error) in [(&whole[..whole.len() - 7], "truncated"), (&damaged, "damaged at byte")]
+    {
         std::fs::write(&path, bytes).unwrap();
         for args in [&restore[..], &check] {
             refused(&node.windlass(args), &[error, "hint: use another copy of it"]);
@@ -154,7 +155,7 @@ fn only_admins_can_take_snapshots() {
     let token = done(node.windlass(&["token", "create", "op", "--role", "operator"]));
     let mut save = node.command(&["cluster", "snapshot", "save", "c.snap"]);
     let save = CommandOutput(save.env("WINDLASS_TOKEN", token.trim()).output().unwrap());
-    refused(&save, &["takes the role admin"]);
+    refused(&save, &["the role admin is required"]);
     assert!(!exists(node.home().path().join("c.snap")));
 }
 

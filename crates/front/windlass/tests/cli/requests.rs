@@ -178,7 +178,11 @@ fn a_certificate_that_clients_would_reject_causes_a_warning() {
     let mut node = home.up_with(&["--api-cert", "api.crt", "--api-key", "api.key"]);
     assert!(node.windlass(&["down"]).0.status.success());
     let (_, log) = node.ended();
-    assert!(log.contains("it is for clients alone") && log.contains("it has no name"), "{log}");
+    assert!(
+        log.contains("only valid for client authentication")
+            && log.contains("it has no `subjectAltName`"),
+        "{log}"
+    );
 }
 
 pub(crate) fn pem(label: &str, der: &[u8]) -> String {

@@ -41,8 +41,8 @@ fn each_role_has_exactly_its_permissions() {
     for read in [&["ps"][..], &["status", "1"], &["node"], &["logs", "1"]] {
         may(&node, &viewer, read);
     }
-    may_not(&node, &viewer, &run, "takes the role submitter");
-    may_not(&node, &viewer, &["cancel", "1"], "takes the role submitter");
+    may_not(&node, &viewer, &run, "the role submitter is required");
+    may_not(&node, &viewer, &["cancel", "1"], "the role submitter is required");
 
     assert_eq!(may(&node, &submitter, &run), "2\n");
     let status = may(&node, &viewer, &["status", "--json", "2"]);
@@ -52,15 +52,15 @@ fn each_role_has_exactly_its_permissions() {
         (&status["job"]["owner"], &status["job"]["actor"]),
         (&"submitter".into(), &"token:submitter".into())
     );
-    may_not(&node, &submitter, &["cancel", "1"], "takes the role operator");
-    may_not(&node, &submitter, &["cancel", "2", "1"], "takes the role operator");
-    may_not(&node, &submitter, &["purge", "--all", "-y"], "takes the role operator");
-    may_not(&node, &submitter, &["down"], "takes the role operator");
+    may_not(&node, &submitter, &["cancel", "1"], "the role operator is required");
+    may_not(&node, &submitter, &["cancel", "2", "1"], "the role operator is required");
+    may_not(&node, &submitter, &["purge", "--all", "-y"], "the role operator is required");
+    may_not(&node, &submitter, &["down"], "the role operator is required");
     for verb in ["drain", "resume", "rm"] {
-        may_not(&node, &submitter, &["node", verb, "alpha"], "takes the role operator");
+        may_not(&node, &submitter, &["node", verb, "alpha"], "the role operator is required");
     }
     let force = ["node", "rm", "alpha", "--force", "-y"];
-    may_not(&node, &operator, &force, "takes the role admin");
+    may_not(&node, &operator, &force, "the role admin is required");
     may_not(&node, &admin, &force, "it is connected");
     may(&node, &operator, &["node", "drain", "alpha", "--no-deadline", "-d"]);
     may(&node, &operator, &["node", "resume", "alpha"]);
@@ -70,10 +70,15 @@ fn each_role_has_exactly_its_permissions() {
 
     may(&node, &operator, &["cancel", "1", "3"]);
     node.windlass(&["wait", "1", "3"]);
-    may_not(&node, &submitter, &["rerun", "1"], "takes the role operator");
+    may_not(&node, &submitter, &["rerun", "1"], "the role operator is required");
     may(&node, &operator, &["purge", "--all", "-y"]);
-    may_not(&node, &operator, &["token", "ls"], "takes the role admin");
-    may_not(&node, &operator, &["token", "create", "x", "--role", "admin"], "takes the role admin");
+    may_not(&node, &operator, &["token", "ls"], "the role admin is required");
+    may_not(
+        &node,
+        &operator,
+        &["token", "create", "x", "--role", "admin"],
+        "the role admin is required",
+    );
 
     may(&node, &admin, &["token", "create", "x", "--role", "viewer"]);
     let listed = may(&node, &admin, &["token", "ls", "--json"]);
@@ -114,7 +119,11 @@ fn tokens_that_allow_root_cause_a_warning() {
     let settings = node.home().path().join("settings.yaml");
     std::fs::write(&settings, "").unwrap();
     let plain = create("plain", &[]);
-    assert_eq!(plain.to_string().contains("WARNING: whoever has this token"), is_root, "{plain}");
+    assert_eq!(
+        plain.to_string().contains("WARNING: anyone who has this token"),
+        is_root,
+        "{plain}"
+    );
     assert_eq!(plain.json()["warning"].is_string(), is_root, "{plain}");
     let quiet = create("bob", &["--run-as", "nobody"]);
     assert!(quiet.0.stderr.is_empty() && quiet.json().get("warning").is_none(), "{quiet}");

@@ -60,7 +60,7 @@ fn without_a_terminal_there_is_a_hint() {
     exit code: 2
     --- stderr ---
     error: `top` needs a terminal
-    hint: `windlass ps --all` and `windlass node ls` show the same once
+    hint: `windlass ps --all` and `windlass node ls` print the same information once
     ");
     let (code, shown) = Terminal::dumb(&node.command(&["top"])).ended();
     assert_eq!(code, Some(2), "{shown:?}");

@@ -91,7 +91,7 @@ fn invalid_arguments_of_run_exit_with_2() {
     exit code: 2
     --- stderr ---
     error: name: `8x` is not a name: the letters a to z and A to Z, digits, `.`, `_` and `-`, at most 200, not `last`, and not like a number
-    error: env: `WINDLASS_X`: names in WINDLASS_ are Windlass's own
+    error: env: `WINDLASS_X`: names that begin with WINDLASS_ are reserved
     error: array: has 20000000 elements; 1 to 10000000 are allowed
     ");
     check!(no_node, ["run", "--timeout", "5", "--", "true"], @r"
@@ -109,7 +109,7 @@ fn invalid_arguments_of_other_commands_exit_with_2() {
     check!(no_node, ["wait", "8 12"], @r"
     exit code: 2
     --- stderr ---
-    error: `8 12` is no id: expected a run number (`812`), a task (`812/crunch`), elements (`812/crunch[3,7-9]`), an attempt (`812#2`), `last`, a job's name, or an element's UUID
+    error: `8 12` is not a valid id: expected a run number (`812`), a task (`812/crunch`), elements (`812/crunch[3,7-9]`), an attempt (`812#2`), `last`, a job's name, or an element's UUID
     ");
     check!(no_node, ["ps", "-N", "a b"], @r"
     exit code: 2

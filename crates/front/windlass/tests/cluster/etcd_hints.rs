@@ -74,7 +74,7 @@ fn a_former_control_node_stops_when_it_meets_the_moved_one() {
     let (name, peer) = (moved.name, moved.ready["peer"].as_str().unwrap().to_owned());
     moved.replace_daemon(harness.start(name, &["up", "--peer", &peer]));
     assert!(!former.wait_exit(PATIENCE).unwrap().success());
-    assert!(former.log().contains("goes on in incarnation 2"), "{}", former.log());
+    assert!(former.log().contains("continues in incarnation 2"), "{}", former.log());
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_restart_is_enough_when_etcd_gets_its_data_back() {
     let mut node = harness.start_first("a");
     register_job(&harness, &node);
     harness.etcd().start_without_data(0);
-    status_with(&harness, &node, "give that back and restart the control nodes");
+    status_with(&harness, &node, "restore the data and restart the control nodes");
     harness.etcd().give_data_back(0);
     node.end();
     node.restart(&harness);

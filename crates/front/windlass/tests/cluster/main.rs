@@ -200,7 +200,7 @@ fn joining_needs_a_valid_token() {
         assert!(!joined.status.success());
         text(&joined.stderr)
     };
-    assert!(join("wlj_nonsense", "worker").contains("cut off or mistyped"));
+    assert!(join("wlj_nonsense", "worker").contains("incomplete or mistyped"));
     assert!(join("@/nowhere/token", "worker").contains("cannot read the join token from"));
     let worker = harness.token(&a, &["--roles", "worker"]);
     assert!(join(&worker, "control").contains("is for nodes with worker"));

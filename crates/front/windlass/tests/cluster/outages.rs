@@ -35,7 +35,7 @@ fn a_result_waits_for_its_copy_on_a_full_node_which_why_names() {
     for run in runs {
         until("`why` names the node", || {
             let why = text(&harness.ask(&a, &["why", &run.to_string()]).stdout);
-            why.contains("node b does not take one").then_some(()).ok_or(why)
+            why.contains("node b does not accept a copy").then_some(()).ok_or(why)
         });
     }
     std::fs::remove_file(filler).unwrap();

@@ -149,7 +149,10 @@ fn an_operator_can_recover_from_a_lost_majority() {
     );
     // The former majority must not continue in parallel.
     let stderr = leads.fails_to_start(&harness);
-    assert!(stderr.contains("the cluster goes on in incarnation 2, without this node"), "{stderr}");
+    assert!(
+        stderr.contains("the cluster continues in incarnation 2, without this node"),
+        "{stderr}"
+    );
 }
 
 #[test]

@@ -138,7 +138,7 @@ pub(crate) fn the_status_and_a_drain_say_what_has_no_room_elsewhere() {
     harness.leader(&b, 3);
     let status = until("the cause is named", || {
         let status = succeed(&harness, &b, &["cluster", "status"]).0;
-        (status.matches("`up --files-disk` allows").count() == 2).then_some(status)
+        (status.matches("set by `up --files-disk`").count() == 2).then_some(status)
     });
     let expected = format!("survives  {}\nmissing   `b` lacks 6.", harness.survived()[1]);
     assert!(status.contains(&expected), "{status}");
@@ -148,7 +148,7 @@ pub(crate) fn the_status_and_a_drain_say_what_has_no_room_elsewhere() {
     a.kill();
     let to = harness.path("got").display().to_string();
     let notes = text(&harness.ask(&b, &["artifact", "get", "1", "--to", &to]).stderr);
-    assert!(notes.contains("the files are on no control node that answers"), "{notes}");
+    assert!(notes.contains("no reachable control node has the files"), "{notes}");
     assert!(!notes.contains("no node answers at"), "{notes}");
 }
 

@@ -68,7 +68,7 @@ pub(crate) fn requests_are_forwarded_with_the_permissions_of_their_sender() {
 
     // The worker applies the same restrictions.
     let refused = ask(&harness, &w, &ann, &["node", "drain", "a", "--reason", "x"]);
-    assert!(text(&refused.stderr).contains("takes the role operator"), "{refused:?}");
+    assert!(text(&refused.stderr).contains("the role operator is required"), "{refused:?}");
     // The audit log contains the client address reported by the worker, not the one claimed by the client.
     let job = r#"{"name":"forged","tasks":[{"name":"main","command":["true"]}]}"#;
     let length = job.len();
@@ -121,7 +121,10 @@ pub(crate) fn node_tokens_are_local_and_web_pages_are_rejected() {
     let w = harness.join("w", &a, "worker");
     let [of_a, of_w] = [&a, &w].map(|node| node.dir().join("token"));
     let refused = harness.ask(&w, &["ps"]);
-    assert!(text(&refused.stderr).contains("its own token speaks with it alone"), "{refused:?}");
+    assert!(
+        text(&refused.stderr).contains("its own token is valid only for local commands"),
+        "{refused:?}"
+    );
     for (node, token) in [(&w, &of_a), (&a, &of_w)] {
         let refused = ask(&harness, node, token, &["ps"]);
         assert!(text(&refused.stderr).contains("does not accept the token"), "{refused:?}");

@@ -102,7 +102,7 @@ pub(crate) fn position(field: &str, text: &str) -> Result<Option<Position>, Refu
         let (index, nth) = text.split_once('.')?;
         Some((index.parse().ok()?, nth.parse().ok()?))
     };
-    let none = || invalid(format!("{field}: `{text}` is no place such as `812.0`"));
+    let none = || invalid(format!("{field}: `{text}` is not a position such as `812.0`"));
     read().map(Some).ok_or_else(none)
 }
 

@@ -108,22 +108,22 @@ fn change(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<RuleChange, 
         ("allow", SubjectKind::Node) => return Ok(plain(false)),
         ("allow", _) => {}
         ("deny" | "remove", _) if says_more => {
-            return Err(invalid(format!("`{effect}` takes nothing but a subject")));
+            return Err(invalid(format!("`{effect}` accepts only a subject")));
         }
         ("deny", _) => return Ok(plain(true)),
         ("remove", _) => return Ok(RuleChange::Remove),
-        _ => return Err(invalid(format!("effect: `{effect}` is none of allow, deny, remove"))),
+        _ => return Err(invalid(format!("effect: `{effect}` is not one of allow, deny, remove"))),
     }
     let role: Role =
         role.parse().map_err(|()| invalid(format!("role: needs one of {}", roles())))?;
     if !kind.is_oidc() && role > Role::Submitter {
         return Err(invalid(format!(
-            "role: a Unix user is at most a submitter, since any task that runs as her can call as her\nhint: make an {role} with `windlass token create`, or with a rule for `oidc-group:NAME`"
+            "role: a Unix user is at most a submitter, because any task that runs as that user can use the user's permissions\nhint: make an {role} with `windlass token create`, or with a rule for `oidc-group:NAME`"
         )));
     }
     if !kind.is_oidc() && (*map_user || !run_as.is_empty()) {
         return Err(invalid(
-            "the tasks of a Unix user run as herself; `run_as` and `map_user` are for single sign-on",
+            "the tasks of a Unix user always run as that user; `run_as` and `map_user` are for single sign-on",
         ));
     }
     if *allow_exec && role == Role::Viewer {
@@ -155,8 +155,8 @@ fn about_users(kind: SubjectKind, rule: &AccessRule) -> Option<String> {
     let text = match rule.run_as.as_str() {
         _ if !kind.is_oidc() || !submits || rule.maps_user => return None,
         "" => "the rule names no user for tasks, so it lets nobody submit any; `--run-as USER` or `--map-user` does".to_owned(),
-        "root" => "whoever the rule admits can do everything on the nodes: tasks run as root".to_owned(),
-        user => format!("whoever the rule admits can act as the Unix user `{user}`, and reach the files and running tasks of all others who do"),
+        "root" => "anyone whom the rule allows has full control of the nodes: tasks run as root".to_owned(),
+        user => format!("anyone whom the rule allows can act as the Unix user `{user}`, and reach the files and running tasks of all others who do"),
     };
     Some(text)
 }

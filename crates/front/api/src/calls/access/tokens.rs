@@ -13,7 +13,7 @@ use crate::reply::refusal::invalid;
 
 /// The warning for tokens that allow running jobs as root.
 const ROOT_WARNING: &str =
-    "whoever has this token can do everything on the nodes: jobs run as root with it";
+    "anyone who has this token has full control of the nodes: jobs run as root with it";
 
 impl Service {
     pub(crate) async fn create_token(
@@ -34,7 +34,7 @@ impl Service {
             jobs,
             details,
         } = request;
-        let nobody = || invalid(format!("role: `{role}` is none of {}", roles()));
+        let nobody = || invalid(format!("role: `{role}` is not one of {}", roles()));
         let role = role.parse().map_err(|()| nobody())?;
         let cause = caller.cause(&actor, reason)?;
         let narrowing = narrowing(role, &jobs, &details, allow_exec, &run_as)?;
@@ -44,7 +44,7 @@ impl Service {
         let warning = match token.jobs.is_empty() {
             true if runs_as_root(role, &token.run_as) => Some(ROOT_WARNING.to_owned()),
             true if role < Role::Submitter => {
-                allow_exec.then(|| "`exec` also takes the role submitter".to_owned())
+                allow_exec.then(|| "`exec` also requires the role submitter".to_owned())
             }
             true => self.handle.access().admitted_among(&token.run_as).await,
             false => self.missing_jobs(&token.jobs),
@@ -74,7 +74,7 @@ impl Service {
         let (text, token) = handle.tokens().rotate(&old.id, overlap_ms, lasts_ms, cause).await?;
         let had_two = old.hash_of(old.generation().wrapping_sub(1), system::now_ms()).is_some();
         let warning = if had_two {
-            "only two texts work at a time, so that from before the last rotation has ended now"
+            "only two values of a token are valid at a time, so the value from before the last rotation has now expired"
         } else {
             ""
         };
@@ -111,7 +111,7 @@ pub(super) fn require_rights(
     }
     if allow_exec && !caller.allow_exec {
         return Err(Refused::Forbidden(
-            "allow_exec: your own token does not have that right".to_owned(),
+            "allow_exec: your own token does not have that permission".to_owned(),
         ));
     }
     Ok(())

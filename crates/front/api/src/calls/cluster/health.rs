@@ -23,7 +23,7 @@ pub(crate) async fn ready(handle: &Handle) -> Result<(), Refused> {
     if let Some(outage) = handle.cluster().outage() {
         return Err(Refused::Unavailable(outage));
     }
-    let late = || Refused::Unavailable("the journal does not answer".to_owned());
+    let late = || Refused::Unavailable("the journal does not respond".to_owned());
     let view = tokio::time::timeout(READY_TIMEOUT, handle.state().view()).await;
     view.map_err(|_| late())?.map(drop)
 }
@@ -38,7 +38,7 @@ pub(crate) async fn leads(handle: &Handle) -> Result<(), Refused> {
 }
 
 pub(crate) fn does_not_lead() -> Refused {
-    Refused::Unavailable("this node does not lead".to_owned())
+    Refused::Unavailable("this node is not the leader".to_owned())
 }
 
 /// The gRPC health service of one node.

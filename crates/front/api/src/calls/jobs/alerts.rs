@@ -65,7 +65,7 @@ impl Service {
                 ..
             }) => {
                 return Err(invalid(
-                    "receiver: must be a mail address, a URL or such as `slack:URL`, and not another name",
+                    "receiver: must be a mail address, a URL or a form such as `slack:URL`, not the name of another receiver",
                 ));
             }
             Some(receiver) => Some(self.accept_receiver(caller, receiver).await?),
@@ -107,7 +107,7 @@ impl Service {
         let mut target = AlertTarget::try_from(receiver).map_err(invalid)?;
         if let AlertTarget::Job(id) = &target {
             return Err(invalid(format!(
-                "receiver: a job gets no message; `windlass run {id}` starts it"
+                "receiver: a job cannot receive a test message; `windlass run {id}` starts it"
             )));
         }
         if let Some(fault) = target.faults("receiver").first() {

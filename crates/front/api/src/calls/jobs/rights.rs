@@ -108,7 +108,7 @@ pub(super) fn instance_as_it_is(
     }
     if !view.state.is_authorized(&found.version) {
         return Err(Refused::Conflict(format!(
-            "whoever has applied `{id}` no longer has the rights for it\nhint: ask its owner `{}` to apply it again",
+            "the user who applied `{id}` no longer has permission to run it\nhint: ask its owner `{}` to apply it again",
             found.job.owner
         )));
     }

@@ -24,8 +24,7 @@ impl Service {
             Some((who, job))
                 if caller.is_approver(&cause.actor.to_string(), who, (&job.owner, &job.actor)) => {}
             Some((who, _)) => {
-                let hint =
-                    "ask somebody else who may; `windlass whoami` shows your owner and your groups";
+                let hint = "ask somebody else who has permission to approve; `windlass whoami` shows your owner and your groups";
                 return Err(Refused::Forbidden(format!(
                     "the task needs an approval by {who}\nhint: {hint}"
                 )));

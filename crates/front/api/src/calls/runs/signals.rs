@@ -17,7 +17,7 @@ impl Service {
     ) -> Result<SignalElementsResponse, Refused> {
         let SignalElementsRequest { id, signal, to, reason, actor } = request;
         let to = proto::job::SignalTarget::try_from(to)
-            .map_err(|_| invalid("to: is none of ALL, MAIN, STEPS"))?;
+            .map_err(|_| invalid("to: must be one of ALL, MAIN, STEPS"))?;
         let (id, cause) = (self.own(caller, &id, "signal").await?, caller.cause(&actor, reason)?);
         let (run, signaled) =
             self.handle_for(caller).run_control().signal(&id, (signal, to.into()), cause).await?;

@@ -91,7 +91,7 @@ impl Service {
             .elements[..]
         {
             [one] => last_artifacts(one).map(|(artifacts, _)| artifacts).ok_or_else(|| {
-                Refused::NotFound(Missing::File, format!("`{}` has left no artifacts", one.id))
+                Refused::NotFound(Missing::File, format!("`{}` has produced no artifacts", one.id))
             }),
             _ => Err(Refused::Invalid(format!(
                 "`{id}` is not a single element\nhint: select one, as in `main[3]`"

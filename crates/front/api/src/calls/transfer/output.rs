@@ -18,7 +18,7 @@ pub(crate) fn streams(wanted: i32) -> Result<Streams, Refused> {
         Ok(Wanted::Both) => Ok(Streams::Both),
         Ok(Wanted::Stdout) => Ok(Streams::Stdout),
         Ok(Wanted::Stderr) => Ok(Streams::Stderr),
-        Err(_) => Err(invalid(format!("streams: {wanted} is none of BOTH, STDOUT, STDERR"))),
+        Err(_) => Err(invalid(format!("streams: {wanted} is not one of BOTH, STDOUT, STDERR"))),
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) async fn upload(
                 return Err(invalid_status(format!("kind: {kind} {problem}")));
             }
         },
-        _ => return Err(invalid_status("kind: must be said before the first bytes")),
+        _ => return Err(invalid_status("kind: must be sent before the first bytes")),
     };
     let mut upload = handle.uploads().begin(kind).await.map_err(|refused| status(&refused))?;
     let mut text = ListText::new(kind);
@@ -36,7 +36,9 @@ pub(crate) async fn upload(
                 let bytes = text.piece(bytes).map_err(|refused| status(&refused))?;
                 upload.write(bytes).await.map_err(|refused| status(&refused))?;
             }
-            _ => return Err(invalid_status("kind: is said once, before the first bytes")),
+            _ => {
+                return Err(invalid_status("kind: must be sent only once, before the first bytes"));
+            }
         }
     }
     let rest = text.rest().map_err(|refused| status(&refused))?;

@@ -153,8 +153,9 @@ impl Service {
             });
         }
         let kind = |name: &String| {
-            name.parse::<EventKind>()
-                .map_err(|()| invalid(format!("kinds: `{name}` is no kind such as `run_ended`")))
+            name.parse::<EventKind>().map_err(|()| {
+                invalid(format!("kinds: `{name}` is not an event kind such as `run_ended`"))
+            })
         };
         let text = |text: String| (!text.is_empty()).then_some(text);
         Ok(EventFilter {

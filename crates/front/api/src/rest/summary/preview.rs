@@ -64,7 +64,12 @@ pub(in crate::rest) async fn get(
             let timetable = found.timetable(position, &mut Zones::default())?;
             Preview::of_schedule(&found.definition.schedules[position].timing, &timetable)
         }
-        _ => return Err(Problem::parameter("cron", "give either it, or `schedule` alone")),
+        _ => {
+            return Err(Problem::parameter(
+                "cron",
+                "give either this parameter, or only `schedule`",
+            ));
+        }
     };
     let ticks = in_place(|| preview.ticks(now_ms(), limit));
     Ok(Json(SchedulePreview::new(preview, &ticks)))

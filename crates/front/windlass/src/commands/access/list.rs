@@ -39,7 +39,7 @@ pub(super) async fn execute(client: &Client, args: &Args) -> Result<u8, Failure>
     }
     if access.rules.is_empty() {
         out::note(
-            "there are no rules, so only tokens get in; `windlass access allow group:NAME --role submitter` makes one",
+            "there are no rules, so access requires a token; `windlass access allow group:NAME --role submitter` makes one",
         );
     }
     Ok(0)

@@ -109,10 +109,9 @@ pub(super) async fn execute(client: &Client, command: Command) -> Result<u8, Fai
             )
         }
     };
-    let done =
-        provider.as_ref().map_or("nobody logs in by single sign-on any more".to_owned(), |it| {
-            format!("people log in at {}", it.issuer)
-        });
+    let done = provider.as_ref().map_or("single sign-on is now disabled".to_owned(), |it| {
+        format!("people log in at {}", it.issuer)
+    });
     let set = client
         .access()
         .set_provider(SetProviderRequest {

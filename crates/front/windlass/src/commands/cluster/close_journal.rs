@@ -33,7 +33,7 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     let dir = dirs::data_dir(args.data_dir)?;
     let settings = args.journal.settings()?.ok_or_else(|| {
-        Failure::usage("no journal is named").hint("give its address with `--journal`")
+        Failure::usage("no journal was specified").hint("give its address with `--journal`")
     })?;
     let closed = close_former_journal(&dir, &settings).await;
     if !closed.map_err(|error| Failure::new(chain(&error)))? {

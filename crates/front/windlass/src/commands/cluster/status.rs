@@ -71,7 +71,9 @@ fn etcd(etcd: &EtcdStatus) -> String {
         let (version, size) = (&endpoint.version, text::size(endpoint.size_bytes));
         let health = match endpoint.error.as_str() {
             "" if endpoint.learner => "is a learner, and does not vote".to_owned(),
-            "" if version.is_empty() => "serves; it tells more only to its user root".to_owned(),
+            "" if version.is_empty() => {
+                "is running; details are shown only to its root user".to_owned()
+            }
             "" if endpoint.leads => format!("leads, version {version}, {size}"),
             "" => format!("follows, version {version}, {size}"),
             error => format!("fails: {error}"),

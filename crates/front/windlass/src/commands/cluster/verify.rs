@@ -76,7 +76,7 @@ fn failure(answer: &VerifyClusterResponse) -> Option<Failure> {
         ),
         (differ, agree, _) => Some(
             Failure::new(format!("the state of {differ} differs from that of {agree}"))
-                .hint(format!("to give it theirs: {replace}")),
+                .hint(format!("to restore its state from the majority: {replace}")),
         ),
     }
 }

@@ -261,7 +261,7 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
         let failure = report.failure(&client, &registration, &status);
         let may_be_done = matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled | Code::Internal);
         match may_be_done || crontab.restore().is_err() {
-            true => failure.hint("the lines stay commented out: look for the jobs with `windlass job ls`, and if they are missing, take the comments away and import again"),
+            true => failure.hint("the lines stay commented out: look for the jobs with `windlass job ls`, and if they are missing, uncomment the lines and import again"),
             false => failure,
         }
     })?;

@@ -79,7 +79,7 @@ async fn upload_input(client: &Client, bytes: Vec<u8>) -> Result<[u8; 32], Failu
     let answer = client.rpc.clone().upload(parts).await;
     let answer = answer.map_err(|status| client.failure("upload the input of a job", &status))?;
     let hash = answer.into_inner().blob.try_into();
-    hash.map_err(|_| Failure::new("the node gave no name for an upload"))
+    hash.map_err(|_| Failure::new("the node returned no name for an upload"))
 }
 
 /// Gives a node to each job that needs one. Its data is where it has run so far, and where the

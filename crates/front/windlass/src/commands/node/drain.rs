@@ -114,7 +114,7 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
         backoff.reset();
         let Some(drain) = &node.drain else {
             let message = format!("node {} takes work again", printable(&node.name));
-            return Err(Failure::new(message).hint("somebody has resumed it meanwhile"));
+            return Err(Failure::new(message).hint("somebody resumed the node in the meantime"));
         };
         let remaining = remaining(&node);
         if drain.gives_vote && handover_since.is_none() {
@@ -140,7 +140,7 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
             return Ok(node);
         }
         if drain.stops && !std::mem::replace(&mut stops, true) {
-            out::note("the deadline has passed: the remaining tasks are being stopped");
+            out::note("the deadline has expired: the remaining tasks are being stopped");
         }
         named.print_new(&node);
         most = remaining.max(most);

@@ -74,7 +74,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::data(heard::table(nodes.iter().map(|node| (&*node.name, node.heard.as_ref()))))?;
         let age = heard::age(age_ms);
         out::note(format!(
-            "no leader has answered for {age}; this is what the members tell each other"
+            "no leader has answered for {age}; this information comes from gossip between the nodes"
         ));
         return Ok(0);
     }

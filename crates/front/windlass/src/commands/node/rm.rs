@@ -57,7 +57,7 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
     let asks = force && !yes;
     if asks && !ask::is_possible() {
         return Err(Failure::usage("cannot ask for confirmation without a terminal").hint(
-            "use `-y` to cut it off or, if it is not connected, to confirm that its machine is off",
+            "use `-y` to disconnect the node or, if it is not connected, to confirm that its machine is off",
         ));
     }
     let mut client = Client::connect(&target).await?;
@@ -80,8 +80,8 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
     let name = printable(&answer.node.unwrap_or_default().name);
     out::line(match answer.returned {
         0 => format!("{name} is removed"),
-        1 => format!("{name} is removed; 1 attempt is given back"),
-        count => format!("{name} is removed; {count} attempts are given back"),
+        1 => format!("{name} is removed; 1 attempt is released"),
+        count => format!("{name} is removed; {count} attempts are released"),
     })?;
     Ok(0)
 }
@@ -90,7 +90,7 @@ fn question(node: &NodeStatus) -> String {
     let name = printable(&node.name);
     if node.state != NodeState::Disconnected {
         return format!(
-            "{name} is connected ({}). Cut it off, and remove it when its lease has expired?",
+            "{name} is connected ({}). Disconnect it, and remove it when its lease has expired?",
             node.state
         );
     }
@@ -124,6 +124,6 @@ mod tests {
         );
         assert!(question(&node(1, 0)).contains("(1 attempt)"));
         let lives = NodeStatus { state: "ready".into(), ..node(1, 0) };
-        assert!(question(&lives).starts_with("alpha is connected (ready). Cut it off"));
+        assert!(question(&lives).starts_with("alpha is connected (ready). Disconnect it"));
     }
 }

@@ -226,7 +226,7 @@ fn drained(drain: &Drain, node: &NodeStatus, now_ms: u64) -> String {
     let until = match drain.until_ms {
         _ if drain.gives_data && is_empty => "hands over its files, history and output".to_owned(),
         None if !has_worker(node) => return format!("for {since}"),
-        None => "waits as long as it takes".to_owned(),
+        None => "waits without a deadline".to_owned(),
         Some(_) if drain.stops => "stops what is left".to_owned(),
         Some(until_ms) => format!("stops what is left in {}", time::ago(until_ms, now_ms)),
     };

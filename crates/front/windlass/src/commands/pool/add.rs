@@ -194,7 +194,7 @@ fn distinct<T>(flag: &str, pairs: Vec<(String, T)>) -> Result<BTreeMap<String, T
 /// In the API, 0 would stand for the default.
 fn time(text: &str) -> Result<u64, String> {
     match text::parse_duration_ms(text).map_err(|error| error.to_string())? {
-        0 => Err("it is at least `1s`".to_owned()),
+        0 => Err("the minimum is `1s`".to_owned()),
         ms => Ok(ms),
     }
 }

@@ -79,9 +79,8 @@ fn ports(text: &str) -> Result<Ports, String> {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Ports { local, remote } = args.ports.unwrap_or_default();
     if args.stdio && local.is_some() {
-        return Err(
-            Failure::usage("--stdio: there is no local port").hint("name only that of the task")
-        );
+        return Err(Failure::usage("--stdio: there is no local port")
+            .hint("give only the port of the task"));
     }
     let mut client = Client::connect(&target).await?;
     client.discover_other_nodes();
@@ -168,7 +167,7 @@ async fn accept(listener: TcpListener, client: Client, start: ForwardStart) -> F
         let permit = room.clone().acquire_owned().await;
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
-            Err(error) => return Failure::new(format!("cannot take a connection: {error}")),
+            Err(error) => return Failure::new(format!("cannot accept a connection: {error}")),
         };
         let (client, start) = (client.clone(), start.clone());
         tokio::spawn(async move {

@@ -70,7 +70,7 @@ impl EnvArgs {
             return Ok(given);
         }
         out::note(
-            "warning: with `--env-all` every viewer can see your variables, also keys and passwords; `--secret-env-all` seals them",
+            "warning: with `--env-all` every viewer can see your variables, also keys and passwords; `--secret-env-all` encrypts them",
         );
         let is_given =
             |name: &str| secrets.contains(&name) || given.iter().any(|(own, _)| own == name);

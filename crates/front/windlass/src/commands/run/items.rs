@@ -65,8 +65,9 @@ pub(super) async fn upload(
     };
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     let blob_sha256 = answer.blob.try_into();
-    let blob_sha256 =
-        blob_sha256.map_err(|_| Failure::new(format!("cannot {what}: it gave no name for it")))?;
+    let blob_sha256 = blob_sha256.map_err(|_| {
+        Failure::new(format!("cannot {what}: the node returned no name for the upload"))
+    })?;
     if answer.items == 0 {
         return Err(Failure::usage(format!("`{name}` has no items: there is nothing to run")));
     }

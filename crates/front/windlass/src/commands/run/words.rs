@@ -64,7 +64,7 @@ pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Fa
         let has_file = given.iter().any(|arg| arg.get_long() == Some("file"));
         return has_file.then(|| {
             Failure::usage(message)
-                .hint("write it into the file; `windlass help job-file` tells how")
+                .hint("write it into the file; `windlass help job-file` explains how")
         });
     };
     let after = flags(run, rest)

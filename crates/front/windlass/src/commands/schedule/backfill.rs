@@ -133,7 +133,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
             let [first, last] = [*first, *last].map(time::human_utc_ms);
             out::line(format!("{name}: {count} queued, from {first} to {last}"))?;
         }
-        _ if missed || failed => out::note(format!("`{name}` has no tick to make up for")),
+        _ if missed || failed => out::note(format!("`{name}` has no tick to backfill")),
         _ => out::note(format!("`{name}` has no tick in this range")),
     }
     Ok(0)

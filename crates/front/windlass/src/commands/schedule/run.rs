@@ -51,7 +51,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         let record = proto::job::TickRecord { trigger: String::new(), ..record.clone() };
         let failure = Failure::new(format!("cannot {what}: {}{}", record.outcome, notes(&record)));
         return Err(if record.run > 0 {
-            failure.hint("`--force` runs it beside that one")
+            failure.hint("`--force` starts it in parallel with that run")
         } else {
             failure
         });

@@ -73,7 +73,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let gone = workload.nodes.iter().filter(|node| node.stay.is_some()).count();
     if gone > 0 {
         out::note(format!(
-            "{gone} node(s) have gone or take no work; each counts while it had work, with the most that it ran at once"
+            "{gone} node(s) were removed or accept no work; each is simulated for the time in which it had work, with its peak load as capacity"
         ));
     }
     args.policies.apply(&mut policies, &mut workload)?;
@@ -106,7 +106,7 @@ async fn history(client: &Client, since_ms: u64) -> Result<Recorded, Failure> {
             .sum::<usize>();
         if elements > ELEMENTS_MAX {
             return Err(Failure::new("more than 20,000,000 elements have run in that time")
-                .hint("give a shorter one"));
+                .hint("give a shorter period"));
         }
         (from_run, recorded.skipped) = (page.next_run, recorded.skipped + page.damaged);
         past.add(page).map_err(|error| Failure::new(error.to_string()))?;
@@ -120,7 +120,7 @@ async fn history(client: &Client, since_ms: u64) -> Result<Recorded, Failure> {
         return Err(Failure::new(format!(
             "nothing that was submitted in the last {ago} has run to its end"
         ))
-        .hint("give a longer time; `windlass history` shows what there is"));
+        .hint("give a longer period; `windlass history` shows the finished runs"));
     }
     if recorded.skipped > 0 {
         out::note(format!("{} record(s) of history are damaged, and left out", recorded.skipped));

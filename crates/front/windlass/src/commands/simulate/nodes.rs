@@ -92,7 +92,7 @@ pub(super) fn changed(
         nodes.extend(std::iter::repeat_n(Node { stay: None, ..some.node(real)? }, some.count));
     }
     match nodes.is_empty() {
-        true => Err(Failure::usage("the workload names no machines")
+        true => Err(Failure::usage("the workload does not specify any machines")
             .hint("give some, such as `--nodes 1x100`")),
         false => Ok(nodes),
     }

@@ -124,7 +124,7 @@ fn limits(text: &str) -> Result<(String, Quota), String> {
             Some(("preempt", may)) => quota.may_preempt = Some(switch(may)?),
             Some((name @ ("runs" | "priority"), _)) => {
                 return Err(format!(
-                    "`{name}` refuses runs, and nobody knows what would be submitted instead"
+                    "`{name}` cannot be simulated: it refuses runs, and it is unknown what would be submitted instead"
                 ));
             }
             _ => quota.counted.extend([quota::counted(limit)?]),

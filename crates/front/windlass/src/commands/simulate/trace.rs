@@ -51,7 +51,7 @@ pub(super) fn read(path: &Path, nodes: &[Nodes], added: &[Nodes]) -> Result<Reco
         ));
     }
     if !trace.has_limits {
-        out::note("the trace has no time limits, so each job's run time is taken for its limit");
+        out::note("the trace has no time limits, so each job's run time is used as its limit");
     }
     let workload = Workload { nodes: real, jobs: trace.jobs, ..Workload::default() };
     Ok(Recorded { workload, skipped: trace.skipped, ..Recorded::default() })

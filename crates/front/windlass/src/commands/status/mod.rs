@@ -146,7 +146,7 @@ fn facts(
         ("state", run.state.clone()),
         match answer.tasks.len() {
             0 | 1 if run.details_hidden => {
-                ("owner", format!("{}, who alone sees the details", run.owner))
+                ("owner", format!("{}; only the owner can see the details", run.owner))
             }
             0 | 1 => ("command", command(answer, run)),
             tasks => ("tasks", tasks.to_string()),

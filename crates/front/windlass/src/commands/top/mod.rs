@@ -49,11 +49,11 @@ pub(crate) struct Args {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if !std::io::stdin().is_terminal() || !std::io::stdout().is_terminal() {
         return Err(Failure::usage("`top` needs a terminal")
-            .hint("`windlass ps --all` and `windlass node ls` show the same once"));
+            .hint("`windlass ps --all` and `windlass node ls` print the same information once"));
     }
     if let Some(kind) = cannot_draw(std::env::var_os("TERM").as_deref()) {
         return Err(Failure::usage(format!("`top` cannot draw on a terminal {kind}"))
-            .hint("set TERM to its type, such as `xterm`; `windlass ps --all` and `windlass node ls` show the same once"));
+            .hint("set TERM to its type, such as `xterm`; `windlass ps --all` and `windlass node ls` print the same information once"));
     }
     let client = Client::connect(&target).await?;
     let owner = super::whoami::owner_if(args.me, &client).await?;

@@ -347,7 +347,7 @@ fn lease(text: &str) -> Result<u64, String> {
     let lease_ms = text::parse_duration_ms(text).map_err(|error| error.to_string())?;
     match allowed.contains(&lease_ms) {
         true => Ok(lease_ms),
-        false => Err("a lease lasts from 1s to 10m".to_owned()),
+        false => Err("a lease must be from 1s to 10m".to_owned()),
     }
 }
 
@@ -379,7 +379,7 @@ fn label(text: &str) -> Result<(String, String), String> {
 fn public_url(text: &str) -> Result<String, &'static str> {
     let is_base =
         model::job::alerts::is_url(text) && text.len() <= 150 && !text.contains(['?', '#']);
-    let expected = "it is a URL of at most 150 bytes, such as `https://windlass.example.org`";
+    let expected = "expected a URL of at most 150 bytes, such as `https://windlass.example.org`";
     is_base.then(|| text.trim_end_matches('/').to_owned()).ok_or(expected)
 }
 

@@ -52,6 +52,6 @@ fn command(text: &str) -> Result<String, String> {
 fn timeout(text: &str) -> Result<Duration, String> {
     match text::parse_duration_ms(text).map_err(|error| error.to_string())? {
         timeout_ms @ 1_000..=3_600_000 => Ok(Duration::from_millis(timeout_ms)),
-        _ => Err("a call may take from 1s to 1h".to_owned()),
+        _ => Err("the timeout must be from 1s to 1h".to_owned()),
     }
 }

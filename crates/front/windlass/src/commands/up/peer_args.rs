@@ -62,5 +62,5 @@ impl PeerArgs {
 }
 
 pub(in crate::commands) fn roles(text: &str) -> Result<Roles, String> {
-    text.parse().map_err(|()| "it is `control,worker`, `control` or `worker`".to_owned())
+    text.parse().map_err(|()| "expected `control,worker`, `control` or `worker`".to_owned())
 }

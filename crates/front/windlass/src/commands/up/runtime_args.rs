@@ -43,12 +43,16 @@ impl RuntimeArgs {
         match container::criu::try_out(exe, &program) {
             Ok(version) => found.add_criu(program, version),
             Err(why) if self.criu.is_some() => {
-                return Err(Failure::new(format!("`--criu`: its trial has failed: {why}")).hint(
-                    "`criu check` says what the kernel lacks; `--criu none` starts without it",
-                ));
+                return Err(Failure::new(format!("`--criu`: the test of CRIU failed: {why}"))
+                    .hint(
+                        "`criu check` says what the kernel lacks; `--criu none` starts without it",
+                    ));
             }
             Err(why) => {
-                tracing::warn!(why, "the trial of CRIU has failed, so no task is dumped here")
+                tracing::warn!(
+                    why,
+                    "the test of CRIU failed, so this node cannot checkpoint tasks with CRIU"
+                )
             }
         }
         Ok(found)

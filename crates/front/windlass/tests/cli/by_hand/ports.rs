@@ -157,7 +157,7 @@ fn it_is_for_the_owner_and_for_those_who_may_exec_and_ends_with_that_right() {
     let own = token("own", &["--role=submitter"]);
     done(CommandOutput(with_token(&node, &own, &RUN_ECHO).output().unwrap()));
     for (name, flags, why) in [
-        ("viewer", &["--role=viewer", "--owner=own"][..], "takes the role submitter"),
+        ("viewer", &["--role=viewer", "--owner=own"][..], "the role submitter is required"),
         ("other", &["--role=submitter", "--allow-exec"], "another user's task"),
         ("ops", &["--role=operator"], "--allow-exec"),
         ("as-other", &["--role=submitter", "--owner=own", "--run-as=nobody"], "node's own user"),

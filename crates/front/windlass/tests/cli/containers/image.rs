@@ -45,7 +45,7 @@ fn an_image_keeps_the_promises_of_a_process() {
         "tasks:\n- container: {image: tool, user: app, entrypoint: sh}\n  command: [-c, 'id -u; pwd']",
     );
     assert_eq!(done(node.windlass(&["run", "--file", "job.yaml"])), "700\n/\n");
-    refused(sh(&node, "--image other --pull never", "true"), "the node lacks it");
+    refused(sh(&node, "--image other --pull never", "true"), "the image is not on the node");
     refused(
         sh(&Home::new().up(), TOOL, "true"),
         "--image: no node that could run it has a container engine",
@@ -72,7 +72,7 @@ fn another_user_gets_no_more_through_the_engine() {
         ("--get a --volume $WINDLASS_WORKDIR/a:/a", "may mount a part of its directory"),
         ("--container-user root", "only a task of the node's own user may choose the user"),
         ("--volume ./data/token:/token", "the user may not enter"),
-        ("--volume ./own/below:/below", "not only root can change"),
+        ("--volume ./own/below:/below", "users other than root can modify"),
         ("--volume ./link/token:/token", "is a symbolic link"),
         ("--volume cache:/cache", "use a volume of the engine"),
         ("--nice -5", "negative nice value"),

@@ -110,7 +110,7 @@ fn a_task_goes_on_if_its_dump_fails_and_starts_anew_if_its_restore_fails() {
     until_printed(&node, 1, "its dump has failed: the parent of its process `sh` has ended");
     let lines = printed(&node, 1).lines().count();
     until_printed(&node, 1, &format!("{}.", lines + 2));
-    assert!(node.windlass(&["why", "1"]).stdout().contains("if that fails it goes on"));
+    assert!(node.windlass(&["why", "1"]).stdout().contains("if that fails the task continues"));
 
     write(&node, "go", "");
     done(node.windlass(&["node", "drain", "alpha", "--detach"]));
@@ -121,7 +121,11 @@ fn a_task_goes_on_if_its_dump_fails_and_starts_anew_if_its_restore_fails() {
     });
     std::fs::remove_file(node.home().path().join("open")).unwrap();
     done(node.windlass(&["node", "resume", "alpha"]));
-    until_printed(&node, 2, "it starts anew, since its checkpoint cannot be restored: ");
+    until_printed(
+        &node,
+        2,
+        "the task restarts from the beginning, because its checkpoint cannot be restored: ",
+    );
     until(|| printed(&node, 2).starts_with("1.\n").then_some(()));
 }
 
@@ -177,7 +181,7 @@ fn a_node_takes_such_tasks_only_after_a_trial() {
     let home = Home::new();
     refused(
         home.windlass(&["up", "--api", "127.0.0.1:0", "--criu", "/bin/false"]),
-        "its trial has failed",
+        "the test of CRIU failed",
     );
     let node = home.up();
     let ran = node.windlass(&["run", "--checkpoint", "criu", "--", "true"]);

@@ -183,7 +183,7 @@ fn apply_warns_of_a_schedule_that_one_node_can_stop_silently() {
             "job.yaml",
             &format!("name: tied\nschedule: '0 6 1 1 *'\ntasks: {tasks}\n{top}"),
         );
-        node.windlass(&["apply", "job.yaml"]).to_string().contains("holds up later ticks")
+        node.windlass(&["apply", "job.yaml"]).to_string().contains("delays later ticks")
     };
     assert!(warns("", ""));
     assert!(

@@ -97,7 +97,7 @@ fn the_output_of_all_runs_is_searched_only_if_asked_for() {
     assert!(
         line(&node, "logs daily/gone --all-runs").to_string().contains("4 of 4 runs are left out")
     );
-    refused(line(&node, "logs 1 --grep ("), "is no regular expression");
+    refused(line(&node, "logs 1 --grep ("), "is not a valid regular expression");
     refused(line(&node, "logs 1 --all-runs"), "needs the name of a job");
     refused(line(&node, "logs weekly --all-runs"), "weekly");
 }

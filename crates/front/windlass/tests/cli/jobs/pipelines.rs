@@ -12,7 +12,7 @@ fn an_env_file_is_read_beside_its_job_and_only_plan_gives_advice() {
         "name: a\ndescription: Greets.\nenv_file: .env\ntasks: [{script: \"false\\necho $STAGE\"}]";
     write(&node, "jobs/a.yaml", job);
     let plan = node.windlass(&["plan", "jobs/a.yaml"]).to_string();
-    assert!(plan.contains("every viewer can see") && plan.contains("goes on after"), "{plan}");
+    assert!(plan.contains("every viewer can see") && plan.contains("continues after"), "{plan}");
     let ran = node.windlass(&["run", "--file", "jobs/a.yaml"]);
     assert!(!ran.to_string().contains("warning"), "{ran}");
     assert_eq!(done(ran), "in test\n");

@@ -185,8 +185,11 @@ fn operators_name_receivers_and_anybody_uses_them() {
     let (node, hook) = (Home::new().up(), Hook::new());
     let submitter = caller(&node, "ci --role submitter");
     let set = format!("alert set ops {}", hook.url);
-    refused(submitter(&set), "takes the role operator");
-    refused(submitter("alert mail-server a --from a@a.org --domain *"), "takes the role operator");
+    refused(submitter(&set), "the role operator is required");
+    refused(
+        submitter("alert mail-server a --from a@a.org --domain *"),
+        "the role operator is required",
+    );
     refused(submitter("run --on-success ops -- true"), "there is no receiver `ops`");
     assert_eq!(submitter(&format!("alert test {}", hook.url)).0.status.code(), Some(1), "loopback");
     done(line(&node, &set));

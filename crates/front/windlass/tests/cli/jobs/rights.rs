@@ -44,11 +44,11 @@ fn a_submitter_changes_only_its_own_jobs_and_secrets() {
         done(viewer(read));
     }
     for change in changes {
-        refused(viewer(change), "takes the role");
+        refused(viewer(change), "is required to");
         refused(other(change), "another user");
         done(own(change));
     }
-    refused(own("lock set db 2"), "takes the role operator");
+    refused(own("lock set db 2"), "the role operator is required");
     done(own("apply job.yaml"));
     done(operator("job rm j"));
 }

@@ -209,7 +209,7 @@ fn missed_ticks_are_made_up_for_once_and_side_by_side() {
     let backfill = format!("schedule backfill t --missed --to {}", last.as_str().unwrap());
     assert!(done(line(&node, &format!("{backfill} --parallel 3"))).contains("4 ticks queued"));
     until(|| (read(&node, "ticks").lines().count() == 4).then_some(()));
-    assert!(line(&node, &backfill).to_string().contains("no tick to make up for"));
+    assert!(line(&node, &backfill).to_string().contains("no tick to backfill"));
     assert_eq!(line(&node, "ps --json").json()["runs"].as_array().unwrap().len(), 4);
     write(&node, "go", "");
     until(|| (read(&node, "ticks").lines().count() == 5).then_some(()));

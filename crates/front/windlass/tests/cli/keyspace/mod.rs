@@ -83,7 +83,7 @@ fn only_a_valid_token_reads_and_a_watch_ends_with_it() {
         let narrowed = windlass(&node, &format!("token create {flags}"));
         refused(
             Etcdctl::with(&node, Some(narrowed.trim())).run("get --prefix /"),
-            "this token is narrowed",
+            "this token is restricted",
         );
     }
     let token = windlass(&node, "token create reader --role viewer");

@@ -74,7 +74,7 @@ fn a_job_whose_author_has_lost_its_rights_is_not_started_for_others() {
     apply_with(&node, "ci", &nightly("backup"));
     token(&node, "support", "--role submitter --job backup");
     admin(&node, "token revoke ci", "");
-    refused(with(&node, "support", "run backup", ""), "no longer has the rights");
+    refused(with(&node, "support", "run backup", ""), "no longer has permission");
 }
 
 #[test]

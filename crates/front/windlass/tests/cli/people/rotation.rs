@@ -79,6 +79,9 @@ fn an_admin_cannot_get_at_other_users_by_a_rotation() {
 fn a_rotation_says_if_it_ends_an_earlier_overlap() {
     let node = Home::new().up();
     token(&node, "ci", "--role viewer");
-    let warns = || said(node.windlass(&["token", "rotate", "ci"])).contains("only two texts work");
+    let warns = || {
+        said(node.windlass(&["token", "rotate", "ci"]))
+            .contains("only two values of a token are valid")
+    };
     assert_eq!([warns(), warns()], [false, true]);
 }

@@ -85,7 +85,7 @@ fn a_rule_that_cannot_be_meant_is_refused_or_gets_a_warning() {
         ("allow group:lab --role operator", "at most a submitter"),
         ("allow group:lab", "needs one of"),
         ("allow lab --role viewer", "`group:NAME`"),
-        ("allow user:ann --role submitter --run-as bob", "run as herself"),
+        ("allow user:ann --role submitter --run-as bob", "always run as that user"),
         ("allow user:ann --role viewer --allow-exec", "at least the role submitter"),
         ("allow oidc-group:ops --role submitter --run-as nosuch", "knows no user `nosuch`"),
         ("allow node:alpha", "always vouches"),
@@ -279,7 +279,7 @@ fn a_person_shares_the_owner_of_a_token_only_if_that_runs_as_her() {
     );
     let shared =
         said(lab.node.windlass(&words("access allow user:ann --role submitter --owner ann", "")));
-    assert!(shared.contains("so far stay with `user:ann`"), "{shared}");
+    assert!(shared.contains("secrets stay with `user:ann`"), "{shared}");
     assert_eq!(done(lab.by("ann", "run --secret KEY=key", "echo $KEY")), "sesame\n");
 }
 

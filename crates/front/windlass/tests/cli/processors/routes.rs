@@ -99,6 +99,6 @@ fn tokens_have_the_rights_that_they_have_elsewhere() {
     let mut add = node.command(&["node", "add", "http://127.0.0.1:1", "--name", "n1"]);
     refused(
         CommandOutput(add.env("WINDLASS_TOKEN", token("op", "operator").trim()).output().unwrap()),
-        "takes the role admin",
+        "the role admin is required",
     );
 }

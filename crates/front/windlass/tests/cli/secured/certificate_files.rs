@@ -117,7 +117,7 @@ fn a_node_does_not_start_with_an_unusable_certificate() {
         assert!(shown.to_string().contains(hint), "{shown}");
         assert!(!home.path().join("data").exists(), "{shown}");
     };
-    refused(with(&good, &other), "`api.crt`: the key is not that of the certificate");
+    refused(with(&good, &other), "`api.crt`: the key does not match the certificate");
     refused(with(&expired, &of_expired), "`api.crt`: the certificate has expired");
     refused(with("", &key), "`api.crt`: there is no certificate in it");
     refused(with(&good, ""), "cannot use the key `api.key`");

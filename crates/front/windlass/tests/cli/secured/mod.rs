@@ -173,7 +173,7 @@ fn tls_errors_have_hints() {
     insta::assert_snapshot!(error_of(&url, &["ps", "--ca", "other.crt"]), @r"
     exit code: 3
     --- stderr ---
-    error: the certificate of the node at 127.0.0.1:PORT is from no authority in `other.crt`
+    error: the certificate of the node at 127.0.0.1:PORT was not issued by any authority in `other.crt`
     hint: copy DATA_DIR/peer/authority.crt from one of its nodes, where `windlass cluster ca` prints it, and use it with `--ca FILE`
     ");
     insta::assert_snapshot!(error_of(&url, &["ps", "--ca", "none.crt"]), @r"

@@ -8,7 +8,7 @@ use crate::node::Home;
 fn a_quota_lets_tasks_wait_and_refuses_what_could_never_run() {
     let node = Home::new().up();
     let [ann, bob] = ["ann", "bob"].map(|name| Owner::new(&node, name));
-    refused(ann.line("quota set ann --cpus 9"), "takes the role operator");
+    refused(ann.line("quota set ann --cpus 9"), "the role operator is required");
     refused(line(&node, "quota set ann"), "nothing is to be changed");
     done(line(&node, "quota set --default --cpus 1 --priority 60"));
     done(line(&node, "quota set ann --cpus 2 --runs 1 --resource gpu=1"));

@@ -83,7 +83,7 @@ fn why_explains_turns_with_figures_and_only_operators_change_them() {
         text.contains("`ann` has 100% of the recent use with a share of 50%; `bob` has 0%"),
         "{text}"
     );
-    refused(ann.line("share set ann 9"), "takes the role operator");
+    refused(ann.line("share set ann 9"), "the role operator is required");
     refused(line(&node, "share set --half-life 1ms"), "between one second and one year");
     done(line(&node, "share set --fair-share off --half-life 2h"));
     let node = node.crash().up();

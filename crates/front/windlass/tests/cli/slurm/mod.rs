@@ -79,7 +79,7 @@ fn links_replace_only_their_like() {
     let home = Home::new();
     std::fs::create_dir(home.path().join("real")).unwrap();
     std::fs::write(home.path().join("real/srun"), "of Slurm").unwrap();
-    refused(home.windlass(&["slurm", "link", "real"]), "is no link to Windlass");
+    refused(home.windlass(&["slurm", "link", "real"]), "is not a link to Windlass");
     assert_eq!(home.path().join("real").read_dir().unwrap().count(), 1);
     for _ in 0..2 {
         done(home.windlass(&["slurm", "link", "new/bin"]));

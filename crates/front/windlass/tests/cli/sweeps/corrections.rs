@@ -28,7 +28,10 @@ fn a_rerun_names_a_newer_version_and_can_take_it_with_other_parameters() {
     apply(&node, &job("false"));
     line(&node, "run j --param a=kept");
     apply(&node, &job("test $N$PARAM_A$PARAM_B = 42keptnew"));
-    assert!(rerun(&node, "", false).contains("although there is version 2; `--latest` takes that"));
+    assert!(
+        rerun(&node, "", false)
+            .contains("although there is version 2; `--latest` uses that version")
+    );
     assert!(!rerun(&node, "--latest", false).contains("version"));
     rerun(&node, "--param b=new", true);
     assert_eq!(read(&node, "ran"), "ran\n");
@@ -43,7 +46,7 @@ fn a_rerun_takes_a_corrected_file() {
     line(&node, "run --file j.yaml --param a=kept --env STAGE=test");
     refused(line(&node, "rerun --failed last --latest"), "`--file FILE` takes a job file");
     write(&node, "j.yaml", &job("test $N$PARAM_A = 42kept"));
-    assert!(rerun(&node, "--file j.yaml", true).contains("unlike the old run in: `STAGE`\n"));
+    assert!(rerun(&node, "--file j.yaml", true).contains("differs from the old run in: `STAGE`\n"));
     assert_eq!(read(&node, "ran"), "ran\n");
 }
 
@@ -53,7 +56,9 @@ fn a_rerun_takes_a_new_upload_and_more_memory() {
     write(&node, "train.sh", "test $1 = 1 && echo old > $WINDLASS_RESULT");
     line(&node, "run --upload train.sh --memory 10MiB --matrix n=1,2 -- sh train.sh {n}");
     write(&node, "train.sh", "echo new > $WINDLASS_RESULT");
-    assert!(rerun(&node, "", false).contains("`--upload PATH` or `--file FILE` sends them anew"));
+    assert!(
+        rerun(&node, "", false).contains("`--upload PATH` or `--file FILE` uploads them again")
+    );
     refused(line(&node, "rerun --failed last --memory 900TiB"), "memory");
     rerun(&node, "--upload train.sh --memory 20MiB", true);
     let results = line(&node, "results last --json").json();

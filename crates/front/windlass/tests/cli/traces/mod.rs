@@ -293,5 +293,5 @@ fn the_setting_precedes_the_standard_variables() {
 
     let refused = node.windlass(&["up", "--otlp-endpoint", "https://collector"]);
     assert_eq!(refused.0.status.code(), Some(2));
-    assert!(refused.to_string().contains("encryption is not spoken"), "{refused}");
+    assert!(refused.to_string().contains("TLS is not supported"), "{refused}");
 }

@@ -123,7 +123,7 @@ pub(crate) fn why_says_what_the_pool_does_for_a_job_that_only_it_fits() {
         &a,
         "pool add big --provider slow --max 1 --cpus 64 --memory 1GiB --resource gpu=2",
     );
-    refused(&harness, &a, "run -d --cpus 65 -- true", "the most there is: cpus 64");
+    refused(&harness, &a, "run -d --cpus 65 -- true", "the maximum on any node: cpus 64");
     fs::write(
         harness.path("j.yaml"),
         "name: j\ntasks: [{command: ['true'], resources: {cpu_milli: 64000}}]",
@@ -160,8 +160,8 @@ fn only_an_admin_adds_a_pool_and_only_one_that_can_work() {
     for (flags, why) in [
         ("--provider missing", "`windlass-provider-missing` is not in the PATH"),
         ("--provider /bin/true", "the NAME of a program"),
-        ("--provider all", "`database`, which is no machine of this pool"),
-        ("--provider none --min 2", "minimum is at most its maximum"),
+        ("--provider all", "`database`, which is not a machine of this pool"),
+        ("--provider none --min 2", "minimum must not exceed its maximum"),
         ("--provider none --label pool=x", "the label `pool`"),
         ("--provider none --resource gpu=0.5", "whole number of GPUs"),
         ("--provider none --spot", "need `--provider ec2`"),

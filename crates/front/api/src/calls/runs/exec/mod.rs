@@ -52,7 +52,7 @@ impl Service {
             )));
         }
         if !caller.allow_exec {
-            let hint = "an admin creates one that may with `windlass token create --allow-exec`";
+            let hint = "an admin can create a token with this permission: `windlass token create --allow-exec`";
             return Err(Refused::Forbidden(format!("this token may not {what}\nhint: {hint}")));
         }
         // A name or `last` could mean another run a moment later.

@@ -54,7 +54,7 @@ impl Service {
         // Whoever may submit any command as that owner and user could reach the port anyway.
         if !caller.allow_exec && spec.owner != caller.owner {
             return Err(Refused::Forbidden(format!(
-                "{} may not forward a port of another user's task\nhint: that takes `--allow-exec`",
+                "{} may not forward a port of another user's task\nhint: this requires `--allow-exec`",
                 caller.who()
             )));
         }
@@ -86,7 +86,7 @@ impl Service {
         let received = ReceiverStream::new(output).map(|message| match message.kind {
             Some(exec_output::Kind::Stdout(data)) => Ok(data),
             Some(exec_output::Kind::Error(why)) => Err(why),
-            _ => Err("its node has sent something else".to_owned()),
+            _ => Err("its node sent an unexpected message".to_owned()),
         });
         Ok((opened, received.boxed()))
     }

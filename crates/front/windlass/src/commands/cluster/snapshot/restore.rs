@@ -63,7 +63,7 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     if let Some(FormerJournal::Open { settings, why }) = &restored.former_journal {
         let (address, why) = (printable(&settings.address), printable(why));
         out::note(format!(
-            "warning: the former journal at `{address}` is still open ({why}): a control node that starts on it goes on as the old cluster, and schedules run twice\nhint: unless that cluster is meant to go on, run `{}`",
+            "warning: the former journal at `{address}` is still open ({why}): a control node that starts on it continues as the old cluster, and schedules run twice\nhint: unless that cluster should continue, run `{}`",
             printable(&close_journal::command(&data_dir, settings))
         ));
     }

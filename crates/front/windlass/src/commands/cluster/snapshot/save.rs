@@ -85,7 +85,7 @@ async fn take(
     if let Err(Fault::TooNew { version, is_whole: true, .. }) = &checked {
         let version = printable(version);
         out::note(format!(
-            "the snapshot is whole by its checksums, but only version {version} or later can read it; keep DATA_DIR/secrets.key beside it"
+            "the checksums of the snapshot are valid, but only version {version} or later can read it; keep DATA_DIR/secrets.key beside it"
         ));
         return Ok(None);
     }

@@ -140,7 +140,7 @@ impl Follow {
                     let event = match event {
                         Ok(Some(event)) => event,
                         Ok(None) => return Stop::Lost(Status::new(
-                            Code::Unavailable, "the node ended the call before the run")),
+                            Code::Unavailable, "the node closed the request before the run ended")),
                         Err(status) => return Stop::Lost(status),
                     };
                     backoff.reset();

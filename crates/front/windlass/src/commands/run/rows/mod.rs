@@ -164,9 +164,7 @@ fn doubt(heading: &StringRecord, text: &str) -> Option<String> {
         () if stands_apart => "a title",
         () => return None,
     };
-    Some(format!(
-        "the first row is taken for the names of the columns, but looks like {looks_like}"
-    ))
+    Some(format!("the first row is used as the column names, but looks like {looks_like}"))
 }
 
 /// Lines are quicker to count than rows, of which there are never more.
@@ -245,8 +243,8 @@ mod tests {
             ("sep=,\r\na,b\r\n1,2,3\r\n", "has 3 values in line 3, but 2"),
             ("Report,,\na,b,c\n", "has no name for column 2"),
             ("sample;mass, g\nA;1,5\n", "can be split at its semicolons or at its commas"),
-            ("a,b\n1,\"x\n2,y\n3,\"z z\"\n", "has a quote in line 2 whose value goes on"),
-            ("a\tb\n1\t\"x\" or y\n", "has a quote in line 2 whose value goes on"),
+            ("a,b\n1,\"x\n2,y\n3,\"z z\"\n", "has a quote in line 2 whose value continues"),
+            ("a\tb\n1\t\"x\" or y\n", "has a quote in line 2 whose value continues"),
             ("Report\n\na;b\n1;2\n", "has semicolons in its rows, but none in the first"),
             ("Report\nof May\na\tb\n1\t2\n", "has tabs in its rows"),
             ("a,b\n1,\"x\n2,y\n", "has a quote in line 2"),

@@ -19,7 +19,10 @@ pub(super) fn tidy(text: &str, separator: u8, trims: bool) -> Result<Cow<'_, str
         let (value, after) = match found {
             Some((value, after)) if after.is_empty() || after.starts_with(ends) => (value, after),
             Some(_) if rest.starts_with('"') => {
-                return Err((text.len() - rest.len(), "whose value goes on after the next quote"));
+                return Err((
+                    text.len() - rest.len(),
+                    "whose value continues after the next quote",
+                ));
             }
             None if rest.starts_with('"') => {
                 return Err((text.len() - rest.len(), "that is never closed"));

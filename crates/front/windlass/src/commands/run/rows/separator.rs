@@ -15,7 +15,7 @@ pub(in super::super) fn parse(text: &str) -> Result<u8, String> {
     match text.as_bytes() {
         b"tab" | br"\t" => Ok(b'\t'),
         &[one] if !b"\"\r\n".contains(&one) => Ok(one),
-        _ => Err("it is one ASCII character other than a quote, or `tab`".to_owned()),
+        _ => Err("expected one ASCII character other than a quote, or `tab`".to_owned()),
     }
 }
 
