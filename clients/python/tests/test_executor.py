@@ -83,8 +83,8 @@ def test_what_cannot_travel_is_named():
     def raises_a_lock():
         raise ValueError(threading.Lock())
 
-    assert "has returned what cannot be pickled" in str(outcome(threading.Lock))
-    assert "has raised what cannot be pickled: ValueError" in str(outcome(raises_a_lock))
+    assert "returned a value that cannot be pickled" in str(outcome(threading.Lock))
+    assert "raised an unpicklable error: ValueError" in str(outcome(raises_a_lock))
     error = outcome(lambda: (print("last words", file=sys.stderr), os._exit(9)))
     assert type(error) is TaskError and "exit code 9\nlast words" in str(error)
 

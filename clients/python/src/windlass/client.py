@@ -85,7 +85,7 @@ class Client:
     def owner(self) -> str:
         """The owner of the runs that this client submits."""
         if "owner" not in self._cluster:
-            raise WindlassError("the node is too old to tell whose token this is; upgrade it")
+            raise WindlassError("the node is too old to report the owner of a token; upgrade it")
         return self._owner_of_token or _login()
 
     @functools.cached_property

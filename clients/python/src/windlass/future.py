@@ -30,7 +30,7 @@ class Future(concurrent.futures.Future[T]):
     def run(self) -> Run:
         """The run of the call, or of the warm worker that has got it."""
         if self._run is None:
-            raise WindlassError("no worker has got this call; `windlass why` tells why a worker waits")
+            raise WindlassError("no worker received this call; `windlass why` shows why a worker waits")
         return self._run
 
     @property

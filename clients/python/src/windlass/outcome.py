@@ -101,16 +101,16 @@ def decode(name: str, head: dict[str, Any], data: bytes) -> Outcome:
     if "unread" in head:
         return [], TaskError(f"{name} cannot unpickle its call: {head['unread']}")
     if "unsent" in head:
-        return [], TaskError(f"{name} has returned what cannot be pickled: {head['unsent']}")
+        return [], TaskError(f"{name} returned a value that cannot be pickled: {head['unsent']}")
     try:
         values, raised = pickle.loads(data)
     except Exception as error:
-        return [], TaskError(f"{name} has returned what cannot be unpickled here: {error!r}")
+        return [], TaskError(f"{name} returned a value that cannot be unpickled here: {error!r}")
     if "raised" not in head:
         return values, None
     try:
         exception: BaseException = pickle.loads(raised)
     except Exception:
-        exception = TaskError(f"{name} has raised what cannot be pickled: {head['raised'].splitlines()[-1]}")
+        exception = TaskError(f"{name} raised an unpicklable error: {head['raised'].splitlines()[-1]}")
     exception.__cause__ = RemoteTraceback(f"in {name}\n{head['raised']}")
     return values, exception

@@ -36,7 +36,7 @@ def gather(root: Path, to: Path) -> dict[str, Path]:
             if path.is_file():
                 files[str(to / path.relative_to(root))] = path
             elif path.is_symlink():
-                raise WindlassError(f"cannot upload `{path}`: it is a link to no file; name what is needed")
+                raise WindlassError(f"cannot upload `{path}`: the link is not to a file; name the files")
     return files
 
 
@@ -44,7 +44,7 @@ def upload(transport: Transport, files: Files) -> dict[str, str]:
     """Uploads files, and returns what a task names them by."""
     for name in files:
         if not name.isprintable() or set(name) & set('"\\'):
-            raise WindlassError(f"cannot upload {name!r}: a form cannot carry that name; rename it")
+            raise WindlassError(f"cannot upload {name!r}: the name is not supported; rename it")
     boundary = secrets.token_hex(16)
     headers = {"content-type": f"multipart/form-data; boundary={boundary}"}
     request = Request("POST", "/files", headers=headers, body=lambda: _form(files, boundary))

@@ -165,7 +165,7 @@ class Pool:
             future._parts = []
             future._note_outcome(([], error))
         if goes_on:
-            warnings.warn(f"the executor goes on with one worker less: {error}", stacklevel=1)
+            warnings.warn(f"the executor continues with one worker less: {error}", stacklevel=1)
 
     def _run_worker(self, place: int) -> None:
         worker = Worker(self._setup)
