@@ -27,7 +27,7 @@ pub(crate) struct GlobalFlags {
     token_file: Option<PathBuf>,
     /// Trust the socket of a node that runs as USER
     ///
-    /// Without a token, a command calls a node of this machine at its socket, if root or you own that.
+    /// Without a token, a command connects to the Unix socket of a local node, if you or root own the socket.
     #[arg(long, value_name = "USER", global = true, hide_short_help = true)]
     socket_owner: Option<String>,
     /// Read settings from FILE, and from no other file

@@ -23,7 +23,7 @@ pub(crate) struct Source {
     /// Record that the jobs come from NAME, such as a repository
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     source: Option<String>,
-    /// Remove your other jobs of that source; only with directories
+    /// Remove your other jobs from `--source`; only with directories
     #[arg(long, requires = "source")]
     prune: bool,
 }

@@ -70,11 +70,11 @@ on_demand::commands! {
     Results(results::Args),
     /// Run a command inside of a running task
     Exec(exec::Args),
-    /// Bring a port of a running task to this machine
+    /// Forward a local port to a running task
     PortForward(port_forward::Args),
     /// Start a command in another member of this gang
     Rsh(rsh::Args),
-    /// List and download the files that a run has left
+    /// List and download the artifacts (output files) of a run
     Artifact(artifact::Args),
     /// Wait for runs to end, and exit with their code
     Wait(wait::Args),
@@ -86,13 +86,13 @@ on_demand::commands! {
     Requeue(requeue::Args),
     /// Let a running task continue on another node
     Move(move_elements::Args),
-    /// Let a task start that waits for a person
+    /// Approve a task that is waiting for approval
     Approve(approve::Args),
     /// Keep the waiting elements of runs from starting
     Hold(hold::Args),
     /// Let held runs continue
     Release(release::Args),
-    /// Change the priority of what has not started
+    /// Change the priority of elements that have not started
     Priority(priority::Args),
     /// Change how long the attempts of runs may take
     Timeout(timeout::Args),
@@ -116,17 +116,17 @@ on_demand::commands! {
     Alert(alert::Args),
     /// List locks and set their size
     Lock(lock::Args),
-    /// Show whose turn it is, and set the weights of owners
+    /// Show fair share, and set the weights of owners
     Share(share::Args),
-    /// List and set how much owners may use
+    /// List and set the resource quotas of owners
     Quota(quota::Args),
-    /// Show the hours of CPUs, memory and GPUs by owner or job
+    /// Show CPU, memory and GPU hours by owner or job
     Usage(usage::Args),
-    /// Try other machines or policies on past work
+    /// Simulate a past workload with other nodes or policies
     Simulate(Box<simulate::Args>),
     /// List finished runs with their duration and CPU time
     History(history::Args),
-    /// Show what happens in the cluster
+    /// Show the events of the cluster
     Events(events::Args),
     /// Delete finished runs
     Purge(purge::Args),
@@ -143,11 +143,11 @@ on_demand::commands! {
     Ui(ui::Args),
     /// Log in by single sign-on
     Login(login::Args),
-    /// End that login
+    /// Log out of single sign-on
     Logout(login::Args),
     /// Show who you are, and what you may do
     Whoami(whoami::Args),
-    /// Admit Unix users and single sign-on by rules
+    /// Manage access rules for Unix users and single sign-on
     Access(access::Args),
     /// Create, list, rotate and revoke tokens
     Token(token::Args),

@@ -26,7 +26,7 @@ pub(crate) struct Args {
     /// Job files in YAML or JSON, or directories of them (`-`: stdin)
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Only if the job has version N now; 0: only if it is new
+    /// Apply only if the job's current version is N (0: a new job)
     #[arg(long, value_name = "N")]
     if_version: Option<u64>,
     #[command(flatten)]

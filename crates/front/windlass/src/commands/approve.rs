@@ -12,7 +12,7 @@ Examples:
   windlass approve 812/deploy
   windlass approve release --reason 'the change is reviewed'
 
-`windlass cancel 812/deploy` turns the task down instead.";
+`windlass cancel 812/deploy` rejects the task instead.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]

@@ -39,13 +39,13 @@ enum Command {
     },
     /// Download the artifacts of a run, replacing files of the same name
     ///
-    /// With several tasks, each gets a directory of its name, and with several elements of an array, each gets one of its
-    /// index.
+    /// With several tasks, each gets a directory named after the task. With several elements of an array, each gets a
+    /// directory named after its index.
     Get {
         /// A run, or some of its elements
         #[arg(value_name = "ID", add = clap_complete::ArgValueCandidates::new(crate::complete::runs))]
         id: String,
-        /// Write them below DIR
+        /// Write the artifacts to DIR
         #[arg(long, value_name = "DIR", default_value = ".")]
         to: PathBuf,
     },

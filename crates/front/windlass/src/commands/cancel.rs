@@ -25,7 +25,7 @@ pub(crate) struct Args {
     /// Record a reason, for others to see
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
-    /// Also drop the `finally` tasks of a run
+    /// Also cancel the `finally` tasks of a run
     #[arg(long)]
     force: bool,
     /// Print JSON

@@ -21,7 +21,7 @@ pub(super) struct JournalArgs {
     /// Verify etcd with the authority in this PEM file
     #[arg(long, value_name = "FILE", hide_short_help = true)]
     journal_ca: Option<PathBuf>,
-    /// Certificate to show to etcd, a PEM file
+    /// Client certificate for etcd, a PEM file
     #[arg(long, value_name = "FILE", hide_short_help = true)]
     journal_cert: Option<PathBuf>,
     /// Key of the certificate for etcd, a PEM file

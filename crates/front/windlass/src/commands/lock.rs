@@ -31,7 +31,7 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand, Debug)]
 enum Command {
-    /// Set how much of a lock can be held at once
+    /// Set how many units of a lock can be held
     Set(SetArgs),
     /// List locks with their holders (the default)
     Ls(ListArgs),
@@ -43,7 +43,7 @@ struct SetArgs {
     /// Name of the lock
     #[arg(add = ArgValueCandidates::new(complete::locks))]
     name: String,
-    /// Its size
+    /// How many units can be held at once
     #[arg(value_parser = clap::value_parser!(u64).range(1..=LOCK_SIZE_MAX))]
     size: u64,
     /// Record a reason in the audit log

@@ -20,8 +20,8 @@ Examples:
   windlass login --node windlass.example.org
   windlass logout
 
-It prints a link, which you can open on any device. The login then serves all
-commands and Python at that node, for as long as the provider agrees.";
+It prints a link, which you can open on any device. All commands and Python then
+use this login for that node, as long as the provider keeps it valid.";
 
 /// Polls in a row that may fail while a node or the provider is away.
 const FAILURES_MAX: u32 = 6;

@@ -22,7 +22,7 @@ pub(crate) struct Args {
     /// A run, a task or elements: `812`, `812/train`, `812/train[3-7]`
     #[arg(value_name = "ID", add = ArgValueCandidates::new(complete::runs))]
     id: String,
-    /// Continue on NODE, which must have room (default: queue it for any node)
+    /// Continue on NODE, which must have free resources (default: any node)
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::nodes))]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     to: Option<String>,

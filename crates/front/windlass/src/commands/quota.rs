@@ -22,7 +22,7 @@ Examples:
   windlass quota set ann --reset        back to the default
   windlass quota ls
 
-An owner takes from the default what is not set for it. Tasks beyond a quota
+Limits not set for an owner come from the default quota. Tasks beyond a quota
 wait; a run that could never stay within it is refused.";
 
 #[derive(clap::Args, Debug)]
@@ -38,7 +38,7 @@ pub(crate) struct Args {
 enum Command {
     /// Change the quota of an owner, or the default one
     Set(SetArgs),
-    /// List quotas, with what owners have of them (the default)
+    /// List quotas and their current usage (the default)
     Ls(ListArgs),
 }
 
@@ -49,31 +49,31 @@ struct SetArgs {
     #[arg(required_unless_present = "default", add = ArgValueCandidates::new(complete::owners))]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     owner: Option<String>,
-    /// Change what holds for all owners
+    /// Change the default quota, which applies to all owners
     #[arg(long, conflicts_with = "owner")]
     default: bool,
-    /// CPUs that its tasks may reserve together, or `unlimited`
+    /// Total CPUs that the owner's tasks may reserve, or `unlimited`
     #[arg(long, value_name = "N", value_parser = cpus)]
     cpus: Option<u64>,
-    /// The same for memory: `64GiB`
+    /// Total memory that the owner's tasks may reserve: `64GiB`
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<u64>,
-    /// The same for a counted resource: `gpu=2` (can be repeated)
+    /// Limit for a counted resource: `gpu=2` (can be repeated)
     #[arg(long = "resource", value_name = "NAME=N", value_parser = counted)]
     resources: Vec<(String, u64)>,
     /// Runs that may be queued or running at once
     #[arg(long, value_name = "N", value_parser = runs)]
     runs: Option<u64>,
-    /// The longest timeout of its tasks, and that of new ones without: `12h`
+    /// Maximum timeout of a task, and the default for new tasks: `12h`
     #[arg(long, value_name = "TIME", value_parser = max_time)]
     max_time: Option<u64>,
-    /// The highest priority of its tasks
+    /// Maximum priority of the owner's tasks
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     priority: Option<u32>,
-    /// Whether its tasks may preempt others (default: on)
+    /// Whether the owner's tasks may preempt others (default: on)
     #[arg(long, value_name = "on|off", value_parser = switch)]
     preempt: Option<bool>,
-    /// Forget what was set before
+    /// Clear all earlier settings of this quota
     #[arg(long)]
     reset: bool,
     /// Record a reason in the audit log

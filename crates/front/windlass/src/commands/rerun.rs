@@ -50,16 +50,16 @@ pub(crate) struct Args {
     #[arg(long = "state", value_name = "STATES", value_delimiter = ',', value_parser = filter::state)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::states), conflicts_with = "failed")]
     states: Vec<String>,
-    /// Take the current version of its registered job
+    /// Use the current version of the registered job
     #[arg(long, conflicts_with = "file")]
     latest: bool,
-    /// Take the job in FILE, with its files as they are now
+    /// Use the job in FILE, with the current contents of its files
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Send this upload of the run again, as it is now (can be repeated)
+    /// Upload PATH again, with its current contents (can be repeated)
     #[arg(long = "upload", value_name = "PATH[=DEST]", conflicts_with = "file")]
     uploads: Vec<String>,
-    /// Give a parameter another value; the others keep theirs
+    /// Override a parameter; the other parameters keep their values
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = run::param)]
     params: Vec<(String, String)>,
     /// Reserve this much memory, and raise a lower limit to it: `8GiB`

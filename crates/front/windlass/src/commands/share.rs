@@ -17,7 +17,7 @@ Examples:
   windlass share set --half-life 1d
   windlass share set --fair-share on    in a cluster that is older than fair share
 
-`windlass help sharing` explains who goes next.";
+`windlass help sharing` explains the scheduling order.";
 
 #[derive(clap::Args, Debug)]
 #[command(args_conflicts_with_subcommands = true, after_long_help = EXAMPLES)]
@@ -30,9 +30,9 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand, Debug)]
 enum Command {
-    /// Set the weight of an owner, or how all take turns
+    /// Set an owner's weight, or the scheduling policy
     Set(SetArgs),
-    /// List owners in the order of their turns (the default)
+    /// List owners in fair-share order (the default)
     Ls(ListArgs),
 }
 
@@ -42,19 +42,19 @@ struct SetArgs {
     /// The owner
     #[arg(requires = "weight", add = ArgValueCandidates::new(complete::owners))]
     owner: Option<String>,
-    /// Its weight (default: 1)
+    /// The owner's fair-share weight (default: 1)
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     weight: Option<u32>,
-    /// Let owners take turns: `on`, or `off` for the older run first
+    /// Schedule by fair share (`on`), or the oldest run first (`off`)
     #[arg(long, value_name = "on|off", value_parser = switch)]
     fair_share: Option<bool>,
-    /// Let a use count half after TIME (default: 1h)
+    /// Half-life of past usage in fair share (default: 1h)
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     half_life: Option<u64>,
     /// Preempt an attempt only after it has run for TIME (default: 30s)
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     min_run_time: Option<u64>,
-    /// Let tasks pass a reservation by a guess of their run time (default: on)
+    /// Use estimated run times for backfill, not only timeouts (default: on)
     #[arg(long, value_name = "on|off", value_parser = switch)]
     guesses: Option<bool>,
     /// Record a reason in the audit log

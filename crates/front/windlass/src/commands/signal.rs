@@ -23,10 +23,10 @@ pub(crate) struct Args {
     /// A run, a task or elements: `812`, `812/train`, `812/train[3-7]`
     #[arg(value_name = "ID", add = ArgValueCandidates::new(complete::runs))]
     id: String,
-    /// Its name or number: `USR1`, `SIGHUP`, `10`
+    /// Name or number of the signal: `USR1`, `SIGHUP`, `10`
     #[arg(value_name = "SIGNAL", value_parser = model::job::parse_signal)]
     signal: u8,
-    /// Who gets it: `all` processes (default), the `main` one, or the `steps` of `srun`
+    /// Send to `all` processes (default), the `main` process, or the `steps` of `srun`
     #[arg(long, value_name = "WHO", value_parser = target)]
     to: Option<model::SignalTarget>,
     /// Record a reason, for others to see

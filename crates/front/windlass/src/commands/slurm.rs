@@ -23,7 +23,7 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand, Debug)]
 enum Command {
-    /// Make `sbatch`, `squeue`, `srun` and the others as links to this program
+    /// Create `sbatch`, `squeue`, `srun` and others as links to this program
     #[command(after_long_help = EXAMPLES)]
     Link {
         /// The directory for the links; it is made if it is missing

@@ -38,7 +38,7 @@ pub(crate) struct Args {
     #[arg(short = 'n', long, value_name = "N", default_value_t = 50)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     limit: u32,
-    /// Continue a previous list, which has named CURSOR
+    /// Continue a previous list from the CURSOR that it printed
     #[arg(long, value_name = "CURSOR")]
     cursor: Option<String>,
     /// Print JSON

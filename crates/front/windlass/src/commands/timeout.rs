@@ -14,7 +14,7 @@ Examples:
   windlass timeout none train
 
 The change applies to all tasks of the run, also to attempts that are running.
-Owners can shorten it. Only operators can raise it, also beyond a quota.";
+Owners can lower the timeout. Only operators can raise it, even above a quota.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]

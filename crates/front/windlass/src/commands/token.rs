@@ -43,7 +43,7 @@ enum Command {
     Create(CreateArgs),
     /// List tokens (the default)
     Ls(ListArgs),
-    /// Give a token a new text, and keep its schedules running
+    /// Replace a token's secret; its schedules keep running
     Rotate(RotateArgs),
     /// Revoke a token, with immediate effect
     Revoke(RevokeArgs),
@@ -69,16 +69,17 @@ struct CreateArgs {
     /// The flag can be repeated; jobs then run as the first USER unless they choose another.
     #[arg(long, value_name = "USER")]
     run_as: Vec<String>,
-    /// Let it run commands inside of tasks, with `windlass exec`
+    /// Allow running commands inside of tasks, with `windlass exec`
     #[arg(long)]
     allow_exec: bool,
-    /// Let it only start JOB, and follow and cancel those runs (can be repeated)
+    /// Limit the token to starting JOB (can be repeated)
     ///
+    /// The token can also follow and cancel those runs.
     /// The job runs in its current version, as its own user and with its secrets.
     #[arg(long = "job", value_name = "JOB")]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::jobs))]
     jobs: Vec<JobId>,
-    /// Whose commands, variables and output it sees: `own` or `all` (default)
+    /// Visible commands, variables and output: `own` or `all` (default)
     #[arg(long, value_name = "WHOSE", value_parser = details)]
     details: Option<Details>,
     /// Record a reason in the audit log
@@ -101,7 +102,7 @@ struct RotateArgs {
     /// Name or id of the token
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::tokens))]
     token: String,
-    /// Let the old text work for TIME, or not at all with `0s` (default: `24h`)
+    /// Keep the old secret valid for TIME; `0s` revokes it now (default: `24h`)
     #[arg(long, value_name = "TIME", value_parser = model::text::parse_duration_ms)]
     overlap: Option<u64>,
     /// Expire after TIME from now, or never with `0s` (default: as long as before)

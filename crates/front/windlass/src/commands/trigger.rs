@@ -33,13 +33,13 @@ pub(crate) struct Args {
 enum Command {
     /// List the jobs that have a webhook or a watch (the default)
     Ls(ListArgs),
-    /// Show what became of the last 100 deliveries and keys of a job
+    /// Show the outcome of a job's last 100 deliveries and keys
     History(HistoryArgs),
-    /// Answer deliveries with 503, and stop looking
+    /// Pause a job's watch and webhook; requests get status 503
     Pause(ChangeArgs),
-    /// Take deliveries again, and catch up with the keys
+    /// Resume a job's webhook and watch, and catch up on new keys
     Resume(ChangeArgs),
-    /// Forget the keys that the next look does not print, so that they can run again
+    /// Forget keys that the watch no longer prints, so that they can run again
     Forget(ChangeArgs),
 }
 

@@ -24,7 +24,7 @@ you have here. The address that the browser shows afterwards can be passed on.";
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A run to begin with
+    /// Open the page of this run
     #[arg(add = ArgValueCandidates::new(complete::runs))]
     id: Option<String>,
     /// Open it in the browser of this machine

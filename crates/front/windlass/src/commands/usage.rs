@@ -14,9 +14,9 @@ Examples:
   windlass usage --by job --since 7d
   windlass usage --by namespace --since 2026-11-01 --until 2026-12-01 --json
 
-Memory is in hours of one GiB; as used, an attempt counts with its peak. What an
-attempt has used is known once it has ended. Only runs that history still has
-are counted.";
+Memory is in GiB-hours; used memory is counted at each attempt's peak. The usage
+of an attempt is known once it has ended. Only runs that are still in the
+history are counted.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]

@@ -24,7 +24,7 @@ Examples:
 A subject is `user:NAME` or `group:NAME` for Unix users on the machines of the
 cluster, `oidc-user:NAME` or `oidc-group:NAME` for single sign-on, or
 `node:NAME` for a worker whose users count like those of a control node.
-Somebody has the rights of all rules that name her, unless one denies her.";
+A person has the rights of all matching rules, unless one of them denies access.";
 
 #[derive(clap::Args, Debug)]
 #[command(args_conflicts_with_subcommands = true, after_long_help = EXAMPLES)]
@@ -39,9 +39,9 @@ pub(crate) struct Args {
 enum Command {
     /// List the rules (the default)
     Ls(list::Args),
-    /// Admit people, or let a worker vouch for its users
+    /// Grant access to people, or trust a worker's users
     Allow(AllowArgs),
-    /// Keep people out, whatever other rules say
+    /// Deny access, overriding all other rules
     Deny(ChangeArgs),
     /// Remove the rules of a subject
     Rm(ChangeArgs),
@@ -74,25 +74,25 @@ struct AllowArgs {
     #[arg(long, value_name = "ROLE", value_parser = role)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::roles))]
     role: Option<Role>,
-    /// Let them start JOB as it is, and follow and cancel those runs (can be repeated)
+    /// Allow starting JOB as it is, and following and canceling those runs (can be repeated)
     ///
     /// The rule then allows nothing else. A subject can have one such rule beside one without jobs.
     #[arg(long = "job", value_name = "JOB")]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::jobs))]
     jobs: Vec<JobId>,
-    /// Whose commands, variables and output they see: `own` (default for submitters) or `all`
+    /// Visible commands, variables and output: `own` (default for submitters) or `all`
     #[arg(long, value_name = "WHOSE", value_parser = details)]
     details: Option<Details>,
-    /// Let them run commands inside of their tasks, with `windlass exec`
+    /// Allow running commands in the subject's tasks, with `windlass exec`
     #[arg(long)]
     allow_exec: bool,
-    /// Let them share the runs, jobs and secrets of this owner (default: each her own)
+    /// Share the runs, jobs and secrets of this owner (default: one owner per person)
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     owner: String,
-    /// With single sign-on, run their tasks as USER
+    /// With single sign-on, run the subject's tasks as USER
     #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
     run_as: String,
-    /// With single sign-on, take each for the Unix user that the provider names
+    /// With single sign-on, map each person to the Unix user in the user claim
     #[arg(long)]
     map_user: bool,
     #[command(flatten)]

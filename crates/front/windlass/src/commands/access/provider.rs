@@ -25,7 +25,7 @@ const FILE_BYTES_MAX: u64 = 256 << 10;
 
 #[derive(clap::Subcommand, Debug)]
 pub(super) enum Command {
-    /// Name the provider, with all its settings
+    /// Set the provider and all its settings
     #[command(after_long_help = EXAMPLES)]
     Set(Box<SetArgs>),
     /// Remove the provider, and end all its logins
@@ -34,7 +34,7 @@ pub(super) enum Command {
 
 #[derive(clap::Args, Debug)]
 pub(super) struct SetArgs {
-    /// URL of the provider, exactly as its tokens have it
+    /// Issuer URL of the provider, exactly as in its tokens
     issuer: String,
     /// The id that the provider has given to Windlass
     #[arg(long, value_name = "ID")]
@@ -47,7 +47,7 @@ pub(super) struct SetArgs {
     groups_claim: String,
     /// Take a person's name from CLAIM
     ///
-    /// With `--map-user` it says which Unix user she is, so she must not be able to change it.
+    /// With `--map-user`, this claim selects the Unix user, so people must not be able to change it.
     #[arg(long, value_name = "CLAIM", default_value = "preferred_username")]
     user_claim: String,
     /// Ask for SCOPE (can be repeated)
@@ -70,7 +70,7 @@ pub(super) struct CommonArgs {
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
-    /// Only check it, and show which schedules would pause
+    /// Only check, and show which schedules would pause
     #[arg(long)]
     dry_run: bool,
     /// Print JSON

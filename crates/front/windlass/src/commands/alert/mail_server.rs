@@ -44,7 +44,7 @@ pub(super) struct Args {
     /// The named secret that has the password
     #[arg(long, value_name = "NAME", requires = "user")]
     password_secret: Option<String>,
-    /// How it is encrypted (default: `starttls`, on port 465 `tls`)
+    /// Encryption of the connection (default: `starttls`, on port 465 `tls`)
     #[arg(long, value_name = "HOW", value_parser = ["starttls", "tls", "none"])]
     tls: Option<String>,
     /// Trust the authorities in FILE instead of those of the system

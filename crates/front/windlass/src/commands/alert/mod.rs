@@ -50,7 +50,7 @@ enum Command {
 
 #[derive(clap::Args, Debug)]
 struct ListArgs {
-    /// Only those of the job NAME
+    /// Only alerts of the job NAME
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     job: String,
     /// Show at most N alerts

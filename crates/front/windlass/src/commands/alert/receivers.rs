@@ -34,7 +34,7 @@ pub(super) struct SetArgs {
     /// `discord:`, `teams:`, `ntfy:` and `webhook:` are written like `slack:`.
     #[arg(value_parser = json::parse_receiver)]
     receiver: AlertTarget,
-    /// Also tell it about lost nodes, full disks and the like
+    /// Also send cluster alerts, such as a lost node
     #[arg(long)]
     cluster: bool,
     /// Add a header to each request; VALUE may be `secret:NAME`

@@ -23,7 +23,7 @@ the restored node, which may be running. No key is deleted.";
 #[command(after_long_help = EXAMPLES)]
 #[command(mut_arg("journal", |arg| arg.hide_short_help(false).long_help(None).help("Close the journal at ADDRESS")))]
 pub(super) struct Args {
-    /// The cluster goes on in DIR (default: as for `up`)
+    /// Data directory of the restored node (default: as for `up`)
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     #[command(flatten)]

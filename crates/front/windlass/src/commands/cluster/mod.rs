@@ -27,11 +27,11 @@ enum Command {
     Verify(verify::Args),
     /// Create a token that lets machines join
     Token(token::Args),
-    /// Remove a node that is gone for good (same as `node rm`)
+    /// Remove a node permanently (same as `node rm`)
     Remove(rm::Args),
     /// Save, check or restore a snapshot of the cluster
     Snapshot(snapshot::Args),
-    /// Continue with one node after the majority is lost for good
+    /// Recover from one node after a permanent loss of quorum
     Recover(recover::Args),
     /// Close the journal that a cluster has left behind in etcd
     CloseJournal(close_journal::Args),

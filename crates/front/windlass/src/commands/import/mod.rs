@@ -65,7 +65,7 @@ struct CrontabArgs {
     /// Files in these places are always read that way.
     #[arg(long)]
     system: bool,
-    /// Read it as this cron does (default: cronie if this machine has it)
+    /// Cron dialect of the file (default: cronie if this machine has it)
     #[arg(long, value_name = "CRON", value_parser = ["debian", "cronie"])]
     cron: Option<String>,
     /// Comment out each line that is registered, so that nothing runs twice
@@ -82,7 +82,7 @@ struct SystemdArgs {
     /// The file of its service (default: the one that systemd finds)
     #[arg(long, value_name = "FILE")]
     service: Option<PathBuf>,
-    /// Read it as a user's timer, which runs as that user and in that home
+    /// Import a user timer, which runs as its user in the home directory
     ///
     /// Timers in directories such as ~/.config/systemd/user are always read that way.
     #[arg(long)]
@@ -118,7 +118,7 @@ struct KubernetesArgs {
 
 #[derive(clap::Args, Debug)]
 struct ChoiceArgs {
-    /// Give a value that only the other scheduler knows (can be repeated)
+    /// Set a variable or specifier that the file uses (can be repeated)
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
     /// Mount a path of the nodes for a volume or a claim (can be repeated)
@@ -130,7 +130,7 @@ struct ChoiceArgs {
     /// Read FILE for a template or an EnvironmentFile (can be repeated)
     #[arg(long = "file", value_name = "NAME=FILE", value_parser = pair)]
     files: Vec<(String, String)>,
-    /// Import without a field that is refused (can be repeated)
+    /// Ignore a field that cannot be imported (can be repeated)
     #[arg(long, value_name = "FIELD")]
     ignore: Vec<String>,
 }
@@ -140,17 +140,17 @@ struct CommonArgs {
     /// Only show what would be registered; this needs no node
     #[arg(long)]
     dry_run: bool,
-    /// Time zone where the file names none (default: this machine's)
+    /// Time zone if the file sets none (default: this machine's)
     #[arg(long, value_name = "ZONE", value_parser = zone::parse)]
     #[arg(add = ArgValueCandidates::new(zone::candidates))]
     zone: Option<Zone>,
-    /// Run jobs as USER where the file names none
+    /// Run jobs as USER if the file sets no user
     #[arg(long, value_name = "USER")]
     run_as: Option<String>,
     /// Run the jobs only on NODE, which has their programs and files
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::nodes))]
     on: Option<String>,
-    /// Begin the names that are made up with TEXT
+    /// Prefix for generated job names
     #[arg(long, value_name = "TEXT", default_value = "cron")]
     prefix: String,
     /// Print JSON

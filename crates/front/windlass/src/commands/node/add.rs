@@ -45,10 +45,10 @@ pub(super) struct Args {
     /// Add a label to the node (can be repeated)
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = filter::label)]
     labels: Vec<(String, String)>,
-    /// The named secret with its bearer token, or with KEY_ID:KEY for AWS
+    /// Secret with the processor's bearer token, or KEY_ID:KEY for AWS
     #[arg(long, value_name = "NAME", add = ArgValueCandidates::new(complete::secrets))]
     secret: Option<String>,
-    /// Trust only the authority in FILE for its certificate
+    /// Verify the processor's certificate only with the CA in FILE
     #[arg(long, value_name = "FILE")]
     processor_ca: Option<PathBuf>,
     /// Record a reason in the audit log
@@ -90,19 +90,19 @@ struct EcsArgs {
     /// The role with which ECS pulls images and writes logs
     #[arg(long, value_name = "ROLE")]
     execution_role: Option<String>,
-    /// The role that tasks have
+    /// The IAM role of the tasks
     #[arg(long, value_name = "ROLE")]
     task_role: Option<String>,
     /// The log group in CloudWatch (default: /windlass)
     #[arg(long, value_name = "NAME")]
     log_group: Option<String>,
-    /// Run tasks that name no image in IMAGE
+    /// Use IMAGE for tasks that specify no image
     #[arg(long, value_name = "IMAGE")]
     default_image: Option<String>,
-    /// Also take tasks for which no other node has room
+    /// Also accept tasks for which no other node has free resources
     #[arg(long)]
     overflow: bool,
-    /// Let control nodes use the role of their machine, instead of keys
+    /// Let control nodes use their machine's IAM role instead of keys
     #[arg(long, conflicts_with = "secret")]
     machine_role: bool,
     /// Call URL instead of the endpoints of ECS and CloudWatch Logs

@@ -41,7 +41,7 @@ enum Command {
     Drain(drain::Args),
     /// Put a drained node back into service
     Resume(resume::Args),
-    /// Remove a node that is gone for good
+    /// Remove a node permanently
     Rm(rm::Args),
 }
 

@@ -36,7 +36,7 @@ pub(in crate::commands) struct Args {
     /// Name or id of the node
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::nodes))]
     name: String,
-    /// Cut off a worker, or confirm that its machine is off
+    /// Disconnect a worker, or confirm its machine is off
     ///
     /// In both cases its tasks start elsewhere.
     #[arg(long)]

@@ -13,7 +13,7 @@ use crate::show::{color, out, time};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
-    /// Name or id of the node (default: the one that answers)
+    /// Name or id of the node (default: the connected node)
     #[arg(value_name = "NAME", add = clap_complete::ArgValueCandidates::new(crate::complete::nodes))]
     name: Option<String>,
     /// List only elements of your own runs

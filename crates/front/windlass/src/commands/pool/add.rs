@@ -41,14 +41,14 @@ pub(super) struct Args {
     /// Never have more than N machines
     #[arg(long, value_name = "N")]
     max: u32,
-    /// End a machine after TIME without tasks
+    /// Terminate a machine after TIME without tasks
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = time)]
     idle: u64,
-    /// End a machine that has not joined after TIME
+    /// Terminate a machine that has not joined after TIME
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = time)]
     #[arg(hide_short_help = true)]
     start_timeout: u64,
-    /// End an idle machine after TIME without contact with the cluster (default: 24h)
+    /// Terminate an idle machine after TIME without cluster contact (default: 24h)
     #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true)]
     exit_when_alone: Option<u64>,
     /// Each machine offers N CPUs
@@ -66,7 +66,7 @@ pub(super) struct Args {
     /// Run the shell commands in FILE before a machine joins
     #[arg(long, value_name = "FILE")]
     setup: Option<PathBuf>,
-    /// Pass an option to the program (can be repeated)
+    /// Pass an option to the provider program (can be repeated)
     #[arg(long = "option", value_name = "KEY=VALUE", value_parser = filter::label)]
     options: Vec<(String, String)>,
     /// Replace all settings of a pool with that name
@@ -104,12 +104,12 @@ struct Ec2Args {
     #[arg(long = "tag", value_name = "KEY=VALUE", value_parser = filter::label)]
     #[arg(hide_short_help = true)]
     tags: Vec<(String, String)>,
-    /// Sign with the keys in the named secret, as `ID:SECRET`
+    /// Use the AWS access keys in the named secret, as `ID:SECRET`
     ///
     /// Default: the keys in the environment or the profiles of the leader.
     #[arg(long, value_name = "NAME", add = ArgValueCandidates::new(complete::secrets))]
     secret: Option<String>,
-    /// Let control nodes use the role of their machine, instead of keys
+    /// Let control nodes use their machine's IAM role instead of keys
     #[arg(long, conflicts_with = "secret", hide_short_help = true)]
     machine_role: bool,
     /// Send requests to URL instead of AWS

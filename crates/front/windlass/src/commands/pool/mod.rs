@@ -35,7 +35,7 @@ enum Command {
     Add(Box<add::Args>),
     /// List pools with their machines (the default)
     Ls(ListArgs),
-    /// Drain and end the machines of a pool, and remove it
+    /// Remove a pool; drain and terminate its machines
     Rm(RemoveArgs),
 }
 

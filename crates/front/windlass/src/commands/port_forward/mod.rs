@@ -44,7 +44,7 @@ pub(crate) struct Args {
     /// A run or an element, of which exactly one is running
     #[arg(add = ArgValueCandidates::new(complete::runs))]
     id: String,
-    /// Its port (default: that of `run --port`); `LOCAL:PORT` or `LOCAL:` names the one here too
+    /// Task port (default: from `run --port`); `LOCAL:PORT` or `LOCAL:` sets the local port
     #[arg(value_name = "[LOCAL:]PORT", value_parser = ports)]
     ports: Option<Ports>,
     /// Make one connection, on standard input and output

@@ -4,13 +4,13 @@ use model::job::alerts::{Alert, AlertKind, AlertTarget};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct AlertArgs {
-    /// Tell RECEIVER if it fails: a mail address, a URL, `slack:URL`
+    /// Alert RECEIVER on failure: a mail address, a URL, `slack:URL`
     ///
     /// Also `discord:URL`, `teams:URL`, `ntfy:URL`, `job:NAME`, or a name from `windlass alert receivers`. `secret:NAME`
     /// can stand for the URL. The flag can be repeated; see `windlass help alerts`.
     #[arg(long, value_name = "RECEIVER", value_parser = json::parse_receiver)]
     on_failure: Vec<AlertTarget>,
-    /// Tell RECEIVER if it succeeds
+    /// Alert RECEIVER on success
     #[arg(long, value_name = "RECEIVER", value_parser = json::parse_receiver, hide_short_help = true)]
     on_success: Vec<AlertTarget>,
 }

@@ -7,10 +7,11 @@ pub(super) struct CheckpointArgs {
     /// Ask the task with SIGNAL to save its state, so that it can move: `USR1`, or `criu`
     ///
     /// It writes to the directory `$WINDLASS_CHECKPOINT` and exits with 85, and its next attempt finds that directory
-    /// again. With `criu` its processes are dumped, and it need know nothing of that. See `windlass help checkpoints`.
+    /// again. With `criu` its processes are dumped, so the program needs no support for checkpoints. See `windlass help
+    /// checkpoints`.
     #[arg(long, value_name = "SIGNAL", value_parser = kind, hide_short_help = true)]
     checkpoint: Option<Checkpoint>,
-    /// Ask for a checkpoint whenever it has run for TIME, not only to move it
+    /// Also request a checkpoint each time the task has run for TIME
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     #[arg(requires = "checkpoint", allow_negative_numbers = true, hide_short_help = true)]
     checkpoint_every: Option<u64>,

@@ -12,12 +12,12 @@ use crate::{complete, working_dir};
 pub(super) struct ContainerArgs {
     /// Run in a container of this image, with Docker or Podman
     ///
-    /// Without a command, the image's own runs. See `windlass help containers`.
+    /// Without a command, the image's default command runs. See `windlass help containers`.
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     image: Option<String>,
-    /// Run in a copy of these files of the node: DIR, FILE.tar or oci:DIR:TAG
+    /// Use a root file system from the node: DIR, FILE.tar or oci:DIR:TAG
     ///
-    /// This needs no container engine, and no root.
+    /// The task runs in a copy of it. This needs no container engine, and no root.
     #[arg(long, value_name = "FILES", value_parser = NonEmptyStringValueParser::new())]
     #[arg(hide_short_help = true)]
     rootfs: Option<String>,

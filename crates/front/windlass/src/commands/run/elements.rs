@@ -31,9 +31,9 @@ pub(super) struct ElementArgs {
     /// The first row names the columns. Commas, semicolons or tabs separate them.
     #[arg(long, value_name = "FILE", group = "list", hide_short_help = true)]
     each_row: Option<PathBuf>,
-    /// What separates the values of `--each-row`: a character, or `tab`
+    /// Column separator for `--each-row`: a character, or `tab`
     ///
-    /// It is only needed if the first rows leave that open, or for another character than a comma, a semicolon or a tab.
+    /// It is only needed if the first rows are ambiguous, or for a separator other than a comma, a semicolon or a tab.
     #[arg(long, value_name = "CHARACTER", value_parser = separator::parse)]
     #[arg(requires = "each_row", conflicts_with_all = ["each_line", "each_item"], hide_short_help = true)]
     separator: Option<u8>,

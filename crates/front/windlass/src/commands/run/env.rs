@@ -43,7 +43,7 @@ const OF_SESSION_PREFIXES: [&str; 7] =
 
 #[derive(clap::Args, Debug)]
 pub(super) struct EnvArgs {
-    /// Set a variable, or without VALUE pass on yours
+    /// Set a variable; without VALUE, copy it from your environment
     #[arg(short, long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
     /// Pass on all your variables as secrets, except those of the terminal and login
@@ -52,7 +52,7 @@ pub(super) struct EnvArgs {
     /// is passed on, and variables that are given as secrets are not passed on.
     #[arg(long, hide_short_help = true)]
     secret_env_all: bool,
-    /// Pass them on in plain text, where every viewer can see them
+    /// Like `--secret-env-all`, but in plain text that every viewer can see
     #[arg(long, hide_short_help = true)]
     env_all: bool,
 }

@@ -15,9 +15,10 @@ use crate::transfer;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(super) struct FileArgs {
-    /// Take a file or directory along
+    /// Upload a file or directory for the task
     ///
-    /// The task starts in a copy. Only what the cluster lacks is sent, and nothing that git or `.windlassignore` ignores. DEST is its path in
+    /// The task starts in a copy of the files. Files that the cluster already has, or that git or `.windlassignore`
+    /// ignores, are not sent. DEST is its path in
     /// the task's directory. This can be repeated; see `windlass help files`.
     #[arg(long, value_name = "PATH[=DEST]", value_parser = upload)]
     upload: Vec<Upload>,

@@ -72,7 +72,7 @@ pub(super) struct JobArgs {
     priority: Option<u32>,
     #[command(flatten)]
     limits: LimitArgs,
-    /// Hold a lock while each element runs, or N of it: `db`, `api=2`
+    /// Hold a lock, or N units of it, while each element runs: `db`, `api=2`
     ///
     /// Only as many attempts in the whole cluster hold a lock as its size allows: one, unless `windlass lock set` says
     /// otherwise. This can be repeated.
@@ -93,7 +93,7 @@ pub(super) struct JobArgs {
     /// Never restart an element whose outcome is unknown
     #[arg(long, hide_short_help = true)]
     at_most_once: bool,
-    /// Let the command call `windlass run`; what it submits belongs to this run
+    /// Let the command submit child runs with `windlass run`
     #[arg(long, hide_short_help = true)]
     children: bool,
     /// What runs the task: `process`, or `noop` for nothing, in benchmarks

@@ -17,7 +17,7 @@ pub(super) struct LimitArgs {
     memory: Option<u64>,
     /// Reserve N GPUs for each element
     ///
-    /// `0.5` is a share of one.
+    /// `0.5` reserves half of a GPU.
     #[arg(long, value_name = "N", value_parser = gpus)]
     gpus: Option<(String, u64)>,
     /// Reserve N of a resource for each element: `license=1`
@@ -28,15 +28,15 @@ pub(super) struct LimitArgs {
     reserve: Vec<(String, u64)>,
     /// Kill an element that uses more than SIZE of memory
     ///
-    /// Without `--memory`, as much is reserved. See `windlass help limits`.
+    /// Without `--memory`, SIZE is also reserved. See `windlass help limits`.
     #[arg(long, value_name = "SIZE", value_parser = size, hide_short_help = true)]
     memory_max: Option<u64>,
-    /// Slow an element down to N CPUs
+    /// Throttle an element to N CPUs
     ///
-    /// Without `--cpus`, as many are reserved.
+    /// Without `--cpus`, N CPUs are also reserved.
     #[arg(long, value_name = "N", value_parser = cpus, hide_short_help = true)]
     cpus_max: Option<u64>,
-    /// Allow an element N processes and threads
+    /// Limit an element to N processes and threads
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), hide_short_help = true)]
     pids_max: Option<u64>,
     /// Limit the use of a disk: `/dev/sda:rbps=10MiB,wiops=100`
@@ -46,7 +46,7 @@ pub(super) struct LimitArgs {
     io_max: Vec<IoLimit>,
     /// With `required`, use only nodes that enforce the limits
     ///
-    /// With `best_effort`, the default, a node without cgroups of its own runs the task without them.
+    /// With `best_effort`, the default, a node that cannot manage cgroups runs the task without limits.
     #[arg(long, value_name = "HOW", value_parser = ["best_effort", "required"])]
     #[arg(hide_possible_values = true, hide_short_help = true)]
     enforce: Option<String>,

@@ -119,7 +119,7 @@ pub(crate) struct Args {
     /// Start no earlier than TIME: `2026-12-24T18:00` in UTC, or `2h` from now
     #[arg(long, value_name = "TIME", value_parser = after::not_before, conflicts_with = "timing", hide_short_help = true)]
     not_before: Option<u64>,
-    /// Submit the run held, until `windlass release` lets it start
+    /// Submit the run on hold; `windlass release` lets it start
     #[arg(long, conflicts_with = "timing", hide_short_help = true)]
     hold: bool,
     /// Submit only once, even if called again with the same KEY

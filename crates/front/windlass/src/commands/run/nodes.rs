@@ -12,7 +12,8 @@ pub(super) struct NodeArgs {
     constraints: Vec<Constraint>,
     /// Prefer nodes whose labels match, with conditions as above
     ///
-    /// If there are several, nodes that meet all of them are preferred. If these have no room, others are used.
+    /// If there are several, nodes that meet all of them are preferred. If these lack free resources, other nodes are
+    /// used.
     #[arg(long, value_name = "KEY[=VALUE]", value_parser = Constraint::parse)]
     #[arg(hide_short_help = true)]
     prefer: Vec<Constraint>,

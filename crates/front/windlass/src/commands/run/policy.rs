@@ -17,15 +17,15 @@ pub(super) struct PolicyArgs {
     #[arg(long, value_name = "SIGNAL:TIME", value_parser = warn, requires = "timeout")]
     #[arg(hide_short_help = true)]
     warn: Option<Warn>,
-    /// Who gets that signal: `all` processes (default), or only the `main` one
+    /// Send the `--warn` signal to `all` processes (default) or only `main`
     #[arg(long, value_name = "WHO", value_parser = crate::commands::signal::target, requires = "warn")]
     #[arg(hide_short_help = true)]
     warn_to: Option<model::SignalTarget>,
-    /// Give up on an element that waits longer for its first node
+    /// Limit the time that an element may wait for its first node
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     #[arg(allow_negative_numbers = true, hide_short_help = true)]
     pending_timeout: Option<u64>,
-    /// Give up on an attempt whose program takes longer to start
+    /// Limit the time that the program of an attempt may take to start
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     #[arg(allow_negative_numbers = true, hide_short_help = true)]
     start_timeout: Option<u64>,
@@ -51,7 +51,9 @@ pub(super) struct PolicyArgs {
     #[arg(long, value_name = "LIST", value_parser = Conditions::parse, requires = "retries")]
     #[arg(hide_short_help = true)]
     no_retry_on: Option<Conditions>,
-    /// End the others if more than N elements, or N% of them, have failed
+    /// Cancel the remaining elements if more than N, or N%, have failed
+    ///
+    /// Running elements are stopped too, except with `--each-node`: then they finish, and no more are started.
     #[arg(long, value_name = "N|N%", value_parser = MaxFailed::parse)]
     #[arg(allow_negative_numbers = true, hide_short_help = true)]
     max_failed: Option<MaxFailed>,
@@ -64,7 +66,7 @@ pub(super) struct PolicyArgs {
     /// Policies: `pull`, `spread[,headroom=25%][,by=measured][,count=disk]`, `pack`, `round_robin` and `random`; see `windlass help placement`.
     #[arg(long, value_name = "POLICY", value_parser = Placement::parse, hide_short_help = true)]
     placement: Option<Placement>,
-    /// If no node has room: `wait` (default), or `fail` to end it as `dead`
+    /// If all nodes are full: `wait` (default), or `fail` to end as `dead`
     #[arg(long, value_name = "WHAT", default_value = "wait", hide_default_value = true)]
     #[arg(hide_possible_values = true, hide_short_help = true)]
     when_full: WhenFullArg,

@@ -27,10 +27,10 @@ pub(super) struct ProcessArgs {
     /// the task's directory. Later attempts append to it.
     #[arg(long, value_name = "FILE", value_parser = NonEmptyStringValueParser::new(), hide_short_help = true)]
     output: Option<String>,
-    /// Write stderr to FILE instead of that of `--output`
+    /// Write stderr to FILE instead of the `--output` file
     #[arg(long, value_name = "FILE", value_parser = NonEmptyStringValueParser::new(), hide_short_help = true)]
     error: Option<String>,
-    /// Keep what is in these files already
+    /// Append to the `--output` and `--error` files instead of overwriting
     #[arg(long, hide_short_help = true)]
     append: bool,
     /// Replace TEXT in the command by the item or the index: `{}`
@@ -41,7 +41,7 @@ pub(super) struct ProcessArgs {
     replace: Option<String>,
     /// Give the task a free port, for `{port}` in its command
     ///
-    /// It is also in WINDLASS_PORT. `windlass port-forward ID` brings it to your machine.
+    /// It is also in WINDLASS_PORT. `windlass port-forward ID` makes it reachable from your machine.
     #[arg(long, hide_short_help = true)]
     port: bool,
     /// Remove these permissions from new files: `027` (default: 022)

@@ -6,18 +6,20 @@ use model::{EachNode, TaskSpec, text};
 pub(super) struct RepeatArgs {
     /// Run once on each node
     ///
-    /// `--constraint` and `--on` choose the nodes, `--parallel` says on how many at once, and `--max-failed` when the rest is left out. See `windlass help servers`.
+    /// `--constraint` and `--on` choose the nodes, `--parallel` limits how many run at once, and `--max-failed` skips
+    /// the remaining nodes after too many failures. See `windlass help servers`.
     #[arg(long, conflicts_with_all = ["array", "matrix", "list", "gang"])]
     each_node: bool,
-    /// Wait this long for a node that is away or drained (default: 5m)
+    /// Wait this long for an unavailable or drained node (default: 5m)
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, requires = "each_node", hide_short_help = true)]
     absent_wait: Option<u64>,
-    /// Skip such a node after that; otherwise the run fails
+    /// Skip a node after `--absent-wait`, instead of failing the run
     #[arg(long, requires = "each_node", hide_short_help = true)]
     allow_absent: bool,
     /// Repeat the command after TIME until it succeeds
     ///
-    /// `--total-timeout` says for how long. It holds no room in between, and its attempts are no failures.
+    /// `--total-timeout` limits the total time. The task reserves no resources between attempts, and unsuccessful
+    /// attempts do not count as failures.
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, hide_short_help = true)]
     poll: Option<u64>,
 }

@@ -54,13 +54,13 @@ pub(super) struct ScheduleArgs {
     /// The first field of `--cron` is for seconds
     #[arg(long, requires = "cron", hide_short_help = true)]
     seconds: bool,
-    /// What a tick does while an earlier run has not ended (default: `skip`)
+    /// Policy for a tick while an earlier run is unfinished (default: `skip`)
     ///
     /// `allow`, `skip`, `queue_one`, `queue_all`, `replace` or `terminate`.
     #[arg(long, value_name = "WHAT", value_parser = Overlap::parse, requires = "timing")]
     #[arg(hide_short_help = true)]
     overlap: Option<Overlap>,
-    /// Which ticks of an outage run: `skip`, `latest` (default) or `all`
+    /// Ticks to run after an outage: `skip`, `latest` (default) or `all`
     #[arg(long, value_name = "WHICH", value_parser = catch_up, requires = "timing")]
     #[arg(hide_short_help = true)]
     catch_up: Option<CatchUpPolicy>,

@@ -16,10 +16,12 @@ pub(super) struct SharingArgs {
     share_nodes: bool,
     /// Run the command only in the first member, as `mpirun` needs it
     ///
-    /// The others hold their room for what it starts there.
+    /// The other members keep their resources reserved for the processes that the command starts on them.
     #[arg(long, requires = "gang", hide_short_help = true)]
     first_only: bool,
-    /// Let a higher priority stop it; it runs again, without using up a retry
+    /// Allow preemption by higher-priority tasks
+    ///
+    /// A preempted task is requeued, which does not count as a retry.
     #[arg(long, hide_short_help = true)]
     preemptible: bool,
 }

@@ -52,7 +52,7 @@ pub(super) struct Args {
     /// Only list the ticks
     #[arg(long)]
     dry_run: bool,
-    /// Drop the ticks of backfills that have not started
+    /// Cancel the backfill ticks that have not started
     #[arg(long, conflicts_with_all = ["from", "to", "missed", "failed", "params", "parallel", "dry_run"])]
     cancel: bool,
     /// Record a reason in the audit log

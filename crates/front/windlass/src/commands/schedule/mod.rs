@@ -37,7 +37,7 @@ enum Command {
     Ls(list::Args),
     /// Show the next times of a schedule or a cron expression
     Preview(preview::Args),
-    /// Show what became of each tick
+    /// Show the outcome of each tick
     History(history::Args),
     /// Pause a schedule; its ticks are recorded as missed
     Pause(pause::Args),
@@ -45,7 +45,7 @@ enum Command {
     Resume(pause::Args),
     /// Start a tick now
     Run(run::Args),
-    /// Run the ticks of a past range, one after another
+    /// Run the ticks of a past time range, one after another
     Backfill(backfill::Args),
 }
 

@@ -53,7 +53,7 @@ pub(super) struct Args {
     /// Name of the job, which decides what `H` stands for
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Read a field for seconds before the others
+    /// Read the first field of the expression as seconds
     #[arg(long)]
     seconds: bool,
     /// Print JSON

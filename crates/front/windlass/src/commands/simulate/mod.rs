@@ -36,7 +36,7 @@ pub(crate) struct Args {
     /// Simulate a trace in the Standard Workload Format (`-`: stdin)
     #[arg(long, value_name = "FILE", group = "workload")]
     trace: Option<PathBuf>,
-    /// Simulate what the cluster was given since then: `7d`, `2026-11-20`
+    /// Simulate the runs submitted since TIME: `7d`, `2026-11-20`
     #[arg(long, value_name = "TIME", group = "workload", value_parser = filter::when)]
     history: Option<u64>,
     /// Use these nodes instead: `4x16` is four with 16 CPUs (can be repeated)

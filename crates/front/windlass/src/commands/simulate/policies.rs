@@ -11,31 +11,31 @@ use crate::failure::Failure;
 #[derive(clap::Args, Debug)]
 #[command(next_help_heading = "Policies")]
 pub(super) struct PolicyArgs {
-    /// Who passes a job that does not fit: `shortest` (default), `arrival` or `off`
+    /// Order of jobs for backfill: `shortest` (default), `arrival` or `off`
     #[arg(long, value_name = "ORDER", value_parser = backfill)]
     backfill: Option<Backfill>,
-    /// Let a job pass by a guess of its run time (default for a trace: on)
+    /// Use estimated run times for backfill (default for a trace: on)
     #[arg(long, value_name = "on|off", value_parser = switch)]
     guesses: Option<bool>,
-    /// Take the time limits from all jobs, as if nobody had given one
+    /// Ignore the time limits of all jobs
     #[arg(long)]
     ignore_limits: bool,
-    /// Let owners take turns (default for a trace: off)
+    /// Schedule by fair share (default for a trace: off)
     #[arg(long, value_name = "on|off", value_parser = switch, num_args = 0..=1, default_missing_value = "on")]
     fair_share: Option<bool>,
-    /// Let a use count half after TIME; turns fair share on
+    /// Half-life of past usage; turns fair share on
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     half_life: Option<u64>,
     /// Give an owner a weight; turns fair share on (can be repeated)
     #[arg(long = "weight", value_name = "OWNER=N", value_parser = |text: &str| pair(text, 1, 1_000_000))]
     weights: Vec<(String, u32)>,
-    /// Limit an owner, or each: `ann:cpus=8,gpu=1`, `memory=64GiB` (can be repeated)
+    /// Set a quota per owner: `ann:cpus=8,gpu=1`, `memory=64GiB` (can be repeated)
     #[arg(long = "quota", value_name = "[OWNER:]LIMITS", value_parser = limits)]
     quotas: Vec<(String, Quota)>,
     /// Give the jobs of an owner this priority (can be repeated)
     #[arg(long = "priority", value_name = "OWNER=N", value_parser = |text: &str| pair(text, 0, 100))]
     priorities: Vec<(String, u32)>,
-    /// Let all jobs be preempted by higher priorities, or none
+    /// Make all jobs preemptible (`on`), or none (`off`)
     #[arg(long, value_name = "on|off", value_parser = switch, num_args = 0..=1, default_missing_value = "on")]
     preemptible: Option<bool>,
     /// Preempt a job only after it has run for TIME

@@ -81,7 +81,7 @@ pub(crate) struct Args {
     /// Offer SIZE of memory to tasks, or `all` (default)
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<u64>,
-    /// Offer N of a resource that is only counted: `license=4`
+    /// Offer N units of a counted resource: `license=4`
     ///
     /// Tasks reserve it with `run --reserve license=1`. N may be a size, as in `scratch=500GiB`. `gpu=2` replaces the number
     /// of GPUs that the node finds. This can be repeated, and `license=0` overrides what `join` has saved.
@@ -90,9 +90,10 @@ pub(crate) struct Args {
     /// Look for the device files of GPUs in DIR
     #[arg(long, value_name = "DIR", default_value = "/dev", hide_short_help = true)]
     device_dir: PathBuf,
-    /// Close GPUs to tasks that have not reserved them
+    /// Hide GPUs from tasks that have not reserved them
     ///
-    /// Their variables name no GPU. A node that runs as root with cgroup v2 also closes the device files.
+    /// The environment variables of these tasks list no GPU. A node that runs as root with cgroup v2 also denies access
+    /// to the device files.
     #[arg(long, hide_short_help = true)]
     close_gpus: bool,
     #[command(flatten)]
@@ -104,7 +105,7 @@ pub(crate) struct Args {
     lease: Option<u64>,
     #[command(flatten)]
     hooks: HookArgs,
-    /// Where people reach this node, such as behind a reverse proxy
+    /// Public URL of this node, for example behind a reverse proxy
     ///
     /// The node then answers under that name, and links in alerts and from `windlass ui` begin with it.
     #[arg(long, value_name = "URL", value_parser = public_url, hide_short_help = true)]
@@ -159,7 +160,7 @@ pub(crate) struct Args {
     proxy: ProxyArgs,
     /// Disk space for uploaded files and artifacts (default: 10GiB)
     ///
-    /// Beyond that, what has been unused for longest is deleted, unless a job still needs it.
+    /// Beyond that, the least recently used files are deleted, unless a job still needs them.
     #[arg(long, value_name = "SIZE", value_parser = text::parse_size, hide_short_help = true)]
     files_disk: Option<u64>,
     /// Keep uploaded files and artifacts this long after their last use (default: 7d)

@@ -18,7 +18,7 @@ pub(super) struct HookArgs {
     health_interval: Duration,
     /// Run CMD with /bin/sh whenever this node becomes the leader
     ///
-    /// It finds the node's addresses and term in variables that begin with WINDLASS_LEADER_, and is repeated until it
+    /// CMD gets the node's addresses and term in variables that begin with WINDLASS_LEADER_, and is repeated until it
     /// succeeds. Give it to every control node.
     #[arg(long, value_name = "CMD", value_parser = command, hide_short_help = true)]
     on_leader: Option<String>,

@@ -9,14 +9,14 @@ use crate::failure::Failure;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct RuntimeArgs {
-    /// Run images with the Docker or Podman at this socket, or with `none`
+    /// Socket of Docker or Podman for running images, or `none` to disable
     ///
-    /// Default: the socket in DOCKER_HOST, or the usual one of either if it is there.
+    /// Default: the socket in DOCKER_HOST, or else the standard socket of Docker or Podman, if it exists.
     #[arg(long, value_name = "SOCKET", value_parser = socket, hide_short_help = true)]
     container_engine: Option<PathBuf>,
-    /// Dump tasks with the CRIU at this path, or with `none`
+    /// Path of CRIU for checkpoints of tasks, or `none` to disable
     ///
-    /// Default: the one in PATH, if the node runs as root. It has to pass a trial at each start.
+    /// Default: the one in PATH, if the node runs as root. The node tests CRIU at each start.
     #[arg(long, value_name = "PROGRAM", value_parser = program, hide_short_help = true)]
     criu: Option<PathBuf>,
 }

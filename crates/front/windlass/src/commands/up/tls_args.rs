@@ -19,7 +19,7 @@ pub(super) struct TlsArgs {
     /// Default: one that the node issues from the cluster's own authority.
     #[arg(long, value_name = "FILE", hide_short_help = true)]
     api_cert: Option<PathBuf>,
-    /// Key of that certificate, a PEM file that other users cannot read
+    /// Private key for `--api-cert`, a PEM file that other users cannot read
     #[arg(long, value_name = "FILE", hide_short_help = true)]
     api_key: Option<PathBuf>,
     /// Add NAME to the certificate that the node issues (can be repeated)

@@ -41,7 +41,7 @@ pub(super) struct Args {
     /// A journal of this cluster at the address of `--journal` is overwritten.
     #[arg(long)]
     replace: bool,
-    /// Use incarnation N, if also restored elsewhere
+    /// Set the incarnation number of the restored cluster
     ///
     /// If you restore a snapshot in several places, each needs an incarnation of its own.
     #[arg(long, value_name = "N")]
