@@ -12,7 +12,7 @@ pub struct Checkpoint {
     #[serde(default)]
     #[schema(example = 10)]
     pub signal: Option<u32>,
-    /// Whether CRIU dumps a program that knows nothing of checkpoints.
+    /// Whether CRIU dumps the processes, so that the program needs no support for checkpoints.
     #[serde(default)]
     pub criu: bool,
     /// How long an attempt runs until it is asked for a checkpoint, in milliseconds; `null` for only

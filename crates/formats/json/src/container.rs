@@ -10,7 +10,7 @@ use crate::format::text;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Container {
-    /// The image, which Docker or Podman runs. Without a command, the image's own runs.
+    /// The image, which Docker or Podman runs. Without a command, the image's default command runs.
     #[schema(example = "busybox:1.36")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
@@ -23,7 +23,7 @@ pub struct Container {
     /// The named secret with `USER:PASSWORD` for the image's registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registry_secret: Option<String>,
-    /// What it sees of the node, each as `SOURCE:TARGET` or `SOURCE:TARGET:ro`. The source is a path,
+    /// The mounts of the container, each as `SOURCE:TARGET` or `SOURCE:TARGET:ro`. The source is a path,
     /// the name of a volume of the engine, or `$WINDLASS_WORKDIR/PATH`.
     #[schema(example = json!(["/srv/data:/data:ro"]))]
     #[serde(skip_serializing_if = "Vec::is_empty")]

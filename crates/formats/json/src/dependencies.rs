@@ -66,17 +66,17 @@ pub enum Approval {
     Named(NamedApproval),
 }
 
-/// An approval that only certain people may give. A rerun of anything behind it asks for it again.
+/// An approval that only certain people may give. A rerun of any task that depends on it needs a new approval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NamedApproval {
     /// What the person is asked.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub question: String,
-    /// Who may give it: owners, `group:NAME` or `oidc-group:NAME`. Without it, operators may.
+    /// Who may approve: owners, `group:NAME` or `oidc-group:NAME`. If omitted, operators may.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub by: Vec<String>,
-    /// Whether the owner of the run, and whoever has started it, may not give it.
+    /// Whether the owner of the run, and whoever has started it, are not allowed to approve.
     pub exclude_owner: bool,
 }
 
@@ -114,11 +114,11 @@ impl Approval {
 pub struct After {
     /// The number of the run.
     pub run: u64,
-    /// How it must have ended.
+    /// How that run must have ended.
     #[serde(default)]
     #[schema(default = "all_success")]
     pub rule: Rule,
-    /// Whether it is enough that its first attempt has started.
+    /// Whether to stop waiting as soon as the first attempt of that run has started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub or_start: bool,
 }

@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// How a task runs on each node. Its `max_parallel` says on how many at once.
+/// How a task runs on each node. The task's `max_parallel` limits the number of nodes at once.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct EachNode {
-    /// How long elements wait for a node that is away or drained.
+    /// How long elements wait for a node that is unavailable or drained.
     pub wait_ms: u64,
-    /// Whether such an element is skipped then. Otherwise the run fails.
+    /// Whether an element is skipped if its node is still unavailable after `wait`. Otherwise the run fails.
     pub allow_absent: bool,
     /// Whether an attempt that is lost with its node is repeated. Otherwise `on_lost: requeue` counts as `fail`.
     pub repeat_lost: bool,

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 use crate::format::text;
 use crate::shape::sha256;
 
-/// A file or a directory that travels with a job.
+/// A file or a directory that is uploaded with a job.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Upload {

@@ -36,7 +36,7 @@ pub struct Job {
     /// have it there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
-    /// What it is for, in at most 4 KiB. Responses leave it out if there is none.
+    /// A description of the job, of at most 4 KiB. Responses leave it out if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
     /// Labels by which its runs can be found.
@@ -58,13 +58,13 @@ pub struct Job {
     /// How many elements of a run may be placed at the same time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_parallel: Option<u32>,
-    /// The runs that it waits for. A registered job cannot have any.
+    /// The runs that the job waits for. A registered job cannot have any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<After>,
     /// The time before which none of its tasks starts. A registered job cannot have one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_before: Option<NotBefore>,
-    /// Whether its run is held until it is released. A registered job cannot be.
+    /// Whether the run is on hold until it is released. Not allowed in a registered job.
     #[schema(default = false)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub hold: bool,
@@ -184,7 +184,7 @@ impl Job {
 pub struct Retention {
     /// For successful runs.
     pub success: Keep,
-    /// For all other runs.
+    /// For unsuccessful runs.
     pub failure: Keep,
 }
 
@@ -192,9 +192,9 @@ pub struct Retention {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Keep {
-    /// It ended at most this many days ago.
+    /// Keeps a run for this many days after its end.
     pub days: u32,
-    /// It is among this many latest runs of its job.
+    /// Keeps this many of the latest runs of a job.
     pub runs: u32,
 }
 

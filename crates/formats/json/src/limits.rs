@@ -21,7 +21,7 @@ pub struct Limits {
     /// The rates for each block device, which is a path below `/dev` or `MAJOR:MINOR`.
     #[schema(example = json!({ "/dev/sda": { "wbps": 1_048_576 } }))]
     pub io: BTreeMap<String, IoRates>,
-    /// Whether a node that cannot enforce them may run the task.
+    /// Whether a node that cannot enforce the limits may run the task.
     pub enforce: Enforce,
 }
 
@@ -29,9 +29,9 @@ pub struct Limits {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct IoRates {
-    /// What it may read per second, in bytes; `null` for no limit.
+    /// The maximum amount read per second, in bytes; `null` for no limit.
     pub rbps: Option<u64>,
-    /// What it may write per second, in bytes; `null` for no limit.
+    /// The maximum amount written per second, in bytes; `null` for no limit.
     pub wbps: Option<u64>,
     /// Reads per second; `null` for no limit.
     pub riops: Option<u64>,
@@ -50,7 +50,7 @@ pub enum Enforce {
     Required,
 }
 
-/// Retries an element that has exceeded its limit of memory with a higher one. Its resource request
+/// Retries an element that has exceeded its memory limit, with a higher limit. Its resource request
 /// grows in proportion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

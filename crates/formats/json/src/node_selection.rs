@@ -4,7 +4,7 @@ use model::Constraint;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Which nodes may run a task, and which should. Responses leave out empty lists.
+/// Which nodes may run a task, and which are preferred. Responses leave out empty lists.
 ///
 /// A condition on the labels of a node is one of `gpu=a100`, `gpu!=a100`, `gpu` (the node has this
 /// label) and `!gpu` (it does not).

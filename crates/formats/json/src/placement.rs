@@ -14,8 +14,8 @@ pub struct Placement {
     pub headroom_percent: u32,
     /// What happens to an element if no node has enough free resources when it is first considered.
     pub when_full: WhenFull,
-    /// What tells how much room a node has; only for `spread`. Responses leave it out if it is
-    /// `reserved`.
+    /// Whether a node's free resources are calculated from reserved or measured usage; only for `spread`. Responses
+    /// leave it out if it is `reserved`.
     #[schema(default = "reserved")]
     #[serde(skip_serializing_if = "By::is_reserved")]
     pub by: By,

@@ -52,10 +52,10 @@ pub struct Process {
     #[schema(example = "logs/%A-%a.txt")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
-    /// The same for standard error.
+    /// A file on the node that gets a copy of standard error, with the same placeholders as `output`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// Whether the first attempt keeps what is in these files. Later attempts always do.
+    /// Whether the first attempt appends to the `output` and `error` files. Later attempts always do.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub append: bool,
     /// Set by `sbatch` and `srun`. Such a task gets Slurm's variables, and a token for the runs of its owner.
@@ -70,7 +70,7 @@ pub struct Process {
     pub port: bool,
 }
 
-/// What a job of `sbatch` or `srun` has beyond its command.
+/// Additional settings of a job from `sbatch` or `srun`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Slurm {
@@ -78,7 +78,8 @@ pub struct Slurm {
     pub script: Option<String>,
     /// The names of the variables that were exported. Their values are in the secret `WINDLASS_ENVIRONMENT`.
     pub exported: Vec<String>,
-    /// Whether the numbers after that of its run are the ids of its elements. A node sets it for an array.
+    /// Whether the elements use the numbers that follow the run number as their Slurm job ids. A node sets it for an
+    /// array.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub numbers_elements: bool,
 }

@@ -55,7 +55,7 @@ pub struct Receiver {
     /// The named secret that signs the requests to `webhook`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// Whether a message has the last lines of stderr. If omitted, it has, unless it is for `webhook`.
+    /// Whether a message includes the last lines of stderr. The default is `true`, except for `webhook`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<bool>,
 }

@@ -265,7 +265,7 @@ pub struct Warn {
     pub signal: u32,
     /// How long before the timeout it is sent, in milliseconds.
     pub before_ms: u64,
-    /// Who gets it; all processes if omitted.
+    /// Which processes get the signal; all if omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<crate::signal::SignalTarget>,
 }

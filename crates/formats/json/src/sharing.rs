@@ -21,7 +21,7 @@ pub struct Gang {
     #[serde(default)]
     #[schema(default = false)]
     pub share_nodes: bool,
-    /// Whether only the first member runs the command, while the others hold their room for it.
+    /// Whether only the first member runs the command, while the others keep their resources reserved for it.
     #[serde(default)]
     #[schema(default = false)]
     pub first_only: bool,

@@ -51,16 +51,17 @@ pub struct Task {
     /// The items that the elements of the array receive in addition to their index; `null` for
     /// none.
     pub items: Option<Items>,
-    /// The values of each name. There is an element for each combination, in whose arguments and variables
-    /// `{NAME}` is replaced. Responses leave it out if there is none.
+    /// A list of values for each name. One element runs per combination, with `{NAME}` replaced in its arguments and
+    /// variables. Responses leave it out if there is none.
     #[schema(example = json!({ "lr": ["0.1", "0.01"], "seed": ["1", "2", "3"] }))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub matrix: Option<BTreeMap<String, Vec<ParamValue>>>,
-    /// The fields of its items in JSON, for each of which `{NAME}` is replaced. Responses leave it out if
+    /// The field names of JSON items. `{NAME}` is replaced by the value of that field. Responses leave it out if
     /// there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<String>,
-    /// How many elements may fail before the rest of the task is terminated; `null` for no limit.
+    /// How many elements may fail before the remaining ones are canceled; `null` for no limit. With `each_node`,
+    /// running elements finish.
     pub max_failed: Option<MaxFailed>,
     /// What executes the task.
     pub runner: Runner,
@@ -70,16 +71,16 @@ pub struct Task {
     /// How its process is started. Responses leave it out if all of it has default values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub process: Option<Process>,
-    /// Files and directories that travel with the job. If any task of a job has `files` or `artifacts`,
+    /// Files and directories that are uploaded with the job. If any task of a job has `files` or `artifacts`,
     /// each attempt starts in a directory of its own. Responses leave it out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<Upload>,
-    /// The paths and patterns of what is kept of that directory, also for the tasks that need this one.
-    /// Responses leave it out if there are none.
+    /// The paths and patterns of the files to keep from the attempt's directory. Tasks that need this task also get
+    /// them. Responses leave it out if there are none.
     #[schema(example = json!(["out", "*.png"]))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub artifacts: Vec<String>,
-    /// Further artifacts, without which an attempt does not fail. Responses leave it out if there are none.
+    /// Additional artifacts. An attempt does not fail if they are missing. Responses leave it out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub optional_artifacts: Vec<String>,
     /// The resources that an element reserves on its node while it runs.
@@ -87,11 +88,11 @@ pub struct Task {
     /// The most that an attempt may use. Responses leave it out if there are no limits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
-    /// Retries an element that has exceeded its limit of memory with a higher one, whatever
+    /// Retries an element that has exceeded its memory limit, with a higher limit, whatever
     /// `retries` says. Responses leave it out if it is not set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_oom: Option<OnOom>,
-    /// How much of each lock an attempt holds. Responses leave it out if there are none.
+    /// How many units of each lock an attempt holds. Responses leave it out if there are none.
     #[schema(example = json!({ "db": 1 }))]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub locks: BTreeMap<String, u64>,
@@ -103,13 +104,13 @@ pub struct Task {
     #[schema(default = false)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub preemptible: bool,
-    /// Runs it on several machines at once. Responses leave it out if it is no gang.
+    /// Runs the task on several machines at once. Responses leave it out if it is no gang.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gang: Option<Gang>,
     /// Runs it once on each node that may run it. Responses leave it out otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub each_node: Option<EachNode>,
-    /// Which nodes may run it, and which should. Responses leave it out if any node may.
+    /// Which nodes may run the task, and which are preferred. Responses leave it out if any node may.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<NodeSelection>,
     /// How a node is chosen for each element, and what happens if none has enough free resources.
@@ -132,8 +133,8 @@ pub struct Task {
     pub success_codes: Vec<u8>,
     /// How often and when failed attempts are retried.
     pub retries: Retries,
-    /// Repeats the command after this pause until it succeeds or `total_timeout_ms` has passed. The attempts before that
-    /// are no failures. Responses leave it out otherwise.
+    /// Repeats the command after this pause until it succeeds or `total_timeout_ms` has passed. Earlier attempts do not
+    /// count as failures. Responses leave it out otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub poll_ms: Option<u64>,
     /// How often an attempt may be lost, or fail to start because of a temporary shortage, before
@@ -143,7 +144,7 @@ pub struct Task {
     pub on_lost: OnLost,
     /// Whether an attempt with an unknown outcome ends the element as `lost`.
     pub at_most_once: bool,
-    /// How it saves its state, so that it can move to another node. Responses leave it out if it cannot.
+    /// How the task saves its state, so that it can move to another node. Responses leave it out if it cannot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<Checkpoint>,
     /// The names of the tasks that it waits for. With `[*]` after a name, each element waits for one
@@ -154,7 +155,7 @@ pub struct Task {
     /// How the tasks in `needs` must have ended for it to run; `all_success` if omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<Rule>,
-    /// A condition on parameters and results, without which it is skipped.
+    /// A condition on parameters and results. If it is false, the task is skipped.
     #[schema(example = "${tasks.count.result} > 0")]
     #[serde(rename = "if", skip_serializing_if = "Option::is_none")]
     pub condition: Option<String>,
@@ -162,17 +163,18 @@ pub struct Task {
     #[schema(default = false)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_failure: bool,
-    /// The items for each of which it has an element: a list, or that of a task in `needs` as
+    /// Runs one element per item: of a list, or of the list from a task in `needs`, written as
     /// `${tasks.list.items}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub each: Option<Each>,
     /// With `each` or `matrix`, how many elements may be placed at the same time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_parallel: Option<u32>,
-    /// Whether it waits for a person, what that person is asked, or who it has to be. Such a task needs no command.
+    /// Makes the task wait for approval: `true`, a question for the approver, or who may approve. Such a task needs no
+    /// command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approval: Option<Approval>,
-    /// Whether it may submit runs of its own.
+    /// Whether the task may submit child runs.
     #[schema(default = false)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub children: bool,

@@ -122,29 +122,31 @@ fn job(types: &mut Value) {
     let files = &mut types["Task"]["properties"]["files"];
     files["items"] =
         json!({ "anyOf": [{ "title": "path", "type": "string" }, reference("Upload")] });
-    let files =
-        described(files.clone(), "Files and directories that every task gets, before its own.");
+    let files = described(
+        files.clone(),
+        "Files and directories that every task gets, before the task's own `files`.",
+    );
     let job = &mut types["Job"]["properties"];
     job["$schema"] = text("The schema for editors; ignored.");
     for key in ["actor", "origin"] {
         job[key]["description"] =
             "Ignored, so that the `job` of `status --json` is a valid file.".into();
     }
-    job["name"]["description"] = "Its name. A job needs one to be registered.".into();
+    job["name"]["description"] = "The name of the job. It is required to register the job.".into();
     let param = json!({ "anyOf": [{ "type": ["string", "null"] }, reference("Param")] });
     job["params"] = json!({
         "type": "object",
         "additionalProperties": param,
         "default": {},
-        "description": "Its parameters by name. A text is short for a string with this default.",
+        "description": "The parameters of the job, by name. A plain text declares a string parameter with that default.",
     });
     let cron = json!({ "title": "cron expression", "type": "string" });
     let schedule = json!({ "anyOf": [cron, reference("Schedule")] });
-    job["schedule"] = one_or_list(schedule, "When it runs by itself.");
+    job["schedule"] = one_or_list(schedule, "The schedules on which the job runs.");
     job["deadline"] = deadline("The `deadline` of each schedule that has none of its own.");
     job["on"] = described(
         reference("Alerts"),
-        "Who is told about its runs. With schedules, that is about their ticks, unless it has `runs: all` or a schedule names its own receivers.",
+        "The receivers of alerts about the job's runs. With schedules, the alerts are about their ticks, unless `runs: all` is set or a schedule names its own receivers.",
     );
     job["locks"] = described(locks, "Locks that every task holds, in addition to its own.");
     job["files"] = files;
@@ -152,8 +154,10 @@ fn job(types: &mut Value) {
 
 fn task(task: &mut Value) {
     let each_node = json!({ "anyOf": [{ "type": "boolean" }, reference("EachNode")] });
-    task["each_node"] =
-        described(each_node, "Runs it once on each node that may run it: `true`, or how.");
+    task["each_node"] = described(
+        each_node,
+        "Runs the task once on each eligible node: `true`, or a map of options.",
+    );
     task["cwd"] = json!({
         "type": ["string", "null"],
         "description": "The working directory, absolute or relative to the default one; `null` for `/`. In a job with `files` or `artifacts`, the default and `null` are the directory of the attempt.",
@@ -170,7 +174,7 @@ fn defaults(types: &mut Value) {
         shell("The program that runs its `script`, with its options; `/bin/sh` if omitted.");
     let env = types["Task"]["properties"]["env"].clone();
     let job = &mut types["Job"]["properties"];
-    job["defaults"] = described(reference("Task"), "Fields for each task that lacks its own.");
+    job["defaults"] = described(reference("Task"), "Default values for the fields of all tasks.");
     job["env"] = described(env, "Environment variables for every task.");
     job["env_file"] = one_or_list(
         json!({ "title": "path", "type": "string" }),
@@ -195,8 +199,8 @@ fn schedule(types: &mut Value) {
         "seconds": flag("Whether `cron` has six fields, of which the first is for seconds."),
         "every_ms": milliseconds("An interval, counted from `from`, or else from when the schedule was first applied, in milliseconds."),
         "at": text("A single time such as `2026-12-24T18:00`, in `zone` unless it ends with `Z` or an offset."),
-        "from": text("Its first day such as `2026-12-01`, or the time before which it has no tick; in `zone`."),
-        "until": text("Its last day, or the time after which it has no tick; in `zone`."),
+        "from": text("The start of the schedule, in `zone`: a day such as `2026-12-01`, or a time."),
+        "until": text("The end of the schedule, in `zone`: its last day, or a time."),
         "zone": with_default(text("The IANA time zone, such as `Europe/Berlin`."), "UTC"),
         "dst_gap": one_of(&DstGap::ALL, "What happens to a local time that the clock skips; if omitted, the expression decides."),
         "dst_overlap": one_of(&DstOverlap::ALL, "What happens to a local time that the clock shows twice; if omitted, the expression decides."),
@@ -208,11 +212,11 @@ fn schedule(types: &mut Value) {
             "description": "Values for the parameters of the job. They may contain `${schedule.tick}`.",
         },
         "overlap": with_default(overlap, Overlap::default().to_string()),
-        "catch_up": described(reference("CatchUp"), "What happens to ticks that fell into an outage."),
-        "pause_after_failures": with_default(count("It pauses after this many failed runs in a row; 0 for never."), 0),
-        "alert_after_failures": with_default(count("It raises `failed` only from this many failed runs in a row on."), 1),
+        "catch_up": described(reference("CatchUp"), "What happens to ticks that were missed during an outage."),
+        "pause_after_failures": with_default(count("The schedule pauses after this many consecutive failed runs; 0 for never."), 0),
+        "alert_after_failures": with_default(count("The number of consecutive failed runs that raises the alert `failed`."), 1),
         "deadline": deadline("When a run of each tick must have succeeded: a time of day in `zone`, or a duration after the tick."),
-        "on": with_default(described(reference("Alerts"), "Who is told if something goes wrong."), json!({})),
+        "on": with_default(described(reference("Alerts"), "The receivers of alerts about this schedule."), json!({})),
     });
     types["Schedule"] =
         object("A schedule. It has exactly one of `cron`, `every` and `at`.", properties);
@@ -225,13 +229,14 @@ fn catch_up(types: &mut Value) {
     let which =
         "Which ticks of an outage run afterwards: none, the latest, or all, one after another.";
     types["CatchUpPolicy"] = one_of(&CatchUpPolicy::ALL, which);
-    let window = "How old a tick may be to run, in milliseconds; if omitted, the policy decides.";
+    let window = "The maximum age of a missed tick that still runs, in milliseconds; if omitted, the policy decides.";
     let properties = json!({
         "policy": with_default(described(reference("CatchUpPolicy"), which), policy.name()),
         "window_ms": with_default(milliseconds(window), window_ms),
         "max": with_default(count("With `all`, only this many of the latest ticks run."), max),
     });
-    types["CatchUp"] = object("What happens to ticks that fell into an outage.", properties);
+    types["CatchUp"] =
+        object("What happens to ticks that were missed during an outage.", properties);
 }
 
 fn alerts(types: &mut Value) {
@@ -252,44 +257,46 @@ fn alerts(types: &mut Value) {
 }
 
 fn param(types: &mut Value) {
-    let kind =
-        "The values that it takes. A date is `2026-12-24`, `today`, `yesterday` or `tomorrow`.";
+    let kind = "The type of the value. A date is `2026-12-24`, `today`, `yesterday` or `tomorrow`.";
     let properties = json!({
         "type": with_default(one_of(&ParamType::ALL, kind), ParamType::String.name()),
         "default": { "type": ["string", "null"], "description": "Its value unless another is given. Without a default, each run needs a value." },
-        "choices": texts("If there are any, the only values that it takes."),
-        "description": with_default(text("What it is for."), ""),
+        "choices": texts("The allowed values; if empty, any value is allowed."),
+        "description": with_default(text("A description of the parameter."), ""),
     });
     types["Param"] = object("A parameter of a job.", properties);
 }
 
 fn triggers(types: &mut Value) {
     let job = &mut types["Job"]["properties"];
-    job["webhook"] =
-        described(reference("IncomingWebhook"), "Lets signed requests to `/hooks/NAME` start it.");
+    job["webhook"] = described(
+        reference("IncomingWebhook"),
+        "Lets signed requests to `/hooks/NAME` start the job.",
+    );
     job["watch"] = described(
         reference("Watch"),
-        "Lets each new line that one of its tasks prints start the others.",
+        "Runs one task regularly, and starts a run of the other tasks for each new line that it prints.",
     );
     let params =
         "Values of its parameters, which may refer to `${body.PATH}` and `${header.NAME}`.";
     let properties = json!({
         "secret": text("The named secret that requests are signed with."),
         "params": { "type": "object", "additionalProperties": { "type": "string" }, "default": {}, "description": params },
-        "if": with_default(text("A condition with the same references. Requests for which it is false are ignored."), ""),
+        "if": with_default(text("A condition, which may use the same references as `params`. Requests for which it is false are ignored."), ""),
     });
     types["IncomingWebhook"] = object("How requests from outside start a job.", properties);
     types["IncomingWebhook"]["required"] = json!(["secret"]);
-    let failures =
-        count("After how many failed looks in a row the receivers of `failed` are told.");
+    let failures = count(
+        "The number of consecutive failed looks (executions of the task) that raises the alert `failed`.",
+    );
     let properties = json!({
-        "task": text("The task that prints keys, one on each line. It is no part of the job's runs."),
-        "param": text("The parameter that gets a key."),
+        "task": text("The task that prints keys, one on each line. It is not part of the job's runs."),
+        "param": text("The parameter that is set to the new key."),
         "every": text("The time from the end of one look to the next, such as `30s`."),
-        "skip_existing": flag("Whether the keys of the first look are only noted."),
+        "skip_existing": flag("Whether the keys of the first look are only recorded, without starting runs."),
         "alert_after_failures": with_default(failures, model::definition::Watch::ALERT_AFTER_DEFAULT),
     });
     types["Watch"] =
-        object("A task that is run every so often, and whose new keys start runs.", properties);
+        object("A task that runs at an interval, and whose new keys start runs.", properties);
     types["Watch"]["required"] = json!(["task", "param", "every"]);
 }
