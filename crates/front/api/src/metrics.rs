@@ -64,22 +64,22 @@ impl RequestMetrics {
         let requests = metrics.register(|names| RequestMetrics {
             all: names.add(
                 "requests",
-                "Requests, by route, method and status: of HTTP, or of gRPC where the method is that",
+                "Requests, by route, method and status; gRPC calls have a gRPC status, others an HTTP status",
                 Family::default(),
             ),
             seconds: names.add(
                 "request_seconds",
-                "From a request until its answer begins",
+                "Time from a request to the start of its response",
                 Family::new_with_constructor(seconds as fn() -> Histogram),
             ),
             in_flight: names.add(
                 "requests_in_flight",
-                "Requests whose answer has not begun",
+                "Requests whose response has not started",
                 Gauge::default(),
             ),
             refused: names.add(
                 "requests_refused",
-                "Requests that were turned away: at the gate, for want of a role, or of room",
+                "Refused requests, by reason: invalid host, origin or token, missing role, overload, or full disk",
                 Family::default(),
             ),
             connections: names.add("connections", "Connections that are open", Gauge::default()),

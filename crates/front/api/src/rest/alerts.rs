@@ -25,7 +25,7 @@ pub(super) struct ListAlerts {
     limit: Option<u32>,
 }
 
-/// List the alerts that wait, and the last 1,000 that were sent or given up
+/// List pending alerts, and the last 1,000 that were sent or could not be delivered
 #[utoipa::path(get, path = "/v1/alerts", tag = "alerts", operation_id = "list_alerts", params(ListAlerts),
     responses((status = 200, description = "The alerts, latest first", body = Alerts)))]
 pub(super) async fn list(

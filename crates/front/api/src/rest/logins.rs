@@ -33,7 +33,7 @@ pub(super) async fn create_ticket(
     Ok((StatusCode::CREATED, Json(ticket)))
 }
 
-/// Change a ticket for a login
+/// Exchange a one-time ticket for a dashboard login
 ///
 /// The ticket is sent as the token of this request, and is used up by it.
 #[utoipa::path(post, path = "/v1/logins", tag = "security", operation_id = "create_login",

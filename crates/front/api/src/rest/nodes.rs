@@ -80,7 +80,7 @@ pub(super) async fn drain(
     Ok(Json(Node::from(&rest.service.drain_node(&caller, request).await?)))
 }
 
-/// Add a processor or a cluster of ECS as a node
+/// Add a processor or an ECS cluster as a node
 ///
 /// It has to answer. Requires the role admin.
 #[utoipa::path(post, path = "/v1/nodes", tag = "nodes", operation_id = "add_node",

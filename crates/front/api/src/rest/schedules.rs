@@ -32,7 +32,7 @@ pub(super) async fn list(
     ))
 }
 
-/// Show a schedule, or those of a job
+/// Show a schedule, or all schedules of a job
 #[utoipa::path(get, path = "/v1/schedules/{schedule}", tag = "schedules", operation_id = "get_schedule",
     params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job")),
     responses((status = 200, description = "The schedules", body = Schedules)))]
@@ -45,7 +45,7 @@ pub(super) async fn get(
     Ok(Json(Schedules::new(&rest.service.list_schedules(&caller, request).await?.schedules, "")))
 }
 
-/// List what became of the ticks of a schedule
+/// List the ticks of a schedule with their outcomes
 #[utoipa::path(get, path = "/v1/schedules/{schedule}/ticks", tag = "schedules", operation_id = "list_ticks",
     params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job"), Page),
     responses((status = 200, description = "A page of the ledger; `Link` refers to the next one", body = Ledger)))]
@@ -62,7 +62,7 @@ pub(super) async fn ticks(
     Ok((cursor::headers(&uri, &page.next_cursor), Json((&page).into())))
 }
 
-/// Pause a schedule, or those of a job
+/// Pause a schedule, or all schedules of a job
 ///
 /// Its ticks are recorded as missed. Runs and backfills that have begun continue.
 #[utoipa::path(post, path = "/v1/schedules/{schedule}/pause", tag = "schedules", operation_id = "pause_schedule",
@@ -83,7 +83,7 @@ pub(super) async fn pause(
     )))
 }
 
-/// Resume a schedule, or those of a job
+/// Resume a schedule, or all schedules of a job
 #[utoipa::path(post, path = "/v1/schedules/{schedule}/resume", tag = "schedules", operation_id = "resume_schedule",
     params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job")),
     request_body = ChangeRequest,
@@ -123,7 +123,7 @@ pub(super) async fn run(
     Ok(Json((&rest.service.run_schedule(&caller, request).await?).into()))
 }
 
-/// Run the ticks of a past range
+/// Run the ticks of a past time range
 #[utoipa::path(post, path = "/v1/schedules/{schedule}/backfill", tag = "schedules", operation_id = "backfill_schedule",
     params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job with one schedule")),
     request_body = Backfill,

@@ -73,7 +73,7 @@ pub(super) async fn revoke(
     Ok(Json(RevokedToken::from(&rest.service.revoke_token(&caller, request).await?)))
 }
 
-/// Give a token a new text
+/// Rotate a token: replace its secret
 ///
 /// Its rights, and the schedules that were applied with it, stay. Requires the role admin.
 #[utoipa::path(post, path = "/v1/tokens/{token}/rotate", tag = "security", operation_id = "rotate_token",

@@ -13,7 +13,7 @@ use super::state::Rest;
 use crate::auth::caller::Caller;
 use crate::reply::problem::Problem;
 
-/// List the settings of fair share, and where each owner stands
+/// Show the fair-share settings, and each owner's weight and usage
 #[utoipa::path(get, path = "/v1/shares", tag = "sharing", operation_id = "list_shares",
     responses((status = 200, description = "The shares", body = Shares)))]
 pub(super) async fn shares(
@@ -38,7 +38,7 @@ pub(super) async fn set_shares(
     Ok(Json((&rest.service.set_shares(&caller, body.validated()?.into()).await?).into()))
 }
 
-/// List the quotas, and what owners have of them
+/// List the quotas and their current usage
 #[utoipa::path(get, path = "/v1/quotas", tag = "sharing", operation_id = "list_quotas",
     responses((status = 200, description = "The quotas", body = Quotas)))]
 pub(super) async fn quotas(
@@ -89,7 +89,7 @@ pub(super) struct Period {
     by: Option<String>,
 }
 
-/// Sum up the hours of CPUs, memory and GPUs in a period
+/// Show the total CPU, memory and GPU hours in a period
 #[utoipa::path(get, path = "/v1/usage", tag = "sharing", operation_id = "get_usage",
     params(Period),
     responses((status = 200, description = "What was reserved and used", body = UsageReport)))]

@@ -68,7 +68,7 @@ pub(super) async fn resume(
     change(&rest, &caller, (job, body), Verb::Resume).await
 }
 
-/// Let the next look of a watch forget the keys that it does not print
+/// Forget the keys that a watch does not print at its next execution
 #[utoipa::path(post, path = "/v1/triggers/{job}/forget", tag = "jobs", operation_id = "forget_keys",
     params(("job" = String, Path, description = "The name of the job")),
     request_body = ChangeRequest,

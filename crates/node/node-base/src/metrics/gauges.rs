@@ -71,17 +71,21 @@ impl Gauges {
             ],
         )?;
         out.gauge("runs", "Runs that have not ended", state.runs().len() as u64)?;
-        out.gauge("runs_bytes", "Bytes of the jobs of those runs", state.runs().bytes())?;
+        out.gauge(
+            "runs_bytes",
+            "Size of the job specifications of unfinished runs",
+            state.runs().bytes(),
+        )?;
         let (shapes, tasks) = (state.queue().shapes().count(), state.queue().len());
-        out.gauge("queue_shapes", "Different requests among the tasks that wait", shapes as u64)?;
-        out.gauge("queue_tasks", "Tasks with elements that want a node", tasks as u64)?;
+        out.gauge("queue_shapes", "Distinct resource requests among queued tasks", shapes as u64)?;
+        out.gauge("queue_tasks", "Tasks with elements that are waiting for a node", tasks as u64)?;
         let now_ms = system::now_ms();
         let firsts = state.queue().shapes().take(SHAPES_MAX);
         let firsts =
             firsts.filter_map(|(_, tasks)| tasks.next_by_age(None).map(|((run, _), _)| run));
         let oldest = firsts.min().and_then(|run| state.run(run));
         let waits = oldest.map_or(0, |run| (now_ms).saturating_sub(run.submitted_ms));
-        let help = "How long the oldest run has lived of those that want a node";
+        let help = "Time since submission of the oldest run that is waiting for a node";
         out.float("oldest_waiting_seconds", help, waits as f64 / 1e3)
     }
 
@@ -110,8 +114,8 @@ impl Gauges {
             memory_reserved += node.allocated.memory_bytes;
         }
         out.by_state("nodes", "Nodes, by state", &states)?;
-        out.gauge("nodes_leased", "Nodes with a lease that has not run out", leased)?;
-        let help = "How long ago the oldest of the heartbeats arrived that leases count from; 0 where this node gives none";
+        out.gauge("nodes_leased", "Nodes whose lease has not expired", leased)?;
+        let help = "Age of the oldest heartbeat on which a lease is based; 0 if this node grants no leases";
         let now_ms = since_boot().as_millis() as u64;
         let age_ms = match self.oldest_heartbeat_ms.load(Ordering::Relaxed) {
             0 => 0,
@@ -120,10 +124,12 @@ impl Gauges {
         out.float("oldest_heartbeat_seconds", help, age_ms as f64 / 1e3)?;
         let sessions = view.connections.len() as u64;
         out.gauge("sessions", "Workers that are connected to this node", sessions)?;
-        let help = "The epoch of this node: one more with each supervisor that took another's place, or loss";
+        let help =
+            "Epoch of this node; increases when its supervisor is replaced or the node is lost";
         out.gauge("node_epoch", help, view.state.node(self.node).map_or(0, |node| node.epoch))?;
         if let heard @ 1.. = self.heard.load(Ordering::Relaxed) {
-            let help = "How long ago the supervisor said something; idle, it has nothing to say";
+            let help =
+                "Time since the last message from the supervisor; also grows while it is idle";
             let silent_ms = now_ms.saturating_sub(heard);
             out.float("supervisor_silent_seconds", help, silent_ms as f64 / 1e3)?;
         }
@@ -146,21 +152,23 @@ impl Gauges {
     }
 
     fn disk(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
-        let help = "Bytes of journal behind the newest snapshot, which a start has to read";
+        let help =
+            "Bytes of journal after the newest snapshot, which the node must read at startup";
         out.gauge("journal_bytes", help, self.journal.log_bytes())?;
         let help = "1 while the etcd that stores the journal cannot be used, else 0";
         out.gauge("journal_outage", help, u64::from(self.journal.outage().is_some()))?;
-        let help = "The last entry of the journal that is applied and published";
+        let help = "Index of the last journal entry that is applied and published";
         out.gauge("applied_index", help, view.state.applied())?;
-        let help = "The last entry that the newest snapshot stands for";
+        let help = "Index of the last journal entry in the newest snapshot";
         out.gauge("snapshot_index", help, self.journal.newest_snapshot_index())?;
-        let help = "Bytes that the disk of the data directory has left";
+        let help = "Free space on the disk of the data directory";
         out.gauge("disk_free_bytes", help, self.journal.free_bytes())?;
         let pending = self.history.pending();
         out.gauge("history_bytes", "Bytes of history on disk", self.history.disk_bytes())?;
-        let help = "Bytes of history that wait in memory to be written; the journal has them";
+        let help =
+            "Bytes of history waiting in memory to be written; they are already in the journal";
         out.gauge("history_pending_bytes", help, pending.bytes as u64)?;
-        let help = "Facts that wait in memory to be written";
+        let help = "History records waiting in memory to be written";
         out.gauge("history_pending_facts", help, pending.facts as u64)?;
         let help = "1 while history cannot be written, else 0";
         out.gauge("history_behind", help, u64::from(self.write_error.borrow().is_some()))
@@ -168,16 +176,21 @@ impl Gauges {
 
     fn memory(&self, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
         let daemon = resident(std::process::id());
-        let help = "Memory of the daemon that is in use by the kernel's count";
+        let help = "Resident memory (RSS) of the daemon";
         out.gauge("resident_bytes", help, daemon)?;
         let supervisor = resident(*self.supervisor_pid.borrow());
-        out.gauge("supervisor_resident_bytes", "The same of the supervisor", supervisor)?;
+        out.gauge(
+            "supervisor_resident_bytes",
+            "Resident memory (RSS) of the supervisor",
+            supervisor,
+        )?;
         let (used, free) = crate::memory::heap_usage();
-        out.gauge("allocated_bytes", "Memory that the daemon's allocator has given out", used)?;
-        let help = "Memory that the allocator holds free";
+        out.gauge("allocated_bytes", "Heap memory that the daemon has allocated", used)?;
+        let help = "Free memory that the daemon's allocator retains";
         out.gauge("allocator_free_bytes", help, free)?;
         let labels = vec![("version", self.version.clone())];
-        let encoder = out.0.encode_descriptor("build", "The binary", None, MetricType::Info)?;
+        let encoder =
+            out.0.encode_descriptor("build", "Version of the binary", None, MetricType::Info)?;
         prometheus_client::metrics::info::Info::new(labels).encode(encoder)
     }
 }
@@ -187,10 +200,10 @@ fn forwarding(view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
     let behind = view.connections.values().map(|one| one.unforwarded_bytes());
     out.gauge("forwarding_behind_bytes", help, behind.fold(0, u64::saturating_add))?;
     let places = || view.connections.values().flat_map(|one| &one.forwarding);
-    let help = "Places that a connected node cannot forward to, counted for each node";
+    let help = "Destinations to which forwarding of output fails, summed over connected nodes";
     let failing = places().filter(|place| !place.failure.is_empty());
     out.gauge("forwarding_failing", help, failing.count() as u64)?;
-    let help = "Gaps that connected nodes have marked in what they have forwarded";
+    let help = "Gaps that connected nodes have marked in forwarded output";
     out.gauge(
         "forwarding_gaps",
         help,

@@ -136,7 +136,7 @@ impl Journal {
         Journal {
             commit: registrar.add(
                 "commit_seconds",
-                "From the proposal of a batch until it is durable",
+                "Time from the proposal of a batch until it is durable",
                 Histogram::new(SECONDS),
             ),
             commit_failures: registrar.add(
@@ -151,12 +151,12 @@ impl Journal {
             ),
             batch_commands: registrar.add(
                 "batch_commands",
-                "Commands of such a batch",
+                "Commands in a committed batch",
                 Histogram::new(SIZES),
             ),
             sync: registrar.add(
                 "journal_sync_seconds",
-                "Time that the disk took to make what was written to the journal durable",
+                "Time to sync journal writes to disk",
                 Histogram::new(SECONDS),
             ),
         }
@@ -168,17 +168,17 @@ impl Leases {
         Leases {
             acknowledged: registrar.add(
                 "heartbeats_acknowledged",
-                "Heartbeats that were acknowledged, from each of which a node's lease counts anew",
+                "Acknowledged heartbeats; each renews the lease of a node",
                 Counter::default(),
             ),
             confirmations: registrar.add(
                 "lease_confirmations",
-                "Times that a majority was asked whether this node leads, for heartbeats that wait",
+                "Leadership checks sent to the voters before acknowledging heartbeats",
                 Counter::default(),
             ),
             confirmation_failures: registrar.add(
                 "lease_confirmation_failures",
-                "Those that no majority confirmed",
+                "Leadership checks that no majority of voters confirmed",
                 Counter::default(),
             ),
             oldest_ms: Arc::default(),
@@ -192,7 +192,7 @@ impl Placement {
             plan: registrar.add("plan_seconds", "Time to make a plan", Histogram::new(SECONDS)),
             planned: registrar.add(
                 "plan_elements",
-                "Elements that a plan places, without those placed with their submit; what the state then refuses is among them",
+                "Elements per plan, including those refused at commit and excluding those placed at submission",
                 Histogram::new(SIZES),
             ),
         }
@@ -202,25 +202,25 @@ impl Placement {
 impl Storage {
     fn new(registrar: &mut Registrar<'_>) -> Storage {
         Storage {
-            snapshots: registrar.add("snapshots", "Snapshots that were kept", Counter::default()),
+            snapshots: registrar.add("snapshots", "Snapshots that were saved", Counter::default()),
             snapshot_failures: registrar.add(
                 "snapshot_failures",
-                "Snapshots that could not be kept",
+                "Snapshots that could not be saved",
                 Counter::default(),
             ),
             snapshot: registrar.add(
                 "snapshot_seconds",
-                "Time to make and keep a snapshot",
+                "Time to create and save a snapshot",
                 Histogram::new(SECONDS),
             ),
             flush: registrar.add(
                 "history_flush_seconds",
-                "Time to make facts durable in history",
+                "Time to flush history records to disk",
                 Histogram::new(SECONDS),
             ),
             flush_failures: registrar.add(
                 "history_flush_failures",
-                "Writes of history that failed, for want of space as a rule",
+                "Failed writes of history, usually because the disk is full",
                 Counter::default(),
             ),
         }
@@ -232,17 +232,17 @@ impl Traces {
         Traces {
             dropped: registrar.add(
                 "traces_dropped",
-                "Records and spans of traces that were given up: the collector is away or too slow",
+                "Trace records and spans dropped because the collector is unreachable or too slow",
                 Counter::default(),
             ),
             exported: registrar.add(
                 "traces_exported",
-                "Spans that the collector of traces has taken",
+                "Spans that the trace collector has accepted",
                 Counter::default(),
             ),
             failures: registrar.add(
                 "traces_export_failures",
-                "Tries to send spans to the collector that failed",
+                "Failed requests to export spans to the collector",
                 Counter::default(),
             ),
         }

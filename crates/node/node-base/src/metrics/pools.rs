@@ -10,14 +10,14 @@ use state_machine::{Pool, State};
 type Gauge = (&'static str, &'static str, fn(&Pool) -> usize);
 
 const GAUGES: [Gauge; 5] = [
-    ("pool_machines", "Machines of a pool, with those that start or end.", |pool| {
+    ("pool_machines", "Machines of a pool, including those starting or terminating.", |pool| {
         pool.machines.len()
     }),
     ("pool_machines_max", "How many machines a pool may have.", |pool| pool.spec.max as usize),
     ("pool_machines_starting", "Machines of a pool that have yet to join.", |pool| {
         pool.machines.values().filter(|one| one.node.is_none() && one.ending.is_none()).count()
     }),
-    ("pool_failures", "Starts of machines that have failed since the last that worked.", |pool| {
+    ("pool_failures", "Failed machine starts since the last successful start.", |pool| {
         pool.failures.count as usize
     }),
     ("pool_problem", "1 while a pool has a problem with its provider, else 0.", |pool| {

@@ -43,12 +43,12 @@ impl Schedules {
             .collect();
         let results = ["failed", "delivered"].map(|result| vec![("result", result)]).into();
         Schedules {
-            ticks: family("ticks", "Ticks of schedules, by what became of them", outcomes),
+            ticks: family("ticks", "Ticks of schedules, by outcome", outcomes),
             alerts: family("alerts", "Alerts that schedules have raised, by kind", kinds),
             requests: family("webhook_requests", "Requests that this node has sent for webhooks, by result", results),
             delay: registrar.add(
                 "tick_delay_seconds",
-                "From the time of a tick until its run was created, without those that were caught up or requested",
+                "Delay from a tick to the creation of its run, excluding catch-up and manually requested ticks",
                 Histogram::new(SECONDS),
             ),
         }

@@ -60,42 +60,43 @@ impl Work {
         let counter_of =
             |why: PickRefusal| refused.get_or_create(&ReasonLabel { reason: why.name() }).clone();
         let picks_refused = PickRefusal::ALL.map(counter_of);
-        let help = "What plans picked and the state refused when it was committed, by reason; a pick is elements of one task for one node";
+        let help =
+            "Picks refused at commit, by reason; a pick assigns elements of one task to one node";
         registrar.add("picks_refused", help, refused);
         let mut counter = |name, help| registrar.add(name, help, Counter::default());
         Work {
             is_counting: AtomicBool::new(false),
-            runs_submitted: counter("runs_submitted", "Runs that were made"),
+            runs_submitted: counter("runs_submitted", "Runs that were created"),
             runs_ended: counter("runs_ended", "Runs of which the last element has ended"),
-            placed: counter("elements_placed", "Elements that got a node, and with it an attempt"),
+            placed: counter(
+                "elements_placed",
+                "Placements of elements on nodes; each creates an attempt",
+            ),
             picks_refused,
             attempts: counter("attempts_ended", "Attempts that ended"),
             returned: counter(
                 "attempts_returned",
                 "Attempts that ended and whose element went back to the queue",
             ),
-            nodes_lost: counter(
-                "nodes_lost",
-                "Nodes that were given up because they were not heard of for longer than their lease",
-            ),
+            nodes_lost: counter("nodes_lost", "Nodes declared lost because their lease expired"),
             refused_starts: counter(
                 "starts_refused",
                 "Attempts whose process could not be started",
             ),
-            output_bytes: counter("output_bytes", "Bytes that ended attempts wrote"),
+            output_bytes: counter("output_bytes", "Bytes of output written by finished attempts"),
             output_dropped: counter(
                 "output_dropped_bytes",
-                "Bytes of those that were rotated away or refused by the disk",
+                "Bytes of output of finished attempts that were lost to rotation or could not be written to disk",
             ),
             ends: each.to_vec(),
             start: registrar.add(
                 "start_seconds",
-                "From the commit that gave an attempt its node until its process started",
+                "Time from the committed placement of an attempt to the start of its process",
                 Histogram::new(SECONDS),
             ),
             ran: registrar.add(
                 "attempt_seconds",
-                "From the start of an attempt's process to its end",
+                "Run time of an attempt's process",
                 Histogram::new(LONG_SECONDS),
             ),
         }

@@ -15,7 +15,7 @@ use crate::rest::state::Rest;
 /// The least time between two events.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Stream that something has changed
+/// Stream notifications of state changes
 ///
 /// For clients that then ask again for what they show. There is a `change` with the journal's `index` at
 /// once, and after every change of the state or of a node's connection, at most 20 a second. The

@@ -22,7 +22,7 @@ use crate::rest::state::Rest;
 const TEXT_BYTES_MAX: usize = 1 << 10;
 const STEPS_MAX: u64 = 200;
 
-/// Count the runs and missed ticks of the last day, and list what needs a person
+/// Count the runs and missed ticks of the last day, and list items that need attention
 #[utoipa::path(get, path = "/v1/overview", tag = "runs", operation_id = "get_overview",
     responses((status = 200, description = "The last day", body = Overview)))]
 pub(in crate::rest) async fn overview(
@@ -80,7 +80,7 @@ pub(in crate::rest) async fn overview(
     }))
 }
 
-/// List what is queued, by what it asks for
+/// List queued tasks, grouped by resource request
 #[utoipa::path(get, path = "/v1/queue", tag = "runs", operation_id = "get_queue",
     responses((status = 200, description = "The queue", body = Queue)))]
 pub(in crate::rest) async fn queue(State(rest): State<Rest>) -> Result<Json<Queue>, Problem> {
@@ -144,7 +144,7 @@ pub(in crate::rest) struct Periods {
     step_ms: u64,
 }
 
-/// Sum up the hours of CPUs and GPUs by owner, for each of some periods
+/// Show CPU and GPU hours by owner, as a time series
 #[utoipa::path(get, path = "/v1/usage/series", tag = "sharing", operation_id = "get_usage_series",
     params(Periods),
     responses((status = 200, description = "The hours", body = UsageSeries)))]

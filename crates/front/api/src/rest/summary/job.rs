@@ -75,7 +75,7 @@ pub(in crate::rest) struct OfJobs {
     job: Vec<String>,
 }
 
-/// List the latest runs of each of some jobs
+/// List the latest runs of each given job
 #[utoipa::path(get, path = "/v1/latest-runs", tag = "jobs", operation_id = "list_latest_runs",
     params(OfJobs),
     responses((status = 200, description = "Their runs", body = LatestRuns)))]

@@ -108,7 +108,7 @@ pub(in crate::rest) struct OfRuns {
     run: Vec<u64>,
 }
 
-/// Show the parent or the schedule that has started each of some runs
+/// Show the parent or schedule that started each given run
 #[utoipa::path(get, path = "/v1/origins", tag = "runs", operation_id = "list_origins", params(OfRuns),
     responses((status = 200, description = "Their origins", body = Origins)))]
 pub(in crate::rest) async fn origins(
@@ -132,7 +132,7 @@ pub(in crate::rest) async fn origins(
     Ok(Json(Origins { origins: origins.await? }))
 }
 
-/// List the runs that repeat a run
+/// List the reruns of a run
 #[utoipa::path(get, path = "/v1/runs/{id}/reruns", tag = "runs", operation_id = "list_reruns",
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
     responses((status = 200, description = "The reruns", body = Reruns)))]
