@@ -38,6 +38,8 @@ pub enum Lane {
     Bulk,
     /// A worker's session, and the small requests that it makes regularly, so that it mostly needs no other connection.
     Session,
+    /// The sessions of other nodes, which a control node relays to the leader.
+    Relay,
     /// API requests that a worker node forwards.
     Api,
     /// Commands inside of tasks, terminals and forwarded ports.
@@ -181,7 +183,8 @@ impl Dialer {
         relayed: Option<NodeId>,
         messages: impl Stream<Item = ToControl> + Send + 'static,
     ) -> Result<Streaming<ToWorker>, CallError> {
-        let mut client = self.client(node, Lane::Session)?;
+        let is_own = relayed.is_none_or(|worker| worker == self.credentials.node());
+        let mut client = self.client(node, if is_own { Lane::Session } else { Lane::Relay })?;
         let mut request = Request::new(messages);
         let answer = match relayed {
             None => client.session(request).await,
@@ -241,7 +244,7 @@ impl Dialer {
             Lane::Api => endpoint()
                 .initial_stream_window_size(API_WINDOW)
                 .initial_connection_window_size(API_WINDOW * REQUESTS_OF_NODE_MAX),
-            Lane::Urgent | Lane::Bulk | Lane::Session | Lane::Exec => endpoint(),
+            Lane::Urgent | Lane::Bulk | Lane::Session | Lane::Relay | Lane::Exec => endpoint(),
         };
         let backoff = Arc::default();
         if let Some(network) = &self.network {
@@ -251,6 +254,7 @@ impl Dialer {
         let config = verify::client(&self.credentials, node);
         let config = config
             .map_err(|error| CallError::NotConnected { node, why: verify::explain(&error) })?;
+        let config = if lane == Lane::Urgent { verify::as_urgent(config) } else { config };
         let credentials = Some(self.credentials.clone());
         let connector = Connector { transport: Tls { config, credentials }, address, backoff };
         Ok(endpoint.connect_with_connector_lazy(connector))

@@ -31,6 +31,7 @@ mod listen;
 mod output;
 mod raft_stream;
 mod streams;
+mod threads;
 mod verify;
 
 pub mod ca;

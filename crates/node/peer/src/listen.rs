@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
@@ -18,7 +19,7 @@ use crate::calls::CallLimit;
 use crate::connection::{Caller, EndSignal, GuardedConnection};
 use crate::credentials::Credentials;
 use crate::service::Service;
-use crate::{CertificateInfo, verify};
+use crate::{CertificateInfo, threads, verify};
 
 /// The maximum number of connections in total.
 const CONNECTIONS_MAX: u64 = 60_000;
@@ -50,20 +51,31 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Starts to serve on this socket. Must be called within a Tokio runtime.
+    /// Starts to serve on this socket. Must be called within a Tokio runtime, which gets the journal's connections.
     pub fn open(
         socket: std::net::TcpListener,
         credentials: Arc<Credentials>,
         service: Arc<dyn Service>,
     ) -> io::Result<Listener> {
         socket.set_nonblocking(true)?;
+        let (for_journal, for_peers) = (Handle::current(), threads::for_peers()?);
+        let _entered = for_peers.enter();
         let socket = TcpListener::from_std(socket)?;
         let local_addr = socket.local_addr()?;
         let config = verify::server(&credentials).map_err(io::Error::other)?;
         let closing = Arc::new(watch::Sender::new(false));
         let (sender, refusals) = watch::channel(None);
-        let (connections, incoming) = mpsc::channel(16);
-        let cluster = credentials.trust().cluster;
+        let (cluster, mut tasks) = (credentials.trust().cluster, Vec::new());
+        let mut serve_on = |threads: &Handle| {
+            let (connections, incoming) = mpsc::channel(16);
+            let serving = adapter::serve(ReceiverStream::new(incoming), cluster, service.clone());
+            tasks.push(threads.spawn(async move {
+                if let Err(error) = serving.await {
+                    tracing::error!(%error, "peers are not served any more");
+                }
+            }));
+            connections
+        };
         let accepting = Acceptor {
             credentials,
             config,
@@ -73,21 +85,12 @@ impl Listener {
             handshakes: Arc::new(Semaphore::new(HANDSHAKES_MAX)),
             uncertified: Arc::new(Semaphore::new(UNCERTIFIED_MAX)),
             of_node: CallLimit::new(CONNECTIONS_OF_NODE_MAX),
-            connections,
+            connections: serve_on(for_peers),
+            urgent: serve_on(&for_journal),
+            for_journal,
         };
-        let serving = adapter::serve(ReceiverStream::new(incoming), cluster, service);
-        let serving = async move {
-            if let Err(error) = serving.await {
-                tracing::error!(%error, "peers are not served any more");
-            }
-        };
-        let accepting = tokio::spawn(Arc::new(accepting).run(socket));
-        Ok(Listener {
-            local_addr,
-            closing,
-            refusals,
-            tasks: vec![accepting, tokio::spawn(serving)],
-        })
+        tasks.push(for_peers.spawn(Arc::new(accepting).run(socket)));
+        Ok(Listener { local_addr, closing, refusals, tasks })
     }
 
     /// The address it listens on.
@@ -132,6 +135,9 @@ struct Acceptor {
     uncertified: Arc<Semaphore>,
     of_node: Arc<CallLimit>,
     connections: mpsc::Sender<io::Result<Connection>>,
+    /// Those of the journal, and the threads that serve them.
+    urgent: mpsc::Sender<io::Result<Connection>>,
+    for_journal: Handle,
 }
 
 impl Acceptor {
@@ -170,7 +176,7 @@ impl Acceptor {
             handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake) => handshake,
             _ = closing.wait_for(|closing| *closing) => return,
         };
-        let stream = match handshake {
+        let mut stream = match handshake {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => return self.refuse(remote, verify::describe(&error)),
             Err(_) => {
@@ -184,11 +190,16 @@ impl Acceptor {
             Ok(permits) => permits,
             Err(why) => return self.refuse(remote, why.to_owned()),
         };
+        let (socket, tls) = stream.get_mut();
+        let is_urgent = verify::is_urgent(tls)
+            && certified.is_some_and(|certified| certified.identity.roles.control)
+            && threads::hand_over(socket, &self.for_journal).is_ok();
+        let connections = if is_urgent { &self.urgent } else { &self.connections };
         let end = self.end_signal(remote, certified);
         let from = Caller(certified);
         let guarded = GuardedConnection { stream, end, from, _held: Some(permits) };
         // If the receiver is gone, the listener is closed, and the connection is dropped with it.
-        let _ = self.connections.send(Ok(guarded)).await;
+        let _ = connections.send(Ok(guarded)).await;
     }
 
     /// Counts a connection against the limit of its node, or of callers without a certificate. The returned

@@ -23,6 +23,9 @@ use crate::credentials::Credentials;
 use crate::trust::{Refusal, Trust};
 use crate::{CertificateInfo, JoinToken};
 
+/// The protocol by which a connection says that it is the journal's. It is HTTP/2 too, which older nodes choose instead.
+const URGENT: &[u8] = b"windlass-journal";
+
 /// The configuration of the server. Clients may have no certificate, but if they present one it must be
 /// trusted.
 pub(crate) fn server(credentials: &Arc<Credentials>) -> Result<Arc<ServerConfig>, rustls::Error> {
@@ -33,7 +36,7 @@ pub(crate) fn server(credentials: &Arc<Credentials>) -> Result<Arc<ServerConfig>
         .with_cert_resolver(verifier);
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
-    config.alpn_protocols = vec![b"h2".to_vec()];
+    config.alpn_protocols = vec![URGENT.to_vec(), b"h2".to_vec()];
     Ok(Arc::new(config))
 }
 
@@ -50,6 +53,17 @@ pub(crate) fn client(
         .with_custom_certificate_verifier(verifier.clone())
         .with_client_cert_resolver(verifier);
     Ok(finish(config))
+}
+
+/// The same for a connection of the journal.
+pub(crate) fn as_urgent(mut config: Arc<ClientConfig>) -> Arc<ClientConfig> {
+    Arc::make_mut(&mut config).alpn_protocols.insert(0, URGENT.to_vec());
+    config
+}
+
+/// Whether the client had such a configuration.
+pub(crate) fn is_urgent(connection: &rustls::ServerConnection) -> bool {
+    connection.alpn_protocol() == Some(URGENT)
 }
 
 /// Whom a machine that wants to join accepts as the server.

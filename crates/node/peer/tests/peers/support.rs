@@ -281,6 +281,7 @@ impl Service for TestService {
         Box::pin(async move {
             match &*request {
                 b"who am I" => Ok(from.identity.node.to_string().into()),
+                b"which thread" => Ok(format!("{:?}", std::thread::current().id()).into()),
                 b"wait" => std::future::pending().await,
                 _ => Err(Refused::Forbidden("what is that".to_owned())),
             }

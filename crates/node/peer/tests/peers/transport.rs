@@ -51,6 +51,23 @@ async fn requests_go_one_hop_and_refusals_have_a_reason() {
 }
 
 #[tokio::test]
+async fn only_the_journal_shares_the_threads_of_the_node() {
+    let world = World::new();
+    let server = world.node(1, Roles::BOTH);
+    let own = format!("{:?}", std::thread::current().id());
+    for (roles, lane, is_shared) in [
+        (Roles::CONTROL, Lane::Urgent, true),
+        (Roles::CONTROL, Lane::Relay, false),
+        (Roles::WORKER, Lane::Session, false),
+        (Roles::WORKER, Lane::Urgent, false),
+    ] {
+        let dialer = world.dialer(2, roles, &server);
+        let thread = dialer.forward_on(lane, server.id(), 0, "which thread".into(), TIMEOUT).await;
+        assert_eq!(thread.unwrap() == own, is_shared, "{lane:?} of {roles}");
+    }
+}
+
+#[tokio::test]
 async fn roles_are_enforced() {
     let world = World::new();
     let server = world.node(1, Roles::BOTH);
