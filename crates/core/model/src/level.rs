@@ -119,6 +119,8 @@ levels! {
         JOB_SOURCES,
         /// SIGKILL reaches an attempt that is being stopped.
         KILL_IN_GRACE,
+        /// A cluster can have more than 10,000 members.
+        MANY_MEMBERS,
         /// A quota can limit how long an attempt runs.
         MAX_TIME,
         /// `on_oom` asks for no more than a quota allows, and as much as a pool has.

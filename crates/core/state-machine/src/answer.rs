@@ -208,8 +208,11 @@ pub enum Refusal {
         node: NodeId,
     },
     /// The limit on members is reached.
-    #[error("the cluster has reached the limit of {} nodes", crate::Members::MAX)]
-    MembersFull,
+    #[error("the cluster has reached the limit of {most} nodes")]
+    MembersFull {
+        /// The limit.
+        most: usize,
+    },
     /// The node was removed, and its id cannot be used again.
     #[error("node {node} was removed from the cluster")]
     NodeRevoked {

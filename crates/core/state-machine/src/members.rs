@@ -59,8 +59,6 @@ pub struct Members {
 }
 
 impl Members {
-    /// The maximum number of members.
-    pub const MAX: usize = 10_000;
     /// The maximum number of join tokens.
     pub const TOKENS_MAX: usize = 1_000;
     /// The maximum number of nodes that one join token may admit.
@@ -70,6 +68,11 @@ impl Members {
     /// How long a removed node is remembered, in milliseconds: longer than any certificate is
     /// valid.
     pub const REVOKED_MS: u64 = 366 * 24 * 3600 * 1000;
+
+    /// The maximum number of members at this level.
+    pub(crate) fn max(level: u32) -> usize {
+        if level >= model::level::MANY_MEMBERS { 20_000 } else { 10_000 }
+    }
 
     /// A member.
     pub fn get(&self, node: NodeId) -> Option<&Arc<Member>> {

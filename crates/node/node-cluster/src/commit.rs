@@ -282,7 +282,7 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::JoinTokenRoles { .. }
         | Refusal::JoinTokenUsedUp { .. }
         | Refusal::MemberThere { .. }
-        | Refusal::MembersFull
+        | Refusal::MembersFull { .. }
         | Refusal::NodeRevoked { .. } => Refused::Invalid(refusal.to_string()),
         other => Refused::Failed(other.to_string()),
     }

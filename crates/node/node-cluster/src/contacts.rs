@@ -133,10 +133,10 @@ impl Contacts {
     /// The other control nodes and their addresses. Callers try them in turn, so which one is first differs from node to node.
     pub fn all(&self) -> Vec<(NodeId, String)> {
         let known = self.known.borrow();
-        let mut all = Vec::from_iter(known.iter().map(|(node, address)| (*node, address.clone())));
-        let first = self.own.0.as_u128().checked_rem(all.len() as u128).unwrap_or(0);
-        all.rotate_left(first as usize);
-        all
+        in_turn(
+            self.own,
+            Vec::from_iter(known.iter().map(|(node, address)| (*node, address.clone()))),
+        )
     }
 
     /// The same, with their changes.
@@ -168,4 +168,22 @@ impl Contacts {
 pub(crate) fn line(text: &str) -> Option<(NodeId, String)> {
     let (node, address) = text.split_once(' ')?;
     Some((node.parse().ok()?, address.to_owned()))
+}
+
+fn in_turn<T>(own: NodeId, mut all: Vec<T>) -> Vec<T> {
+    let first = own.0.as_u128().checked_rem(all.len() as u128).unwrap_or(0);
+    all.rotate_left(first as usize);
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_spread_over_the_control_nodes() {
+        let of = |own| in_turn(NodeId(uuid::Uuid::from_u128(own)), vec!['a', 'b', 'c']);
+        assert_eq!([3, 4, 5].map(of).map(String::from_iter), ["abc", "bca", "cab"]);
+        assert_eq!(in_turn(NodeId(uuid::Uuid::max()), vec![(); 0]), []);
+    }
 }

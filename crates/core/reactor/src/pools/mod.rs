@@ -149,6 +149,10 @@ impl Scaler {
             let watch = self.watches.entry(pool.spec.name.clone());
             watch.or_insert_with(|| Watch::new(pool, now)).follow(pool, facts);
         }
+        // What follows looks at every node.
+        if state.pools().is_empty() {
+            return Vec::new();
+        }
         let allowed = |pool: &Pool| self.watches[&pool.spec.name].allowed(pool, facts);
         let supplies = supplies(state, connections, allowed);
         let is_new = now.steady_ms < self.since_ms + RECONNECT_MS;

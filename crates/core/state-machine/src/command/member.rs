@@ -42,7 +42,7 @@ pub(crate) fn admit(
     if state.members.is_revoked(node) {
         return Err(Refusal::NodeRevoked { node });
     }
-    let full = state.members.len() >= Members::MAX;
+    let full = state.members.len() >= Members::max(context.level);
     let known = state.members.get(node).is_some();
     let now_ms = context.now_ms;
     let token = state.members.token_mut(token_id).filter(|token| token.expires_ms > now_ms);
@@ -60,7 +60,7 @@ pub(crate) fn admit(
         return Err(Refusal::JoinTokenUsedUp { uses_max: token.uses_max });
     }
     if full {
-        return Err(Refusal::MembersFull);
+        return Err(Refusal::MembersFull { most: Members::max(context.level) });
     }
     token.used_by.push((node, key_hash));
     member.joined_ms = now_ms;

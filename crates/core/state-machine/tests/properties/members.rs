@@ -1,6 +1,7 @@
 //! Members are admitted with a join token, may repeat the request, and are revoked when they are
 //! removed.
 
+use model::level;
 use proto::record::{self, command::Kind};
 use state_machine::{Answer, Members, Refusal};
 
@@ -81,4 +82,38 @@ fn a_member_without_a_worker_part_can_be_removed() {
     assert!(world.state.members().get(node_id(1)).is_none());
     let again = world.apply(gone, (1, 1));
     assert!(matches!(again[..], [Answer::Refused(Refusal::UnknownNode { .. })]), "{again:?}");
+}
+
+#[test]
+fn ten_thousand_workers_fit_beside_the_control_nodes_from_their_level_on() {
+    let mut state = two().state;
+    let mut apply = |level, kind| {
+        let header = record::Header {
+            leader_term: 1,
+            leader_node: 1,
+            level,
+            incarnation: 1,
+            ..Default::default()
+        };
+        let commands = vec![record::Command { kind: Some(kind) }];
+        let batch = record::Batch { header: Some(header), commands };
+        state.apply(state.applied() + 1, (1, 1), &batch).answers
+    };
+    for number in 1_002..11_000_u64 {
+        let (Kind::CreateJoinToken(mut create), Kind::AdmitNode(mut other)) =
+            (token(1_000), admit(9))
+        else {
+            unreachable!()
+        };
+        other.token_id = (number / 1_000).to_be_bytes().to_vec();
+        create.token.as_mut().unwrap().id.clone_from(&other.token_id);
+        other.member.as_mut().unwrap().node_id = u128::from(number).to_be_bytes().to_vec();
+        if number == 1_002 || number % 1_000 == 0 {
+            apply(level::HIGHEST, Kind::CreateJoinToken(create));
+        }
+        assert_eq!(apply(level::HIGHEST, Kind::AdmitNode(other)), [Answer::Admitted]);
+    }
+    let full = Answer::Refused(Refusal::MembersFull { most: 10_000 });
+    assert_eq!(apply(level::MANY_MEMBERS - 1, admit(2)), [full]);
+    assert_eq!(apply(level::MANY_MEMBERS, admit(2)), [Answer::Admitted]);
 }

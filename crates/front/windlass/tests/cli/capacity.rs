@@ -33,6 +33,17 @@ fn tasks_a_node_cannot_start_move_to_another() {
 }
 
 #[test]
+fn a_node_raises_its_limit_of_open_files_but_not_that_of_tasks() {
+    let alpha = alpha();
+    let beta = join(&alpha, "ulimit -Sn 300 && ulimit -Hn 4000", "control,worker", &[]);
+    let limits = fs::read_to_string(format!("/proc/{}/limits", beta.pid())).unwrap();
+    let files = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap();
+    assert_eq!(files.split_whitespace().next(), Some("4000"));
+    let ran = alpha.windlass(&["run", "--on", "beta", "--", "sh", "-c", "ulimit -Sn"]);
+    assert_eq!(ran.stdout(), "1024\n", "{ran}");
+}
+
+#[test]
 fn tasks_without_reservations_are_not_bound_too_early() {
     let alpha = alpha();
     let _beta = join(&alpha, "ulimit -n 256", "worker", &["--cpus", "4"]);
