@@ -12,33 +12,33 @@ const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference
 const ABOUT: &str = "\
 # gRPC
 
-Made from the `.proto` files, which are the contract.
-The services of `windlass.v1` are on the node's one listener, with the standard services for health and reflection beside them.
-Every call, those of reflection too, needs `authorization: Bearer TOKEN`.
+This page is generated from the `.proto` files, which define the interface.
+The node's API address serves `windlass.v1`, and the standard services for health and reflection.
+Every call, including reflection, needs `authorization: Bearer TOKEN`.
 [A client in Python](../examples/python/windlass.py) shows calls without generated code.
 
 ## Refusals
 
-A refusal is a status with one sentence, and where there is something to do about it a second line `hint: …`.
+A refusal is a status with one sentence, and a second line `hint: …` if you can do something about it.
 For programs the trailer `grpc-status-details-bin` has a `google.rpc.Status` with these details:
 
 | detail | in | tells |
 | --- | --- | --- |
 | `google.rpc.ErrorInfo` | each refusal of a node | `domain` is `windlass`; `reason` is the last part of the type of REST's problem, such as `KEY_USED` or `TOO_OLD`; `metadata` has `run` of a used key, `oldest` of an index that is gone, and with `NOT_FOUND` what is `missing`: `run`, `element`, `job`, `version`, `schedule`, `node`, `token`, `secret` or `file` |
-| `google.rpc.BadRequest` | `INVALID_ARGUMENT` for a job | one violation for each fault: field and what is wrong; where they would not fit a header the last are left out |
+| `google.rpc.BadRequest` | `INVALID_ARGUMENT` for a job | one violation for each fault: field and what is wrong; those that do not fit into a header are omitted |
 | `google.rpc.RetryInfo` | `RESOURCE_EXHAUSTED`, `UNAVAILABLE` | when to try again |
 | `google.rpc.ResourceInfo` | `ALREADY_EXISTS` | the run that the key made |
 
 | code | when |
 | --- | --- |
 | `INVALID_ARGUMENT` | the request or the job has faults |
-| `UNAUTHENTICATED`, `PERMISSION_DENIED` | the token is missing or not known; its role does not allow the call |
+| `UNAUTHENTICATED`, `PERMISSION_DENIED` | the token is missing or unknown, or its role does not allow the call |
 | `NOT_FOUND` | there is no such run, task, element or node |
 | `ALREADY_EXISTS` | the idempotency key was used for something else |
-| `RESOURCE_EXHAUSTED` | too much waits (`windlass-status: 429`) or the disk has no room (`507`) |
-| `OUT_OF_RANGE` | the events right after that index are not kept any more |
-| `UNAVAILABLE` | the node cannot answer now, or the outcome is unknown: an idempotency key makes asking again safe |
-| `INTERNAL` | something that should have worked did not |
+| `RESOURCE_EXHAUSTED` | too much work is waiting (`windlass-status: 429`), or the disk is full (`507`) |
+| `OUT_OF_RANGE` | the events right after that index are no longer stored |
+| `UNAVAILABLE` | the node cannot answer now, or the outcome is unknown: with an idempotency key it is safe to retry |
+| `INTERNAL` | an unexpected error in the node |
 ";
 
 #[test]
@@ -77,23 +77,13 @@ impl File {
 fn files() -> Vec<File> {
     let set = FileDescriptorSet::decode(proto::DESCRIPTORS)
         .expect("the build script generates valid descriptors");
-    let wanted = [
-        "/v1/windlass.proto",
-        "windlass/v1/jobs.proto",
-        "windlass/v1/alerts.proto",
-        "windlass/v1/files.proto",
-        "windlass/v1/processors.proto",
-        "windlass/v1/exec.proto",
-        "windlass/v1/logins.proto",
-        "windlass/v1/pools.proto",
-        "/job.proto",
-        "/definition.proto",
-        "job/v1/exec.proto",
-        "job/v1/pool.proto",
-    ];
-    let files =
-        wanted.iter().flat_map(|name| set.file.iter().filter(|f| f.name().ends_with(*name)));
-    files.map(|file| File { comments: comments(file), file: file.clone() }).collect()
+    let place = |file: &FileDescriptorProto| {
+        let starts = ["windlass/v1/windlass.proto", "windlass/v1/", "windlass/job/v1/"];
+        starts.iter().position(|start| file.name().starts_with(start))
+    };
+    let mut files = Vec::from_iter(set.file.iter().filter(|file| place(file).is_some()));
+    files.sort_by_key(|file| (place(file), file.name()));
+    files.into_iter().map(|file| File { comments: comments(file), file: file.clone() }).collect()
 }
 
 fn comments(file: &FileDescriptorProto) -> BTreeMap<Vec<i32>, String> {
