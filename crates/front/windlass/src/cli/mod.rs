@@ -17,13 +17,15 @@ use crate::global_flags::GlobalFlags;
 use crate::settings::OnDemand;
 use crate::show::color;
 
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("WINDLASS_BUILD"), ")");
+
 const EXIT_CODES: &str = "\
 Exit codes: 0 success, 1 failure, 2 incorrect usage, 3 no node answers.
 `run` and `wait` exit with the task's code. `windlass help` lists more topics.";
 
 /// Run commands on one machine or a cluster, and keep every result
 #[derive(Debug, Parser)]
-#[command(name = "windlass", version, max_term_width = 80, after_help = EXIT_CODES)]
+#[command(name = "windlass", version = VERSION, max_term_width = 80, after_help = EXIT_CODES)]
 #[command(
     arg_required_else_help = true,
     subcommand_required = true,

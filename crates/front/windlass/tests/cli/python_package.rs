@@ -22,7 +22,7 @@ fn with_package(home: &Home) -> Command {
     };
     if !dir.join("site").exists() {
         pip(&["wheel", "--no-build-isolation", "--wheel-dir", "wheels", PACKAGE]);
-        pip(&["install", "--find-links", "wheels", "--target", "site", "windlass"]);
+        pip(&["install", "--find-links", "wheels", "--target", "site", "windlass-scheduler"]);
     }
     let mut command = testkit::command(&program, &dir);
     command.env("PYTHONPATH", dir.join("site")).env("PYTHONDONTWRITEBYTECODE", "1");
