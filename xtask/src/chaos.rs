@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::test::tools;
+use crate::tools;
 use crate::workspace;
 
 /// The module with the tests, each of which takes the minutes.

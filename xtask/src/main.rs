@@ -6,15 +6,19 @@
 
 mod bench;
 mod chaos;
+mod files;
 mod metrics;
 mod mutants;
 mod node;
 mod package;
 mod proc;
 mod programs;
+mod release;
+mod site;
 mod soak;
 mod test;
 mod tidy;
+mod tools;
 mod upgrade;
 mod workspace;
 
@@ -38,8 +42,11 @@ usage: cargo xtask <chore>
                             10 minutes and a seed of the moment unless told otherwise; needs root
   mutants [--seeds N] [NAME…]
                             break a rule at a time and have the simulation find it
-  package [--profile NAME] [--out DIR] [binary] [deb] [image]
+  package [--profile NAME] [--out DIR] [binary] [archive] [deb] [image] [wheels]
                             what people install, into `target/package`; the image needs a Docker Engine
+  release                   all of that and the site, each file tried, with checksums, into `target/release-files`;
+                            needs root and a Docker Engine
+  site [--out DIR]          the manual as a web site, with its links checked, into `target/site`
   soak [--minutes N] [--disk-mib N] [--slow N] [--binary PATH]
                             work, kill and look for 30 minutes on a small disk of 512 MiB, and judge;
                             `--binary` builds nothing; for a debug build, `--slow 10` makes pauses ten times as long
@@ -55,6 +62,8 @@ fn main() -> ExitCode {
         Some("test") => test::run(rest),
         Some("bench") => bench::run(rest),
         Some("package") => package::run(rest),
+        Some("release") => release::run(rest),
+        Some("site") => site::run(rest),
         Some("soak") => soak::run(rest),
         Some("chaos") => chaos::run(rest),
         Some("upgrade") => upgrade::run(rest),

@@ -8,6 +8,9 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
+/// The version of all its crates.
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
+
 /// The root of the workspace: the parent of this package.
 pub(crate) fn root() -> PathBuf {
     // Determined at run time, since two copies of the repository may share a target directory.

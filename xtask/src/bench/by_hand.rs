@@ -35,7 +35,7 @@ impl Drop for Beside {
 }
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
-    crate::test::tools::install(&["ssh", "target/sshd"])?;
+    crate::tools::install(&["ssh", "target/sshd"])?;
     let node = harness.node("by-hand", &["--peer", "127.0.0.1:0"])?;
     let worker = Node::join(&node, &harness.directory.join("by-hand-w"), &["--name", "w"])?;
     let rows = [shells(&node)?, vec![port(harness, &node)?]].into_iter().flatten().collect();

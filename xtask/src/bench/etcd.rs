@@ -25,7 +25,7 @@ const PAGING_MIB_MAX: f64 = 50.0;
 const LONG_ROUNDS_MAX: usize = 3;
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
-    crate::test::tools::install(&["target/etcd"])?;
+    crate::tools::install(&["target/etcd"])?;
     let etcd = Etcd::start(1);
     let (count, noops) = (harness.scaled(ARRAY), harness.scaled(NOOPS));
     let array =

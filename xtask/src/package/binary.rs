@@ -8,7 +8,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::{install, version};
+use crate::files::install;
 use crate::workspace;
 
 /// For the program only, so that its dependencies can be shared with other builds.
@@ -26,7 +26,7 @@ pub(super) fn build(profile: &str, out: &Path) -> Result<PathBuf> {
     let (mut cargo, built) = command(profile)?;
     let status = cargo.status().context("starting `cargo rustc`")?;
     ensure!(status.success(), "the static binary does not build");
-    let to = out.join(format!("windlass-{}-{}-linux", version(), std::env::consts::ARCH));
+    let to = out.join(format!("windlass-{}-{}-linux", workspace::VERSION, std::env::consts::ARCH));
     install(&built, &to, 0o755)?;
     Ok(to)
 }

@@ -1,13 +1,14 @@
 //! The Debian package: the binary, a systemd unit, a default configuration, manual pages and completions.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 
-use super::{install, run_program, version};
+use super::prefix;
+use crate::files::{below, clear, install};
+use crate::tools::run_program;
 use crate::workspace;
 
 /// Each line starts with a space, as required in control files.
@@ -17,25 +18,23 @@ const DESCRIPTION: &str = concat!(
     " history of every attempt.",
 );
 
-/// Builds the package and writes it to `out`.
-pub(super) fn build(binary: &Path, out: &Path) -> Result<PathBuf> {
+/// Builds the package in `work` and writes it to `out`.
+pub(super) fn build(binary: &Path, work: &Path, out: &Path) -> Result<PathBuf> {
     let arch = match std::env::consts::ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
         other => other,
     };
-    let name = format!("windlass_{}_{arch}", version());
-    let tree = out.join(&name);
-    if tree.exists() {
-        fs::remove_dir_all(&tree).with_context(|| format!("clearing `{}`", tree.display()))?;
-    }
+    let name = format!("windlass_{}_{arch}", workspace::VERSION);
+    let tree = work.join(&name);
+    clear(&tree)?;
     fill(binary, &tree)?;
     let size = size_of(&tree)?.div_ceil(1024);
     let control = format!(
         "Package: windlass\nVersion: {}\nArchitecture: {arch}\nMaintainer: The Windlass authors <windlass@localhost>\n\
          Installed-Size: {size}\nSection: admin\nPriority: optional\n\
          Description: distributed job scheduler\n{DESCRIPTION}\n",
-        version()
+        workspace::VERSION
     );
     let write = |name: &str, text: &str| {
         let path = tree.join("DEBIAN").join(name);
@@ -57,7 +56,7 @@ pub(super) fn build(binary: &Path, out: &Path) -> Result<PathBuf> {
 /// Copies everything to be installed to `tree`.
 fn fill(binary: &Path, tree: &Path) -> Result<()> {
     let root = workspace::root();
-    install(binary, &tree.join("usr/bin/windlass"), 0o755)?;
+    prefix::fill(binary, &tree.join("usr"), "vendor-completions")?;
     let unit = "lib/systemd/system/windlass.service";
     install(&root.join("packaging/windlass.service"), &tree.join(unit), 0o644)?;
     install(&root.join("packaging/stop"), &tree.join("usr/lib/windlass/stop"), 0o755)?;
@@ -65,41 +64,13 @@ fn fill(binary: &Path, tree: &Path) -> Result<()> {
     let config = tree.join("usr/share/windlass/windlass.yaml");
     install(&root.join("contrib/windlass.yaml"), &config, 0o644)?;
     let doc = tree.join("usr/share/doc/windlass");
-    install(&root.join("CHANGELOG.md"), &doc.join("CHANGELOG.md"), 0o644)?;
     install(&root.join("packaging/join.conf"), &doc.join("join.conf"), 0o644)?;
-    let mut copyright = "Windlass\n\n".to_owned();
     let license = fs::read_to_string(root.join("LICENSE")).context("reading `LICENSE`")?;
-    write!(copyright, "{license}")?;
-    fs::write(doc.join("copyright"), copyright).context("writing the copyright file")?;
-    made_by(binary, &["man"], &tree.join("usr/share/man/man1"))?;
-    for (shell, path) in [
-        ("bash", "usr/share/bash-completion/completions/windlass"),
-        ("zsh", "usr/share/zsh/vendor-completions/_windlass"),
-        ("fish", "usr/share/fish/vendor_completions.d/windlass.fish"),
-    ] {
-        let output = Command::new(binary).args(["completions", shell]).output();
-        let output = output.context("starting the binary for its completions")?;
-        ensure!(output.status.success(), "`windlass completions {shell}` failed");
-        let path = tree.join(path);
-        fs::create_dir_all(path.parent().expect("the path has a parent"))?;
-        fs::write(&path, output.stdout).with_context(|| format!("writing `{}`", path.display()))?;
-    }
-    Ok(())
-}
-
-/// Runs the binary with a directory as its last argument, to which it writes files.
-fn made_by(binary: &Path, args: &[&str], dir: &Path) -> Result<()> {
-    fs::create_dir_all(dir).with_context(|| format!("creating `{}`", dir.display()))?;
-    run_program(Command::new(binary).args(args).arg(dir), "it was built just now")
+    fs::write(doc.join("copyright"), format!("Windlass\n\n{license}"))
+        .context("writing `copyright`")
 }
 
 /// The size of all files below `dir`.
 fn size_of(dir: &Path) -> Result<u64> {
-    let mut bytes = 0;
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        let meta = entry.metadata()?;
-        bytes += if meta.is_dir() { size_of(&entry.path())? } else { meta.len() };
-    }
-    Ok(bytes)
+    below(dir)?.iter().map(|path| Ok(dir.join(path).metadata()?.len())).sum()
 }

@@ -1,40 +1,38 @@
 //! Builds the container image from an empty one and the static binary, with Docker Engine.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
-use super::{install, run_program, version};
+use crate::files::install;
+use crate::tools::run_program;
 use crate::workspace;
 
-const HINT: &str = "the image needs a Docker Engine; start one and name it with DOCKER_HOST where it is not the usual, or make the others alone: `cargo xtask package binary deb`";
+const HINT: &str = "the image needs a Docker Engine; start one and name it with DOCKER_HOST where it is not the usual, or make the others alone: `cargo xtask package archive deb wheels`";
 
 /// Whether an engine responds; the client alone cannot build images.
 pub(super) fn find_engine() -> Result<()> {
     run_program(Command::new("docker").args(["version", "--format", "{{.Server.Version}}"]), HINT)
-        .with_context(|| HINT)
+        .context(HINT)
+        .map(drop)
 }
 
-/// Builds the image and writes it to `out`, for `docker load`.
-pub(super) fn build(binary: &Path, out: &Path) -> Result<PathBuf> {
-    let context = out.join("image");
-    if context.exists() {
-        fs::remove_dir_all(&context)
-            .with_context(|| format!("clearing `{}`", context.display()))?;
-    }
+/// Builds the image in `work` and writes it to `out`, for `docker load`.
+pub(super) fn build(binary: &Path, work: &Path, out: &Path) -> Result<PathBuf> {
+    let context = work.join("image");
     install(binary, &context.join("windlass"), 0o755)?;
     for file in ["Dockerfile", "passwd", "group"] {
         let from = workspace::root().join("packaging/image").join(file);
         install(&from, &context.join(file), 0o644)?;
     }
-    let tag = format!("windlass:{}", version());
+    let tag = format!("windlass:{}", workspace::VERSION);
     // Use the classic builder, which every engine includes.
     let mut docker = Command::new("docker");
     docker.env("DOCKER_BUILDKIT", "0").args(["build", "--tag", &tag, "--tag", "windlass:latest"]);
     run_program(docker.arg(&context), HINT)?;
-    let file = out.join(format!("windlass-{}-image.tar", version()));
+    let file =
+        out.join(format!("windlass-{}-{}-image.tar", workspace::VERSION, std::env::consts::ARCH));
     let mut docker = Command::new("docker");
     run_program(docker.args(["save", "--output"]).arg(&file).arg(&tag), HINT)?;
     Ok(file)

@@ -1,68 +1,98 @@
-//! Builds what users install: a static binary, a Debian package and a container image.
+//! Builds what users install: an archive, a Debian package, a container image and the wheels for Python.
 //!
-//! All three contain the same binary. It must not depend on libraries of the build machine, or it would not run
-//! elsewhere.
+//! All contain the same binary. It must not depend on libraries of the build machine, or it would not run elsewhere.
 
+mod archive;
 mod binary;
 mod deb;
 mod image;
+mod prefix;
+mod wheels;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result};
+pub(crate) use archive::pack;
 
+use crate::files::clear;
 use crate::workspace;
+
+const PROFILE: &str = "dist";
 
 /// What to build, and where.
 struct Options {
     out: PathBuf,
     profile: String,
+    /// Empty if nothing was selected.
     kinds: Vec<Kind>,
-    /// Nothing was selected explicitly.
-    all: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Kind {
     Binary,
+    Archive,
     Deb,
     Image,
+    Wheels,
 }
 
-/// Builds what `args` name, by default everything, and prints the paths.
+const KINDS: [(&str, Kind); 5] = [
+    ("binary", Kind::Binary),
+    ("archive", Kind::Archive),
+    ("deb", Kind::Deb),
+    ("image", Kind::Image),
+    ("wheels", Kind::Wheels),
+];
+
+/// Builds what `args` name, by default all that this machine can, and prints the paths.
 pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let mut options = Options::read(args)?;
-    // Check this before the build, which takes minutes.
-    if options.kinds.contains(&Kind::Image)
-        && let Err(error) = image::find_engine()
-    {
-        if !options.all {
-            return Err(error);
+    if options.kinds.is_empty() {
+        options.kinds = KINDS.map(|(_, kind)| kind).to_vec();
+        if let Err(error) = image::find_engine() {
+            eprintln!("warning: the image is left out: {error:#}");
+            options.kinds.retain(|kind| *kind != Kind::Image);
         }
-        eprintln!("warning: the image is left out: {error:#}");
-        options.kinds.retain(|kind| *kind != Kind::Image);
     }
-    std::fs::create_dir_all(&options.out)
-        .with_context(|| format!("creating `{}`", options.out.display()))?;
-    let binary = binary::build(&options.profile, &options.out)?;
-    println!("{}", binary.display());
-    if options.kinds.contains(&Kind::Deb) {
-        println!("{}", deb::build(&binary, &options.out)?.display());
-    }
-    if options.kinds.contains(&Kind::Image) {
-        println!("{}", image::build(&binary, &options.out)?.display());
-    }
+    build(&options)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Builds every kind into `out`, and returns the path of the binary.
+pub(crate) fn build_all(out: &Path) -> Result<PathBuf> {
+    let kinds = KINDS.map(|(_, kind)| kind).to_vec();
+    build(&Options { out: out.to_owned(), profile: PROFILE.to_owned(), kinds })
+}
+
+fn build(Options { out, profile, kinds }: &Options) -> Result<PathBuf> {
+    // Check this before the build, which takes minutes.
+    if kinds.contains(&Kind::Image) {
+        image::find_engine()?;
+    }
+    let work = out.join("work");
+    clear(&work)?;
+    let binary = binary::build(profile, out)?;
+    for kind in kinds {
+        let made = match kind {
+            Kind::Binary => vec![binary.clone()],
+            Kind::Archive => vec![archive::build(&binary, &work, out)?],
+            Kind::Deb => vec![deb::build(&binary, &work, out)?],
+            Kind::Image => vec![image::build(&binary, &work, out)?],
+            Kind::Wheels => wheels::build(&binary, &work, out)?.to_vec(),
+        };
+        made.iter().for_each(|path| println!("{}", path.display()));
+    }
+    std::fs::remove_dir_all(&work).with_context(|| format!("removing `{}`", work.display()))?;
+    Ok(binary)
 }
 
 impl Options {
     fn read(args: &[String]) -> Result<Options> {
         let mut options = Options {
             out: workspace::target_directory()?.join("package"),
-            profile: "dist".to_owned(),
+            profile: PROFILE.to_owned(),
             kinds: Vec::new(),
-            all: false,
         };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
@@ -70,15 +100,13 @@ impl Options {
             match arg.as_str() {
                 "--out" => options.out = std::path::absolute(value()?)?,
                 "--profile" => options.profile = value()?.clone(),
-                "binary" => options.kinds.push(Kind::Binary),
-                "deb" => options.kinds.push(Kind::Deb),
-                "image" => options.kinds.push(Kind::Image),
-                other => bail!("`{other}` is not understood: name binary, deb or image"),
+                other => {
+                    let names = KINDS.map(|(name, _)| name).join(", ");
+                    let kind = KINDS.iter().find(|(name, _)| *name == other);
+                    let kind = kind.with_context(|| format!("`{other}` is none of {names}"))?;
+                    options.kinds.push(kind.1);
+                }
             }
-        }
-        if options.kinds.is_empty() {
-            options.kinds = vec![Kind::Binary, Kind::Deb, Kind::Image];
-            options.all = true;
         }
         Ok(options)
     }
@@ -89,42 +117,23 @@ pub(crate) fn quick_build() -> Result<Command> {
     Ok(binary::command("dev")?.0)
 }
 
-/// The version of the workspace.
-fn version() -> &'static str {
-    env!("CARGO_PKG_VERSION")
-}
-
-/// Runs a program to its end; an error contains its output.
-fn run_program(command: &mut Command, hint: &str) -> Result<()> {
-    let shown = format!("`{}`", command.get_program().display());
-    let output = command.output().with_context(|| format!("starting {shown}: {hint}"))?;
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{shown} failed, {}: {}", output.status, stderr.trim());
-    Ok(())
-}
-
-/// Copies a file with this mode.
-fn install(from: &Path, to: &Path, mode: u32) -> Result<()> {
-    use std::os::unix::fs::PermissionsExt as _;
-    let what = || format!("copying `{}` to `{}`", from.display(), to.display());
-    let dir = to.parent().expect("the path has a parent");
-    std::fs::create_dir_all(dir).with_context(what)?;
-    std::fs::copy(from, to).with_context(what)?;
-    std::fs::set_permissions(to, std::fs::Permissions::from_mode(mode)).with_context(what)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn everything_is_built_by_default() {
+    fn kinds_and_flags_come_in_any_order() {
         let read = |words: &[&str]| {
             Options::read(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
         };
-        assert_eq!(read(&[]).unwrap().kinds, [Kind::Binary, Kind::Deb, Kind::Image]);
-        let some = read(&["deb", "--profile", "dev", "--out", "/x"]).unwrap();
-        assert_eq!((some.kinds, some.profile.as_str()), (vec![Kind::Deb], "dev"));
+        let some = read(&["deb", "--profile", "dev", "wheels", "--out", "/x"]).unwrap();
+        assert_eq!((some.kinds, some.profile.as_str()), (vec![Kind::Deb, Kind::Wheels], "dev"));
         assert!(read(&["rpm"]).is_err() && read(&["--out"]).is_err());
+    }
+
+    #[test]
+    fn the_client_for_python_has_the_version_of_the_binary() {
+        let project = include_str!("../../../clients/python/pyproject.toml");
+        assert!(project.contains(&format!("\nversion = \"{}\"\n", workspace::VERSION)));
     }
 }

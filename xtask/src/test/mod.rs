@@ -3,12 +3,9 @@
 //! This only needs cargo, so it works in a fresh clone and for any user. What else the tests need is installed, below
 //! the target directory if possible, and a test that still lacks something is skipped by name.
 
-mod debian;
-mod fetch;
 mod lanes;
 mod summary;
 mod targets;
-pub(crate) mod tools;
 
 use std::io::{BufRead as _, BufReader, PipeReader};
 use std::process::{Child, Command, ExitCode, ExitStatus};
@@ -16,6 +13,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+
+use crate::tools;
 
 /// How long to wait for remaining output after cargo has exited.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);

@@ -155,7 +155,7 @@ impl fmt::Display for Summary {
             writeln!(f, "skipped, since each {reason}:\n    {}", tests.join("\n    "))?;
         }
         for (reason, tests) in &self.skipped {
-            if let Some(remedy) = super::tools::remedy(reason) {
+            if let Some(remedy) = crate::tools::remedy(reason) {
                 writeln!(f, "hint: {} skipped, {reason}: {remedy}", tests.len())?;
             }
         }

@@ -4,6 +4,7 @@
 
 use super::fault::Fault;
 use super::tree::{File, Tree};
+use crate::files::resolve;
 
 /// Checks the relative links of every page.
 pub(super) fn check(tree: &Tree) -> Vec<Fault> {
@@ -12,14 +13,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Fault> {
 
 fn check_file(tree: &Tree, file: &File) -> Vec<Fault> {
     let mut faults = Vec::new();
-    let mut in_code = false;
-    for (line, text) in file.lines() {
-        if text.trim_start().starts_with("```") {
-            in_code = !in_code;
-        }
-        if in_code {
-            continue;
-        }
+    for (line, text) in file.prose() {
         for target in targets(text) {
             let leads = resolve(&file.path, target).is_some_and(|path| tree.contains(&path));
             if !leads {
@@ -54,24 +48,6 @@ fn targets(line: &str) -> Vec<&str> {
 
 fn is_relative(target: &str) -> bool {
     !target.contains("://") && !target.starts_with("mailto:") && !target.starts_with('#')
-}
-
-/// The path relative to the root of the repository; `None` if it is outside.
-fn resolve(page: &str, target: &str) -> Option<String> {
-    let target = target.split('#').next().unwrap_or_default();
-    let mut parts: Vec<&str> = page.split('/').collect();
-    parts.pop();
-    if target.is_empty() || target.starts_with('/') {
-        return None;
-    }
-    for part in target.split('/') {
-        match part {
-            "" | "." => {}
-            ".." => drop(parts.pop()?),
-            name => parts.push(name),
-        }
-    }
-    Some(parts.join("/"))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod links;
 mod lints;
 mod markers;
 mod opening;
+mod paths;
 mod rooms;
 mod size;
 mod sleeps;
@@ -54,5 +55,6 @@ const RULES: &[fn(&Tree) -> Vec<Fault>] = &[
     sleeps::check,
     examples::check,
     links::check,
+    paths::check,
     dependencies::check,
 ];

@@ -109,6 +109,15 @@ impl File {
     pub(crate) fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         numbered(&self.text)
     }
+
+    /// The same for a page, without its code blocks.
+    pub(crate) fn prose(&self) -> impl Iterator<Item = (usize, &str)> {
+        let mut in_code = false;
+        self.lines().filter(move |(_, text)| {
+            in_code ^= text.trim_start().starts_with("```");
+            !in_code
+        })
+    }
 }
 
 /// The lines of a text with their numbers, starting at 1.

@@ -1,5 +1,5 @@
-//! Tests the results of `cargo xtask package`: the binary, installing and removing the Debian package on a temporary
-//! machine, and the image in a real Docker Engine.
+//! Tests the results of `cargo xtask package` on temporary machines, and the image in a real Docker Engine.
+//! `cargo xtask release` names its own files in `WINDLASS_PACKAGES`, and then nothing is built.
 //!
 //! Needs root on a Debian machine, where it installs the engine if it is missing.
 
@@ -8,6 +8,7 @@
 mod booted;
 mod engine;
 mod machine;
+mod quick_start;
 mod service;
 
 use std::path::{Path, PathBuf};
@@ -18,6 +19,12 @@ use machine::Machine;
 
 /// Runs `cargo xtask package`.
 fn package(out: &Path, kinds: &[&str], engine: Option<&Engine>) {
+    if let Some(released) = std::env::var_os("WINDLASS_PACKAGES") {
+        for entry in std::fs::read_dir(released).unwrap().map(Result::unwrap) {
+            std::os::unix::fs::symlink(entry.path(), out.join(entry.file_name())).unwrap();
+        }
+        return;
+    }
     let mut command = Command::new(env!("CARGO_BIN_EXE_xtask"));
     // Use the fast build profile, since performance does not matter here.
     command.args(["package", "--profile", "dev", "--out"]).arg(out).args(kinds);
@@ -26,6 +33,15 @@ fn package(out: &Path, kinds: &[&str], engine: Option<&Engine>) {
     }
     let output = command.output().unwrap();
     assert!(output.status.success(), "{}", shown(&output));
+}
+
+const IMAGE: &str = concat!("windlass:", env!("CARGO_PKG_VERSION"));
+
+/// Leaves the engine with the image as it comes from its file.
+fn load_image(out: &Path, engine: &Engine) {
+    package(out, &["image"], Some(engine));
+    engine.docker(&["image", "prune", "--all", "--force"]);
+    engine.docker(&["load", "--input", file(out, "-image.tar").to_str().unwrap()]);
 }
 
 fn shown(output: &Output) -> String {
@@ -124,11 +140,8 @@ fn the_package_does_not_start_the_service_but_restarts_it_on_upgrade() {
 fn the_image_runs_a_node_in_a_real_engine() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Engine::start();
-    package(dir.path(), &["image"], Some(&engine));
-    engine.docker(&["rmi", "windlass:latest"]);
-    engine.docker(&["load", "--input", file(dir.path(), "-image.tar").to_str().unwrap()]);
-    let tag = concat!("windlass:", env!("CARGO_PKG_VERSION"));
-    engine.docker(&["run", "--detach", "--network", "none", "--name", "node", tag]);
+    load_image(dir.path(), &engine);
+    engine.docker(&["run", "--detach", "--network", "none", "--name", "node", IMAGE]);
     engine.until(&["logs", "node"], "next: ");
     // The image contains only one program, so the task runs that.
     let output = engine.docker(&[
@@ -154,7 +167,8 @@ fn the_image_runs_a_node_in_a_real_engine() {
 fn a_cluster_of_three_containers_survives_the_loss_of_one() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Engine::start_with_networks();
-    package(dir.path(), &["image"], Some(&engine));
+    load_image(dir.path(), &engine);
+    engine.docker(&["tag", IMAGE, "windlass:latest"]);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/compose/compose.yaml");
     std::fs::copy(file, dir.path().join("compose.yaml")).unwrap();
     let token = dir.path().join("join-token");

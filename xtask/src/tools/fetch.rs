@@ -61,6 +61,16 @@ pub(super) fn minio(dir: &Path, _: &str) -> Result<()> {
     from_conda_forge(dir, &["minio-server=2025.01.20.14.49.07"])
 }
 
+/// Building it would take minutes.
+pub(super) fn mdbook(dir: &Path, _: &str) -> Result<()> {
+    from_conda_forge(dir, &["mdbook=0.5.2"])
+}
+
+/// With the linter that it calls for scripts.
+pub(super) fn actionlint(dir: &Path, _: &str) -> Result<()> {
+    from_conda_forge(dir, &["actionlint=1.7.12", "shellcheck"])
+}
+
 /// Debian 12 has Open MPI 4.1, which behaves otherwise.
 pub(super) fn open_mpi_5(dir: &Path, _: &str) -> Result<()> {
     from_conda_forge(dir, &["openmpi=5.0", "mpi4py"])

@@ -1,15 +1,19 @@
-//! What tests need beside Rust, and installs it after it has said so.
+//! What tests, packages and the site need beside Rust, and installs it after it has said so.
 //!
 //! A test names what it lacks through `testkit::needs`: a program, or a path below the target directory. Nothing here
 //! fails a run. What cannot be installed only has its tests skipped.
+
+mod debian;
+mod fetch;
+mod run;
 
 use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
+pub(crate) use run::run_program;
 use testkit::needs;
 
-use super::{debian, fetch};
 use crate::workspace;
 
 /// Programs with their Debian packages.
@@ -60,19 +64,21 @@ const fn python(dir: &'static str, list: &'static str) -> Fetched {
 }
 
 /// Those that only long tests and benchmarks use.
-const FOR_LONG_TESTS: [&str; 5] = ["python/lab", "python/workflows", "slurm", "open-mpi-5", "sshd"];
+const FOR_LONG_TESTS: [&str; 6] =
+    ["python/lab", "python/wheels", "python/workflows", "slurm", "open-mpi-5", "sshd"];
 
-const FETCHED: [Fetched; 21] = [
+const FETCHED: [Fetched; 24] = [
     python("python/client", "docs/examples/python/requirements.txt"),
-    python("python/etcd3", "xtask/src/test/etcd3.txt"),
-    python("python/lab", "xtask/src/test/lab.txt"),
-    python("python/moto", "xtask/src/test/moto.txt"),
-    python("python/otlp", "xtask/src/test/otlp.txt"),
-    python("python/package", "xtask/src/test/package.txt"),
-    python("python/smtp", "xtask/src/test/smtp.txt"),
-    python("python/strangers", "xtask/src/test/requirements.txt"),
-    python("python/submitit", "xtask/src/test/submitit.txt"),
-    python("python/workflows", "xtask/src/test/workflows.txt"),
+    python("python/etcd3", "xtask/src/tools/etcd3.txt"),
+    python("python/lab", "xtask/src/tools/lab.txt"),
+    python("python/moto", "xtask/src/tools/moto.txt"),
+    python("python/otlp", "xtask/src/tools/otlp.txt"),
+    python("python/package", "xtask/src/tools/package.txt"),
+    python("python/smtp", "xtask/src/tools/smtp.txt"),
+    python("python/strangers", "xtask/src/tools/requirements.txt"),
+    python("python/submitit", "xtask/src/tools/submitit.txt"),
+    python("python/wheels", "xtask/src/tools/wheels.txt"),
+    python("python/workflows", "xtask/src/tools/workflows.txt"),
     Fetched { dir: "npm", list: "crates/front/dashboard/package-lock.json", make: fetch::npm },
     Fetched { dir: "kernel", list: "", make: fetch::kernel },
     Fetched { dir: "criu", list: "", make: fetch::criu },
@@ -81,6 +87,8 @@ const FETCHED: [Fetched; 21] = [
     Fetched { dir: "ldap", list: "", make: fetch::ldap },
     Fetched { dir: "nginx", list: "", make: fetch::nginx },
     Fetched { dir: "minio", list: "", make: fetch::minio },
+    Fetched { dir: "mdbook", list: "", make: fetch::mdbook },
+    Fetched { dir: "actionlint", list: "", make: fetch::actionlint },
     Fetched { dir: "slurm", list: "", make: fetch::slurm },
     Fetched { dir: "open-mpi-5", list: "", make: fetch::open_mpi_5 },
     Fetched { dir: "sshd", list: "", make: fetch::sshd },
@@ -106,7 +114,7 @@ impl Fetched {
 }
 
 /// Everything, as tests name it.
-pub(super) fn all(with_long: bool) -> Vec<String> {
+pub(crate) fn all(with_long: bool) -> Vec<String> {
     let fetched = FETCHED.iter().filter(|it| with_long || !FOR_LONG_TESTS.contains(&it.dir));
     let programs = PROGRAMS.iter().map(|(program, _)| (*program).to_owned());
     programs.chain(fetched.map(|it| format!("target/{}", it.dir))).collect()
@@ -152,7 +160,7 @@ pub(crate) fn install(names: &[impl AsRef<str>]) -> Result<bool> {
 }
 
 /// What would let tests run that have given this reason.
-pub(super) fn remedy(reason: &str) -> Option<String> {
+pub(crate) fn remedy(reason: &str) -> Option<String> {
     let name = reason.split('`').nth(1).unwrap_or_default();
     match (package_of(name), fetched_for(name)) {
         (Some(package), _) if reason.contains("root") => {
