@@ -16,7 +16,9 @@ mod link;
 mod output_mux;
 mod server;
 pub mod tickets;
+mod window;
 
 pub use client::{ControlEndpoints, SessionClient};
 pub use link::WorkerSession;
 pub use server::{RefusalPace, SessionServer};
+pub use window::Window;

@@ -11,13 +11,14 @@ use journal::Leadership;
 use model::{NodeId, Refused};
 use output_reader::{Inbound, TailReplicator};
 use peer::service::Refused as ServiceRefusal;
-use proto::session::{OpenExec, ToControl, ToWorker, to_worker};
-use tokio::sync::{mpsc, oneshot};
+use proto::session::{OpenExec, ToControl, ToWorker, to_control, to_worker};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::link::DirectLink;
 use super::output_mux::OutputMux;
+use super::window::{Outbox, Window};
 use crate::contacts::Contacts;
 use crate::control_input::Input;
 use crate::copies::ItemAttacher;
@@ -66,6 +67,7 @@ pub struct SessionServer {
     /// The clients that wait here for a command inside of a task.
     pub tickets: Arc<Tickets>,
     pub refusals: RefusalPace,
+    pub window: Window,
 }
 
 impl SessionServer {
@@ -173,7 +175,8 @@ impl SessionServer {
         to_worker: mpsc::Sender<ToWorker>,
     ) -> Result<(), ServiceRefusal> {
         let deposed = self.deposed().ok_or_else(|| unavailable("this node is not the leader"))?;
-        let (messages, mut inbox) = mpsc::unbounded_channel();
+        let (messages, inbox) = mpsc::unbounded_channel();
+        let (mut outbox, answers) = (Outbox::new(&self.window, inbox), Notify::new());
         let (session, opened) = self.open(node, messages.clone());
         let stops = || unavailable("the node stops");
         tracing::debug!(%node, session, "a worker's session begins");
@@ -190,13 +193,16 @@ impl SessionServer {
                     None => from_worker.recv().await,
                 };
                 let Some(message) = message else { return Ok(()) };
+                if !matches!(message.kind, Some(to_control::Kind::Heartbeat(_))) {
+                    answers.notify_one();
+                }
                 let message = Input::Message { session, message };
                 self.control.send(message).await.map_err(|_| stops())?;
             }
         };
         let down = async {
-            while let Some(message) = inbox.recv().await {
-                if inbox.len() > WAITING_MAX {
+            while let Some(message) = outbox.next(&answers).await {
+                if outbox.waiting() > WAITING_MAX {
                     return Err(unavailable("the worker is too slow"));
                 }
                 if !send(&to_worker, message).await? {

@@ -182,6 +182,7 @@ fn session_server(
     let outputs = stores.outputs.clone();
     let server = SessionServer {
         refusals: node_cluster::session::RefusalPace::default(),
+        window: node_cluster::session::Window::default(),
         leader: leader.clone(),
         contacts: this_node.contacts.clone(),
         control: control.clone(),
