@@ -45,6 +45,7 @@ mod logging;
 mod lost_output;
 mod merged_output;
 mod metrics;
+mod output_disk;
 mod output_files;
 mod oversized;
 mod page;
