@@ -1,13 +1,15 @@
 // The members of the cluster, and what it survives.
 
 import { get } from "../lib/api.js";
-import { bytes, number, printable } from "../lib/format.js";
+import { bytes, count, number, printable } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { Ago, Facts, Heading, Loaded, Message, Section, State, Table } from "../parts/basics.js";
 import { html } from "../vendor/preact.js";
 
 /** A voter that falls silent changes nothing in the journal. */
 const EVERY_MS = 5000;
+/** Beyond this many members, only control nodes are listed. */
+const ROWS = 200;
 
 const COLUMNS = [
   ["Member", ({ name, drained }) => html`<b>${name}</b>${drained && html`<small> drained</small>`}`],
@@ -56,8 +58,13 @@ function Body({ cluster, status }) {
     Term: status.term,
     "Journal entries": number(status.applied),
   };
+  const rows = status.members.filter(({ roles }) => status.members.length <= ROWS || roles.includes("control"));
+  const workers = status.members.length - rows.length;
   return html`<${Facts} facts=${facts} />
-    <${Section} title="Members"><${Table} columns=${COLUMNS} rows=${status.members} isStacked /><//>
+    <${Section} title="Members">
+      <${Table} columns=${COLUMNS} rows=${rows} isStacked />
+      ${workers > 0 && html`<p class="pages"><a href="#/nodes">And ${count(workers, "worker")}</a></p>`}
+    <//>
     ${status.etcd && html`<${Etcd} ...${status.etcd} />`}`;
 }
 
