@@ -44,12 +44,7 @@ struct Bench<'a> {
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     let node = harness.node("dashboard", &["--cpus", "1024"])?;
-    let link = node.ask(&["ui"])?;
-    let url = link.split('#').next().unwrap_or_default().to_owned();
-    let bench = Bench { harness, node: &node, browser: Browser::start()?, url };
-    bench.browser.devtools("Page.addScriptToEvaluateOnNewDocument", &json!({ "source": TOOLS }))?;
-    bench.browser.go(link.trim())?;
-    bench.browser.until_shown("Latest runs")?;
+    let bench = Bench::open(harness, &node)?;
     let mut rows = bench.idle()?;
     let runs = harness.scaled(100_000).to_string();
     node.load(&["submit", "--runner", "noop", "--clients", "64", "--jobs", &runs])?;
@@ -63,7 +58,32 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-impl Bench<'_> {
+/// The seconds until each of these screens has its data, at any node.
+pub(super) fn load_times(harness: &Harness, node: &Node, screens: &[&str]) -> Result<Vec<f64>> {
+    let bench = Bench::open(harness, node)?;
+    let ms = |screen: &&str| bench.load(screen)?["ms"].as_f64().context("it has no time");
+    screens.iter().map(|screen| Ok(ms(screen)? / 1e3)).collect()
+}
+
+impl<'a> Bench<'a> {
+    fn open(harness: &'a Harness, node: &'a Node) -> Result<Bench<'a>> {
+        let link = node.ask(&["ui"])?;
+        let url = link.split('#').next().unwrap_or_default().to_owned();
+        let browser = Browser::start()?;
+        browser.devtools("Page.addScriptToEvaluateOnNewDocument", &json!({ "source": TOOLS }))?;
+        browser.go(link.trim())?;
+        browser.until_shown("Latest runs")?;
+        Ok(Bench { harness, node, browser, url })
+    }
+
+    /// Loads a screen without a cache.
+    fn load(&self, screen: &str) -> Result<Value> {
+        self.browser.go(&format!("{}icon.svg", self.url))?;
+        self.browser.devtools("Network.clearBrowserCache", &json!({}))?;
+        self.browser.go(&format!("{}#/{screen}", self.url))?;
+        self.browser.run("return await firstLoad", &[])
+    }
+
     /// The median of what a script returns.
     fn median(&self, script: &str) -> Result<f64> {
         let run = |_| self.browser.run(script, &[])?.as_f64().context("it has returned no number");
@@ -81,16 +101,12 @@ impl Bench<'_> {
         self.node.ask(&["wait", "last"]).map(drop)
     }
 
-    /// Each without a cache.
     fn screens(&self) -> Result<Vec<Row>> {
         let (mut slowest, mut latest_paint, mut largest) = ((0.0, ""), 0.0_f64, 0.0_f64);
         for screen in SCREENS {
             let (mut times, mut paints) = (Vec::new(), Vec::new());
             for _ in 0..self.harness.pairs {
-                self.browser.go(&format!("{}icon.svg", self.url))?;
-                self.browser.devtools("Network.clearBrowserCache", &json!({}))?;
-                self.browser.go(&format!("{}#/{screen}", self.url))?;
-                let loaded = self.browser.run("return await firstLoad", &[])?;
+                let loaded = self.load(screen)?;
                 times.extend(loaded["ms"].as_f64());
                 paints.push(loaded["paintMs"].as_f64().context("the page was not painted")?);
                 largest = largest.max(loaded["bytes"].as_f64().unwrap_or(f64::NAN));

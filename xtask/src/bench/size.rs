@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::failover::retry;
 use super::harness::Harness;
-use super::pairs;
 use super::table::Row;
+use super::{dashboard, pairs};
 use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::proc;
@@ -20,6 +20,7 @@ const HOSTS: u64 = 10;
 const JOBS: u64 = 1_000;
 const ELEMENTS: u64 = 2_000;
 const JOIN_MAX: Duration = Duration::from_secs(600);
+const SCREENS: [&str; 5] = ["overview", "runs", "queue", "nodes", "cluster"];
 const WATCH: Duration = Duration::from_secs(10);
 const PER_SECOND_MIN: f64 = 100_000.0;
 const LEADER_MIB_MAX: f64 = 2048.0;
@@ -27,8 +28,8 @@ const COMMIT_SECONDS_MAX: f64 = 5.0;
 const PS_SECONDS_MAX: f64 = 0.2;
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
-    let mut controls = harness.cluster_with_lease("size", "30s", &[])?;
     let workers = harness.scaled(WORKERS).next_multiple_of(HOSTS);
+    let mut controls = harness.cluster_with_lease("size", "30s", &[])?;
     let begun = Instant::now();
     let hosts = join(harness, &controls[0], workers)?;
     let mut rows = Vec::new();
@@ -77,6 +78,11 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     until_ready(&controls[1], workers)?;
     let lost = Metrics::of(&controls[1])?.get("nodes_lost_total").context("no metric of losses")?;
     add("leases that ran out", lost.to_string(), Some(("none".to_owned(), lost == 0.0)));
+    for (screen, seconds) in
+        SCREENS.iter().zip(dashboard::load_times(harness, &controls[1], &SCREENS)?)
+    {
+        add(&format!("the dashboard's {screen}, afterwards"), pairs::show(seconds), None);
+    }
     hosts.into_iter().chain(controls.into_iter().rev()).try_for_each(|node| harness.end(node))?;
     Ok(rows)
 }
