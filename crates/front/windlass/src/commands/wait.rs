@@ -66,10 +66,20 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::json(&Ends { ended })?;
     } else {
         for (id, end) in ids.iter().zip(&ends) {
-            out::line(format!("{id}: {}", end.summary))?;
+            out::line(format!("{id}: {}{}", end.summary, others(id, end)))?;
         }
     }
     Ok(ends.iter().map(exit_code).find(|code| *code != 0).unwrap_or(0))
+}
+
+/// The summary is that of the first failure, which would hide that other elements have run.
+fn others(id: &str, end: &RunEnd) -> String {
+    let counts = end.run.as_ref().map_or(&[][..], |run| &run.counts);
+    if id.contains('/') || counts.len() < 2 || !end.summary.ends_with("before it started") {
+        return String::new();
+    }
+    let counts = Vec::from_iter(counts.iter().map(|of| format!("{} {}", of.count, of.state)));
+    format!(" (in all: {})", counts.join(", "))
 }
 
 pub(crate) fn exit_code(end: &RunEnd) -> u8 {

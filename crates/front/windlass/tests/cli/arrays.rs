@@ -197,3 +197,18 @@ fn ten_million_elements_need_no_more_memory_than_one() {
     2/main[5]: succeeded
     ");
 }
+
+#[test]
+fn a_large_array_that_was_canceled_midway_is_explained_with_its_states() {
+    let node = Home::new().up();
+    let flags = ["run", "-d", "--array", "1-2000", "--parallel", "1", "--", "sh", "-c"];
+    crate::jobs::done(
+        node.windlass(&[&flags[..], &["test $WINDLASS_INDEX -lt 4 || sleep 600"]].concat()),
+    );
+    node.until(&["status", "--json", "1"], |status| status["run"]["counts"]["succeeded"] == 3);
+    crate::jobs::done(node.windlass(&["cancel", "1"]));
+    node.windlass(&["wait", "1"]);
+    let why = crate::jobs::done(node.windlass(&["why", "1"]));
+    assert!(why.contains("[1-3]  succeeded") && why.contains("-2000]  canceled"), "{why}");
+    assert!(!why.contains("unknown"), "{why}");
+}

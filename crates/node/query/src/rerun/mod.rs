@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use history::History;
 use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskState, Topology};
-use past::{FinalStates, Past};
+use past::FinalStates;
+pub(crate) use past::Past;
 use proto::record;
 use state_machine::TaskResults;
 
@@ -33,7 +34,7 @@ pub fn plan(
     states: &[TaskState],
     other: Option<JobSpec>,
 ) -> Result<Option<Plan>, Refused> {
-    let past = &Past::new(history);
+    let past = &Past::new(&history);
     let tasks = 0..resolved.spec.tasks.len() as TaskPosition;
     let mut ends =
         tasks.map(|task| past.final_states(resolved, task)).collect::<Result<Vec<_>, _>>()?;

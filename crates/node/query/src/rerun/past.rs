@@ -2,7 +2,6 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use history::{AttemptFact, ElementRecord, History, Lookup, StateSet};
 use model::{Missing, Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
@@ -17,11 +16,11 @@ const RERUN_CHAIN_MAX: usize = 1_000;
 
 /// The elements of one task by final state.
 #[derive(Debug, Default)]
-pub(super) struct FinalStates(BTreeMap<TaskState, RangeSet>);
+pub(crate) struct FinalStates(BTreeMap<TaskState, RangeSet>);
 
 /// The results of earlier runs. Reading them may take long.
-pub(super) struct Past {
-    history: Arc<History>,
+pub(crate) struct Past<'a> {
+    history: &'a History,
     kept: OnceCell<record::EndedResults>,
 }
 
@@ -44,14 +43,14 @@ impl Gone {
     }
 }
 
-impl Past {
+impl Past<'_> {
     /// The past of a single run.
-    pub(super) fn new(history: Arc<History>) -> Past {
+    pub(crate) fn new(history: &History) -> Past<'_> {
         Past { history, kept: OnceCell::new() }
     }
 
     /// The final states of all elements of a task.
-    pub(super) fn final_states(
+    pub(crate) fn final_states(
         &self,
         resolved: &Resolved,
         task: TaskPosition,
@@ -166,7 +165,7 @@ impl Past {
                 &mut visit,
             )?;
             let Some(next) = older.filter(|_| !remaining.is_empty()) else { return Ok(None) };
-            let Some(head) = crate::ended_run(&self.history, next)? else {
+            let Some(head) = crate::ended_run(self.history, next)? else {
                 return Ok(Some(Gone { run: next, ordinals: remaining }));
             };
             older = crate::rerun_of(&head);
@@ -221,12 +220,12 @@ impl Past {
 }
 
 impl FinalStates {
-    pub(super) fn iter(&self) -> impl Iterator<Item = (TaskState, &RangeSet)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (TaskState, &RangeSet)> {
         self.0.iter().map(|(state, ordinals)| (*state, ordinals))
     }
 
     /// Those of the selected elements that ended in one of `states`, if there are any.
-    pub(super) fn choose(&self, selected: &RangeSet, states: &[TaskState]) -> RangeSet {
+    pub(crate) fn choose(&self, selected: &RangeSet, states: &[TaskState]) -> RangeSet {
         let mut chosen = RangeSet::new();
         for (_, ordinals) in
             self.iter().filter(|(state, _)| states.is_empty() || states.contains(state))

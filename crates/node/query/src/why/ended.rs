@@ -11,6 +11,7 @@ use super::super::status::{AttemptStatus, ElementStatus};
 use super::answer::{Reason, ReasonCode, Why, count_of};
 use super::context::Context;
 use super::placed::cause_suffix;
+use crate::rerun::Past;
 
 /// Maximum number of unsuccessful elements examined individually.
 const SCANNED_MAX: usize = 512;
@@ -68,36 +69,51 @@ pub(super) fn groups(
             .extend(run.as_ref().and_then(|run| super::blocked::children(context, run, task)));
         answers.push(group);
     }
-    if ended.is_empty() {
-        return;
+    if !all_found {
+        answers.extend(unexplained(context, task, &mut ended));
     }
+    let Some(first) = ended.first() else { return };
     let mut group = context.group(task, &ended, TaskState::Succeeded);
-    let count = count_of(group.count, "element");
-    group.reasons.push(match all_found {
-        true => Reason::new(
-            ReasonCode::Ended,
-            format!("{count} ended well"),
-            "nothing, it is final; `windlass rerun` repeats it as a new run",
-        ),
-        false => Reason::new(
+    group.reasons.push(Reason::new(
+        ReasonCode::Ended,
+        format!("{} ended well", count_of(group.count, "element")),
+        "nothing, it is final; `windlass rerun` repeats it as a new run",
+    ));
+    let one = context.resolved.only(task, RangeSet::from_iter([first]));
+    let one = selected(context.view, context.history, &one, &StateFilter::new(&[]), 1);
+    group.reasons.extend(one.elements.iter().flat_map(|first| usage(context, task, first)));
+    answers.push(group);
+}
+
+/// Groups the failures that were not examined by their states, and leaves only the successes in `ended`.
+fn unexplained(context: &Context<'_>, task: TaskPosition, ended: &mut RangeSet) -> Vec<Why> {
+    // What a rerun has carried over is only found once it has ended.
+    let is_rerun =
+        context.view.state.run(context.resolved.run).is_some_and(|run| run.rerun_of.is_some());
+    let states = Past::new(context.history).final_states(context.resolved, task);
+    let failures = match states.ok().filter(|_| !is_rerun) {
+        Some(states) => {
+            let of = |(state, _)| (state, states.choose(ended, &[state]));
+            let failures = states.iter().filter(|(state, _)| *state != TaskState::Succeeded);
+            let failures = Vec::from_iter(failures.map(of));
+            *ended = states.choose(ended, &[TaskState::Succeeded]);
+            failures
+        }
+        None => vec![(TaskState::Unknown, std::mem::take(ended))],
+    };
+    let group = |(state, ordinals): &(TaskState, RangeSet)| {
+        let mut group = context.group(task, ordinals, *state);
+        let count = count_of(group.count, "more element");
+        group.reasons.push(Reason::new(
             ReasonCode::Ended,
             format!(
-                "{count} ended, some of them without success; only the first {SCANNED_MAX} failures are explained individually"
+                "{count} ended; only the first {SCANNED_MAX} failures are explained individually"
             ),
             "ask about fewer elements, such as `windlass why ID[1-500]`",
-        ),
-    });
-    if let Some(first) = ended.first() {
-        let one = context.resolved.only(task, RangeSet::from_iter([first]));
-        let one = selected(context.view, context.history, &one, &StateFilter::new(&[]), 1);
-        group.reasons.extend(one.elements.iter().flat_map(|first| usage(context, task, first)));
-    }
-    if !all_found {
-        // The individual results are unknown here; the counts of the run show how many ended in
-        // each state.
-        group.state = TaskState::Unknown;
-    }
-    answers.push(group);
+        ));
+        group
+    };
+    failures.iter().filter(|(_, ordinals)| !ordinals.is_empty()).map(group).collect()
 }
 
 /// The later run that has succeeded in the place of this one.
