@@ -12,6 +12,21 @@ fn run(node: &Node, flags: &str, script: &str) -> crate::node::CommandOutput {
 }
 
 #[test]
+fn elements_that_would_empty_the_same_file_get_a_warning() {
+    let node = Home::new().up();
+    for (flags, warns) in [
+        ("--array 1-2 --output same", true),
+        ("--array 1-2 --output %a --error %A", true),
+        ("--array 1-2 --output %j --error /dev/null", false),
+        ("--array 1-2 --output same --append", false),
+        ("--output same", false),
+    ] {
+        let ran = run(&node, &format!("-d {flags}"), "true");
+        assert_eq!(testkit::text(&ran.0.stderr).contains("each element empties"), warns, "{ran}");
+    }
+}
+
+#[test]
 fn each_element_has_its_file_and_logs_has_the_same() {
     let node = Home::new().up();
     write(&node, "1-2.txt", "from an earlier run\n");

@@ -4,6 +4,7 @@ mod admission;
 mod feasibility;
 mod links;
 mod payload;
+mod shared_output;
 
 pub(crate) use admission::Admission;
 use bytes::Bytes;
@@ -148,10 +149,11 @@ impl Submissions<'_> {
 
     /// Only a job with limits pays for asking the leader about the nodes.
     async fn warnings(&self, spec: &JobSpec) -> Result<Vec<String>, Refused> {
-        if spec.tasks.iter().all(|task| task.limits.controllers().is_empty()) {
-            return Ok(Vec::new());
+        let mut warnings = Vec::from_iter(spec.tasks.iter().find_map(shared_output::warning));
+        if spec.tasks.iter().any(|task| !task.limits.controllers().is_empty()) {
+            warnings.extend(query::limits::warnings(&*self.state.view().await?, spec));
         }
-        Ok(query::limits::warnings(&*self.state.view().await?, spec))
+        Ok(warnings)
     }
 
     pub(crate) async fn submit_with(
