@@ -187,7 +187,7 @@ impl Maintenance<'_> {
         let (state, committer) = (self.state.clone(), self.committer.clone());
         let (leader, repair, removed) = (self.leader.clone(), self.repair.clone(), node.clone());
         // Spawned so that the removal completes even if the caller disconnects before the lease
-        // expires.
+        // expires. Each new leader counts the lease from the beginning.
         let removal = tokio::spawn(async move {
             let maintenance = Maintenance {
                 state: &state,
@@ -195,7 +195,7 @@ impl Maintenance<'_> {
                 leader: &leader,
                 repair: &repair,
             };
-            maintenance.remove_once_lost(&removed, lease + LOSS_TIMEOUT, is_dead, because).await
+            maintenance.remove_once_lost(&removed, 3 * lease + LOSS_TIMEOUT, is_dead, because).await
         });
         let returned = removal.await.map_err(|error| Refused::Failed(error.to_string()))??;
         Ok((node, returned))

@@ -30,6 +30,9 @@ off. Tasks submitted with `--on-lost wait` then start elsewhere too, and for a
 control node no lease is awaited. If the machine is still running, its tasks run
 twice.";
 
+/// A removal that takes longer waits for a lease.
+const QUIET_WAIT: std::time::Duration = std::time::Duration::from_secs(3);
+
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(in crate::commands) struct Args {
@@ -71,7 +74,17 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
     }
     let actor = user::actor();
     let request = RemoveNodeRequest { id: name, force, reason, actor };
-    let answer = client.rpc.remove_node(request).await;
+    let say_why = async {
+        tokio::time::sleep(QUIET_WAIT).await;
+        if force {
+            out::note("waiting until the node's lease has expired");
+        }
+        std::future::pending().await
+    };
+    let answer = tokio::select! {
+        answer = client.rpc.remove_node(request) => answer,
+        never = say_why => never,
+    };
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     if json {
         out::json(&json::Removed::from(&answer))?;
