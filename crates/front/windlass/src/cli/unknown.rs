@@ -17,6 +17,7 @@ pub(crate) fn by_meaning(
     let context = match error.kind() {
         ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
         ErrorKind::UnknownArgument => ContextKind::InvalidArg,
+        ErrorKind::ArgumentConflict => return flags_before_subcommand(error),
         _ => return None,
     };
     let Some(ContextValue::String(unknown)) = error.get(context) else { return None };
@@ -51,6 +52,13 @@ pub(crate) fn by_meaning(
     let owner =
         if path.is_empty() { "there is".to_owned() } else { format!("`{}` has", path.join(" ")) };
     Some(Failure::usage(format!("{owner} no {kind} `{unknown}`")).hint(hint))
+}
+
+/// A command that lists by default takes flags there as those of the list, also the global ones.
+fn flags_before_subcommand(error: &clap::Error) -> Option<Failure> {
+    let subcommand = error.get(ContextKind::InvalidSubcommand)?;
+    let failure = Failure::usage(format!("flags cannot stand directly before `{subcommand}`"));
+    Some(failure.hint(format!("put them after `{subcommand}`")))
 }
 
 /// Whether clap suggests only what cannot have been meant.
@@ -97,6 +105,7 @@ mod tests {
             ("ps --job x", "--name"),
             ("logs 1 --job x", "windlass logs --help"),
             ("node list", "windlass node ls"),
+            ("node -v ls", "after `ls`"),
         ] {
             assert!(
                 hint(line).is_some_and(|hint| hint.contains(meant)),

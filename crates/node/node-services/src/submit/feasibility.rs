@@ -105,7 +105,10 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
             (false, true) => ".memory_bytes",
             _ => "",
         };
-        let problem = format!("no node has {wants}; the maximum on any node: {most}");
+        let problem = match suitable().count() == nodes.len() {
+            true => format!("no node has {wants}; the maximum on any node: {most}"),
+            false => format!("no node that may run it has {wants}; the maximum on those: {most}"),
+        };
         return fault(&format!("resources{which}"), problem);
     }
     excluded(nodes, &misfits, task)

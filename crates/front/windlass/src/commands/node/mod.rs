@@ -69,7 +69,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::json(&json::Nodes::from(&list))?;
         return Ok(0);
     }
-    let nodes = list.nodes;
+    let mut nodes = list.nodes;
+    nodes.sort_by(|one, other| one.name.cmp(&other.name));
     if let Some(age_ms) = list.without_leader_ms {
         out::data(heard::table(nodes.iter().map(|node| (&*node.name, node.heard.as_ref()))))?;
         let age = heard::age(age_ms);
