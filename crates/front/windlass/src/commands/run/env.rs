@@ -43,7 +43,7 @@ const OF_SESSION_PREFIXES: [&str; 7] =
 
 #[derive(clap::Args, Debug)]
 pub(super) struct EnvArgs {
-    /// Set a variable; without VALUE, copy it from your environment
+    /// Set a variable; without VALUE, copy your own
     #[arg(short, long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
     /// Pass on all your variables as secrets, except those of the terminal and login
