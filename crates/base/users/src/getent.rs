@@ -27,12 +27,15 @@ pub(crate) fn has_directory() -> bool {
 /// The user with all its groups, and their names if `with_names`.
 pub(crate) fn find(key: &Key, with_names: bool) -> Result<User, Error> {
     let getent = Getent { deadline: Instant::now() + TIMEOUT };
-    // A directory that has just come back must not pass for one that has answered all along.
     let mut found = getent.user(key, with_names)?;
     getent.probe()?;
-    if found.is_none() && has_directory() {
-        found = getent.user(key, with_names)?;
+    // A directory that has just come back must not pass for one that has answered all along: it may have left out
+    // the user, or some of its groups.
+    if has_directory() {
+        let again = getent.user(key, with_names)?;
         getent.probe()?;
+        let size = |user: &User| user.groups.len() + user.group_names.len();
+        found = found.into_iter().chain(again).max_by_key(size);
     }
     found.ok_or(Error::Unknown)
 }
