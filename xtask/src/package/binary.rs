@@ -19,7 +19,7 @@ const PACKED: &str = "link-arg=-Wl,-z,pack-relative-relocs";
 const GLIBC_THAT_UNPACKS: (u32, u32) = (2, 36);
 
 /// Crates that are optimized for the simulation only. A quick build for tests does not need that.
-const SIMULATED: [&str; 4] = ["machine", "model", "proto", "reactor"];
+const SIMULATED: [&str; 4] = ["model", "proto", "reactor", "state-machine"];
 
 /// Builds the binary and copies it to `out`.
 pub(super) fn build(profile: &str, out: &Path) -> Result<PathBuf> {
