@@ -59,7 +59,7 @@ impl Placeholders<'_> {
             let value = letters.next().and_then(|letter| self.value(letter, width));
             let value = value.ok_or_else(|| InvalidAmount {
                 text: pattern.to_owned(),
-                expected: "the name of a file with no other placeholders than %j, %J, %A, %a, %x, %u, %N, %n, %t, %s and %%",
+                expected: "a file name whose only placeholders are %j, %J, %A, %a, %x, %u, %N, %n, %t, %s and %%",
             })?;
             name.extend([before, &value]);
             rest = letters.as_str();

@@ -275,21 +275,21 @@ mod tests {
         };
         let reserved = Some(reserved.into());
         let full = Reason {
-            text: "node n1 has too little free: cpus (it wants 2, 1 of 2 are free)".into(),
-            change: "one of those that hold the room ends or is canceled, or it is submitted again with less".into(),
+            text: "node n1 has too few free resources: cpus (needs 2; 1 of 2 free)".into(),
+            change: "a task that uses these resources ends or is canceled, or this job is submitted again with a smaller request".into(),
             holders: vec![holder],
             ..Default::default()
         };
         let ahead = Reason {
             code: "behind".into(),
-            text: "1 element that is placed on node n1 ahead of room gets it first".into(),
+            text: "1 element that is already waiting on node n1 gets its resources first".into(),
             change: "they start and end, or are canceled".into(),
             holders: vec![Holder { run: 812, elements: 1, reserved, ..Default::default() }],
             ..Default::default()
         };
         let backoff = Reason {
             text: "it waits 5.0s before attempt 2".into(),
-            change: "nothing has to".into(),
+            change: "none needed".into(),
             until_ms: 105_000,
             ..Default::default()
         };
@@ -305,17 +305,17 @@ mod tests {
         };
         insta::assert_snapshot!(shown(&why, 80), @r"
         812/main[1,3,5,7,9,11,…]  queued, 8 elements for 1m 0s
-          - node n1 has too little free: cpus (it wants 2, 1 of 2 are free)
+          - node n1 has too few free resources: cpus (needs 2; 1 of 2 free)
               held by run 811 (nightly) of ann: 2 elements with cpus 2, memory 512 MiB,
                       gpu 1
-            change: one of those that hold the room ends or is canceled, or it is
-                    submitted again with less
-          - 1 element that is placed on node n1 ahead of room gets it first
+            change: a task that uses these resources ends or is canceled, or this job is
+                    submitted again with a smaller request
+          - 1 element that is already waiting on node n1 gets its resources first
               first run 812: 1 element with cpus 2, memory 512 MiB
             change: they start and end, or are canceled
           - it waits 5.0s before attempt 2
             until 1970-01-01 00:01:45 UTC, in 5.0s
-            change: nothing has to
+            change: none needed
           usual: it runs 6.0s (the median of 5 similar attempts); about 3m 0s until it
                  gets a node, at the recent speed of the queue
         ");

@@ -170,11 +170,11 @@ fn on_a_terminal_a_queued_run_explains_itself() {
     node.windlass(&["run", "-d", "--name", "hold", "--cpus", "4", "--", "sleep", "600"]);
     node.until(&["ps", "--json"], |ps| ps["runs"][0]["state"] == "running");
     let run = Terminal::start(&node.command(&["run", "--", "echo", "at last"]));
-    run.until_shown("run 2 is queued: node alpha has too little free: cpus", 1);
+    run.until_shown("run 2 is queued: node alpha has too few free resources: cpus", 1);
     run.until_shown("held by run 1 (hold)", 1);
     for args in [&["logs", "-f", "2"][..], &["wait", "2/main"]] {
         Terminal::start(&node.command(args))
-            .until_shown(" is queued: node alpha has too little", 1);
+            .until_shown(" is queued: node alpha has too few free", 1);
     }
     node.windlass(&["cancel", "1"]);
     let (code, shown) = run.ended();

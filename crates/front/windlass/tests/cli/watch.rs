@@ -46,7 +46,7 @@ fn why_explains_queued_running_and_ended_runs() {
     let shown = node.windlass(&["why", "2"]).stdout();
     assert!(shown.starts_with("2/main  queued for "), "{shown}");
     for words in [
-        "node alpha has too little free: cpus (it wants 1, 0 of 4 are free)",
+        "node alpha has too few free resources: cpus (needs 1; 0 of 4 free)",
         "held by run 1 (hold) of ann: 1 element",
     ] {
         assert!(shown.contains(words), "{shown}");

@@ -54,7 +54,7 @@ impl Holder {
             return None;
         }
         let what = match source.collection() {
-            _ if source.missing == 0 => "is not known to have the files and output".to_owned(),
+            _ if source.missing == 0 => "may lack some of the files and output".to_owned(),
             Collection::Chunks => format!("lacks {} of files", text::size(source.missing_bytes)),
             Collection::Lists => format!("lacks {} of lists", text::size(source.missing_bytes)),
             Collection::Tails => format!("lacks {} of output", text::size(source.missing_bytes)),
@@ -183,7 +183,7 @@ mod tests {
         check(&|_| {}, 3, &[]);
         check(&|all| report(&mut all[1]).lacks_history = true, 2, &["`b` lacks older history"]);
         let new = |all: &mut [Holder]| _ = report(&mut all[2]).sources.remove(0);
-        let unknown = "`c` is not known to have the files and output that `a` has";
+        let unknown = "`c` may lack some of the files and output that `a` has";
         check(&new, 2, &[unknown]);
         let late = "`a` has not reported in time which copies it has";
         check(&|all| (new(all), all[0].answer = Answer::Late).0, 1, &[late, unknown]);

@@ -28,8 +28,9 @@ pub(super) fn take_absent(
     for (ordinal, name, why) in Vec::from_iter(queued.iter().filter_map(absent).take(GROUPS_MAX)) {
         queued.remove(ordinal);
         let end = if each.allow_absent { "is skipped" } else { "fails" };
-        let change =
-            format!("the node can take it; otherwise the element {end} when its wait is over");
+        let change = format!(
+            "the node becomes available; otherwise the element {end} when the wait times out"
+        );
         let mut reason =
             Reason::new(ReasonCode::NodeNotReady, format!("its node {name} {why}"), change);
         reason.until_ms =

@@ -76,7 +76,7 @@ pub(super) fn groups(
     let mut group = context.group(task, &ended, TaskState::Succeeded);
     group.reasons.push(Reason::new(
         ReasonCode::Ended,
-        format!("{} ended well", count_of(group.count, "element")),
+        format!("{} succeeded", count_of(group.count, "element")),
         "nothing, it is final; `windlass rerun` repeats it as a new run",
     ));
     let one = context.resolved.only(task, RangeSet::from_iter([first]));
@@ -168,7 +168,7 @@ fn reason(
             }
             (_, 0) => "; the job allows no retry".to_owned(),
             (_, allowed) => format!(
-                "; after {tries}, where the job allows {}",
+                "; after {tries}, and the job allows {}",
                 match allowed {
                     1 => "1 retry".to_owned(),
                     many => format!("{many} retries"),
@@ -221,7 +221,7 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
     let mut text = match last.and_then(|last| last.outcome.as_ref()) {
         Some(outcome) => outcome.describe(),
         None if is_restored => "it ended before the cluster was restored".to_owned(),
-        None if status.state == TaskState::Unknown => "it ended somehow".to_owned(),
+        None if status.state == TaskState::Unknown => "it ended with an unknown result".to_owned(),
         None if status.attempts.is_empty() => "it ended before it started".to_owned(),
         None => "it ended before its next attempt".to_owned(),
     };

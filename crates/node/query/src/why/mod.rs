@@ -84,7 +84,7 @@ pub fn why(
     if let Some(repair) = ended::repair(&context) {
         let reasons = answers.iter_mut().flat_map(|group| &mut group.reasons);
         for reason in reasons.filter(|reason| reason.code == ReasonCode::Ended) {
-            reason.change = format!("nothing has to: run {repair} has repeated it, and succeeded");
+            reason.change = format!("none needed: run {repair} repeated it and succeeded");
         }
     }
     // Without a journal no node can report, so none is to blame.

@@ -73,7 +73,7 @@ impl Context<'_> {
             matches!(reason.code, ReasonCode::NodeTooSmall | ReasonCode::NodeExcluded)
         };
         for reason in obstacles.reasons.iter_mut().filter(never).filter(|_| obstacles.any_suits) {
-            reason.change = "nothing has to, since another node could take it".to_owned();
+            reason.change = "none needed: another node could run it".to_owned();
         }
         if let Some(first) = omitted.first() {
             obstacles.reasons.push(Reason::new(
@@ -158,7 +158,10 @@ impl Context<'_> {
         match misfit {
             Misfit::OtherNode => Reason::new(
                 ReasonCode::NodeExcluded,
-                format!("node {name} is not named by the job: {}", task.nodes.names.join(", ")),
+                format!(
+                    "node {name} is not one of the job's nodes: {}",
+                    task.nodes.names.join(", ")
+                ),
                 "submit it again with another `--on`",
             ),
             Misfit::Constraint(constraint) => unmet(name, &constraint),
@@ -177,14 +180,14 @@ impl Context<'_> {
             Misfit::TooSmall => Reason::new(
                 ReasonCode::NodeTooSmall,
                 format!("node {name} is too small for it: it requests {wants}, the node has {has}"),
-                "submit it again with fewer resources, or give the node more",
+                "submit it again with a smaller request, or give the node more resources",
             ),
             Misfit::TooSmallForHeadroom => Reason::new(
                 ReasonCode::NodeTooSmall,
                 format!(
                     "node {name} is too small to run it and keep {headroom}% free: it requests {wants}, the node has {has}"
                 ),
-                "submit it again with less or with a smaller headroom, or give the node more",
+                "submit it again with a smaller request or headroom, or give the node more resources",
             ),
             Misfit::TooFew(resource) => too_few(name, node, task, &resource),
             Misfit::Full => full(name, node, wants),
@@ -196,10 +199,10 @@ impl Context<'_> {
             Misfit::Headroom => Reason::new(
                 ReasonCode::Headroom,
                 format!(
-                    "node {name} has room, but would not keep {headroom}% free: it wants {wants}, the node has {has} and has reserved {}",
+                    "node {name} has enough free resources, but would not keep {headroom}% free: the task needs {wants}, the node has {has} and has reserved {}",
                     node.allocated
                 ),
-                "one of those that hold the room ends or is canceled, or it is submitted again with a smaller headroom",
+                "a task that uses these resources ends or is canceled, or this job is submitted again with a smaller headroom",
             ),
         }
     }
@@ -215,7 +218,7 @@ impl Context<'_> {
         let name = self.view.node_name(id);
         let are = if count == 1 { "is" } else { "are" };
         let text = format!(
-            "{} that {are} placed on node {name} ahead of room {} it first",
+            "{} that {are} already waiting on node {name} {} its resources first",
             count_of(count, "element"),
             if count == 1 { "gets" } else { "get" },
         );
@@ -264,7 +267,7 @@ fn tasks_max(name: &str, node: &Node, crowding: &str) -> Reason {
         why => Reason::new(
             ReasonCode::NoRoom,
             format!("{runs}, and takes no more for now: {why}"),
-            "the service has room again; more are tried after 30 s, or when one of its tasks ends",
+            "the service has capacity again; more tasks are tried after 30 s, or when one of its tasks ends",
         ),
     }
 }
@@ -275,17 +278,17 @@ fn full(name: &str, node: &Node, wants: Resources) -> Reason {
     if wants.cpu_milli > free.cpu_milli {
         let (wants, free) = (text::cpus(wants.cpu_milli), text::cpus(free.cpu_milli));
         let all = text::cpus(node.capacity.cpu_milli);
-        lacks.push(format!("cpus (it wants {wants}, {free} of {all} are free)"));
+        lacks.push(format!("cpus (needs {wants}; {free} of {all} free)"));
     }
     if wants.memory_bytes > free.memory_bytes {
         let (wants, free) = (text::size(wants.memory_bytes), text::size(free.memory_bytes));
         let all = text::size(node.capacity.memory_bytes);
-        lacks.push(format!("memory (it wants {wants}, {free} of {all} is free)"));
+        lacks.push(format!("memory (needs {wants}; {free} of {all} free)"));
     }
     Reason::new(
         ReasonCode::NoRoom,
-        format!("node {name} has too little free: {}", lacks.join(" and ")),
-        "one of those that hold the room ends or is canceled, or it is submitted again with less",
+        format!("node {name} has too few free resources: {}", lacks.join(" and ")),
+        "a task that uses these resources ends or is canceled, or this job is submitted again with a smaller request",
     )
 }
 
@@ -308,7 +311,9 @@ fn not_asked(name: &str) -> Reason {
     Reason::new(
         ReasonCode::NodeExcluded,
         format!("node {name} costs money, and takes only jobs that ask for it"),
-        format!("submit it again with `--on {name}`, or with a `--constraint` for a label of it"),
+        format!(
+            "submit it again with `--on {name}`, or with a `--constraint` for one of its labels"
+        ),
     )
 }
 
@@ -329,9 +334,9 @@ fn busy(name: &str, foreign: Resources) -> Reason {
     Reason::new(
         ReasonCode::NodeBusy,
         format!(
-            "node {name} has room, but other processes on its machine were measured to use {foreign}"
+            "node {name} has enough unreserved resources, but other processes on its machine were measured to use {foreign}"
         ),
-        "they end, or it is submitted again without `by=measured`",
+        "those processes end, or this job is submitted again without `by=measured`",
     )
 }
 
@@ -341,14 +346,15 @@ fn disk(name: &str, free_percent: Option<u32>, headroom_percent: u32) -> Reason 
         Some(free) => {
             (format!("only {free}% of its disk is free, not {wanted}%"), "space is freed there")
         }
-        None => {
-            ("has not reported the size of its disk".to_owned(), "a worker of this version does")
-        }
+        None => (
+            "has not reported the size of its disk".to_owned(),
+            "the node is upgraded and reports it",
+        ),
     };
     Reason::new(
         ReasonCode::Headroom,
-        format!("node {name} has room, but {text}"),
-        format!("{cure}, or it is submitted again without `count=disk`"),
+        format!("node {name} has enough CPUs and memory, but {text}"),
+        format!("{cure}, or this job is submitted again without `count=disk`"),
     )
 }
 
@@ -362,7 +368,7 @@ fn too_few(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
         format!(
             "node {name} is too small for it: it requests {wants} of `{resource}`, the node has {has}"
         ),
-        "submit it again with less, or start the node with more (`--resource`)",
+        "submit it again with a smaller request, or start the node with a larger amount (`--resource`)",
     )
 }
 
@@ -370,13 +376,13 @@ fn too_few(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
 fn in_use(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
     let (wants, all) = (task.counted.get(resource), node.counted.get(resource));
     let free = all.saturating_sub(node.counted_in_use.get(resource));
-    let split = if free >= wants { ", but in shares of several" } else { "" };
+    let split = if free >= wants { ", but split across several devices" } else { "" };
     let [wants, free, all] = [wants, free, all].map(|amount| shown_amount(resource, amount));
     let resource = shown_name(resource);
     Reason::new(
         ReasonCode::NoRoom,
         format!(
-            "node {name} has too little of `{resource}` free: it wants {wants}, {free} of {all} are free{split}"
+            "node {name} has too few free resources: `{resource}` (needs {wants}; {free} of {all} free{split})"
         ),
         "a task that reserves it ends or is canceled",
     )

@@ -38,7 +38,7 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
         return Reason::new(
             ReasonCode::Starting,
             format!("it is placed on node {name}, which has not reported its start yet"),
-            "nothing has to: it starts within moments, or the node reports why not",
+            "none needed: it starts within moments, or the node reports an error",
         );
     }
     let waited = text::duration_ms(now_ms.saturating_sub(live.placed_ms));
@@ -48,11 +48,11 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
     let (text, change) = match run {
         0 => (
             format!("it is placed on node {name}, where its program has not started for {waited}"),
-            "the program can be read: it may be on a file server that does not answer",
+            "the program becomes readable; it may be on a file server that does not answer",
         ),
         run => (
             format!(
-                "it is placed on node {name}, which has not started it for {waited}: it runs {run} and may have no open files or processes for more"
+                "it is placed on node {name}, which has not started it for {waited}: the node may have reached its limit of open files or processes (running tasks: {run})"
             ),
             "a task on that node ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
         ),

@@ -26,9 +26,11 @@ pub(super) fn note(state: &State, run: &Run, reasons: &mut [Reason]) {
         };
         if let Some(id) = holder {
             reason.text.push_str(&format!(
-                "; run {id}, from which it comes, has some of that and may be waiting for it"
+                "; its ancestor, run {id}, holds some of these resources and may be waiting for it"
             ));
-            reason.change.push_str("; a parent lends its CPUs on its own node, and nothing else");
+            reason
+                .change
+                .push_str("; a parent lends only CPUs to its children, and only on its own node");
         }
     }
 }

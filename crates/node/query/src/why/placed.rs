@@ -135,7 +135,7 @@ impl Context<'_> {
         let mut reason = Reason::new(
             ReasonCode::WaitsForSeat,
             format!("it is placed on node {name} in advance and waits there for {wants}"),
-            "one of those that hold the room ends or is canceled",
+            "a task that uses these resources ends or is canceled",
         );
         if let Some(node) = self.view.state.node(node) {
             reason.holders = holders::of(&self.view.state, &[node], &Lack::Cpus);
@@ -152,7 +152,7 @@ fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
         (Some(cloud), None) => Reason::new(
             ReasonCode::Starting,
             format!("{cloud} has not reported that it runs on node {name}"),
-            format!("{cloud} finds a machine and pulls its image, or says why not"),
+            format!("{cloud} finds a machine and pulls its image, or reports an error"),
         ),
         (Some(cloud), Some(why)) => Reason::new(
             ReasonCode::NodeSilent,
@@ -164,7 +164,7 @@ fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
         (None, None) => Reason::new(
             ReasonCode::Starting,
             format!("the processor {name} has not reported that it runs"),
-            "the processor starts it, or says why not",
+            "the processor starts it, or reports an error",
         ),
         (None, Some(why)) => Reason::new(
             ReasonCode::NodeSilent,
@@ -180,14 +180,14 @@ fn waits_for_copy(name: &str, why: &str) -> Reason {
     Reason::new(
         ReasonCode::WaitsForCopy,
         format!("its result is kept on node {name}, and waits for a copy: {why}"),
-        "that control node answers and has room, or is stopped or removed",
+        "that control node answers and has free disk space, or is stopped or removed",
     )
 }
 
 fn waits_for_gang(name: &str) -> Reason {
     Reason::new(
         ReasonCode::Gang,
-        format!("it has succeeded, and keeps its room on node {name} while other members run"),
+        format!("it has succeeded, and keeps its resources on node {name} while other members run"),
         "they end; if one of them fails and the gang is retried, it runs again",
     )
 }
@@ -237,14 +237,16 @@ fn runs(
     let mut until_ms = 0;
     if timeout_ms > 0 {
         until_ms = started_ms.saturating_add(timeout_ms.saturating_sub(progress.ran_ms));
-        change
-            .push_str(&format!(", its timeout of {} at the latest", text::duration_ms(timeout_ms)));
+        change.push_str(&format!(
+            "; at the latest, its timeout of {} ends it",
+            text::duration_ms(timeout_ms)
+        ));
     }
     if let Some(drain) = context.view.state.node(live.node).and_then(|node| node.drain.as_ref()) {
         description.push_str(&format!("; the node is {}", describe_drain(&drain.because)));
         if let Some(at_ms) = drain.until_ms {
             let left = since(context.conditions.now_ms, at_ms);
-            change.push_str(&format!(", the drain of its node in {left}"));
+            change.push_str(&format!("; the drain of its node stops it in {left}"));
             until_ms = if until_ms == 0 { at_ms } else { until_ms.min(at_ms) };
         }
     }

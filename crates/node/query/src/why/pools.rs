@@ -29,7 +29,7 @@ impl Context<'_> {
             Reason::new(
                 ReasonCode::PoolStarting,
                 text,
-                "nothing has to: a machine takes work once it has joined",
+                "none needed: a machine takes work once it has joined",
             )
         } else if retry_ms > self.conditions.now_ms {
             let text = format!("pool {name} could not start a machine: {}", pool.failures.reason);
@@ -40,13 +40,13 @@ impl Context<'_> {
                 format!("pool {name} has its maximum of {}", count_of(max.into(), "machine"));
             cannot(text, format!("`windlass pool add {name} --replace …` with a higher `--max`"))
         } else if is_served && needs.new.get(name).is_some_and(|count| *count > 0) {
-            let text = format!("pool {name} has room for a machine that would fit it");
-            Reason::new(ReasonCode::PoolStarting, text, "nothing has to: it is about to start one")
+            let text = format!("pool {name} can add a machine that is suitable for it");
+            Reason::new(ReasonCode::PoolStarting, text, "none needed: it is about to start one")
         } else if is_served {
             return None;
         } else {
             let text = format!(
-                "pool {name} starts no machine for it: tasks further ahead would get that, or it would not be enough for its gang"
+                "pool {name} starts no machine for it: tasks ahead in the queue would get the machine, or the machine would not be enough for its gang"
             );
             cannot(
                 text,

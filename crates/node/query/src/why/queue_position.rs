@@ -98,7 +98,8 @@ impl QueuePosition {
         }
         let more = if self.tasks >= COUNTED_MAX as u64 { "more than " } else { "" };
         let stand = if self.tasks == 1 { "stands" } else { "stand" };
-        let mut text = format!("{more}{} {stand} before it", count_of(self.tasks, "task"));
+        let mut text =
+            format!("{more}{} {stand} ahead of it in the queue", count_of(self.tasks, "task"));
         if let Some(elements) = self.elements {
             text.push_str(&format!(" with {}", count_of(elements, "waiting element")));
         }
@@ -109,7 +110,7 @@ impl QueuePosition {
             above @ ..=100 => format!("`windlass priority {above} {run}` moves it ahead of them"),
             _ => "`windlass priority` can lower theirs".to_owned(),
         };
-        let change = format!("those before it are placed or canceled; {cure}");
+        let change = format!("the tasks ahead of it are placed or canceled; {cure}");
         Some(Reason::new(ReasonCode::Behind, text, change))
     }
 }

@@ -30,7 +30,10 @@ impl Context<'_> {
             shares[..own].iter().filter(|share| waiting.contains(&*share.owner)).collect();
         let figures = |share: &OwnerShare| {
             let (used, due) = (100.0 * share.used, 100.0 * share.share);
-            format!("`{}` has {used:.0}% of the recent use with a share of {due:.0}%", share.owner)
+            format!(
+                "`{}` has {used:.0}% of the recent usage and a fair share of {due:.0}%",
+                share.owner
+            )
         };
         let others: Vec<String> =
             ahead.iter().take(NAMED_MAX).map(|share| figures(share)).collect();
@@ -40,7 +43,7 @@ impl Context<'_> {
             format!("{count} {have} turn first: {}; {}", figures(&shares[own]), others.join("; "));
         let half_life = text::exact_duration_ms(state.sharing().settings().half_life_ms);
         let change = format!(
-            "they catch up, and use halves every {half_life}; `windlass share ls` shows all"
+            "their usage catches up (past usage halves every {half_life}); `windlass share ls` shows all owners"
         );
         (!ahead.is_empty()).then(|| Reason::new(ReasonCode::FairShare, text, change))
     }
@@ -68,7 +71,7 @@ impl Context<'_> {
             "it preempts {}{more}, with a lower priority",
             named.collect::<Vec<_>>().join(", ")
         );
-        let change = "they write their checkpoints or end, and are killed after their grace";
+        let change = "they write their checkpoints or end, and are killed after their grace period";
         (!victims.is_empty()).then(|| Reason::new(ReasonCode::Preempts, text, change))
     }
 
@@ -121,7 +124,7 @@ impl Context<'_> {
         Some(Reason::new(
             ReasonCode::Preempted,
             text,
-            "it runs again when there is room; no retry is used up",
+            "it runs again when resources are free; this does not count as a retry",
         ))
     }
 
@@ -132,7 +135,7 @@ impl Context<'_> {
         Some(Reason::new(
             ReasonCode::Gang,
             "the gang starts again as a whole, once all members have stopped and waited for their retry",
-            "nothing has to, unless a node does not answer",
+            "none needed, unless a node does not answer",
         ))
     }
 }

@@ -85,11 +85,11 @@ impl<'a> Turn<'a> {
             .map(|amount| shortage.resource.describe(amount));
         let (rest, change) = match kept_for {
             Some(run) => (
-                format!("the free part is kept for run {run}, which is ahead"),
+                format!("the free part is reserved for run {run}, which is ahead"),
                 format!("run {run} starts or is canceled, or "),
             ),
             None => (
-                format!("its tasks have {held}, and this one needs {wanted}"),
+                format!("its tasks use {held}, and this one needs {wanted}"),
                 if shortage.wanted <= shortage.limit { "one of them ends, or " } else { "" }
                     .to_owned(),
             ),
@@ -105,7 +105,7 @@ impl<'a> Turn<'a> {
         let (run, expected) = (other.0, self.expected(other));
         let when = expected.map(|one| format!(", which is expected to start {}", self.when(one)));
         let text = format!(
-            "room on {} is kept for run {run}{}",
+            "resources on {} are reserved for run {run}{}",
             self.nodes(nodes),
             when.unwrap_or_default()
         );
@@ -139,16 +139,17 @@ impl<'a> Turn<'a> {
         );
         let pools: Vec<String> = pools.map(|pool| pool.spec.name.clone()).collect();
         let (text, change) = match (ever < size, pools.is_empty()) {
-            (false, _) => {
-                (format!("{members}, and there is room for {now}"), "tasks end, or more nodes join")
-            }
+            (false, _) => (
+                format!("{members}, but the free resources are only enough for {now}"),
+                "tasks end, or more nodes join",
+            ),
             (true, true) => (
-                format!("{members}, and even idle, the nodes that take work have room for {ever}"),
-                "more nodes join or take work again",
+                format!("{members}, but even when idle, the available nodes can only run {ever}"),
+                "more nodes join or become available again",
             ),
             (true, false) => (
                 format!(
-                    "{members}, and even idle, the nodes and the pool {} at its maximum have room for {ever}",
+                    "{members}, but even when idle, the nodes and the pool {} at its maximum size can only run {ever}",
                     pools.join(" and ")
                 ),
                 "more nodes join, or `windlass pool add … --replace` gives a pool a higher `--max`",
@@ -164,11 +165,11 @@ impl<'a> Turn<'a> {
             match start.waits_for.filter(|(basis, _)| *basis != TimeBasis::Preemption) {
                 Some((_, run)) => (
                     format!("once run {run} has ended"),
-                    "until then, that would not make enough room",
+                    "until then, preemption would not free enough resources",
                 ),
                 None => (
                     format!("after the minimum run time of {least}"),
-                    "nothing has to; `windlass share set --min-run-time` changes that time",
+                    "none needed; `windlass share set --min-run-time` changes that time",
                 ),
             };
         let text = format!("it will preempt {runs}, with a lower priority, {when}");
@@ -183,7 +184,7 @@ impl<'a> Turn<'a> {
             "it"
         };
         let text = match start.is_kept {
-            true => format!("room is kept for {it} on {nodes}, and it is expected to start {when}"),
+            true => format!("resources are reserved for {it} on {nodes}; expected start: {when}"),
             false => format!("{it} is next, and is expected to start on {nodes} {when}"),
         };
         let change = match start.is_certain {

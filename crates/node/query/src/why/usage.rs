@@ -23,7 +23,7 @@ impl Context<'_> {
         let text = format!("node {name} cannot enforce its limits of {limits}{why}");
         let change = match self.view.state.node(node).and_then(|node| node.cloud()) {
             Some(_) => "submit it again without them, or for another node",
-            None => "the node gets cgroups of its own, as `windlass help limits` describes",
+            None => "the node gets its own cgroups, as `windlass help limits` describes",
         };
         Reason { node: name, ..Reason::new(ReasonCode::NotEnforced, text, change) }
     }
@@ -67,7 +67,7 @@ fn memory(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
     Some(Reason::new(
         ReasonCode::Reservation,
         text,
-        "with a `--memory` near its use, nodes are neither idle nor overfull",
+        "with a `--memory` close to the actual usage, nodes are neither underused nor overloaded",
     ))
 }
 
@@ -87,7 +87,7 @@ fn cpus(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
         Reason::new(
             ReasonCode::Reservation,
             text,
-            "with a `--cpus` near its use, nodes are neither idle nor overfull",
+            "with a `--cpus` close to the actual usage, nodes are neither underused nor overloaded",
         )
     })
 }

@@ -61,7 +61,7 @@ pub(super) fn groups(
         group.reasons.push(Reason::new(
             ReasonCode::BeingPlaced,
             "a node is being chosen for it just now",
-            "nothing has to: it is placed within moments",
+            "none needed: it is placed within moments",
         ));
         group.usual = context.usual(task, None);
         answers.push(group);
@@ -161,7 +161,7 @@ fn obstacles(
 fn beside_room(reasons: &[Reason], chosen: u64) -> Option<Reason> {
     if chosen > 0 && !reasons.iter().any(|reason| matches!(reason.code, Locked | Quota)) {
         let text = format!(
-            "{} of the same task {} before it and take the remaining room",
+            "{} of the same task {} before it, which uses up the free resources",
             count_of(chosen, "element"),
             if chosen == 1 { "is placed" } else { "are placed" },
         );
@@ -203,7 +203,7 @@ fn own_limits(context: &Context<'_>, whole: &Run, task: TaskPosition, chosen: u6
             format!(
                 "the array runs at most {most} of its elements at once, and has that many on nodes"
             ),
-            "one of them ends; a new submit may have a higher limit (`--array …%MAX`)",
+            "one of them ends; or submit it again with a higher limit (`--array …%MAX`)",
         ));
     }
     reasons
@@ -266,7 +266,7 @@ fn backoff(context: &Context<'_>, of: &TaskRun, task: TaskPosition, delayed: &Ra
         ));
     }
     let mut reason =
-        Reason::new(ReasonCode::Backoff, text, "nothing has to: it is queued again then");
+        Reason::new(ReasonCode::Backoff, text, "none needed: it is queued again after the wait");
     reason.until_ms = first.due_ms;
     group.reasons.push(reason);
     group.reasons.extend(context.global_obstacles());
@@ -309,7 +309,7 @@ impl Context<'_> {
             reasons.push(Reason::new(
                 ReasonCode::Recovering,
                 "nothing is placed because the cluster was recovered: earlier tasks may still be running until the leases of their nodes expire",
-                "nothing has to: it continues within a minute, or when the longest lease has expired",
+                "none needed: it continues within a minute, or when the longest lease has expired",
             ));
         }
         if self.conditions.closing {

@@ -22,7 +22,7 @@ impl Faults {
                 has_items || task.array != Some(gang.array()),
                 "an array, a matrix or a list: its members are its elements",
             ),
-            (task.runner != Runner::Process || task.is_gate(), "a task without a command"),
+            (task.runner != Runner::Process || task.is_gate(), "a task that has no command"),
             (is_element_wise, "`needs` with `[*]`: all members start together"),
             (task.checkpoint.is_some(), "`checkpoint`: members cannot move one by one"),
             (task.graph.children, "`children`"),

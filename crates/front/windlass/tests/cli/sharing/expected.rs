@@ -21,7 +21,7 @@ fn a_task_without_a_timeout_passes_beside_a_service_unless_guesses_are_off() {
 
     assert_eq!(line(&node, "share set --guesses off --json").json()["guesses"], false);
     done(line(&node, "run -d -- true"));
-    assert!(reason(&node, "4", "kept_free").contains("is kept for run 2"));
+    assert!(reason(&node, "4", "kept_free").contains("are reserved for run 2"));
     assert_eq!(status(&node, "2")["expected"]["2/main"]["start_basis"], "timeout");
 }
 
@@ -43,11 +43,11 @@ fn plan_and_why_name_the_quota() {
     done(ann.line("run -d --timeout 10m -- sleep 600"));
     until_running(&node, "1", 1);
     assert!(
-        plan(2).contains("cannot run now: the quota of `ann` allows 2 cpus; its tasks have 1 cpu")
+        plan(2).contains("cannot run now: the quota of `ann` allows 2 cpus; its tasks use 1 cpu")
     );
     done(ann.line("run -d --cpus 2 -- true"));
     done(ann.line("run -d -- true"));
-    assert!(reason(&node, "3", "quota").contains("is kept for run 2"));
+    assert!(reason(&node, "3", "quota").contains("is reserved for run 2"));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn why_says_that_a_child_waits_for_its_parent_and_why_nothing_is_preempted() {
         &format!("run -d --children --preemptible --priority 10 --lock db -- {child}"),
     ));
     until(|| line(&node, "status 2").0.status.success());
-    assert!(reason(&node, "2", "locked").contains("run 1, from which it comes"));
+    assert!(reason(&node, "2", "locked").contains("its ancestor, run 1, holds"));
     done(line(&node, "run -d --cpus 4 -- true"));
     assert!(reason(&node, "3", "no_preemption").ends_with("while it has children"));
 }

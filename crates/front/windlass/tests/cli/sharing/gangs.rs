@@ -33,7 +33,7 @@ fn a_failure_stops_the_others_and_all_run_again() {
         case $WINDLASS_ATTEMPT.$WINDLASS_GANG_RANK in
         1.1) until test -e go; do sleep 0.05; done; exit 3;; 1.2) sleep 600;; esac";
     done(run(&node, "-d --gang 3 --retries 1", script));
-    assert!(reason(&node, "1", "gang").starts_with("it has succeeded, and keeps its room"));
+    assert!(reason(&node, "1", "gang").starts_with("it has succeeded, and keeps its resources"));
     until(|| read(&node, "notes").lines().count() == 3);
     until_running(&node, "1", 3);
     write(&node, "go", "");

@@ -20,7 +20,7 @@ fn a_quota_lets_tasks_wait_and_refuses_what_could_never_run() {
     until_running(&node, "1", 2);
     assert!(
         reason(&node, "1", "quota")
-            .starts_with("the quota of `ann` allows 2 cpus; its tasks have 2 cpus")
+            .starts_with("the quota of `ann` allows 2 cpus; its tasks use 2 cpus")
     );
     done(bob.line("run -- true"));
     let node = node.crash().up();

@@ -12,7 +12,7 @@ fn a_short_task_uses_the_cpu_that_is_kept_for_a_wider_one() {
     done(line(&node, "run -d --cpus 4 -- true"));
     let next = reason(&node, "2", "next");
     assert!(
-        next.starts_with("room is kept for it on node alpha, and it is expected to start within "),
+        next.starts_with("resources are reserved for it on node alpha; expected start: within "),
         "{next}"
     );
     let kept = until(|| line(&node, "node status alpha --json").json().get("reservation").cloned());
@@ -24,7 +24,10 @@ fn a_short_task_uses_the_cpu_that_is_kept_for_a_wider_one() {
 
     done(line(&node, "run -d -- true"));
     assert_eq!(done(line(&node, "run --timeout 1m -- echo passed")), "passed\n");
-    assert!(reason(&node, "3", "kept_free").starts_with("room on node alpha is kept for run 2"));
+    assert!(
+        reason(&node, "3", "kept_free")
+            .starts_with("resources on node alpha are reserved for run 2")
+    );
     done(line(&node, "cancel 1"));
     done(line(&node, "wait 2 3"));
 }
@@ -80,7 +83,7 @@ fn why_explains_turns_with_figures_and_only_operators_change_them() {
     done(bob.line("run -d -- true"));
     let text = reason(&node, "1", "fair_share");
     assert!(
-        text.contains("`ann` has 100% of the recent use with a share of 50%; `bob` has 0%"),
+        text.contains("`ann` has 100% of the recent usage and a fair share of 50%; `bob` has 0%"),
         "{text}"
     );
     refused(ann.line("share set ann 9"), "the role operator is required");

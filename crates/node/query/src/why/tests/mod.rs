@@ -200,7 +200,7 @@ fn a_drained_node_is_reported_with_the_actor() {
     let why = world.why("1");
     let reason = &why[0].reasons[0];
     assert!(reason.text.ends_with("; the node is drained by user:ann: disk"), "{reason:?}");
-    assert!(reason.change.ends_with(", the drain of its node in 1m 0s"), "{reason:?}");
+    assert!(reason.change.ends_with("; the drain of its node stops it in 1m 0s"), "{reason:?}");
     assert_eq!(reason.until_ms, 61_000);
 }
 
@@ -219,7 +219,7 @@ fn a_queued_element_lists_all_obstacles() {
     assert_eq!((expected.end_ms - expected.start_ms, &*expected.end_basis), (10_000, "default"));
     assert!(expected.start_text.contains("it waits for the end of run 1, guessed"), "{expected:?}");
     let reason = &answers[0].reasons[0];
-    assert!(reason.text.contains("it wants 2, 1 of 2 are free"), "{}", reason.text);
+    assert!(reason.text.contains("needs 2; 1 of 2 free"), "{}", reason.text);
     assert_eq!((reason.holders[0].run, reason.holders[0].elements), (RunId(1), 1));
     world.register(2, 1);
     world.ready(1, false);
@@ -243,7 +243,9 @@ fn a_queued_element_lists_missing_headroom() {
     world.submit(roomy(2_000, "spread,headroom=25%"));
     assert_eq!(world.codes("2"), (Queued, vec![Headroom]));
     let reason = world.why("2")[0].reasons[0].clone();
-    assert!(reason.text.contains("would not keep 25% free: it wants cpus 2, the node has cpus 4"));
+    assert!(
+        reason.text.contains("would not keep 25% free: the task needs cpus 2, the node has cpus 4")
+    );
     assert_eq!((reason.node.as_str(), reason.holders[0].run), ("n0", RunId(1)));
     world.submit(roomy(2_000, "spread,headroom=51%"));
     assert_eq!(world.codes("3"), (Queued, vec![NodeTooSmall]));
@@ -268,12 +270,20 @@ fn a_queued_element_lists_prefetched_elements_before_it() {
         (reason.holders[0].elements, reason.holders[0].reserved.resources.cpu_milli),
         (3, 3_000)
     );
-    assert!(reason.text.starts_with("3 elements that are placed on node n0"), "{}", reason.text);
+    assert!(
+        reason.text.starts_with("3 elements that are already waiting on node n0"),
+        "{}",
+        reason.text
+    );
     // When the first element ends, two of them get its resources and one is left waiting.
     world.report(1, exited(0));
     let reason = world.why("3")[0].reasons[1].clone();
     assert_eq!(reason.holders[0].elements, 1);
-    assert!(reason.text.starts_with("1 element that is placed on node n0"), "{}", reason.text);
+    assert!(
+        reason.text.starts_with("1 element that is already waiting on node n0"),
+        "{}",
+        reason.text
+    );
     // Another node has enough free resources, so this one does not matter.
     world.register(1, 1);
     assert_eq!(world.codes("3"), (Queued, vec![BeingPlaced]));
@@ -302,7 +312,8 @@ fn an_overdue_start_does_not_count_as_running() {
     world.conditions.now_ms = 13_000;
     assert_eq!(world.view.overdue(node, 13_000), 2);
     let waits = &world.why("1/main[2]")[0].reasons[0];
-    assert!(waits.text.contains("not started it for 12.0s: it runs 1 and"), "{waits:?}");
+    assert!(waits.text.contains("not started it for 12.0s: the node may have"), "{waits:?}");
+    assert!(waits.text.ends_with("(running tasks: 1)"), "{waits:?}");
     assert!(waits.change.starts_with("a task on that node ends"), "{waits:?}");
 }
 
