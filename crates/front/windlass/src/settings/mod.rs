@@ -82,7 +82,8 @@ fn parse<C: OnDemand>(
     files: &OnceCell<Vec<Text>>,
 ) -> Parsed {
     // Help, the version and `config` must work even with faulty settings.
-    let named = PreParsed::of(&line, words).filter(|named| named.command != tree::CONFIG);
+    let has_settings = |named: &PreParsed| !tree::WITHOUT_SETTINGS.contains(&&*named.command);
+    let named = PreParsed::of(&line, words).filter(has_settings);
     let mut layers = None;
     if let Some(named) = named {
         let files = files.get_or_init(|| Text::all(named.file.as_deref()));

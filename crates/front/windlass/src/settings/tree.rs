@@ -34,8 +34,8 @@ pub(super) const RESERVED: [&str; 22] = [
 /// Settings of `up` apply to `join` as well, which has no section of its own.
 pub(super) const UP: &str = "up";
 pub(super) const JOIN: &str = "join";
-/// The only command that must work with a faulty file.
-pub(super) const CONFIG: &str = "config";
+/// These must work with a faulty file.
+pub(super) const WITHOUT_SETTINGS: [&str; 2] = ["config", "help"];
 
 /// Flags of many commands that can also be set for all of them at once.
 const SHARED: [&str; 1] = ["json"];
@@ -134,7 +134,7 @@ impl Tree {
         self.settings.extend(flags);
         for below in command.get_subcommands() {
             let name = below.get_name();
-            if ["help", JOIN, CONFIG].contains(&name) {
+            if name == JOIN || WITHOUT_SETTINGS.contains(&name) {
                 continue;
             }
             let path: Vec<_> = path.iter().cloned().chain([name.to_owned()]).collect();

@@ -101,6 +101,8 @@ fn nothing_starts_with_a_faulty_file() {
     hint: nothing was done; `windlass config check` checks it again
     ");
     assert!(!home.0.path().join("data").exists());
+    let help = home.windlass(&["help", "config"]);
+    assert!(help.0.status.success(), "{help}");
     check!(home, ["run", "--", "true"], @r"
     exit code: 2
     --- stderr ---
