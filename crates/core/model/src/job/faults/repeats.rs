@@ -21,7 +21,7 @@ impl Faults {
                 has_items || task.gang.is_some(),
                 "an array, a matrix, a list or a gang: its nodes are its elements",
             ),
-            (task.is_gate(), "a task without a command"),
+            (task.is_gate(), "a task that has no command"),
             (task.checkpoint.is_some(), "`checkpoint`: an element cannot move"),
             (
                 task.placement.when_full == WhenFull::Fail,
@@ -50,7 +50,7 @@ impl Faults {
             (task.retries.attempts > 0, "`retries`: it is repeated until it succeeds"),
             (task.at_most_once, "`at_most_once`"),
             (task.gang.is_some(), "a gang"),
-            (task.is_gate(), "a task without a command"),
+            (task.is_gate(), "a task that has no command"),
         ] {
             self.check(!is_used, "poll", &format!("cannot be used with {what}"));
         }
