@@ -33,7 +33,9 @@ pub(super) fn build(binary: &Path, work: &Path, out: &Path) -> Result<PathBuf> {
     run_program(docker.arg(&context), HINT)?;
     let file =
         out.join(format!("windlass-{}-{}-image.tar", workspace::VERSION, std::env::consts::ARCH));
-    let mut docker = Command::new("docker");
-    run_program(docker.args(["save", "--output"]).arg(&file).arg(&tag), HINT)?;
+    // Docker makes the file readable for its owner only.
+    let (mut docker, saved) = (Command::new("docker"), work.join("image.tar"));
+    run_program(docker.args(["save", "--output"]).arg(&saved).arg(&tag), HINT)?;
+    install(&saved, &file, 0o644)?;
     Ok(file)
 }
