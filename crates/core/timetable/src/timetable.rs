@@ -158,7 +158,7 @@ impl Timetable {
     }
 }
 
-/// The moment of a run that is started by hand. It is in the zone of the job's first schedule, so
+/// The moment of a run that is started by hand or by a trigger. It is in the zone of the job's first schedule, so
 /// that `today` is the same day as for a tick.
 pub fn moment(definition: &JobDefinition, now_ms: u64) -> Moment {
     let zone = definition.schedules.first().and_then(|schedule| Zone::find(&schedule.zone));

@@ -69,7 +69,7 @@ fn start(
     let params = Vec::from_iter(
         delivery.params.iter().map(|param| (param.name.clone(), param.value.clone())),
     );
-    let run = match job.instance(&params, context) {
+    let run = match job.instance(&params) {
         Ok(instance) => job.start(state, context, instance, "webhook"),
         Err(why) => return ("refused", Err(why)),
     };

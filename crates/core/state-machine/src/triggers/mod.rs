@@ -67,7 +67,8 @@ pub(crate) fn apply(
     if !state.triggers.contains_key(&id) {
         return Err(Refusal::NotNow(format!("`{id}` has no webhook and no watch")));
     }
-    let job = Job { definition: version.definition(), id, version };
+    let now = Moment { at_ms: context.now_ms, offset_s: change.offset_s };
+    let job = Job { definition: version.definition(), id, version, now };
     match proto::required(change.kind.as_ref(), "kind")? {
         Kind::Delivery(delivery) => delivery::apply(state, context, &job, delivery),
         Kind::StartLook(_) => Ok(watch::start_look(state, context, &job)),
@@ -109,13 +110,13 @@ struct Job {
     id: JobId,
     version: Arc<JobVersion>,
     definition: JobDefinition,
+    /// In the time zone of the job.
+    now: Moment,
 }
 
 impl Job {
-    fn instance(&self, params: &[(String, String)], context: &Context) -> Result<JobSpec, String> {
-        self.definition
-            .instantiate(params, Moment { at_ms: context.now_ms, offset_s: 0 })
-            .map_err(first)
+    fn instance(&self, params: &[(String, String)]) -> Result<JobSpec, String> {
+        self.definition.instantiate(params, self.now).map_err(first)
     }
 
     /// Makes a run with the rights of a schedule.

@@ -1,6 +1,5 @@
 //! The looks of a watch. Each is a run without a name, whose output the leader reads; history then forgets it.
 
-use model::Moment;
 use model::definition::{LOOK_LABEL, Watch};
 use proto::job::{Label, TriggerEvent};
 use proto::record::{Look, RunFilter};
@@ -18,10 +17,7 @@ pub(super) fn start_look(state: &mut State, context: &mut Context, job: &Job) ->
     }
     state.triggers_mut(&job.id).watch.begun_ms = context.now_ms;
     let max_time_ms = state.sharing.max_time_ms(&job.definition.job.owner);
-    let look = job
-        .definition
-        .look(Moment { at_ms: context.now_ms, offset_s: 0 }, max_time_ms)
-        .map_err(first);
+    let look = job.definition.look(job.now, max_time_ms).map_err(first);
     match look.and_then(|look| job.start(state, context, look, "watch")) {
         Ok(run) => state.triggers_mut(&job.id).watch.run = run.0,
         Err(why) => end(state, context, job, &format!("it cannot start: {why}")),
@@ -79,7 +75,7 @@ fn start(state: &mut State, context: &mut Context, (job, watch): (&Job, &Watch),
             "the watch knows 1,000,000 keys; `windlass trigger forget {}` drops those that are gone",
             job.id
         )),
-        _ => job.instance(&[(watch.param.clone(), key.to_owned())], context),
+        _ => job.instance(&[(watch.param.clone(), key.to_owned())]),
     };
     let started = instance.and_then(|instance| job.start(state, context, instance, "watch"));
     let (triggers, id) = (state.triggers_mut(&job.id), format!("{key:.300}"));

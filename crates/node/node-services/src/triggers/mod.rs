@@ -2,7 +2,7 @@
 
 mod signature;
 
-use model::{Cause, JobId, Moment, Refused, level};
+use model::{Cause, JobId, Refused, level};
 use node_base::secrets::Secrets;
 use node_cluster::commit::{Committer, unexpected};
 use node_cluster::read::StateReader;
@@ -28,10 +28,11 @@ pub struct Triggers<'a> {
 }
 
 /// The command for a change to the triggers of a job.
-pub fn change(job: &JobId, kind: change_triggers::Kind) -> command::Kind {
+pub fn change(job: &FoundJob, kind: change_triggers::Kind) -> command::Kind {
     command::Kind::ChangeTriggers(Box::new(ChangeTriggers {
-        job: job.to_string(),
+        job: job.id.to_string(),
         kind: Some(kind),
+        offset_s: timetable::moment(&job.definition, system::now_ms()).offset_s,
     }))
 }
 
@@ -61,13 +62,10 @@ impl Triggers<'_> {
     ) -> Result<Option<TriggerEvent>, Refused> {
         let read = |view: &View| in_place(|| self.read(view, id, header, body));
         let Some(delivery) = read(&self.state.applied_view()) else { return Ok(None) };
-        let commit = async |delivery| {
-            self.committer.commit(change(id, change_triggers::Kind::Delivery(delivery))).await
-        };
-        let answer = match commit(delivery).await {
+        let answer = match self.committer.commit(delivery).await {
             // The job has a new version.
             Err(Refused::Conflict(_)) => match read(&*self.state.view().await?) {
-                Some(delivery) => commit(delivery).await,
+                Some(delivery) => self.committer.commit(delivery).await,
                 None => return Ok(None),
             },
             answer => answer,
@@ -78,13 +76,19 @@ impl Triggers<'_> {
         }
     }
 
-    fn read(&self, view: &View, id: &JobId, header: Headers<'_>, body: &[u8]) -> Option<Delivery> {
+    fn read(
+        &self,
+        view: &View,
+        id: &JobId,
+        header: Headers<'_>,
+        body: &[u8],
+    ) -> Option<command::Kind> {
         let (found, secret) = self.webhook(view, id)?;
         let verified = signature::verify(&secret, header, body, system::now_s())?;
         let checked = |params: Vec<_>| {
             let job = found
                 .definition
-                .instantiate(&params, Moment { at_ms: system::now_ms(), offset_s: 0 });
+                .instantiate(&params, timetable::moment(&found.definition, system::now_ms()));
             job.map_or_else(|faults| faults, |job| job.faults())
                 .first()
                 .map_or(Ok(params), |fault| Err(fault.to_string()))
@@ -101,7 +105,7 @@ impl Triggers<'_> {
             Err(why) => ("refused", format!("{why:.300}"), Vec::new()),
         };
         let (sender, id) = (verified.sender.to_owned(), format!("{:.100}", verified.id));
-        Some(Delivery {
+        let delivery = Delivery {
             version: found.version.number,
             key: verified.key.to_vec(),
             event: Some(TriggerEvent {
@@ -112,7 +116,8 @@ impl Triggers<'_> {
                 ..TriggerEvent::default()
             }),
             params: params.into_iter().map(|(name, value)| Variable { name, value }).collect(),
-        })
+        };
+        Some(change(&found, change_triggers::Kind::Delivery(delivery)))
     }
 
     /// The jobs that have triggers, each with its latest event.
@@ -144,9 +149,7 @@ impl Triggers<'_> {
         let (owner, because) = (found.job.owner.to_string(), Some(because.into()));
         let control =
             ControlTriggers { verb: verb.into(), owner, because, from: self.committer.source() };
-        self.committer
-            .commit_done(change(&found.id, change_triggers::Kind::Control(control)))
-            .await?;
+        self.committer.commit_done(change(found, change_triggers::Kind::Control(control))).await?;
         self.get(&found.id).await
     }
 }

@@ -99,7 +99,8 @@ impl Watches {
             )
         };
         if of().await?.watch.run == 0 {
-            self.committer.commit_done(change(id, Kind::StartLook(true))).await?;
+            let job = self.handle.jobs().find(id, None).await?;
+            self.committer.commit_done(change(&job, Kind::StartLook(true))).await?;
         }
         let run @ 1.. = of().await?.watch.run else { return Ok(false) };
         let ended = self.last_attempt(run).await;
@@ -108,16 +109,14 @@ impl Watches {
             Ok(attempt) => self.output(&attempt).await,
             Err(why) => Err(why),
         };
-        let (known, watch) = (
-            of().await?,
-            self.handle.jobs().find(id, None).await?.definition.watch.unwrap_or_default(),
-        );
+        let (known, job) = (of().await?, self.handle.jobs().find(id, None).await?);
+        let watch = job.definition.watch.clone().unwrap_or_default();
         let (parts, last) = match output {
             Ok(output) => system::blocking::in_place(|| keys::parts(&output, &known, &watch)),
             Err(error) => (Vec::new(), Look { is_last: true, error, ..Look::default() }),
         };
         let commit = async |part| {
-            self.committer.commit_done(change(id, Kind::Look(Look { run, ..part }))).await
+            self.committer.commit_done(change(&job, Kind::Look(Look { run, ..part }))).await
         };
         for part in parts {
             commit(part).await?;

@@ -85,7 +85,8 @@ impl World {
                 })
             }
         };
-        let change = record::ChangeTriggers { job: JOB.to_owned(), kind: Some(change) };
+        let change =
+            record::ChangeTriggers { job: JOB.to_owned(), kind: Some(change), offset_s: 0 };
         self.request(ClientRequest::Jobs(Kind::ChangeTriggers(Box::new(change))));
     }
 

@@ -122,6 +122,29 @@ fn in_home(node: &Node, job: &str) -> String {
 }
 
 #[test]
+fn today_is_the_day_in_the_zone_of_the_schedule_whatever_starts_the_run() {
+    let node = Home::new().up();
+    set_secret(&node, "hook", "open sesame");
+    // A zone in which it is another day than in UTC, and not near midnight.
+    let is_morning = system::now_ms() / 3_600_000 % 24 < 11;
+    let zone = if is_morning { "Etc/GMT+12" } else { "Etc/GMT-14" };
+    let job = format!(
+        "name: deploy
+schedule: {{cron: '0 0 29 2 *', zone: {zone}}}
+params: {{day: {{type: date, default: today}}, key: none}}
+webhook: {{secret: hook}}
+watch: {{task: list, param: key, every: 1h}}
+tasks: [{{name: list, script: echo one}}, {{name: work, script: 'echo $PARAM_DAY >> loaded'}}]"
+    );
+    apply(&node, &in_home(&node, &job));
+    deliver(&node, "1", "open sesame", &json!({})).with(201);
+    done(line(&node, "run deploy"));
+    until(|| loaded(&node).len() == 3);
+    let days = loaded(&node);
+    assert_eq!(days[0], days[2]);
+}
+
+#[test]
 fn each_key_has_one_run_until_it_is_gone_and_forgotten() {
     let node = Home::new().up();
     write(&node, "keys", "a b\nc\n \nc\n");
