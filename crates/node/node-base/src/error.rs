@@ -137,6 +137,11 @@ pub enum StartError {
         "the certificate in the data directory belongs to another node\nhint: restore `peer` in it from a copy, or join again: `windlass join HOST:PORT --token TOKEN`"
     )]
     ForeignCertificate,
+    /// The cluster was restored without the authority that a control node has in its directory.
+    #[error(
+        "the cluster has a new certificate authority since this data directory was used, as after a restore\nhint: join with an empty data directory"
+    )]
+    OtherAuthority,
     /// The node's certificate expired while it was offline.
     #[error(
         "the node's certificate expired {days} day(s) ago: the node was offline for too long\nhint: remove it at a control node, `windlass node rm NAME`, then `windlass join` with a new token and an empty data directory"

@@ -133,6 +133,8 @@ async fn join_again(
             Ok(Err(why)) => tracing::info!(%why, "the node starts as the one it was"),
             _ => tracing::info!("the node starts as the one it was"),
         }
+    } else if files.certificate()?.is_some_and(|authority| !join.token.names(&authority)) {
+        return Err(StartError::OtherAuthority);
     }
     load(data_dir, files, identity, config)
 }

@@ -226,3 +226,11 @@ fn tasks_stopped_by_down_follow_the_on_lost_policy() {
     let second = node.windlass(&["status", "--json", "2"]).json();
     assert_eq!(second["run"]["state"], "lost");
 }
+
+#[test]
+fn a_node_that_starts_with_another_name_says_so() {
+    let mut node = Home::new().up_as("alpha", "1", &[]).crash().up_as("beta", "1", &[]);
+    node.windlass(&["down"]);
+    let (_, log) = node.ended();
+    assert!(log.contains("start it with `--name alpha`"), "{log}");
+}

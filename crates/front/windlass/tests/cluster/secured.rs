@@ -161,6 +161,11 @@ pub(crate) fn a_cluster_restored_without_its_authority_rejects_old_nodes() {
     assert_ne!(harness.ask(&r, &["cluster", "ca"]).stdout, before);
     let status = harness.json(&r, &["cluster", "status"]).unwrap();
     assert_eq!(status["members"].as_array().unwrap().len(), 1, "{status}");
+    // A control node is told at once, since no peer would ever answer it.
+    let mut old = harness.windlass();
+    old.args(["join", peer, "--token", &harness.token(&r, &[]), "--api", "127.0.0.1:0"]);
+    let refused = old.arg("--data-dir").arg(harness.path("a")).output().unwrap();
+    assert!(text(&refused.stderr).contains("a new certificate authority"), "{refused:?}");
     // It can join again with a new token and an empty directory.
     let _again = harness.join("again", &r, "worker");
 }

@@ -221,6 +221,12 @@ async fn join_group(
         parts.journal.set_incarnation(cluster.incarnation.into());
         tracing::info!(incarnation = cluster.incarnation, "all that was committed is applied");
     }
+    let name = &config.name;
+    if let Some(old) = view.state.node_name(this_node.node()).filter(|old| old != name) {
+        tracing::warn!(
+            "this node was called `{old}` and is now called `{name}`, so jobs that name `{old}` do not find it; to keep the name, start it with `--name {old}`"
+        );
+    }
     let highest = highest.max(this_node.incarnation());
     spawn_until_stopped(
         parts,
