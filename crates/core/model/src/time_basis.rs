@@ -45,7 +45,7 @@ impl TimeBasis {
             TimeBasis::Task => "guessed from other attempts of the same task",
             TimeBasis::Owner => "guessed from the last tasks of its owner",
             TimeBasis::Default => "guessed without any earlier task of its owner",
-            TimeBasis::Age => "guessed to run as long again as it has",
+            TimeBasis::Age => "guessed to take twice the time that it has run so far",
             TimeBasis::Preemption => "by preemption, once it has had its minimum run time",
         }
     }

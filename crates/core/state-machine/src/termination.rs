@@ -182,7 +182,10 @@ pub(crate) fn if_too_many_failed(
         return;
     }
     task.max_failed_exceeded = true;
-    let reason = format!("more than {most} of its elements failed");
+    let reason = match most {
+        0 => "an element failed, and `max_failed` is 0".to_owned(),
+        _ => format!("more than {most} of its elements failed"),
+    };
     let wanted = spec.ordinals(None);
     // A server is not left in the middle of a change.
     let stop = spec.each_node.is_none().then_some(StopCause::Cancel);

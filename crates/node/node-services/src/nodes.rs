@@ -111,12 +111,13 @@ pub(crate) fn find(nodes: Vec<NodeStatus>, id: &str) -> Result<NodeStatus, Refus
     if let Some(node) = nodes.iter().find(|node| node.id.to_string() == id) {
         return Ok(node.clone());
     }
-    let mut named = nodes.into_iter().filter(|node| node.name == id);
-    match (named.next(), named.next()) {
-        (None, _) => Err(Refused::no_such(Missing::Node, id)),
-        (Some(node), None) => Ok(node),
-        (Some(_), Some(_)) => Err(Refused::Invalid(format!(
-            "there are several nodes named `{id}`\nhint: name it by its id, as `windlass node ls --json` shows it"
-        ))),
+    let mut named = Vec::from_iter(nodes.into_iter().filter(|node| node.name == id));
+    if named.len() > 1 {
+        let each = named.iter().take(5).map(|node| format!("{} ({})", node.id, node.state));
+        let each = Vec::from_iter(each).join(", ");
+        return Err(Refused::Invalid(format!(
+            "there are several nodes named `{id}`\nhint: name it by its id: {each}"
+        )));
     }
+    named.pop().ok_or_else(|| Refused::no_such(Missing::Node, id))
 }

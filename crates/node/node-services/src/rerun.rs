@@ -62,6 +62,9 @@ impl Reruns<'_> {
                 "run {run} has not ended: wait for it with `windlass wait {run}`, or end it with `windlass cancel {run}`"
             )));
         }
+        let of_tick = |spec: &JobSpec| spec.source.as_ref().is_some_and(|from| from.tick_ms > 0);
+        let leaves_tick =
+            of_tick(&resolved.spec) && changes.job.as_ref().is_some_and(|job| !of_tick(job));
         let (history, chosen) = (self.history.unlimited(), states.to_vec());
         let Changes { job, has_new_files, memory_bytes, narrowing } = changes;
         let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
@@ -91,6 +94,9 @@ impl Reruns<'_> {
         let mut submitted =
             self.submissions.submit_with(spec, key, Origin::Rerun(plan.rerun)).await?;
         submitted.warnings.extend(warnings);
+        submitted.warnings.extend(leaves_tick.then(|| format!(
+            "a job from a file does not repair the tick of run {run}; for that, use `windlass apply` and then `--latest`"
+        )));
         Ok(submitted)
     }
 }
@@ -114,14 +120,20 @@ fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
             "this uses the files that were uploaded for run {}; `--upload PATH` or `--file FILE` uploads them again",
             plan.rerun.of
         )),
+        Some(_) if has_old_files => all.push(format!(
+            "this uses the same files as run {}; `--upload PATH` uploads them again, and so does `windlass apply` before `--latest`",
+            plan.rerun.of
+        )),
         _ => {}
     }
     if let [first, others @ ..] = &plan.changed_but_kept[..] {
         let who = match others.len() {
-            0 => format!("`{first}` has changed, but keeps its results"),
-            more => format!("`{first}` and {more} more have changed, but keep their results"),
+            0 => format!("`{first}`"),
+            more => format!("`{first}` and {more} more tasks"),
         };
-        all.push(format!("{who}; `--from {first}` repeats it"));
+        all.push(format!(
+            "the old results of {who} are kept, although the command or files have changed; `--from {first}` repeats it"
+        ));
     }
     all
 }

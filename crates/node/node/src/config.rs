@@ -85,12 +85,16 @@ impl Config {
         let (mut gpus, counted) = gpus::offered(self.counted.clone(), self.device_dir.as_deref());
         gpus.are_closed = self.closes_gpus;
         let has_gpus = counted.get(model::gpus::NAME) > 0;
-        if self.closes_gpus
-            && has_gpus
-            && (gpus.devices.is_empty() || !rustix::process::geteuid().is_root())
-        {
+        let obstacle = match rustix::process::geteuid().is_root() {
+            false => Some("the node does not run as root"),
+            true => gpus
+                .devices
+                .is_empty()
+                .then_some("the GPUs are declared with `--resource`, not detected"),
+        };
+        if let Some(obstacle) = obstacle.filter(|_| self.closes_gpus && has_gpus) {
             tracing::warn!(
-                "access to GPUs is restricted only by environment variables: restricting their device files requires root, and whole GPUs that the node has detected itself"
+                "`--close-gpus` has no effect, since {obstacle}: access to GPUs is restricted only by environment variables"
             );
         }
         Info {

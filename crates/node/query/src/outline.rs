@@ -260,7 +260,7 @@ impl Outline for Why {
             let text = match code {
                 ReasonCode::Runs => "it runs".to_owned(),
                 ReasonCode::Ended => "it has ended".to_owned(),
-                code => format!("the kind of reason is `{code}`"),
+                code => format!("the reason is `{code}`"),
             };
             Reason { node, until_ms, ..Reason::new(code, text, HIDDEN) }
         };

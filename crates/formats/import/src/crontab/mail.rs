@@ -19,7 +19,7 @@ pub(super) fn alerts(value: &str, context: &Context<'_>) -> (Vec<Alert>, (Verdic
         }
         Some([]) => {
             return warning(
-                "no mail is sent, since the cluster has no mail server; set one with `windlass alert mail-server`, and import again",
+                "no mail is sent, since the cluster has no mail server; set one with `windlass alert mail-server` and import again, or add `on.failed` to the jobs",
             );
         }
         Some(domains) => domains,

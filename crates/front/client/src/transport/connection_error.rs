@@ -92,7 +92,7 @@ impl ConnectionError {
             ),
             ConnectionError::Unresponsive => (
                 format!("the node at {addr} accepts connections, but does not answer"),
-                "its process may be stopped, or its machine overloaded; name another with `--node ADDR`".to_owned(),
+                "it may be starting and waiting up to 20 s for other control nodes, or be stopped or overloaded; name another with `--node ADDR`".to_owned(),
             ),
             ConnectionError::UnknownAuthority => {
                 let message = match ca {

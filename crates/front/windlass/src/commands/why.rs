@@ -242,7 +242,7 @@ fn usual(usual: &Usual) -> String {
     }
     if let Some(wait_ms) = usual.wait_ms {
         parts.push(match wait_ms {
-            0..1000 => "hardly anything is queued before it".to_owned(),
+            0..1000 => "almost no work is ahead of it in the queue".to_owned(),
             ms => format!(
                 "about {} until it gets a node, at the recent speed of the queue",
                 model::text::duration_ms(ms)

@@ -147,7 +147,9 @@ fn excluded(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Faul
         if let Some((lacking, cure)) = query::lack_of_criu(constraint) {
             return fault("checkpoint", format!("no node that could run it has {lacking}; {cure}"));
         }
-        let problem = format!("no node has labels that meet `{constraint}` and the others");
+        let problem = format!(
+            "no node that could run it has labels that meet `{constraint}`; `windlass up --label KEY=VALUE` gives a node a label"
+        );
         return fault("nodes.constraints", problem);
     }
     let names = task.nodes.names.join("`, `");

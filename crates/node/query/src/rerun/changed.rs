@@ -24,8 +24,8 @@ pub(super) fn align(
         };
         let before: &TaskSpec = &old.tasks[was];
         let obstacle = match () {
-            () if was != at => "has another position; add new tasks at the end",
-            () if !has_same_elements(before, task) => "has other elements",
+            () if was != at => "has moved in the list of tasks; add new tasks at the end",
+            () if !has_same_elements(before, task) => "now has a different array, list or matrix",
             () if listed_now.contains(&task.name) && !listed_before.contains(&task.name) => {
                 "has not kept the list that another task now needs"
             }
@@ -105,7 +105,7 @@ mod tests {
         assert_eq!(aligned("a b:1-5%2 c").unwrap(), "|2|0");
         assert_eq!(aligned("a b:1-5 new:1-2 c:1-3").unwrap(), "|2|0-1|0-2");
         assert!(aligned("new a b:1-5").unwrap_err().contains("`a` cannot be kept"));
-        assert!(aligned("a b:1-6 c").unwrap_err().contains("has other elements"));
+        assert!(aligned("a b:1-6 c").unwrap_err().contains("has a different array"));
         assert!(aligned("a").unwrap_err().contains("no longer has"));
     }
 }

@@ -107,7 +107,7 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
     let rule = spec.graph.rule;
     let text = format!("it waits for {}", some_of(waited).unwrap_or_default());
     let values = if spec.references().next().is_some() {
-        ", and the tasks that it refers to have ended"
+        ", and the tasks that it refers to end"
     } else {
         ""
     };

@@ -66,9 +66,9 @@ pub fn why(
             .filter_map(|(task, ordinals)| blocked::group(&context, &run, *task, ordinals));
         answers.extend(blocked.take(GROUPS_MAX.saturating_sub(answers.len())));
     }
-    // In a large graph, what has failed must not be crowded out.
+    // What has failed comes first, and in a large graph must not be crowded out.
     let mut ended: Vec<_> = resolved.tasks.iter().collect();
-    if resolved.tasks.len() > GROUPS_MAX {
+    if ended.len() > 1 {
         let counts = crate::runs::counts(view, resolved);
         ended.sort_by_key(|(task, _)| {
             let state = TaskState::overall(counts[*task as usize].keys().copied());

@@ -78,7 +78,7 @@ pub(super) fn groups(
             }
             TaskState::Stopping => stopping(first, &name, context.spec(task).grace_ms),
             _ if context.has_not_rejoined(node) => not_rejoined(&name),
-            _ => silent(&name),
+            _ => silent(&name, context.spec(task).on_lost),
         };
         reason.node = name;
         group.reasons.push(reason);
@@ -295,11 +295,18 @@ fn stopping(live: &ActiveAttempt, name: &str, grace_ms: u64) -> Reason {
     )
 }
 
-fn silent(name: &str) -> Reason {
+fn silent(name: &str, on_lost: model::OnLost) -> Reason {
+    let otherwise = match on_lost {
+        model::OnLost::Requeue => "; if its lease runs out first, the task is queued again",
+        model::OnLost::Fail => "; if its lease runs out first, the task ends as `lost`",
+        model::OnLost::Wait => "",
+    };
     Reason::new(
         ReasonCode::NodeSilent,
         format!("node {name} does not respond, so it is unknown whether it is still running"),
-        format!("start `windlass up` on {name} again: it reports what happened to its tasks"),
+        format!(
+            "start `windlass up` on {name} again: it reports what happened to its tasks{otherwise}"
+        ),
     )
 }
 

@@ -112,12 +112,12 @@ impl Rule {
     /// What it waits for, for explanations.
     pub fn describe(self) -> &'static str {
         match self {
-            Rule::AllSuccess => "all of its parents have succeeded",
-            Rule::AllDone | Rule::Always => "all of its parents have ended",
-            Rule::AllFailed => "all of its parents have failed",
-            Rule::AnySuccess => "one of its parents has succeeded",
-            Rule::AnyFailed => "one of its parents has failed",
-            Rule::NoneFailed => "all of its parents have ended, and none has failed",
+            Rule::AllSuccess => "all of its parents succeed",
+            Rule::AllDone | Rule::Always => "all of its parents end",
+            Rule::AllFailed => "all of its parents fail",
+            Rule::AnySuccess => "one of its parents succeeds",
+            Rule::AnyFailed => "one of its parents fails",
+            Rule::NoneFailed => "all of its parents end, and none fails",
         }
     }
 }

@@ -265,7 +265,11 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
             false => failure,
         }
     })?;
-    report.print(&applied, common.json, "the lines are commented out, so cron no longer runs them")
+    report.print(
+        &applied,
+        common.json,
+        "the imported lines are commented out; cron still runs any others",
+    )
 }
 
 impl CommonArgs {

@@ -36,7 +36,7 @@ pub(crate) fn job(
     if !faults.is_empty() {
         return Err(job_file::failure(file.show(&faults).into_iter()));
     }
-    if has_schedules {
+    if has_schedules && old.is_none() {
         out::note("the job runs once; `windlass apply` registers it with its schedule");
     }
     Ok((job, file.directory))

@@ -9,7 +9,7 @@ use proto::job::Variable;
 
 use super::list;
 use crate::failure::Failure;
-use crate::show::{out, time};
+use crate::show::{out, time, title};
 use crate::user;
 use crate::{complete, zone};
 
@@ -125,9 +125,10 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     match (answer.ticks_ms.first(), answer.ticks_ms.last()) {
         _ if json => out::json(&json::Backfilled::from(&answer))?,
         _ if cancel => out::line(format!("{name}: {} dropped", ticks(answer.dropped)))?,
-        (Some(_), _) if dry_run => {
+        (Some(first), Some(last)) if dry_run => {
             answer.ticks_ms.iter().try_for_each(|ms| out::line(time::human_utc_ms(*ms)))?;
-            out::note(format!("{count} would run"));
+            let [first, last] = [*first, *last].map(|ms| title::tick(ms, zone.offset_s(ms)));
+            out::note(format!("{count} would run, from {first} to {last} in {}", zone.name()));
         }
         (Some(first), Some(last)) => {
             let [first, last] = [*first, *last].map(time::human_utc_ms);

@@ -66,6 +66,10 @@ pub(super) async fn execute(args: &Args, target: &Target) -> Result<u8, Failure>
         return Err(Failure::usage("the expression consists of several words")
             .hint("put it in quotes: windlass schedule preview '30 2 * * *'"));
     }
+    if args.expression.ends_with(".yaml") && std::path::Path::new(&args.expression).is_file() {
+        return Err(Failure::usage(format!("`{}` is a file, not a schedule", args.expression))
+            .hint("register the job with `windlass apply`, and then give its name"));
+    }
     let subject = match JobId::parse_with_schedule(&args.expression) {
         Ok((job, _)) => registered(args, &job, target).await?,
         Err(_) => written(args)?,

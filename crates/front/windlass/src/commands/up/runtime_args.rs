@@ -51,7 +51,7 @@ impl RuntimeArgs {
             Err(why) => {
                 tracing::warn!(
                     why,
-                    "the test of CRIU failed, so this node cannot checkpoint tasks with CRIU"
+                    "the test of CRIU failed, so this node cannot checkpoint tasks with CRIU; nothing else is affected, and `--criu none` skips the test"
                 )
             }
         }

@@ -104,7 +104,7 @@ fn a_rerun_is_only_refused_for_what_it_repeats() {
     let node = home.up_with(&["--label", "disk=hdd"]);
     node.until(&["node", "ls", "--json"], |nodes| nodes["nodes"][0]["labels"]["disk"] == "hdd");
     for (task, fault) in [
-        ("here", "no node has labels"),
+        ("here", "has labels that meet `disk=ssd`"),
         ("locked", "has the size 1"),
         ("uploaded", "upload it again"),
     ] {

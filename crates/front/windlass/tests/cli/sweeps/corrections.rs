@@ -67,6 +67,20 @@ fn a_rerun_takes_a_new_upload_and_more_memory() {
 }
 
 #[test]
+fn the_rerun_of_a_tick_says_that_its_files_are_old_and_that_a_file_does_not_repair_it() {
+    let node = Home::new().up();
+    write(&node, "load.sh", "false");
+    let job = "name: j\nschedule: 0 0 29 2 *\ntasks: [{files: [load.sh], script: sh load.sh}]";
+    write(&node, "j.yaml", job);
+    done(line(&node, "apply j.yaml"));
+    done(line(&node, "schedule backfill j --from 2024-02-29 --to 2024-02-29"));
+    node.until(&["ps", "--all", "--json"], |listed| listed["runs"][0]["state"] == "failed");
+    write(&node, "load.sh", "true");
+    assert!(rerun(&node, "", false).contains("this uses the same files as run 1; `--upload PATH`"));
+    assert!(rerun(&node, "--file j.yaml", true).contains("does not repair the tick of run 2"));
+}
+
+#[test]
 fn one_task_runs_with_what_it_needs() {
     let node = Home::new().up();
     write(&node, "j.yaml", &job("test $N = 42"));
