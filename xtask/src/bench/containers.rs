@@ -1,4 +1,4 @@
-//! What a container adds to the start of a task. It needs busybox, and an engine at `DOCKER_HOST`.
+//! What a container adds to the start of a task. It needs an engine at `DOCKER_HOST`.
 
 use std::fs;
 use std::os::unix::net::UnixStream;
@@ -18,6 +18,7 @@ const ROOTFS_SECONDS_MAX: f64 = 0.010;
 const IMAGE_SECONDS_MAX: f64 = 0.050;
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
+    crate::tools::install(&["busybox"])?;
     let root = harness.directory.join("root");
     fs::create_dir_all(root.join("bin"))?;
     fs::copy("/bin/busybox", root.join("bin/true")).context("copying /bin/busybox")?;

@@ -43,6 +43,7 @@ struct Bench<'a> {
 }
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
+    crate::tools::install(&["chromedriver"])?;
     let node = harness.node("dashboard", &["--cpus", "1024"])?;
     let bench = Bench::open(harness, &node)?;
     let mut rows = bench.idle()?;

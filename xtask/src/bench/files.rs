@@ -20,6 +20,7 @@ const ROUNDS: usize = 3;
 
 /// Uploads new files to three nodes, and the same files again.
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
+    crate::tools::install(&["rsync"])?;
     let top = harness.directory.join("files");
     let source = top.join("source");
     fill(&source, harness.scaled(FILES))?;

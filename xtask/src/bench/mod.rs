@@ -31,6 +31,7 @@ mod moves;
 mod noop;
 mod options;
 mod pairs;
+mod peers;
 mod people;
 mod plan;
 mod pools;
@@ -71,6 +72,7 @@ const EVERYDAY: &[&str] = &["idle", "array", "latency"];
 
 /// Benchmarks with large numbers, which leave much data behind.
 const SCALE: &[Work] = &[
+    Work { name: "peers", rows: peers::rows },
     Work { name: "submit", rows: submit::rows },
     Work { name: "durable", rows: durable::rows },
     Work { name: "crowd", rows: crowd::rows },

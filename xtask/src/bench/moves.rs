@@ -23,6 +23,7 @@ mv $0/new $0/$WINDLASS_ATTEMPT; sleep 1000000 & trap \"kill $!\" EXIT; wait";
 
 /// Measures from `windlass move` until the next attempt runs, with new content each time.
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
+    crate::tools::install(&["rsync"])?;
     let top = harness.directory.join("moves");
     fs::create_dir_all(&top)?;
     let nodes = harness.cluster("moves", &[])?;

@@ -4,6 +4,9 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
 
+/// At its full scale it needs more than two cores.
+const ONLY_BY_NAME: &str = "size";
+
 pub(super) struct Options {
     /// The number of rounds for alternating measurements.
     pub(super) pairs: usize,
@@ -40,7 +43,8 @@ impl Options {
     }
 
     pub(super) fn wants(&self, work: &str) -> bool {
-        self.works.is_empty() || self.works.iter().any(|wanted| wanted == work)
+        let by_default = self.works.is_empty() && work != ONLY_BY_NAME;
+        by_default || self.works.iter().any(|wanted| wanted == work)
     }
 }
 
@@ -57,13 +61,14 @@ mod tests {
 
     fn parse(args: &[&str]) -> Result<Options> {
         let args: Vec<_> = args.iter().map(|arg| (*arg).to_owned()).collect();
-        Options::parse(&args, &["idle", "array"])
+        Options::parse(&args, &["idle", "array", "size"])
     }
 
     #[test]
-    fn by_default_all_benchmarks_run_nine_pairs() {
+    fn by_default_all_but_the_largest_run_nine_pairs() {
         let options = parse(&[]).unwrap();
         assert!(options.pairs == 9 && options.wants("array") && options.wants("idle"));
+        assert!(!options.wants("size") && parse(&["size"]).unwrap().wants("size"));
         let options = parse(&["--pairs", "3", "array"]).unwrap();
         assert!(options.pairs == 3 && options.wants("array") && !options.wants("idle"));
     }

@@ -1,4 +1,4 @@
-//! What the cluster adds to a job on a processor, and what idle processors cost. It needs busybox.
+//! What the cluster adds to a job on a processor, and what idle processors cost.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -23,6 +23,7 @@ const WATCH: Duration = Duration::from_secs(60);
 const CORE_PERCENT_MAX: f64 = 5.0;
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
+    crate::tools::install(&["busybox"])?;
     let dir = harness.directory.join("processor");
     fs::create_dir_all(dir.join("www/cgi-bin"))?;
     fs::copy(

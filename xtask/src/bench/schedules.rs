@@ -33,6 +33,7 @@ const BATCH: usize = 500;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
+    crate::tools::install(&["faketime"])?;
     type Part = fn(&Harness) -> Result<Vec<Row>>;
     let parts: [(&str, Part); 4] =
         [("due", due), ("idle", idle), ("lateness", lateness), ("outage", outage)];
@@ -126,7 +127,7 @@ fn outage(harness: &Harness) -> Result<Vec<Row>> {
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).context("writing a script")?;
     let past = Programs { windlass: script, ..harness.programs.clone() };
     let mut node = Node::start(&past, &harness.directory.join("outage"), &[])
-        .context("this needs `faketime`, which `cargo xtask test` installs")?;
+        .context("this needs `faketime`")?;
     let count = harness.scaled(DUE);
     sleep_until_second(60, 1.0);
     let last = register(harness, &node, count, &json!("* * * * *"))?;

@@ -28,6 +28,7 @@ const COMMIT_SECONDS_MAX: f64 = 5.0;
 const PS_SECONDS_MAX: f64 = 0.2;
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
+    crate::tools::install(&["chromedriver"])?;
     let workers = harness.scaled(WORKERS).next_multiple_of(HOSTS);
     let mut controls = harness.cluster_with_lease("size", "30s", &[])?;
     let begun = Instant::now();

@@ -17,7 +17,7 @@ use testkit::needs;
 use crate::workspace;
 
 /// Programs with their Debian packages.
-const PROGRAMS: [(&str, &str); 23] = [
+const PROGRAMS: [(&str, &str); 25] = [
     // The examples of REST, and uploads from a repository.
     ("curl", "curl"),
     ("git", "git"),
@@ -49,6 +49,9 @@ const PROGRAMS: [(&str, &str); 23] = [
     // The dashboard.
     ("chromedriver", "chromium-driver"),
     ("npm", "npm"),
+    // What benchmarks compare with.
+    ("parallel", "parallel"),
+    ("rsync", "rsync"),
 ];
 
 /// A directory below the target directory.
@@ -63,17 +66,21 @@ const fn python(dir: &'static str, list: &'static str) -> Fetched {
     Fetched { dir, list, make: fetch::python }
 }
 
-/// Those that only long tests and benchmarks use.
+/// Those that only long tests use.
 const FOR_LONG_TESTS: [&str; 6] =
     ["python/lab", "python/wheels", "python/workflows", "slurm", "open-mpi-5", "sshd"];
 
-const FETCHED: [Fetched; 24] = [
+/// Those that no test uses. Each benchmark installs what it needs.
+const FOR_BENCHMARKS: [&str; 3] = ["parallel", "rsync", "target/python/peers"];
+
+const FETCHED: [Fetched; 25] = [
     python("python/client", "docs/examples/python/requirements.txt"),
     python("python/etcd3", "xtask/src/tools/etcd3.txt"),
     python("python/lab", "xtask/src/tools/lab.txt"),
     python("python/moto", "xtask/src/tools/moto.txt"),
     python("python/otlp", "xtask/src/tools/otlp.txt"),
     python("python/package", "xtask/src/tools/package.txt"),
+    python("python/peers", "xtask/src/tools/peers.txt"),
     python("python/smtp", "xtask/src/tools/smtp.txt"),
     python("python/strangers", "xtask/src/tools/requirements.txt"),
     python("python/submitit", "xtask/src/tools/submitit.txt"),
@@ -117,7 +124,8 @@ impl Fetched {
 pub(crate) fn all(with_long: bool) -> Vec<String> {
     let fetched = FETCHED.iter().filter(|it| with_long || !FOR_LONG_TESTS.contains(&it.dir));
     let programs = PROGRAMS.iter().map(|(program, _)| (*program).to_owned());
-    programs.chain(fetched.map(|it| format!("target/{}", it.dir))).collect()
+    let all = programs.chain(fetched.map(|it| format!("target/{}", it.dir)));
+    all.filter(|name| !FOR_BENCHMARKS.contains(&name.as_str())).collect()
 }
 
 fn package_of(name: &str) -> Option<&'static str> {
