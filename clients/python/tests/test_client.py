@@ -36,6 +36,22 @@ def test_a_rerun_repeats_what_has_failed_and_keeps_the_other_results(client):
     assert again.wait() and [row["result"] for row in again.results()] == [[1], [2], [3]]
 
 
+def test_a_sweep_is_repaired_with_a_new_file_and_its_rows_name_the_artifacts(client):
+    Path("train.sh").write_text("test $1 = 0 && echo old > model")
+    options = {"matrix": {"seed": range(2)}, "files": ["train.sh"], "artifacts": ["model"]}
+    run = client.submit(["sh", "train.sh", "{seed}"], **options)
+    assert not run.wait()
+    Path("train.sh").write_text("echo new > model")
+    with pytest.warns(UserWarning, match=r"`files=\[PATH\]`"):
+        assert not run.rerun(failed=True).wait()
+    again = run.rerun(failed=True, files=["train.sh"])
+    assert again.wait()
+    old, new = (row["id"] for row in again.results())
+    again.download("model", "best/of/all", old)
+    again.download("model", ".", new)
+    assert (Path("best/of/all").read_text(), Path("model").read_text()) == ("old\n", "new\n")
+
+
 def test_a_list_is_read_across_its_pages(client):
     run = client.submit(["true"], array="1-2100", runner="noop")
     assert run.wait() and [one["index"] for one in run.elements()] == list(range(1, 2101))
@@ -84,6 +100,8 @@ def test_mistakes_are_named(client):
     assert refused.value.kind == "invalid-job"
     with pytest.raises(TypeError, match="list of words"):
         client.submit("echo hello")
+    with pytest.raises(TypeError, match="list of paths"):
+        client.submit(["true"], files=".")
     with pytest.raises(WindlassError, match="cannot upload `nothing`"):
         client.submit(["true"], files=["nothing"])
     with pytest.raises(Refused, match="token"):

@@ -11,4 +11,5 @@ def test_the_examples_run():
     names = {"__name__": "__main__"}
     for example in examples:
         exec(example, names)
+    assert names["best"]["item"]["lr"] == "0.01"
     assert names["losses"] == [0.5, 0.25, 0.125]

@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn the_client_for_python_has_the_version_of_the_binary() {
-        let project = include_str!("../../../clients/python/pyproject.toml");
-        assert!(project.contains(&format!("\nversion = \"{}\"\n", workspace::VERSION)));
+        let package = include_str!("../../../clients/python/src/windlass/__init__.py");
+        assert!(package.contains(&format!("\n__version__ = \"{}\"\n", workspace::VERSION)));
     }
 }

@@ -75,7 +75,8 @@ fn from_either_wheel() {
             "python3 -m venv both; pip install --no-index --find-links / windlass-scheduler
             python3 -m venv client; client/bin/pip install --no-index --find-links / /windlass_*-any.whl
             test ! -e client/bin/windlass
-            {}both/bin/python {python}; client/bin/python {python}; windlass down",
+            client/bin/python -m windlass --version 2>&1 | grep 'only the Python client'
+            {}both/bin/python {python}; client/bin/python {python}; both/bin/python -m windlass down",
             script()
         ),
     );

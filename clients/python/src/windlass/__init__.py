@@ -20,6 +20,8 @@ from .executor import Executor
 from .future import Future
 from .run import End, Output, Run
 
+__version__ = "0.2.0"
+
 __all__ = [
     "CannotStart",
     "Client",

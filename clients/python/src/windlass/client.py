@@ -17,10 +17,10 @@ from .transport import Transport
 
 
 class Client:
-    """A cluster, which any thread may call.
+    """A connection to a cluster. It is thread-safe.
 
-    Without arguments it finds node and token as the command line does. If a node stops answering, it
-    tries that one and the others for `patience` seconds.
+    Without arguments it finds the node and the token in the same way as the command line. If a node
+    stops responding, it retries with all nodes for `patience` seconds.
     """
 
     def __init__(
@@ -53,8 +53,8 @@ class Client:
     ) -> Run:
         """Runs a command, or a job in the schema of job files.
 
-        The options of a command are the fields of a task, and `cpus`, `memory`, `gpus`, `image`, `name`
-        and `labels`.
+        The options of a command are the fields of a task, such as `array`, `matrix`, `files`, `artifacts`,
+        `env`, `retries` and `timeout`, and also `cpus`, `memory`, `gpus`, `image`, `name` and `labels`.
         """
         if isinstance(job, Mapping) and options:
             raise TypeError(f"options are for a command; write {', '.join(options)} into the job")

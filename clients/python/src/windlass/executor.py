@@ -33,7 +33,7 @@ class Executor(concurrent.futures.Executor):
     """Runs calls on any node: each in a run of its own, or with `max_workers` on workers that stay warm.
 
     The node runs `python`, by default the path of this interpreter, or with `image` its `python3`.
-    `files` travel along and can be imported. All other options are those of `Client.submit`.
+    `files` are uploaded, and can be imported. All other options are those of `Client.submit`.
     `Executor(4)` is short for `Executor(max_workers=4)`.
     """
 
@@ -93,7 +93,7 @@ class Executor(concurrent.futures.Executor):
         return self._values(self._runner.submit(fn, chunks, is_map=True), deadline) if chunks else iter(())
 
     def attach(self, future_id: str) -> Future[Any]:
-        """The future with this `id`, which `submit` has returned to the same owner in any process."""
+        """Reconnects to a call of `submit` by its `future.id`, also from another process."""
         return self._runs.attach(future_id)
 
     def joblib(self) -> contextlib.AbstractContextManager[object]:

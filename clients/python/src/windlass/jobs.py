@@ -3,12 +3,11 @@
 import copy
 import os
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 from .target import StrPath
 from .transport import Transport
-from .upload import destination, gather, upload
+from .upload import uploaded
 
 Job = dict[str, Any]
 
@@ -41,17 +40,11 @@ def prepare(transport: Transport, given: Mapping[str, Any]) -> Job:
     tasks = [task for some in lists if isinstance(some, list) for task in some if isinstance(task, dict)]
     has_directory = any(part.get(name) for part in [job, *tasks] for name in WITH_DIRECTORY)
     for part in [job, *tasks]:
-        if isinstance(part.get("files"), list | tuple):
-            part["files"] = [_uploaded(transport, one) for one in part["files"]]
+        if part.get("files"):
+            part["files"] = uploaded(transport, part["files"])
     defaults = job.get("defaults") or {}
     for task in [] if has_directory or "container" in defaults else tasks:
         if task is not defaults and "container" not in task:
             own = task.get("cwd") or defaults.get("cwd")
             task["cwd"] = os.path.join(os.getcwd(), own) if own else os.getcwd()
     return job
-
-
-def _uploaded(transport: Transport, file: Any) -> Any:
-    if not isinstance(file, str | os.PathLike):
-        return file
-    return {"path": os.fspath(file), **upload(transport, gather(Path(file), destination(file)))}

@@ -7,7 +7,8 @@ import json
 import math
 import time
 import uuid
-from collections.abc import Iterator
+import warnings
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -16,6 +17,7 @@ from .errors import WindlassError
 from .progress import Progress, as_html
 from .target import StrPath
 from .transport import Request, Stop, Transport
+from .upload import uploaded
 
 #: How long one request waits for the end.
 WAIT_SECONDS = 20
@@ -50,7 +52,7 @@ class Output:
 
 
 class Run:
-    """A run. `select` names a part of it, such as `main[3-7]`."""
+    """A run. `select` names a part of it, such as `main[3-7]`, or is the `id` of one of its elements."""
 
     def __init__(self, transport: Transport, number: int, actor: str | None) -> None:
         self.id = number
@@ -88,8 +90,9 @@ class Run:
             bar.clear()
 
     def output(self, select: str | None = None, *, follow: bool = True) -> Iterator[Output]:
-        """The output from its beginning, each byte once. With `follow` it goes on until the end."""
-        request = Request("GET", f"{self._path}/output", {"select": select, "follow": str(follow).lower()})
+        """Yields the output from its beginning. With `follow`, it waits for more until the run ends."""
+        query = {"select": self._part(select), "follow": str(follow).lower()}
+        request = Request("GET", f"{self._path}/output", query)
         # The node cannot resume the output of many attempts, and then sends all of it again.
         ends: dict[tuple[Any, ...], int] = {}
         for _, piece in self._transport.events(request, Stop()):
@@ -106,7 +109,7 @@ class Run:
 
     def elements(self, select: str | None = None, *, state: str | None = None) -> Iterator[dict[str, Any]]:
         """The elements with their attempts, as in `windlass status --json`."""
-        query: dict[str, object] = {"select": select, "state": state, "limit": 1000}
+        query: dict[str, object] = {"select": self._part(select), "state": state, "limit": 1000}
         while True:
             page = self._transport.get(f"{self._path}/elements", **query)
             yield from page["elements"]
@@ -126,16 +129,18 @@ class Run:
         ]
 
     def artifacts(self, select: str | None = None) -> list[dict[str, Any]]:
-        """The `id` and the `files` of each element that has left any."""
-        return list(self._transport.get(f"{self._path}/artifacts", select=select)["elements"])
+        """The `id` and the `files` of the elements that were told to keep artifacts."""
+        return list(self._transport.get(f"{self._path}/artifacts", select=self._part(select))["elements"])
 
     def read(self, path: str, select: str | None = None) -> bytes:
         """The content of an artifact."""
         return self._transport.call(self._artifact(path, select), http.client.HTTPResponse.read)
 
     def download(self, path: str, to: StrPath, select: str | None = None) -> None:
-        """Saves an artifact as the file `to`, which is replaced only once all of it is here."""
-        partial = Path(to).with_name(f".{uuid.uuid4()}.part")
+        """Saves an artifact as `to`, or in that directory. An old file stays until the new one is whole."""
+        to = Path(to, Path(path).name) if Path(to).is_dir() else Path(to)
+        to.parent.mkdir(parents=True, exist_ok=True)
+        partial = to.with_name(f".{uuid.uuid4()}.part")
         try:
             with partial.open("xb") as file:
                 self._transport.call(self._artifact(path, select), lambda response: _save(response, file))
@@ -146,21 +151,33 @@ class Run:
     def cancel(self, select: str | None = None, *, reason: str | None = None) -> None:
         """Stops what has not ended. It returns before the processes are gone."""
         self._transport.post(
-            f"{self._path}/cancel", {"select": select, "reason": reason, "actor": self._actor}
+            f"{self._path}/cancel", {"select": self._part(select), "reason": reason, "actor": self._actor}
         )
 
-    def rerun(self, select: str | None = None, *, failed: bool = False) -> "Run":
-        """Repeats the run, a part of it, or with `failed` what has not succeeded, as a new run."""
-        body = {"select": select, "failed": failed, "actor": self._actor}
+    def rerun(
+        self, select: str | None = None, *, failed: bool = False, files: Sequence[StrPath] = ()
+    ) -> "Run":
+        """Repeats the run, a part of it, or with `failed` what has not succeeded, as a new run.
+
+        It uses the files of the old run, except for those in `files`, which are uploaded again.
+        """
+        body: dict[str, object] = {"select": self._part(select), "failed": failed, "actor": self._actor}
+        if files:
+            body["files"] = uploaded(self._transport, files)
         answer = self._transport.post(f"{self._path}/rerun", body, {"idempotency-key": str(uuid.uuid4())})
+        for warning in answer.get("warnings", []):
+            warnings.warn(warning.replace("`--upload PATH`", "`files=[PATH]`"), stacklevel=2)
         return Run(self._transport, answer["run"], self._actor)
 
     def why(self, select: str | None = None) -> list[dict[str, Any]]:
         """Groups of elements, each with its `state` and the `reasons` for it."""
-        return list(self._transport.get(f"{self._path}/why", select=select)["groups"])
+        return list(self._transport.get(f"{self._path}/why", select=self._part(select))["groups"])
+
+    def _part(self, select: str | None) -> str | None:
+        return select and select.removeprefix(f"{self.id}/")
 
     def _artifact(self, path: str, select: str | None) -> Request:
-        return Request("GET", f"{self._path}/artifacts/file", {"path": path, "select": select})
+        return Request("GET", f"{self._path}/artifacts/file", {"path": path, "select": self._part(select)})
 
 
 def _parsed(text: str | None) -> Any:

@@ -44,7 +44,7 @@ class Runs:
         return futures
 
     def attach(self, future_id: str) -> Future[Any]:
-        found = re.fullmatch(r"([0-9]+)/main\[0\]", future_id)
+        found = re.fullmatch(r"([0-9]+)/main\[([0-9]+)\]", str(future_id))
         if not found:
             raise WindlassError(f"`{future_id}` is not the id of a future, such as `812/main[0]`")
         run = self._client.run(found[1])
@@ -56,8 +56,8 @@ class Runs:
             )
         if WORKER_LABEL in status["labels"]:
             raise WindlassError(f"run {run.id} is a warm worker, whose results only its own executor gets")
-        if LABEL not in status["labels"] or status["elements"] != 1:
-            raise WindlassError(f"run {run.id} is not from `Executor.submit`")
+        if LABEL not in status["labels"] or status["elements"] != 1 or found[2] != "0":
+            raise WindlassError(f"`{future_id}` is not from `Executor.submit`; a `map` cannot be attached")
         future: Future[Any] = Future(run, 0, is_chunk=False)
         watcher = self._new_watcher(f"/runs/{run.id}/events", {})
         watcher.add(run, [future], may_have_ended=True)

@@ -60,7 +60,7 @@ class Transport:
         return self.call(Request("GET", path, query), json.load)
 
     def post(self, path: str, body: object, headers: Mapping[str, str] | None = None, **query: object) -> Any:
-        data = json.dumps(body, default=os.fspath, allow_nan=False).encode()
+        data = json.dumps(body, default=_plain, allow_nan=False).encode()
         all_headers = {"content-type": "application/json", **(headers or {})}
         return self.call(Request("POST", path, query, all_headers, lambda: data), json.load)
 
@@ -274,3 +274,14 @@ def _read_events(response: http.client.HTTPResponse) -> Iterator[tuple[str, Any,
         else:
             yield fields.get("event", ""), json.loads(fields.get("data", "null")), fields.get("id", "")
             fields = {}
+
+
+def _plain(value: Any) -> Any:
+    """What stands in JSON for a path, a range, and NumPy's arrays and numbers."""
+    if isinstance(value, os.PathLike):
+        return os.fspath(value)
+    if isinstance(value, range):
+        return list(value)
+    if hasattr(value, "tolist"):
+        return value.tolist()
+    raise TypeError(f"a job cannot contain {value!r:.80}; use strings, numbers, lists and dicts")

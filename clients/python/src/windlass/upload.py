@@ -3,8 +3,9 @@
 import json
 import os
 import secrets
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 from .errors import WindlassError
 from .target import StrPath
@@ -49,6 +50,18 @@ def upload(transport: Transport, files: Files) -> dict[str, str]:
     headers = {"content-type": f"multipart/form-data; boundary={boundary}"}
     request = Request("POST", "/files", headers=headers, body=lambda: _form(files, boundary))
     return {"tree": transport.call(request, json.load)["tree"]}
+
+
+def uploaded(transport: Transport, paths: Iterable[Any]) -> list[Any]:
+    """Uploads the paths in the `files` of a job, and leaves its other entries as they are."""
+    if isinstance(paths, str | os.PathLike | Mapping):
+        raise TypeError(f"`files` is a list of paths, such as [{paths!r}]")
+    return [
+        {"path": os.fspath(one), **upload(transport, gather(Path(one), destination(one)))}
+        if isinstance(one, str | os.PathLike)
+        else one
+        for one in paths
+    ]
 
 
 def _form(files: Files, boundary: str) -> Iterator[bytes]:
