@@ -107,6 +107,10 @@ async fn join_again(
 ) -> Result<NodeIdentity, StartError> {
     let roles = config.requested_roles().unwrap_or(Roles::BOTH);
     join.token.check(Some(identity.cluster()), roles, 0)?;
+    let is_control = current_certificate(&files)?.is_some_and(|own| own.roles.control);
+    if is_control && files.certificate()?.is_some_and(|authority| !join.token.names(&authority)) {
+        return Err(StartError::OtherAuthority);
+    }
     save_settings(data_dir, join)?;
     let joining = joining(Some(identity), name, config, join);
     let request = || request_join(&files, join, &joining);
@@ -133,8 +137,6 @@ async fn join_again(
             Ok(Err(why)) => tracing::info!(%why, "the node starts as the one it was"),
             _ => tracing::info!("the node starts as the one it was"),
         }
-    } else if files.certificate()?.is_some_and(|authority| !join.token.names(&authority)) {
-        return Err(StartError::OtherAuthority);
     }
     load(data_dir, files, identity, config)
 }

@@ -166,6 +166,7 @@ pub(crate) fn a_cluster_restored_without_its_authority_rejects_old_nodes() {
     old.args(["join", peer, "--token", &harness.token(&r, &[]), "--api", "127.0.0.1:0"]);
     let refused = old.arg("--data-dir").arg(harness.path("a")).output().unwrap();
     assert!(text(&refused.stderr).contains("a new certificate authority"), "{refused:?}");
+    assert!(!harness.path("a").join("joined.yaml").exists(), "a refusal changes no settings");
     // It can join again with a new token and an empty directory.
     let _again = harness.join("again", &r, "worker");
 }
