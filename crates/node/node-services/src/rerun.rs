@@ -5,6 +5,8 @@
 //! history knows those results, so [`query::rerun`] looks them up, and they are committed with the
 //! new run.
 
+use std::collections::BTreeSet;
+
 use model::{JobId, JobSpec, Refused, TaskSpec, TaskState};
 use node_cluster::read::StateReader;
 use query::rerun::Plan;
@@ -65,6 +67,7 @@ impl Reruns<'_> {
         let of_tick = |spec: &JobSpec| spec.source.as_ref().is_some_and(|from| from.tick_ms > 0);
         let leaves_tick =
             of_tick(&resolved.spec) && changes.job.as_ref().is_some_and(|job| !of_tick(job));
+        let old_trees = BTreeSet::from_iter(resolved.spec.tasks.iter().flat_map(trees));
         let (history, chosen) = (self.history.unlimited(), states.to_vec());
         let Changes { job, has_new_files, memory_bytes, narrowing } = changes;
         let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
@@ -85,7 +88,7 @@ impl Reruns<'_> {
         let (mut has_old_files, repeated) =
             (false, tasks.filter(|(_, of)| !of.ordinals.is_empty()));
         for (task, _) in repeated {
-            has_old_files |= !has_new_files && !task.files.uploads.is_empty();
+            has_old_files |= !has_new_files && trees(task).any(|tree| old_trees.contains(&tree));
             memory_bytes.into_iter().for_each(|bytes| set_memory(task, bytes));
         }
         let warnings = warnings(&view, &plan, has_old_files);
@@ -99,6 +102,11 @@ impl Reruns<'_> {
         )));
         Ok(submitted)
     }
+}
+
+/// Identifies the content of each upload.
+fn trees(task: &TaskSpec) -> impl Iterator<Item = [u8; 32]> {
+    task.files.uploads.iter().filter_map(|upload| upload.tree)
 }
 
 fn set_memory(task: &mut TaskSpec, bytes: u64) {

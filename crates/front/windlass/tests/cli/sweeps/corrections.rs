@@ -78,6 +78,9 @@ fn the_rerun_of_a_tick_says_that_its_files_are_old_and_that_a_file_does_not_repa
     write(&node, "load.sh", "true");
     assert!(rerun(&node, "", false).contains("this uses the same files as run 1; `--upload PATH`"));
     assert!(rerun(&node, "--file j.yaml", true).contains("does not repair the tick of run 2"));
+    done(line(&node, "apply j.yaml"));
+    let latest = line(&node, "rerun --failed --latest 1");
+    assert!(latest.0.status.success() && !latest.to_string().contains("same files"), "{latest}");
 }
 
 #[test]
