@@ -66,12 +66,14 @@ pub(super) async fn execute(args: &Args, target: &Target) -> Result<u8, Failure>
         return Err(Failure::usage("the expression consists of several words")
             .hint("put it in quotes: windlass schedule preview '30 2 * * *'"));
     }
-    if args.expression.ends_with(".yaml") && std::path::Path::new(&args.expression).is_file() {
-        return Err(Failure::usage(format!("`{}` is a file, not a schedule", args.expression))
-            .hint("register the job with `windlass apply`, and then give its name"));
-    }
     let subject = match JobId::parse_with_schedule(&args.expression) {
-        Ok((job, _)) => registered(args, &job, target).await?,
+        Ok((job, _)) => registered(args, &job, target).await.map_err(|failure| {
+            match std::path::Path::new(&args.expression).is_file() && failure.hint.is_none() {
+                true => failure
+                    .hint("register a job file with `windlass apply`, and give the job's name"),
+                false => failure,
+            }
+        })?,
         Err(_) => written(args)?,
     };
     let ticks = subject.ticks(args.from.unwrap_or_else(system::now_ms), args.limit as usize);
