@@ -40,6 +40,8 @@ enum Method {
         chunk: u64,
         /// Additional arguments of the program.
         more: &'static [&'static str],
+        /// Optimizing pays only if the program has few crates, and many seeds to run.
+        is_optimized: bool,
     },
     /// The modules of the integration tests.
     Tests(&'static [&'static str]),
@@ -49,7 +51,7 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "safety",
         rules: RULES,
-        method: Method::Worlds { seeds: 2_000, chunk: 25, more: &["--once"] },
+        method: Method::Worlds { seeds: 2_000, chunk: 25, more: &["--once"], is_optimized: true },
     },
     Checker {
         package: "reactor",
@@ -59,7 +61,7 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "progress",
         rules: progress::IN_WORLDS,
-        method: Method::Worlds { seeds: 500, chunk: 5, more: &[] },
+        method: Method::Worlds { seeds: 500, chunk: 5, more: &[], is_optimized: true },
     },
     Checker {
         package: "reactor",
@@ -69,7 +71,7 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "storm",
         rules: storm::RULES,
-        method: Method::Worlds { seeds: 120, chunk: 4, more: &[] },
+        method: Method::Worlds { seeds: 120, chunk: 4, more: &[], is_optimized: false },
     },
 ];
 
@@ -108,9 +110,9 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
         copy_sources(&root, &copy)?;
         rule.apply(&copy)?;
         let (tried, found) = match checker.method {
-            Method::Worlds { seeds: most, chunk, more } => {
+            Method::Worlds { seeds: most, chunk, more, is_optimized } => {
                 let seeds = seeds.unwrap_or(most);
-                let binary = build(&copy, checker.package)?;
+                let binary = build(&copy, checker.package, is_optimized)?;
                 let found = find_failing_seed(&binary, seeds, chunk, more)?;
                 (format!("{seeds} seeds"), found.map(|(seed, what)| (seed.to_string(), what)))
             }
@@ -186,16 +188,22 @@ fn copy_changed(from: &Path, to: &Path) -> Result<()> {
     fs::write(to, bytes).with_context(|| format!("write {}", to.display()))
 }
 
-fn build(copy: &Path, package: &str) -> Result<PathBuf> {
-    let target = copy.join("target");
-    let status = workspace::cargo()
-        .args(["build", "--quiet", "--offline", "--package", package, "--target-dir"])
-        .arg(&target)
-        .current_dir(copy)
+/// Each mutant changes a few lines, so builds are incremental whatever the environment says.
+fn cargo(copy: &Path) -> Command {
+    let mut cargo = workspace::cargo();
+    cargo.current_dir(copy).env("CARGO_TARGET_DIR", copy.join("target"));
+    cargo.env("CARGO_INCREMENTAL", "1");
+    cargo
+}
+
+fn build(copy: &Path, package: &str, is_optimized: bool) -> Result<PathBuf> {
+    let (profile, dir) = if is_optimized { ("simulation", "simulation") } else { ("dev", "debug") };
+    let status = cargo(copy)
+        .args(["build", "--quiet", "--offline", "--package", package, "--profile", profile])
         .status()
         .context("run cargo")?;
     ensure!(status.success(), "the mutant does not compile: write it so that it does");
-    Ok(target.join("debug").join(package))
+    Ok(copy.join("target").join(dir).join(package))
 }
 
 /// The first failing seed and its error.
@@ -231,9 +239,8 @@ fn find_failing_seed(
 /// The first failing test.
 fn test(copy: &Path, package: &str, tests: &[&str]) -> Result<Option<String>> {
     let run = |more: &[&str]| {
-        let mut cargo = workspace::cargo();
+        let mut cargo = cargo(copy);
         cargo.args(["test", "--quiet", "--offline", "--package", package]).args(more);
-        cargo.arg("--target-dir").arg(copy.join("target")).current_dir(copy);
         cargo.args(["--test", "all", "--"]).args(tests.iter().map(|test| format!("{test}::")));
         cargo.output().context("run cargo")
     };
