@@ -113,8 +113,10 @@ fn grep(harness: &Harness, node: &Node) -> Result<Row> {
     let file = file.to_str().context("the path is no text")?;
     let script = format!("{{ seq -f 'line %074.0f' {lines}; echo needle; }} > {file}");
     run_well(Command::new("sh").args(["-c", &script]), "sh")?;
+    // With pauses, because output that comes faster than the disk takes it is dropped.
+    let print = format!("split --bytes 2M --filter 'cat; sleep 0.1' {file}");
     for _ in 0..RUNS {
-        node.run(&["run", "-d", "--name", "text", "--each-node", "--", "cat", file])?;
+        node.run(&["run", "-d", "--name", "text", "--each-node", "--", "sh", "-c", &print])?;
         node.run(&["wait", "text"])?;
     }
     let seconds = pairs::in_turn(
