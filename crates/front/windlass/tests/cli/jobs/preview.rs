@@ -1,5 +1,6 @@
-//! `schedule preview`, which needs no node.
+//! `schedule preview`, which needs a node only for a registered job.
 
+use super::{done, line, refused, write};
 use crate::node::{CommandOutput, Home};
 
 /// Runs `schedule preview` with these arguments.
@@ -86,4 +87,13 @@ fn a_refused_expression_is_shown_with_its_error() {
 
     For more information, try '--help'.
     ");
+}
+
+#[test]
+fn the_name_of_a_file_is_taken_for_that_of_a_job() {
+    let node = Home::new().up();
+    write(&node, "nightly", "");
+    refused(line(&node, "schedule preview nightly"), "register a job file with `windlass apply`");
+    done(line(&node, "run --name nightly --cron @daily -- true"));
+    assert!(done(line(&node, "schedule preview nightly")).contains("00:00"));
 }
