@@ -132,7 +132,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             ("list quotas", args.json, client.sharing().list_quotas(ListQuotasRequest {}).await)
         }
         Command::Set(args) => {
-            super::whoami::warn_of_subject(args.owner.as_ref());
+            super::owner_name::warn_of_mistake(&client, args.owner.as_ref()).await;
             let quota = Quota {
                 cpu_milli: args.cpus,
                 memory_bytes: args.memory,

@@ -88,7 +88,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             ("list shares", args.json, client.sharing().list_shares(ListSharesRequest {}).await)
         }
         Command::Set(args) => {
-            super::whoami::warn_of_subject(args.owner.as_ref());
+            super::owner_name::warn_of_mistake(&client, args.owner.as_ref()).await;
             let request = SetSharesRequest {
                 fair_share: args.fair_share,
                 half_life_ms: args.half_life,

@@ -40,15 +40,6 @@ pub(crate) async fn owner_if(me: bool, client: &Client) -> Result<String, Failur
     if me { Ok(ask(client).await?.owner) } else { Ok(String::new()) }
 }
 
-/// Warns of a name that looks like the subject of a rule where an owner is meant.
-pub(crate) fn warn_of_subject(owner: Option<&String>) {
-    if let Some(owner) = owner.filter(|owner| model::SubjectKind::split(owner).is_some()) {
-        out::note(format!(
-            "warning: this is for the owner `{owner}`, and not for a subject as in rules; `windlass whoami` shows each person's owner name"
-        ));
-    }
-}
-
 fn lines(me: &WhoAmIResponse) -> Vec<String> {
     let (known_by, runs_as) = match me.known_by.as_str() {
         "data-directory" => ("the token of the node's data directory", "any user"),

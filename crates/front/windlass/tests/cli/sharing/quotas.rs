@@ -36,6 +36,26 @@ fn a_quota_lets_tasks_wait_and_refuses_what_could_never_run() {
 }
 
 #[test]
+fn a_name_that_resembles_another_owner_gets_a_warning() {
+    let node = Home::new().up();
+    for name in ["maria", "mario"] {
+        done(Owner::new(&node, name).line("run -- true"));
+    }
+    for (command, setting) in [("quota", "--cpus 1"), ("share", "2")] {
+        let set = |owner: &str| line(&node, &format!("{command} set {owner} {setting}"));
+        until(|| {
+            let (slip, exact) = (set("mraio").to_string(), set("mario").to_string());
+            let is_right = slip.contains("did you mean `mario`?") && !exact.contains("warning");
+            is_right.then_some(()).ok_or(slip + &exact)
+        });
+        let newcomer = set("bob");
+        assert!(!newcomer.to_string().contains("warning"), "{newcomer}");
+        assert!(done(newcomer).contains("mraio"), "the change is made all the same");
+        assert!(set("user:bob").to_string().contains("not for a subject"));
+    }
+}
+
+#[test]
 fn children_use_the_cpus_of_their_waiting_parent() {
     let node = Home::new().up();
     done(line(&node, "quota set --default --cpus 1"));
