@@ -71,9 +71,36 @@ def start_libraries(closing: contextlib.ExitStack) -> dict[str, Mapper]:
     }
 
 
+def until(is_done: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 120
+    while not is_done():
+        if time.monotonic() > deadline:
+            raise TimeoutError("HyperQueue makes no progress")
+        time.sleep(0.01)
+
+
+class StillRunningError(Exception):
+    pass
+
+
+def has_succeeded(client: hyperqueue.Client, job: int) -> bool:
+    """Asks once. `wait_for_jobs` of the client sleeps a second between two questions, which would count."""
+
+    def stop_waiting(jobs: dict[int, dict[str, Any]]) -> None:
+        if not jobs[job]["completed"]:
+            raise StillRunningError
+
+    try:
+        return not client.connection.wait_for_jobs([job], stop_waiting)
+    except StillRunningError:
+        return False
+
+
 def compare_commands(libraries: dict[str, Mapper]) -> None:
-    workers = hyperqueue.cluster.WorkerConfig(cores=WORKERS)
-    with hyperqueue.cluster.LocalCluster(Path("hyperqueue"), workers) as cluster:
+    directory = Path("hyperqueue").absolute()
+    with hyperqueue.cluster.LocalCluster(str(directory)) as cluster:
+        until((directory / "hq-current/access.json").exists)
+        cluster.start_worker(hyperqueue.cluster.WorkerConfig(cores=WORKERS))
         client = cluster.client()
 
         def on_hyperqueue(count: int, chained: bool) -> None:
@@ -81,7 +108,8 @@ def compare_commands(libraries: dict[str, Mapper]) -> None:
             for _ in range(count):
                 task = job.program([TRUE], deps=before, stdout=None, stderr=None)
                 before = [task] if chained else []
-            client.wait_for_jobs([client.submit(job)])
+            submitted = client.submit(job)
+            until(lambda: has_succeeded(client, submitted.id))
 
         array = {
             "Windlass": shell(f"windlass run --array 1-{COMMANDS} -- {TRUE}"),
