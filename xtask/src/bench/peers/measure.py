@@ -17,7 +17,6 @@ from typing import Any
 
 import distributed
 import hyperqueue
-import hyperqueue.cluster
 import ray
 import windlass
 
@@ -25,6 +24,16 @@ WORKERS = 2
 TRUE = "/bin/true"
 ROUNDS, SCALE = int(sys.argv[1]), float(sys.argv[2])
 COMMANDS, LINKS, CALLS, BYTES = (max(1, int(count * SCALE)) for count in (1000, 200, 2000, 100_000_000))
+
+# Runs until its input ends.
+HYPERQUEUE = """
+import sys
+from hyperqueue.cluster import LocalCluster, WorkerConfig
+with LocalCluster(sys.argv[1]) as cluster:
+    sys.stdin.readline()
+    cluster.start_worker(WorkerConfig(cores=int(sys.argv[2])))
+    sys.stdin.read()
+"""
 
 # Calls a function with each of some values, and returns the results.
 Mapper = Callable[[Callable[[Any], Any], list[Any]], list[Any]]
@@ -96,41 +105,44 @@ def has_succeeded(client: hyperqueue.Client, job: int) -> bool:
         return False
 
 
-def compare_commands(libraries: dict[str, Mapper]) -> None:
+def start_hyperqueue(closing: contextlib.ExitStack) -> hyperqueue.Client:
+    """In a small process of its own: the worker forks for each task, which is slow beside Ray and Dask."""
     directory = Path("hyperqueue").absolute()
-    with hyperqueue.cluster.LocalCluster(str(directory)) as cluster:
-        until((directory / "hq-current/access.json").exists)
-        cluster.start_worker(hyperqueue.cluster.WorkerConfig(cores=WORKERS))
-        client = cluster.client()
+    program = [sys.executable, "-c", HYPERQUEUE, str(directory), str(WORKERS)]
+    server = closing.enter_context(subprocess.Popen(program, stdin=subprocess.PIPE, bufsize=0))
+    until((directory / "hq-current/access.json").exists)
+    assert server.stdin is not None
+    server.stdin.write(b"start the worker\n")
+    return hyperqueue.Client(directory)
 
-        def on_hyperqueue(count: int, chained: bool) -> None:
-            job, before = hyperqueue.Job(), []
-            for _ in range(count):
-                task = job.program([TRUE], deps=before, stdout=None, stderr=None)
-                before = [task] if chained else []
-            submitted = client.submit(job)
-            until(lambda: has_succeeded(client, submitted.id))
 
-        array = {
-            "Windlass": shell(f"windlass run --array 1-{COMMANDS} -- {TRUE}"),
-            "xargs": shell(f"seq {COMMANDS} | xargs -P{WORKERS} -n1 {TRUE}"),
-            "GNU parallel": shell(f"seq {COMMANDS} | parallel -j{WORKERS} {TRUE}"),
-            "HyperQueue": lambda: on_hyperqueue(COMMANDS, chained=False),
-            "Dask": lambda: libraries["Dask"](run_true, list(range(COMMANDS))),
-            "Ray": lambda: libraries["Ray"](run_true, list(range(COMMANDS))),
-            "Slurm": shell(f"sbatch --wait --array 1-{COMMANDS} --output /dev/null --wrap {TRUE}"),
-        }
-        compare(f"{COMMANDS} × {TRUE}", ROUNDS, array)
+def compare_commands(libraries: dict[str, Mapper], client: hyperqueue.Client) -> None:
+    def on_hyperqueue(count: int, chained: bool) -> None:
+        job, before = hyperqueue.Job(), []
+        for _ in range(count):
+            task = job.program([TRUE], deps=before, stdout=None, stderr=None)
+            before = [task] if chained else []
+        submitted = client.submit(job)
+        until(lambda: has_succeeded(client, submitted.id))
 
-        tasks = [
-            {"name": f"t{n}", "command": [TRUE], "needs": [f"t{n - 1}"] if n else []} for n in range(LINKS)
-        ]
-        Path("chain.json").write_text(json.dumps({"name": "chain", "tasks": tasks}))
-        chain = {
-            "Windlass": shell("windlass run --file chain.json"),
-            "HyperQueue": lambda: on_hyperqueue(LINKS, chained=True),
-        }
-        compare(f"a chain of {LINKS} × {TRUE}", ROUNDS, chain)
+    array = {
+        "Windlass": shell(f"windlass run --array 1-{COMMANDS} -- {TRUE}"),
+        "xargs": shell(f"seq {COMMANDS} | xargs -P{WORKERS} -n1 {TRUE}"),
+        "GNU parallel": shell(f"seq {COMMANDS} | parallel -j{WORKERS} {TRUE}"),
+        "HyperQueue": lambda: on_hyperqueue(COMMANDS, chained=False),
+        "Dask": lambda: libraries["Dask"](run_true, list(range(COMMANDS))),
+        "Ray": lambda: libraries["Ray"](run_true, list(range(COMMANDS))),
+        "Slurm": shell(f"sbatch --wait --array 1-{COMMANDS} --output /dev/null --wrap {TRUE}"),
+    }
+    compare(f"{COMMANDS} × {TRUE}", ROUNDS, array)
+
+    tasks = [{"name": f"t{n}", "command": [TRUE], "needs": [f"t{n - 1}"] if n else []} for n in range(LINKS)]
+    Path("chain.json").write_text(json.dumps({"name": "chain", "tasks": tasks}))
+    chain = {
+        "Windlass": shell("windlass run --file chain.json"),
+        "HyperQueue": lambda: on_hyperqueue(LINKS, chained=True),
+    }
+    compare(f"a chain of {LINKS} × {TRUE}", ROUNDS, chain)
     one = {"Windlass": shell(f"windlass run -- {TRUE}"), "Slurm": shell(f"srun {TRUE}")}
     compare(f"one {TRUE}, from a shell and back", 10 * ROUNDS, one)
 
@@ -151,7 +163,7 @@ def main() -> None:
         processes = with_futures(closing.enter_context(ProcessPoolExecutor(WORKERS)))
         processes(same, list(range(WORKERS)))
         libraries = start_libraries(closing)
-        compare_commands(libraries)
+        compare_commands(libraries, start_hyperqueue(closing))
         with windlass.Executor(WORKERS, idle_timeout="1h") as pool:
             warm = {"Windlass": with_futures(pool), **libraries, "ProcessPoolExecutor": processes}
             compare_calls(f"{CALLS} calls of a small function", ROUNDS, warm, list(range(CALLS)))
