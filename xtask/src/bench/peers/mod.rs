@@ -39,7 +39,7 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     alone.args([harness.pairs.to_string(), harness.scale.to_string()]);
     alone.env_clear().env("PATH", format!("{}:/usr/bin:/bin:/usr/sbin", path.join(":")));
     alone.env("HOME", &home).env("PYTHONPATH", root.join("clients/python/src"));
-    // On Linux too, the second makes Ray take the loopback address instead of looking for a route to the internet.
+    // Without cluster mode, which this variable also controls on Linux, Ray uses only the loopback address.
     alone.env("RAY_USAGE_STATS_ENABLED", "0").env("RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER", "0");
     let done = alone.current_dir(&home).stderr(Stdio::inherit()).output();
     let done = done.context("starting `unshare`")?;

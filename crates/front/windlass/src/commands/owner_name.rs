@@ -5,7 +5,7 @@ use proto::api::GetUsageRequest;
 
 use crate::show::out;
 
-/// Warns of a name that looks like the subject of a rule, or like a slip for an owner with recent runs.
+/// Warns of a name that looks like the subject of a rule, or like a misspelled owner with recent runs.
 pub(crate) async fn warn_of_mistake(client: &Client, owner: Option<&String>) {
     let Some(owner) = owner else { return };
     if model::SubjectKind::split(owner).is_some() {
