@@ -10,6 +10,7 @@ mod other_nodes;
 pub mod pin;
 pub mod retry;
 mod run_end;
+pub mod sigterm;
 pub mod socket;
 mod target;
 pub mod terminal;

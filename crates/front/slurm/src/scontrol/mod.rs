@@ -75,7 +75,10 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
             partitions::nodes(&mut client).await?;
             print(&format!("Slurmctld(primary) at {} is UP\n", client.addr))
         }
-        [verb @ ("hold" | "uhold" | "release" | "requeue"), _] => {
+        ["requeue", _] => {
+            client::sigterm::outlast(change(&context()?, "requeue", &ids::split(&words[1..]))).await
+        }
+        [verb @ ("hold" | "uhold" | "release"), _] => {
             change(&context()?, verb, &ids::split(&words[1..])).await
         }
         _ => Err(Failure::new(format!("`{}` is not supported", words.join(" "))).hint(SUPPORTED)),

@@ -32,6 +32,10 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    client::sigterm::outlast(requeue(args, target)).await
+}
+
+async fn requeue(args: Args, target: Target) -> Result<u8, Failure> {
     let Args { id, reason, json } = args;
     client::check_id(&id)?;
     let mut client = Client::connect(&target).await?;

@@ -62,10 +62,10 @@ impl Drop for WaitingCommand {
 }
 
 /// A node whose daemon is suspended until this is dropped.
-struct Frozen<'a>(&'a Node);
+pub(crate) struct Frozen<'a>(&'a Node);
 
 impl Frozen<'_> {
-    fn of(node: &Node) -> Frozen<'_> {
+    pub(crate) fn of(node: &Node) -> Frozen<'_> {
         node.signal(Signal::STOP);
         Frozen(node)
     }

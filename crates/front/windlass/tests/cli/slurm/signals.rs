@@ -1,7 +1,10 @@
 //! Who gets which signal, and jobs that requeue themselves.
 
+use testkit::Signal;
+
 use super::Site;
 use crate::jobs::{done, line, read, refused, write};
+use crate::waiting::Frozen;
 
 /// The script, a child of it and a step note the signals that they get.
 const LISTENERS: &str = r#"#!/bin/bash
@@ -45,6 +48,28 @@ fn a_job_requeues_itself_under_the_same_id_although_it_exits_at_once() {
     done(line(&site, "wait 2"));
     assert!(read(&site, "out").contains("must not run twice"));
     refused(site.sh("scontrol requeue 2"), "has ended");
+}
+
+/// In a job that requeues itself, the command gets the job's SIGTERM, sometimes before it has its response.
+#[test]
+fn a_requeue_succeeds_although_sigterm_is_faster_than_the_response() {
+    let site = Site::new();
+    site.out("ln -s $(readlink bin/scontrol) bin/windlass");
+    site.out("sbatch -Q --wrap 'echo ${SLURM_RESTART_COUNT-0} > attempt; exec sleep 600'");
+    site.until("cat attempt", "0\n");
+    for (program, attempt) in [("scontrol", "1\n"), ("windlass", "2\n")] {
+        let frozen = Frozen::of(&site);
+        let mut command =
+            site.shell(&format!("exec {program} requeue 1 >/dev/null")).spawn().unwrap();
+        let (id, bit) = (command.id(), Signal::TERM.as_raw() - 1);
+        let caught = format!("0x$(sed -n 's/^SigCgt:\\s*//p' /proc/{id}/status)");
+        let handles = format!("cat /proc/{id}/comm; echo $(({caught} >> {bit} & 1))");
+        site.until(&handles, &format!("{program}\n1\n"));
+        site.out(&format!("kill -TERM {id}"));
+        drop(frozen);
+        assert_eq!(command.wait().unwrap().code(), Some(0), "{program}");
+        site.until("cat attempt", attempt);
+    }
 }
 
 #[test]
