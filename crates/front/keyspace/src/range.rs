@@ -13,6 +13,8 @@ use crate::span::{KeyRange, Span};
 
 /// The size of one answer.
 const BYTES_MAX: usize = 16 << 20;
+/// More keys never fit, since each has a UUID. They are refused without computing any of them.
+const KEYS_MAX: usize = BYTES_MAX / 36;
 
 /// The answer without its header.
 pub(crate) fn answer(keys: &Keys, request: &RangeRequest) -> Result<RangeResponse, Status> {
@@ -31,6 +33,9 @@ pub(crate) fn answer(keys: &Keys, request: &RangeRequest) -> Result<RangeRespons
         return Ok(RangeResponse { count: count as i64, ..RangeResponse::default() });
     }
     let limit = if request.limit > 0 { request.limit as usize } else { usize::MAX };
+    if matches.min(limit) > KEYS_MAX {
+        return Err(too_large(matches, target));
+    }
     let spans = keys.range(&range).filter(|(span, _)| is_wanted(request, span));
     let is_descending = order == SortOrder::Descend;
     let kvs = match target {

@@ -145,6 +145,16 @@ fn too_many_keys_are_refused_but_can_be_counted_and_paged() {
 }
 
 #[test]
+fn fewer_keys_are_refused_only_if_they_do_not_fit_with_their_values() {
+    let mut revisions = Revisions::default();
+    put(&mut revisions, &elements(1, TaskState::Queued), 0..50_000);
+    let refused = range::answer(&revisions.keys, &everything()).unwrap_err();
+    assert!(refused.message().contains("has 100000 keys"), "{refused}");
+    let bare = range::answer(&revisions.keys, &RangeRequest { keys_only: true, ..everything() });
+    assert_eq!(bare.unwrap().kvs.len(), 100_000);
+}
+
+#[test]
 fn a_revision_that_is_too_large_ends_only_the_watches_that_it_concerns() {
     let mut revisions = Revisions::default();
     put(&mut revisions, &elements(1, TaskState::Queued), 0..1);
