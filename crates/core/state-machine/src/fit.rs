@@ -238,6 +238,16 @@ impl<'a> Room<'a> {
         Room { node, allocated, counted: &NOTHING, gpus: &NO_GPUS, running: 0, limits }
     }
 
+    /// What has to be unallocated beside a task when it is placed: its headroom, and other load if it counts that.
+    pub fn margin(&self, demand: &Demand<'_>) -> Resources {
+        let capacity = self.node.capacity;
+        let mut margin = capacity.beyond(demand.placement.limit(capacity));
+        if demand.placement.by == By::Measured {
+            margin.add(self.limits.foreign);
+        }
+        margin
+    }
+
     /// How many elements fit, at most `most`, or why none does.
     pub fn fit(&self, demand: &Demand<'_>, most: u64) -> Result<u64, Misfit> {
         if demand.only.is_some_and(|only| only != self.node.id) {

@@ -25,7 +25,7 @@ const AGAIN_MS_MIN: u64 = 1_000;
 pub(super) struct Hold<'a> {
     pub(super) task: QueuedTask,
     pub(super) gate: Rc<Gate>,
-    /// What is taken when the task starts, with the task.
+    /// What is taken when the task starts, with the task and any margin that is kept for it.
     pub(super) then: Taken,
     /// What the task takes beyond what those leave that it waits for.
     pub(super) beyond: Resources,

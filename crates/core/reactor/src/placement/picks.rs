@@ -103,6 +103,12 @@ impl<'a> Picks<'a> {
         self.left == 0 || self.tasks_left == 0
     }
 
+    /// Whether any element of a task is on a node, or placed by the plan.
+    pub(super) fn has_begun(&self, task: QueuedTask) -> bool {
+        let run = self.state.runs().touched(task.0);
+        self.placed(task) > 0 || run.is_some_and(|run| !run.tasks[task.1 as usize].live.is_empty())
+    }
+
     /// How many elements of a task the plan has placed.
     pub(super) fn placed(&self, task: QueuedTask) -> u64 {
         self.cursor(task).placed

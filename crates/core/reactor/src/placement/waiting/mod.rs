@@ -126,14 +126,8 @@ impl<'a> Waiting<'a> {
         }
         self.kinds.push(shape);
         let is_narrow = || {
-            let has_begun = picks
-                .state
-                .runs()
-                .touched(task.0)
-                .is_some_and(|run| !run.tasks[task.1 as usize].live.is_empty());
             shape.gang.is_none()
-                && (has_begun
-                    || picks.placed(task) > 0
+                && (picks.has_begun(task)
                     || picks.candidates.fits_after_any_end(&Demand::of(shape)))
         };
         picks.state.sharing().reservation(task).is_none() && !is_narrow()

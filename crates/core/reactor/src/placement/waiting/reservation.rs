@@ -126,8 +126,11 @@ impl<'a> Reservations<'a> {
             preempts,
             takes_guesses: gate.takes_guesses(candidates.now_ms),
         });
-        let holds: Vec<(Slot, Hold)> =
-            sites.into_iter().map(|site| (site.slot, hold(kept.task, &gate, site))).collect();
+        let has_begun = picks.has_begun(kept.task);
+        let holds: Vec<(Slot, Hold)> = sites
+            .into_iter()
+            .map(|site| (site.slot, hold(kept.task, has_begun, &gate, site)))
+            .collect();
         self.rivals.note_reserved(waiter, stored.is_some(), kept.since_ms, &holds);
         holds.into_iter().for_each(|(slot, hold)| picks.candidates.holds.add(slot, hold));
         // Older versions store only one.
@@ -270,13 +273,18 @@ fn gate(state: &State, kept: &Reservation, chosen: &[Opening], waits_for: &[&Lea
 
 fn hold<'a>(
     task: QueuedTask,
+    has_begun: bool,
     gate: &Rc<Gate>,
     Site { forecast, count, then, .. }: Site<'_, 'a>,
 ) -> Hold<'a> {
     let (node, demand, mut taken) = (forecast.node, &forecast.demand, then.taken);
+    // Headroom is meant for others. It is kept from them only while the task has nothing running.
+    let mut needed = if has_begun { Default::default() } else { node.room().margin(demand) };
     taken.add(&node.node, demand, count);
+    taken.allocated.add(needed);
+    needed.add(demand.wants.times(count));
     let freed = then.waits_for.iter().map(|one| one.amounts.resources);
-    let beyond = freed.fold(demand.wants.times(count), model::Resources::beyond);
+    let beyond = freed.fold(needed, model::Resources::beyond);
     Hold {
         task,
         gate: gate.clone(),

@@ -7,6 +7,7 @@ mod checkpoints;
 mod fair_share;
 mod gangs;
 mod guesses;
+mod margins;
 mod preemption;
 mod quotas;
 mod reservations;
