@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use model::Resources;
-use state_machine::Taken;
 use state_machine::queue::QueuedTask;
+use state_machine::{Demand, Taken};
 
 use super::candidate::Candidate;
 use super::gate::Gate;
@@ -25,11 +25,22 @@ const AGAIN_MS_MIN: u64 = 1_000;
 pub(super) struct Hold<'a> {
     pub(super) task: QueuedTask,
     pub(super) gate: Rc<Gate>,
-    /// What is taken when the task starts, with the task and any margin that is kept for it.
+    /// What is taken when the task starts, with the task.
     pub(super) then: Taken,
+    /// What has to be free beside that. The headroom of another task may be the same room.
+    pub(super) margin: Resources,
     /// What the task takes beyond what those leave that it waits for.
     pub(super) beyond: Resources,
     pub(super) scarce: Scarce<'a>,
+}
+
+impl Hold<'_> {
+    /// How many of `count` elements leave enough for the task, if any does.
+    fn fit_beside(&self, node: &Candidate, demand: &Demand<'_>, count: u64) -> Option<u64> {
+        let count = node.room_with(&self.then).fit(demand, count).ok()?;
+        let limit = node.node.capacity.beyond(self.margin);
+        Some(limit.fit_count(self.then.allocated, demand.wants, count)).filter(|count| *count > 0)
+    }
 }
 
 #[derive(Debug)]
@@ -80,7 +91,7 @@ impl<'a> Holds<'a> {
             KeptRoom::Ignored => count,
             KeptRoom::Avoided if hold.scarce.is_in(&request.demand.amounts()) => 0,
             _ if count == 0 || hold.gate.lets_pass(self.now_ms, request.lasts) => count,
-            _ => node.room_with(&hold.then).fit(&request.demand, count).unwrap_or_else(|_| {
+            _ => hold.fit_beside(node, &request.demand, count).unwrap_or_else(|| {
                 self.note_refusal(&hold.gate, request.lasts);
                 0
             }),

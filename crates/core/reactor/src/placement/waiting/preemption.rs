@@ -96,13 +96,10 @@ impl<'a> Preemption<'a> {
             .iter()
             .for_each(|slot| self.promised.entry(*slot).or_default().push((task, request.demand)));
         for slot in BTreeSet::from_iter(rooms.iter().copied()) {
-            let (mut then, gate) = (sites[&slot].then.clone(), gate.clone());
-            then.allocated
-                .add(picks.candidates.nodes.candidates[slot].room().margin(&request.demand));
-            picks.candidates.holds.add(
-                slot,
-                Hold { task, gate, then, beyond: Default::default(), scarce: Default::default() },
-            );
+            let (then, gate) = (sites[&slot].then.clone(), gate.clone());
+            let margin = picks.candidates.nodes.candidates[slot].room().margin(&request.demand);
+            let (beyond, scarce) = Default::default();
+            picks.candidates.holds.add(slot, Hold { task, gate, then, margin, beyond, scarce });
         }
         if !stopped.is_empty() {
             let victims = stopped.iter().map(|one| one.attempt.into()).collect();

@@ -279,16 +279,17 @@ fn hold<'a>(
 ) -> Hold<'a> {
     let (node, demand, mut taken) = (forecast.node, &forecast.demand, then.taken);
     // Headroom is meant for others. It is kept from them only while the task has nothing running.
-    let mut needed = if has_begun { Default::default() } else { node.room().margin(demand) };
+    let margin = if has_begun { Default::default() } else { node.room().margin(demand) };
     taken.add(&node.node, demand, count);
-    taken.allocated.add(needed);
-    needed.add(demand.wants.times(count));
+    let mut needed = demand.wants.times(count);
+    needed.add(margin);
     let freed = then.waits_for.iter().map(|one| one.amounts.resources);
     let beyond = freed.fold(needed, model::Resources::beyond);
     Hold {
         task,
         gate: gate.clone(),
         then: taken,
+        margin,
         beyond,
         scarce: Scarce::of(node.room(), demand, count),
     }
