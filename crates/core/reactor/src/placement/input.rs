@@ -49,6 +49,8 @@ pub struct Expected {
     pub nodes: Vec<NodeId>,
     /// Unix milliseconds.
     pub at_ms: u64,
+    /// Whether timeouts make room by then, and no task that is queued now could take it.
+    pub is_next: bool,
     /// Whether it starts by then unless a higher priority comes.
     pub is_certain: bool,
     /// Whether room is kept for it. None is if nothing could take it, and any end makes enough.

@@ -195,7 +195,7 @@ impl<'a> Turn<'a> {
         };
         let reason =
             Reason { until_ms: start.at_ms, ..Reason::new(ReasonCode::Next, text, change) };
-        (start.is_kept || start.is_certain).then_some(reason)
+        (start.is_kept || start.is_next).then_some(reason)
     }
 
     fn nodes(&self, nodes: &[NodeId]) -> String {

@@ -109,19 +109,22 @@ impl<'a> Reservations<'a> {
             sites.len() > 1 && site.forecast.node.node.labels.contains_key(model::pool::LABEL)
         };
         self.on_machines.extend(needs_machines.then(|| (*request, gate.clone())));
-        let is_sure = is_alone
+        let is_next = is_alone
             && !needs_machines
             && !sites.iter().any(may_end)
             && preempts.is_empty()
-            && !waits_for.iter().any(|one| one.may_lend);
+            && !waits_for.iter().any(|one| one.may_lend)
+            && is_firm
+            && limited.is_none_or(|wait| wait.gate.is_firm && wait.last.is_some());
+        let is_kept = !picks.input.explains || stored.is_some();
         self.expected.push(Expected {
             task: kept.task,
             nodes: kept.nodes.clone(),
             at_ms: gate.until_ms,
-            is_certain: is_sure
-                && is_firm
-                && limited.is_none_or(|wait| wait.gate.is_firm && wait.last.is_some()),
-            is_kept: !picks.input.explains || stored.is_some(),
+            is_next,
+            // Without a reservation, another owner's turn or an older run's retry may come first.
+            is_certain: is_next && is_kept,
+            is_kept,
             waits_for: last,
             preempts,
             takes_guesses: gate.takes_guesses(candidates.now_ms),

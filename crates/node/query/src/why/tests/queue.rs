@@ -58,3 +58,18 @@ fn what_holds_for_many_nodes_is_said_once() {
         "{text}"
     );
 }
+
+#[test]
+fn no_start_is_promised_without_a_reservation() {
+    let mut world = World::new(&[1]);
+    world.submit(TaskSpec { timeout_ms: 60_000, ..task(1_000) });
+    world.place();
+    world.report(1, None);
+    world.submit(task(1_000));
+    assert_eq!(world.codes("2"), (Queued, vec![NoRoom, Next]));
+    let text = &world.why("2")[0].reasons[1].text;
+    assert!(
+        text.starts_with("it is next, and is expected to start on node n0 in about "),
+        "{text}"
+    );
+}
