@@ -4,7 +4,9 @@
 fn all_work_that_can_run_does() {
     let mut seen = progress::Seen::new();
     // In 11312, a child has its quota only on the node of its parent, which is full.
-    for seed in (1..=100).chain([11_312]) {
+    // In 208180879, fair share lets a new run pass one that was next.
+    // In 208180964, a gang needs both a new machine and preemption.
+    for seed in (1..=100).chain([11_312, 208_180_879, 208_180_964]) {
         let one = progress::run(seed, false).unwrap_or_else(|fault| {
             panic!("{fault}\nreplay: cargo run -p progress -- --seed {seed} --trace")
         });

@@ -77,12 +77,15 @@ impl Growth {
             .any(|supply| supply.starting + supply.allowed > 0 && supply.room(request) > 0)
     }
 
-    /// Adds a machine for one element, or all that a gang lacks. Returns whether it has. A machine that
-    /// one of the `gangs` further ahead counts on would only be kept for that.
+    /// Adds a machine for one element, or all that a gang lacks. Returns whether it has.
+    ///
+    /// `after_preemption` is how many members still lack room once the gang has preempted what it may.
+    /// A machine that one of the `gangs` further ahead counts on would only be kept for that.
     pub(super) fn grow(
         &mut self,
         picks: &mut Picks<'_>,
         request: &Request<'_>,
+        after_preemption: u64,
         gangs: &[(Request<'_>, Rc<Gate>)],
     ) -> bool {
         let now_ms = picks.candidates.now_ms;
@@ -95,7 +98,8 @@ impl Growth {
         let mut lacking = request
             .shape
             .gang
-            .map_or(1, |members| gang::lacking(&picks.candidates, request, members));
+            .map_or(1, |members| gang::lacking(&picks.candidates, request, members))
+            .min(after_preemption);
         let room: u64 = self
             .supplies
             .iter()

@@ -76,9 +76,11 @@ impl<'a> Waiting<'a> {
         if is_allowed && is_served(picks, &request) {
             return false;
         }
-        if may_preempt && self.preemption.make_room(picks, &request) {
-            return true;
-        }
+        let lacking = match may_preempt.then(|| self.preemption.make_room(picks, &request)) {
+            Some(Ok(())) => return true,
+            Some(Err(lacking)) => lacking,
+            None => request.shape.at_once(),
+        };
         let Some(growth) = &mut self.growth else { return false };
         // A task that will preempt for its quota or its locks needs its machine first.
         let waiter = Waiter::new(picks.state, request, None);
@@ -86,7 +88,8 @@ impl<'a> Waiting<'a> {
             .then(|| claims::wait(picks, &waiter))
             .flatten();
         let is_wanted = is_allowed || wait.is_some_and(|wait| wait.needs_only_preemption);
-        is_wanted && growth.grow(picks, &request, &self.reservations.on_machines) && is_allowed
+        let gangs = &self.reservations.on_machines;
+        is_wanted && growth.grow(picks, &request, lacking, gangs) && is_allowed
     }
 
     /// Notes a task that cannot start.

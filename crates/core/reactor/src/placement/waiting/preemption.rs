@@ -66,13 +66,18 @@ impl<'a> Preemption<'a> {
         self.promised.keys().copied().collect()
     }
 
-    /// Makes room for elements of a task, or for all members of a gang. Returns whether it has.
-    pub(super) fn make_room(&mut self, picks: &mut Picks<'a>, request: &Request<'a>) -> bool {
+    /// Makes room for elements of a task, or for all members of a gang. If that is not possible,
+    /// it stops nothing and returns how many members would still lack room.
+    pub(super) fn make_room(
+        &mut self,
+        picks: &mut Picks<'a>,
+        request: &Request<'a>,
+    ) -> Result<(), u64> {
         let (at_once, allowed) = (request.shape.at_once(), picks.allowed(request));
-        let Some(for_limits) =
-            (if allowed > 0 { Some(Vec::new()) } else { self.for_limits(picks, request) })
-        else {
-            return false;
+        let for_limits = if allowed > 0 {
+            Vec::new()
+        } else {
+            self.for_limits(picks, request).ok_or(at_once)?
         };
         let waiting =
             picks.state.run(request.run).map_or(0, |run| picks.waiting(&run, request.queued()));
@@ -89,7 +94,7 @@ impl<'a> Preemption<'a> {
         let rooms = self.find_rooms(&picks.candidates, &mut sites, request, most, &mut stopped);
         if (rooms.len() as u64) < at_once {
             self.sites = (!may_fail_halfway).then_some((picks.left, sites));
-            return false;
+            return Err(at_once - rooms.len() as u64);
         }
         let (task, gate) = (request.queued(), Rc::new(Gate::closed(picks.candidates.now_ms)));
         rooms
@@ -109,7 +114,7 @@ impl<'a> Preemption<'a> {
         self.elements += (rooms.len() as u64).max(if allowed > 0 { 0 } else { LIMITED_ELEMENTS });
         self.sites = Some((picks.left, sites));
         picks.serve(request, rooms.len() as u64);
-        true
+        Ok(())
     }
 
     /// The nodes for up to `most` elements. Their victims are added to `stopped`.

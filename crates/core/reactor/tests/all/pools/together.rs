@@ -87,3 +87,28 @@ fn no_machine_starts_for_a_task_behind_a_gang_that_would_keep_it_idle() {
     world.run(20);
     assert_eq!((placed(&world, 2), placed(&world, 3)), (2, 0));
 }
+
+#[test]
+fn a_gang_gets_the_machine_that_it_lacks_after_preemption() {
+    let mut world = World::new(&[pool("p", 1, 2)]);
+    world.add_own_node(2);
+    let shares = record::SetShares { min_run_time_ms: Some(0), ..Default::default() };
+    world.commit(Kind::SetShares(shares.into()));
+    world.submit(1, |task| (task.priority, task.preemptible) = (10, true));
+    world.run(1);
+    world.report_start(1);
+    world.submit(1, |task| {
+        (task.array, task.gang) =
+            (None, Some(model::Gang { size: 2, share_nodes: false, first_only: false }));
+        task.fill_gang();
+        cpus(2)(task);
+    });
+    world.run(20);
+    assert_eq!(world.sizes(), [1]);
+    let victim = world.state.run(RunId(1)).unwrap();
+    let (cause, _) = victim.tasks[0].live[&0].stop.clone().expect("it is preempted");
+    let stopped = Some(cause.for_node());
+    world.end_all(&Outcome { stopped, ..Outcome::from_ending(Ending::Signaled { signal: 15 }) });
+    world.run(1);
+    assert_eq!((placed(&world, 1), placed(&world, 2)), (0, 2));
+}

@@ -107,6 +107,17 @@ impl World {
         self.end_all(&model::Outcome::from_ending(model::Ending::Exited { code: 0 }));
     }
 
+    /// Reports that the first element of a run has started.
+    pub(super) fn report_start(&mut self, run: u64) {
+        let id = model::RunId(run);
+        let run = self.state.run(id).unwrap();
+        let live = &run.tasks[0].live[&0];
+        let attempt = Some(run.attempt(id, 0, 0, live.number).into());
+        let starts = vec![job::AttemptStart { attempt, started_us: self.now_ms * 1000 }];
+        let (node_id, epoch) = (live.node.to_bytes(), self.state.node(live.node).unwrap().epoch);
+        self.commit(Kind::Report(record::Report { node_id, epoch, starts, ends: Vec::new() }));
+    }
+
     pub(super) fn end_all(&mut self, outcome: &model::Outcome) {
         for node in self.state.nodes().clone().values() {
             let end = |at: &state_machine::Assigned| {
