@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{NodeId, RunId};
-use state_machine::{Event, Node};
+use state_machine::{Event, Node, State};
 
 use super::room::{self, Held, Need};
 use super::starts::{keeps_room, ready};
@@ -27,6 +27,13 @@ pub(super) struct Pools {
 
 fn is_machine(node: &Node) -> bool {
     node.labels.contains_key(model::pool::LABEL)
+}
+
+/// Whether another task is a gang that has reserved fewer nodes than it needs, and counts on new machines.
+fn are_kept_from(state: &State, need: &Need) -> bool {
+    let members = |id| state.run(id).map_or(0, |run| run.spec.tasks[0].at_once());
+    let mut reservations = state.sharing().reservations().iter();
+    reservations.any(|one| one.task.0 != need.run && (one.nodes.len() as u64) < members(one.task.0))
 }
 
 impl Pools {
@@ -66,7 +73,8 @@ impl Pools {
         let unserved = waiting.iter().filter(|need| {
             // Another task may be ahead of it for its quota or its lock.
             let has_rival = need.is_limited(state) && waiting.len() > 1;
-            let nodes = free().chain(room::future_machines(state));
+            let machines = room::future_machines(state).filter(|_| !are_kept_from(state, need));
+            let nodes = free().chain(machines);
             !has_rival && held.is_within_limits(state, need) && held.has_room(nodes, need)
         });
         let unserved = room::durations(
