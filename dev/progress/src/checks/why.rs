@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use model::{Quota, RunId};
 use proto::record::{self, command::Kind};
 use query::{Reason, ReasonCode};
+use reactor::placement::{PlacementInput, Plan, plan};
 use state_machine::{Event, State};
 
 use super::room::{Held, Need};
@@ -65,8 +66,7 @@ pub(super) fn check(
     reasons.iter().for_each(|reason| take_away(cluster, &mut state, need, reason));
     // Others may be first for what has become free. But if nobody takes it, something else is in the way.
     let reserved = |state: &State| {
-        let plan = reactor::placement::plan(state, &cluster.input(false));
-        Vec::from_iter(plan.expected.into_iter().map(|one| one.task.0))
+        Vec::from_iter(plan_now(cluster, state).expected.into_iter().map(|one| one.task.0))
     };
     let before = reserved(cluster.state());
     let is_kept_anew = reserved(&state).iter().any(|run| *run != need.run && !before.contains(run));
@@ -141,9 +141,14 @@ fn take_away(cluster: &Cluster, state: &mut State, need: &Need, reason: &Reason)
     }
 }
 
+/// A plan for the moment that `why` speaks of. The time of the state may be earlier.
+fn plan_now(cluster: &Cluster, state: &State) -> Plan {
+    plan(state, &PlacementInput { now_ms: cluster.now_ms, ..cluster.input(false) })
+}
+
 /// Whether the next plan places an element of such a run.
 fn starts(cluster: &Cluster, mut state: State, is_it: impl Fn(RunId) -> bool) -> bool {
-    let plan = reactor::placement::plan(&state, &cluster.input(false));
+    let plan = plan_now(cluster, &state);
     let mut events =
         plan.commands().flat_map(|kind| apply(&mut state, cluster.now_ms, kind).events);
     events.any(|event| matches!(event, Event::Assigned { run, .. } if is_it(run)))
