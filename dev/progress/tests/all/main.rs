@@ -1,12 +1,17 @@
 //! Runs the first seeds. `cargo run -p progress -- --seeds A-B` runs others.
 
+/// Worlds with something that the first seeds lack.
+const RARE: [u64; 4] = [
+    11_312,      // A child has its quota only on the node of its parent, which is full.
+    1_000_432,   // A machine joins for a task that may pass a gang's reservation.
+    208_180_879, // Fair share lets a new run pass one that was next.
+    208_180_964, // A gang needs both a new machine and preemption.
+];
+
 #[test]
 fn all_work_that_can_run_does() {
     let mut seen = progress::Seen::new();
-    // In 11312, a child has its quota only on the node of its parent, which is full.
-    // In 208180879, fair share lets a new run pass one that was next.
-    // In 208180964, a gang needs both a new machine and preemption.
-    for seed in (1..=100).chain([11_312, 208_180_879, 208_180_964]) {
+    for seed in (1..=100).chain(RARE) {
         let one = progress::run(seed, false).unwrap_or_else(|fault| {
             panic!("{fault}\nreplay: cargo run -p progress -- --seed {seed} --trace")
         });

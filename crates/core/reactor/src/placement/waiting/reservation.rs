@@ -252,12 +252,19 @@ fn kept(
             .all(|site| site.forecast.fits_without_those_after(stored.chosen_ms, site.count))
     }) {
         None if nodes == stored.nodes => stored.clone(),
-        None => Reservation { nodes, chosen_ms: now_ms, ..*stored },
+        None => {
+            // Only a wrong guess begins the period anew. A machine that joins would else be kept from
+            // the task that it was started for.
+            let strict_ms =
+                stored.chosen_ms.saturating_add(stored.strict_ms).saturating_sub(now_ms);
+            Reservation { nodes, chosen_ms: now_ms, strict_ms, ..*stored }
+        }
         Some(oldest_ms) => {
             let wrong_guesses = stored.wrong_guesses.saturating_add(1);
-            let strict_ms =
-                (now_ms - oldest_ms).max(stored.strict_ms.saturating_mul(2)).max(STAYS_MS_MIN);
-            let strict_ms = if wrong_guesses < WRONG_GUESSES_MAX { 0 } else { strict_ms };
+            let strict_ms = wrong_guesses.checked_sub(WRONG_GUESSES_MAX).map_or(0, |periods| {
+                let least_ms = STAYS_MS_MIN.saturating_mul(2_u64.saturating_pow(periods));
+                (now_ms - oldest_ms).max(stored.strict_ms.saturating_mul(2)).max(least_ms)
+            });
             Reservation { task, nodes, since_ms, chosen_ms: now_ms, wrong_guesses, strict_ms }
         }
     }
