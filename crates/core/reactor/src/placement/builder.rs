@@ -112,11 +112,21 @@ impl<'a> PlanBuilder<'a> {
     /// Those that shorter tasks have passed may need a reservation, or that could go on for ever.
     fn note_deferred(&mut self, are_passed: bool) {
         for queued in std::mem::take(&mut self.deferred) {
-            if !self.picks.is_done(queued) {
-                self.waiting.add(&mut self.picks, &self.loans, queued, None);
-                if are_passed {
-                    self.waiting.settle(&mut self.picks, &self.loans);
-                }
+            match (self.picks.is_done(queued), are_passed) {
+                (true, _) => {}
+                (false, true) => self.waiting.add_passed(&mut self.picks, &self.loans, queued),
+                (false, false) => self.waiting.add(&mut self.picks, &self.loans, queued, None),
+            }
+        }
+    }
+
+    /// The same for those whose room a later task has taken without waiting for the second round.
+    fn note_displaced(&mut self) {
+        for queued in std::mem::take(&mut self.deferred) {
+            let request = self.picks.next_request(queued);
+            match self.picks.has_room(&request) {
+                true => self.deferred.push(queued),
+                false => self.waiting.add_passed(&mut self.picks, &self.loans, queued),
             }
         }
     }
@@ -136,12 +146,15 @@ impl<'a> PlanBuilder<'a> {
             return self.refused(queued, Placed::NoRoom, round, None);
         }
         self.waiting.settle(&mut self.picks, &self.loans);
-        let defers = round == Round::First && self.may_defer(queued);
+        let (defers, left) = (round == Round::First && self.may_defer(queued), self.picks.left);
         let placed = self.picks.place(
             queued,
             most,
             if defers { KeptRoom::Avoided } else { KeptRoom::Passed },
         );
+        if round == Round::First && !defers && self.picks.left < left {
+            self.note_displaced();
+        }
         if let Placed::All | Placed::Turn = placed {
             return if placed == Placed::Turn { Then::Again } else { self.next(queued) };
         }

@@ -43,6 +43,8 @@ pub(super) struct Waiting<'a> {
     kinds: Vec<&'a Shape>,
     /// Of tasks that ask for the same, only the first can get a reservation.
     tried: BTreeSet<(Demand<'a>, Option<Gang>)>,
+    /// What the tasks ask for that others have passed in this plan.
+    passed: BTreeSet<(Demand<'a>, Option<Gang>)>,
     reservations: Reservations<'a>,
     preemption: Preemption<'a>,
     pub(super) growth: Option<Growth>,
@@ -110,6 +112,23 @@ impl<'a> Waiting<'a> {
         {
             self.settle(picks, loans);
         }
+    }
+
+    /// Notes a task that left its turn to others, and now cannot start. It is still ahead of those that
+    /// ask for the same and were noted meanwhile.
+    pub(super) fn add_passed(
+        &mut self,
+        picks: &mut Picks<'a>,
+        loans: &Loans<'a>,
+        queued: Queued<'a>,
+    ) {
+        self.settle(picks, loans);
+        let wanted = (Demand::of(queued.shape), queued.shape.gang);
+        if self.passed.insert(wanted) {
+            self.tried.remove(&wanted);
+        }
+        self.add(picks, loans, queued, None);
+        self.settle(picks, loans);
     }
 
     /// Whether a task is to have its reservation before any other could pass it, so that users see it and

@@ -149,7 +149,21 @@ fn a_child_passes_a_reservation_that_waits_for_its_parent_unless_that_times_out_
 
 #[test]
 fn shorter_tasks_do_not_take_kept_room_from_an_older_one_for_ever() {
+    start_an_older_task_beside_a_stream(0, &task(1));
+}
+
+#[test]
+fn tasks_with_a_lock_do_not_take_kept_room_from_an_older_one_for_ever() {
+    let mut locking = task(1);
+    locking.locks = [("db".to_owned(), 1)].into_iter().collect();
+    start_an_older_task_beside_a_stream(3, &locking);
+}
+
+/// The stream of short tasks keeps a backlog of this length.
+fn start_an_older_task_beside_a_stream(backlog: usize, short: &TaskSpec) {
     let mut world = World::new(&[2]);
+    let lock = record::SetLock { name: "db".to_owned(), size: 2, ..Default::default() };
+    world.apply(Kind::SetLock(lock));
     world.set_shares(record::SetShares { fair_share: Some(false), ..Default::default() });
     world.teach("bob", 20);
     world.submit("ops", task(1));
@@ -158,13 +172,14 @@ fn shorter_tasks_do_not_take_kept_room_from_an_older_one_for_ever() {
     world.submit("ann", task(2));
     world.place();
     let older = world.submit("bob", task(1));
+    (0..backlog).for_each(|_| _ = world.submit("cy", short.clone()));
     let mut running = 0;
     for _ in 0..30 {
-        let short = world.submit("cy", task(1));
-        if world.end(running) == [older] {
+        world.submit("cy", short.clone());
+        running = world.end(running)[0];
+        if running == older {
             return;
         }
-        running = short;
         world.pass(2);
     }
     panic!("it is still passed after three times its run time");
