@@ -14,7 +14,7 @@ mod victims;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use model::Gang;
+use model::{Gang, NodeId};
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Shape};
 
@@ -47,6 +47,8 @@ pub(super) struct Waiting<'a> {
     passed: BTreeSet<(Demand<'a>, Option<Gang>)>,
     reservations: Reservations<'a>,
     preemption: Preemption<'a>,
+    /// The nodes on which room is made for a child that borrows.
+    lending: BTreeSet<NodeId>,
     pub(super) growth: Option<Growth>,
     obstacles: BTreeMap<Shape, Vec<Obstacle>>,
 }
@@ -80,6 +82,7 @@ impl<'a> Waiting<'a> {
         }
         let lacking = match may_preempt.then(|| self.preemption.make_room(picks, &request)) {
             Some(Ok(())) => return true,
+            Some(Err(_)) if self.preempt_beside_parent(picks, loans, queued) => return true,
             Some(Err(lacking)) => lacking,
             None => request.shape.at_once(),
         };
@@ -92,6 +95,23 @@ impl<'a> Waiting<'a> {
         let is_wanted = is_allowed || wait.is_some_and(|wait| wait.needs_only_preemption);
         let gangs = &self.reservations.on_machines;
         is_wanted && growth.grow(picks, &request, lacking, gangs) && is_allowed
+    }
+
+    /// Preempts for what a child needs beyond the CPUs that it borrows. Returns whether it has.
+    fn preempt_beside_parent(
+        &mut self,
+        picks: &mut Picks<'a>,
+        loans: &Loans<'a>,
+        queued: Queued<'a>,
+    ) -> bool {
+        let loan = loans.prospect(picks.state, queued);
+        let waiter = Waiter::new(picks.state, picks.next_request(queued), loan);
+        let Some((node, request)) = waiter.beside_parent() else { return false };
+        // The parent lends to one element, and what fits already needs no victim.
+        let is_done = !self.lending.contains(&node)
+            && (!picks.candidates.can_allocate(&request) || picks.allowed(&request) == 0)
+            && self.preemption.make_room(picks, &request).is_ok();
+        is_done && self.lending.insert(node)
     }
 
     /// Notes a task that cannot start.

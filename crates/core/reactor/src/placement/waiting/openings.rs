@@ -62,6 +62,12 @@ impl<'a> Waiter<'a> {
         self.request.borrowing(self.loan.map_or(0, |(_, cpu_milli)| cpu_milli))
     }
 
+    /// The node of its parent, and what it needs there if it borrows.
+    pub(super) fn beside_parent(&self) -> Option<(NodeId, Request<'a>)> {
+        let (least, (node, _)) = (self.least(), self.loan?);
+        Some((node, Request { demand: least.demand.on(node), ..least }))
+    }
+
     /// Whether its quota allows it only with the CPUs of its parent, and so only on that one's node.
     pub(super) fn needs_loan(&self, picks: &mut Picks<'a>) -> bool {
         self.least().demand != self.request.demand && picks.allowed(&self.request) == 0

@@ -81,7 +81,8 @@ impl<'a> Preemption<'a> {
         };
         let waiting =
             picks.state.run(request.run).map_or(0, |run| picks.waiting(&run, request.queued()));
-        let most = if request.is_raised() {
+        // Only this element has more memory, or borrows.
+        let most = if request.demand.wants != request.shape.wants {
             1
         } else {
             waiting.min(allowed).min(ELEMENTS_MAX - self.elements).max(at_once)

@@ -46,6 +46,19 @@ fn a_child_does_not_take_room_that_is_kept_for_a_higher_priority() {
 }
 
 #[test]
+fn a_child_preempts_for_what_it_cannot_borrow() {
+    let mut world = World::new(&[4]);
+    let driver = world.submit("ann", with_children(task(1)));
+    let victim = world.submit("bob", humble(task(1)));
+    world.place();
+    world.pass(30);
+    let child = world.submit_child(driver, task(4));
+    assert_eq!((world.place(), world.stopping()), (vec![], vec![victim]));
+    world.stop_all();
+    assert_eq!(world.place(), [child]);
+}
+
+#[test]
 fn a_short_task_passes_its_owners_wide_one_within_the_quota() {
     let mut world = World::new(&[4]);
     world.set_quota("ann", cpus(4));
