@@ -1,9 +1,10 @@
 //! Runs the first seeds. `cargo run -p progress -- --seeds A-B` runs others.
 
 /// Worlds with something that the first seeds lack.
-const RARE: [u64; 4] = [
+const RARE: [u64; 5] = [
     11_312,      // A child has its quota only on the node of its parent, which is full.
     1_000_432,   // A machine joins for a task that may pass a gang's reservation.
+    1_005_426,   // A new machine would be free sooner than the reserved node, if the quota were.
     208_180_879, // Fair share lets a new run pass one that was next.
     208_180_964, // A gang needs both a new machine and preemption.
 ];

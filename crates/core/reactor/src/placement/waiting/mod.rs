@@ -214,7 +214,11 @@ impl<'a> Waiting<'a> {
             let reserved = is_first
                 .then(|| self.reservations.make(picks, &waiter, limited.as_ref()))
                 .flatten();
-            reserved.or_else(|| {
+            // With new machines it starts when its limits allow, however long the reserved room takes.
+            let has_machines = || {
+                !needs_loan && waiter.room_in_pools(picks.state, true) >= request.shape.at_once()
+            };
+            reserved.filter(|_| held.is_some() && !has_machines()).or_else(|| {
                 // Room elsewhere is of no use to it, so it would keep the quota for ever.
                 held.as_ref()
                     .filter(|_| !needs_loan || limited.is_some())
