@@ -122,9 +122,11 @@ pub(super) fn gate_without_reservation<'a>(
     let (candidates, count) = (&picks.candidates, waiter.request.shape.at_once());
     let on_nodes = waiter.room_on_nodes(candidates, count);
     let in_pools = waiter.room_in_pools(picks.state, true);
-    match limited {
+    match &limited {
         _ if on_nodes + in_pools < count => return None,
-        Some(wait) => return Some(wait.gate),
+        // It preempts only once it has room, which may be never.
+        Some(wait) if wait.needs_only_preemption && in_pools < count => {}
+        Some(wait) => return Some(wait.gate.clone()),
         // Its machine would be started in vain if the quota were gone by then.
         None if in_pools >= count => return Some(Rc::new(Gate::closed(candidates.now_ms))),
         // Only locks go by the order of the queue, whatever a task waits for.
@@ -150,7 +152,8 @@ pub(super) fn gate_without_reservation<'a>(
     let ahead = holds
         .filter(|hold| !hold.gate.lets_pass(until_ms, waiter.request.lasts))
         .map(|hold| hold.gate.clone());
-    ahead.chain([Rc::new(own)]).max_by_key(|gate| gate.until_ms)
+    let limited = limited.map(|wait| wait.gate);
+    ahead.chain([Rc::new(own)]).chain(limited).max_by_key(|gate| gate.until_ms)
 }
 
 /// Tasks with locks keep their order for a while, since people count on that.

@@ -59,6 +59,23 @@ fn a_child_preempts_for_what_it_cannot_borrow() {
 }
 
 #[test]
+fn no_quota_is_kept_for_a_task_that_could_preempt_for_it_but_has_no_room() {
+    let mut world = World::new(&[4, 2]);
+    world.set_quota("ann", cpus(5));
+    world.submit("bob", task(3));
+    world.submit("ann", humble(task(2)));
+    world.place();
+    world.pass(3600);
+    // The first has the reservation.
+    world.submit("cy", TaskSpec { priority: 90, ..task(4) });
+    world.submit("ann", TaskSpec { priority: 90, ..task(4) });
+    world.place();
+    world.pass(60);
+    let small = world.submit("ann", task(1));
+    assert_eq!((world.place(), world.stopping()), (vec![small], vec![]));
+}
+
+#[test]
 fn a_short_task_passes_its_owners_wide_one_within_the_quota() {
     let mut world = World::new(&[4]);
     world.set_quota("ann", cpus(4));
