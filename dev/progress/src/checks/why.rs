@@ -78,7 +78,8 @@ pub(super) fn check(
             Kind::HoldRun(record::HoldRun { run: other.0, ..Default::default() }),
         );
     }
-    let lacks_room = has(ReasonCode::NoRoom) || has(ReasonCode::Gang);
+    let lacks_room =
+        [ReasonCode::NoRoom, ReasonCode::Gang, ReasonCode::Preempts].into_iter().any(has);
     // Without the quota or the lock, the tasks that are ahead claim more.
     let is_behind = (has(ReasonCode::Quota) || has(ReasonCode::Locked)) && has(ReasonCode::Behind);
     match (moves || lacks_room || is_behind) && starts(cluster, state, |run| run == need.run) {
@@ -119,7 +120,7 @@ fn take_away(cluster: &Cluster, state: &mut State, need: &Need, reason: &Reason)
             }
         }
         // The node gets more of everything. A reason without a node is about all of them.
-        ReasonCode::NoRoom | ReasonCode::Gang => {
+        ReasonCode::NoRoom | ReasonCode::Gang | ReasonCode::Preempts => {
             for node in
                 ready(cluster).filter(|node| reason.node.is_empty() || node.name == reason.node)
             {
