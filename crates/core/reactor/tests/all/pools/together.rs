@@ -93,7 +93,7 @@ fn a_gang_gets_the_machine_that_it_lacks_after_preemption() {
     let mut world = World::new(&[pool("p", 1, 2)]);
     world.add_own_node(2);
     let shares = record::SetShares { min_run_time_ms: Some(0), ..Default::default() };
-    world.commit(Kind::SetShares(shares.into()));
+    world.commit(Kind::SetShares(shares));
     world.submit(1, |task| (task.priority, task.preemptible) = (10, true));
     world.run(1);
     world.report_start(1);
