@@ -70,7 +70,8 @@ pub(super) fn check(
     };
     let before = reserved(cluster.state());
     let is_kept_anew = reserved(&state).iter().any(|run| *run != need.run && !before.contains(run));
-    let moves = is_kept_anew || starts(cluster, state.clone(), |_| true);
+    let preempts = !plan_now(cluster, &state).preempted.is_empty();
+    let moves = is_kept_anew || preempts || starts(cluster, state.clone(), |_| true);
     for other in state.runs().clone().ids().filter(|id| *id != need.run) {
         apply(
             &mut state,
