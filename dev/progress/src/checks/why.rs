@@ -12,6 +12,7 @@ use super::room::{Held, Need};
 use super::starts::ready;
 use crate::Fault;
 use crate::cluster::{Cluster, SECOND, apply};
+use crate::nodes::ends_of_victims;
 use crate::work::LOCK;
 
 /// A task that starts slowly has its timeout that much later, and a stop takes a second.
@@ -79,8 +80,7 @@ pub(super) fn check(
             Kind::HoldRun(record::HoldRun { run: other.0, ..Default::default() }),
         );
     }
-    let lacks_room =
-        [ReasonCode::NoRoom, ReasonCode::Gang, ReasonCode::Preempts].into_iter().any(has);
+    let lacks_room = has(ReasonCode::NoRoom) || has(ReasonCode::Gang);
     // Without the quota or the lock, the tasks that are ahead claim more.
     let is_behind = (has(ReasonCode::Quota) || has(ReasonCode::Locked)) && has(ReasonCode::Behind);
     match (moves || lacks_room || is_behind) && starts(cluster, state, |run| run == need.run) {
@@ -120,8 +120,11 @@ fn take_away(cluster: &Cluster, state: &mut State, need: &Need, reason: &Reason)
                 commit(Kind::HoldRun(record::HoldRun { run, ..Default::default() }));
             }
         }
+        ReasonCode::Preempts => {
+            ends_of_victims(cluster, need.run).into_iter().map(Kind::Report).for_each(commit);
+        }
         // The node gets more of everything. A reason without a node is about all of them.
-        ReasonCode::NoRoom | ReasonCode::Gang | ReasonCode::Preempts => {
+        ReasonCode::NoRoom | ReasonCode::Gang => {
             for node in
                 ready(cluster).filter(|node| reason.node.is_empty() || node.name == reason.node)
             {
