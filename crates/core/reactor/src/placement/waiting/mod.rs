@@ -104,8 +104,8 @@ impl<'a> Waiting<'a> {
         loans: &Loans<'a>,
         queued: Queued<'a>,
     ) -> bool {
-        let loan = loans.prospect(picks.state, queued);
-        let waiter = Waiter::new(picks.state, picks.next_request(queued), loan);
+        let Some(loan) = loans.prospect(picks.state, queued) else { return false };
+        let waiter = Waiter::new(picks.state, picks.next_request(queued), Some(loan));
         let Some((node, request)) = waiter.beside_parent() else { return false };
         // The parent lends to one element, and what fits already needs no victim.
         let is_done = !self.lending.contains(&node)
