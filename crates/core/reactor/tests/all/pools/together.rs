@@ -9,6 +9,13 @@ fn cpus(count: u64) -> impl FnOnce(&mut TaskSpec) {
     move |task| task.resources.cpu_milli = count * 1000
 }
 
+fn gang_of_two_whole_machines(task: &mut TaskSpec) {
+    let gang = model::Gang { size: 2, share_nodes: false, first_only: false };
+    (task.array, task.gang) = (None, Some(gang));
+    task.fill_gang();
+    cpus(2)(task);
+}
+
 /// How many elements of a run are placed.
 fn placed(world: &World, run: u64) -> usize {
     world.state.run(RunId(run)).unwrap().tasks[0].live.len()
@@ -72,12 +79,7 @@ fn no_machine_starts_for_a_task_behind_a_gang_that_would_keep_it_idle() {
     let mut world = World::new(&[pool("p", 2, 2)]);
     world.submit(1, |task| (task.resources.cpu_milli, task.timeout_ms) = (2000, 500_000));
     world.run(20);
-    world.submit(1, |task| {
-        (task.array, task.gang) =
-            (None, Some(model::Gang { size: 2, share_nodes: false, first_only: false }));
-        task.fill_gang();
-        cpus(2)(task);
-    });
+    world.submit(1, gang_of_two_whole_machines);
     world.submit(4, cpus(2));
     for _ in 0..100 {
         world.run(1);
@@ -97,12 +99,7 @@ fn a_gang_gets_the_machine_that_it_lacks_after_preemption() {
     world.submit(1, |task| (task.priority, task.preemptible) = (10, true));
     world.run(1);
     world.report_start(1);
-    world.submit(1, |task| {
-        (task.array, task.gang) =
-            (None, Some(model::Gang { size: 2, share_nodes: false, first_only: false }));
-        task.fill_gang();
-        cpus(2)(task);
-    });
+    world.submit(1, gang_of_two_whole_machines);
     world.run(20);
     assert_eq!(world.sizes(), [1]);
     let victim = world.state.run(RunId(1)).unwrap();
