@@ -4,8 +4,11 @@
 //! Room that another task waits for goes to the shortest, in a second round. All other room goes by the
 //! order of the queue.
 
-use model::WhenFull;
-use state_machine::queue::QueuedTasks;
+use std::collections::BTreeSet;
+
+use model::{WhenFull, level};
+use state_machine::queue::{QueuedTask, QueuedTasks};
+use state_machine::sharing::Reservation;
 use state_machine::{Shape, State};
 
 use super::guess;
@@ -32,13 +35,16 @@ pub(super) struct PlanBuilder<'a> {
     waiting: Waiting<'a>,
     /// The tasks that could have passed a reservation in the first round.
     deferred: Vec<Queued<'a>>,
+    /// The tasks that a later task of another owner has passed for a lock.
+    passed: BTreeSet<QueuedTask>,
 }
 
 impl<'a> PlanBuilder<'a> {
     /// Goes through the whole queue.
     pub(super) fn new(picks: Picks<'a>, growth: Option<Growth>) -> PlanBuilder<'a> {
         let (state, loans, waiting) = (picks.state, Loans::new(&picks), Waiting::new(growth));
-        let mut builder = PlanBuilder { state, picks, loans, waiting, deferred: Vec::new() };
+        let (deferred, passed) = Default::default();
+        let mut builder = PlanBuilder { state, picks, loans, waiting, deferred, passed };
         let reserved = reserved(state);
         let lowest = state.queue().shapes().next_back().map(|(shape, _)| shape.priority);
         let mut shapes = state.queue().shapes().peekable();
@@ -94,7 +100,9 @@ impl<'a> PlanBuilder<'a> {
                 };
                 turns.begin_second_round((backfill == Backfill::Shortest).then_some(guess_ms));
             }
-            while let Some(turn) = turns.next() {
+            while let Some(turn) =
+                turns.next(|task| round == Round::First && self.is_owed_a_turn(task))
+            {
                 if self.picks.is_full()
                     || backfill == Backfill::Off && self.waiting.has_reservation()
                 {
@@ -102,11 +110,19 @@ impl<'a> PlanBuilder<'a> {
                 }
                 let before = self.picks.placed(turn.queued.task);
                 let then = self.take_turn(turn.queued, turn.most, round);
-                turns.end(turn, self.picks.placed(turn.queued.task) - before, then);
+                let count = self.picks.placed(turn.queued.task) - before;
+                if count > 0 && round == Round::First && state.level() >= level::GUESSES {
+                    self.passed.extend(turns.passed_by(turn));
+                }
+                turns.end(turn, count, then);
             }
         }
         self.note_deferred(self.picks.left < left);
         true
+    }
+
+    fn is_owed_a_turn(&self, task: QueuedTask) -> bool {
+        self.state.sharing().was_passed(task) && self.picks.placed(task) == 0
     }
 
     /// Those that shorter tasks have passed may need a reservation, or that could go on for ever.
@@ -230,11 +246,17 @@ impl<'a> PlanBuilder<'a> {
     }
 
     pub(super) fn plan(self) -> Plan {
+        let is_news = |task: &QueuedTask| {
+            !self.state.sharing().was_passed(*task) && self.picks.placed(*task) == 0
+        };
+        let passed = self.passed.iter().copied().filter(is_news);
+        let reserve = passed.map(|task| Reservation::without_nodes(task).to_message()).collect();
         let Picks { mut candidates, gangs, rejected, .. } = self.picks;
         let (again_ms, turn) = (candidates.holds.again_ms(), candidates.turn);
         self.waiting.finish(Plan {
             gangs,
             rejected,
+            reserve,
             again_ms,
             turn,
             places: candidates.places(),
@@ -249,7 +271,7 @@ impl<'a> PlanBuilder<'a> {
 
 /// The tasks with a stored reservation, the oldest first.
 fn reserved(state: &State) -> Vec<Queued<'_>> {
-    let queued = |task: state_machine::queue::QueuedTask| {
+    let queued = |task: QueuedTask| {
         let (shape, tasks) = state.queue().get(&state.shape(&*state.run(task.0)?, task))?;
         Some(Queued { task, timeout_ms: *tasks.by_age().get(&task)?, shape })
     };

@@ -3,6 +3,9 @@
 //! Each owner has a line of tasks, the older runs first, and the owner with the lowest load has the
 //! next turn. Without fair share there is one line for all. Shapes that could only use room which is
 //! kept for another task have a second round, in which each line goes on with its shortest tasks.
+//!
+//! Locks are no part of the load, so an owner with a low load could keep one from the others for ever.
+//! A task that has been passed for a lock once therefore goes before the next task that would pass it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -12,6 +15,7 @@ use state_machine::sharing::{Dominant, dominant};
 use state_machine::{Demand, Shape};
 
 use super::picks::Queued;
+use super::request::Request;
 use super::standing::Standing;
 
 /// A turn places at least this much work, in milliseconds. Short tasks that alternated one by one
@@ -98,11 +102,18 @@ impl<'a> Turns<'a> {
     }
 
     /// Takes the next turn of this round, which has to be given back with [`Turns::end`].
-    pub(super) fn next(&mut self) -> Option<Turn<'a>> {
-        let (_, Next { task, timeout_ms, at, .. }, line) = self.order.pop_first()?;
+    pub(super) fn next(&mut self, was_passed: impl Fn(QueuedTask) -> bool) -> Option<Turn<'a>> {
+        let first = *self.order.first()?;
+        let passed = self
+            .older_with_lock(first.1.task, self.shapes[first.1.at].0)
+            .filter(|(_, next, _)| was_passed(next.task))
+            .min_by_key(|(_, next, _)| next.task);
+        let (_, Next { task, timeout_ms, at, .. }, line) =
+            self.order.take(&passed.unwrap_or(first))?;
         self.lines[line].next.pop();
         let shape = self.shapes[at].0;
         let most = match (&self.lines[line].standing, self.order.first()) {
+            _ if passed.is_some() => 1,
             (Some(own), Some((other, ..))) => {
                 let until_other = own.elements_until(f64::from_bits(*other), size(shape));
                 until_other.max(TURN_MS_MIN / own.usual_ms).max(1)
@@ -110,6 +121,25 @@ impl<'a> Turns<'a> {
             _ => u64::MAX,
         };
         Some(Turn { queued: Queued { task, timeout_ms, shape }, most, position: (line, at) })
+    }
+
+    /// The tasks that this turn passes for a lock, if it places anything.
+    pub(super) fn passed_by(&self, turn: Turn<'a>) -> impl Iterator<Item = QueuedTask> {
+        self.older_with_lock(turn.queued.task, turn.queued.shape).map(|(_, next, _)| next.task)
+    }
+
+    /// The lines whose next task is older than this one, and needs one of its locks.
+    fn older_with_lock(
+        &self,
+        task: QueuedTask,
+        shape: &'a Shape,
+    ) -> impl Iterator<Item = (u64, Next, usize)> {
+        let locks = Request::one(shape).locks();
+        let lines = (!locks.is_empty()).then_some(&self.order).into_iter().flatten();
+        lines.copied().filter(move |(_, next, _)| {
+            let other = Request::one(self.shapes[next.at].0).locks();
+            next.task < task && locks.iter().any(|(name, _)| other.get(name) > 0)
+        })
     }
 
     /// Ends a turn that has placed `count` elements.

@@ -79,6 +79,8 @@ pub struct Sharing {
     accounts: OrdMap<Arc<str>, Account>,
     pub(crate) holdings: Holdings,
     pub(crate) reservations: Arc<Vec<Reservation>>,
+    /// The queued tasks that a later task of another owner has passed for a lock.
+    pub(crate) passed: OrdSet<QueuedTask>,
     pub(crate) run_times: run_times::RunTimes,
 }
 

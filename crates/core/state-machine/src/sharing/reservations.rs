@@ -1,4 +1,6 @@
 //! The tasks that room is kept for. When they can start follows from what runs on their nodes.
+//!
+//! A reservation without nodes keeps no room, only the turn of a task that has been passed for a lock.
 
 use std::sync::Arc;
 
@@ -43,6 +45,12 @@ impl Reservation {
         })
     }
 
+    /// The reservation of a task that has been passed for a lock.
+    pub fn without_nodes(task: QueuedTask) -> Reservation {
+        let nodes = Vec::new();
+        Reservation { task, nodes, since_ms: 0, chosen_ms: 0, wrong_guesses: 0, strict_ms: 0 }
+    }
+
     /// The command that makes it.
     pub fn to_message(&self) -> Reserve {
         let Reservation { task: (run, task), ref nodes, wrong_guesses, strict_ms, .. } = *self;
@@ -52,7 +60,7 @@ impl Reservation {
 }
 
 impl Sharing {
-    /// The reservations, the oldest first. Their tasks are in the queue.
+    /// The reservations with nodes, the oldest first. Their tasks are in the queue.
     pub fn reservations(&self) -> &[Reservation] {
         &self.reservations
     }
@@ -62,8 +70,17 @@ impl Sharing {
         self.reservations.iter().find(|one| one.task == task)
     }
 
+    /// Whether a later task of another owner has got a lock that this one waits for.
+    pub fn was_passed(&self, task: QueuedTask) -> bool {
+        self.passed.contains(&task)
+    }
+
     /// Adds a reservation, or replaces that of the same task.
     pub(crate) fn reserve(&mut self, new: Reservation) {
+        if new.nodes.is_empty() {
+            self.passed.insert(new.task);
+            return;
+        }
         let all = Arc::make_mut(&mut self.reservations);
         match all.iter_mut().find(|one| one.task == new.task) {
             Some(old) => *old = new,
@@ -74,6 +91,9 @@ impl Sharing {
 
     /// Ends the reservation of a task, if it has one.
     pub(crate) fn end_reservation(&mut self, task: QueuedTask) {
+        if self.was_passed(task) {
+            self.passed.remove(&task);
+        }
         if self.reservation(task).is_some() {
             Arc::make_mut(&mut self.reservations).retain(|one| one.task != task);
         }

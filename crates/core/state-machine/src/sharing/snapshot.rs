@@ -42,7 +42,8 @@ pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
                 last_s: last.to_message(),
             })
         });
-    let reservations = sharing.reservations().iter().map(|one| {
+    let passed = sharing.passed.iter().copied().map(Reservation::without_nodes);
+    let reservations = sharing.reservations().iter().cloned().chain(passed).map(|one| {
         let (reserve, since_ms, chosen_ms) = (Some(one.to_message()), one.since_ms, one.chosen_ms);
         Item::Reservation(SnapshotReservation { reserve, since_ms, chosen_ms })
     });

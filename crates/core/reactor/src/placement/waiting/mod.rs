@@ -232,7 +232,8 @@ impl<'a> Waiting<'a> {
 
     /// Adds what was done for waiting tasks to a plan.
     pub(super) fn finish(self, plan: Plan) -> Plan {
-        let (reserve, expected) = self.reservations.finish();
+        let (mut reserve, expected) = self.reservations.finish();
+        reserve.extend(plan.reserve);
         Plan {
             preempted: self.preemption.commands,
             reserve,

@@ -94,3 +94,56 @@ fn each_owner_is_measured_by_its_dominant_resource() {
     world.submit("bob", array(1_000, task(1)));
     assert_eq!(rounds(&mut world, 10), [40, 80], "two thirds of the memory, and of the CPUs");
 }
+
+fn with_db(units: u64) -> TaskSpec {
+    TaskSpec { locks: [("db".to_owned(), units)].into_iter().collect(), ..task(1) }
+}
+
+/// Ann uses more CPUs than Bob ever will, and the lock `db` has this size.
+fn beside_a_large_task(size: u64) -> World {
+    let mut world = World::new(&[8]);
+    let lock = record::SetLock { name: "db".to_owned(), size, ..Default::default() };
+    world.apply(Kind::SetLock(lock));
+    world.submit("ann", task(4));
+    world.place();
+    world.pass(100);
+    world
+}
+
+#[test]
+fn an_owner_with_less_usage_passes_a_task_for_a_lock_only_once() {
+    let mut world = beside_a_large_task(2);
+    let first = world.submit("bob", with_db(1));
+    assert_eq!(world.place(), [first]);
+    let wide = world.submit("ann", with_db(2));
+    let second = world.submit("bob", with_db(1));
+    assert_eq!(world.place(), [second]);
+    world.restart();
+    let third = world.submit("bob", with_db(1));
+    assert_eq!(world.end(first), NONE);
+    assert_eq!(world.end(second), [wide]);
+    assert_eq!(world.end(wide), [third]);
+}
+
+#[test]
+fn an_older_array_and_an_owner_with_less_usage_take_turns_at_a_lock() {
+    let mut world = beside_a_large_task(1);
+    let ann = world.submit("ann", array(100, with_db(1)));
+    let bob = world.submit("bob", array(100, with_db(1)));
+    assert_eq!(world.place(), [bob]);
+    for (ended, next) in [(bob, ann), (ann, bob), (bob, ann)] {
+        assert_eq!(world.end(ended), [next]);
+    }
+}
+
+#[test]
+fn a_passed_task_that_cannot_run_keeps_no_lock_from_others() {
+    let mut world = beside_a_large_task(1);
+    let ann = world.submit("ann", with_db(1));
+    let bob = world.submit("bob", array(3, with_db(1)));
+    assert_eq!(world.place(), [bob]);
+    world.set_quota("ann", cpus(0));
+    assert_eq!(world.end(bob), [bob]);
+    world.apply(Kind::HoldRun(record::HoldRun { run: ann, ..Default::default() }));
+    assert_eq!(world.end(bob), [bob]);
+}
