@@ -112,7 +112,7 @@ fn obstacles(
     let (spec, run, of) = (context.spec(task), context.resolved.run, &whole.tasks[task as usize]);
     let mut reasons = own_limits(context, whole, task, chosen);
     reasons.extend(context.regroups(whole, task));
-    let wants_machine = reasons.is_empty() && !turn.is_limited();
+    let is_in_queue = reasons.is_empty();
     reasons.extend(context.preempts());
     let (kept, limits): (Vec<_>, Vec<_>) =
         turn.reasons().into_iter().partition(|reason| matches!(reason.code, KeptFree | Next));
@@ -131,12 +131,17 @@ fn obstacles(
     }
     let lacks_room = !obstacles.any_free
         || kept.iter().chain(&reasons).any(|reason| matches!(reason.code, KeptFree | Gang));
-    if wants_machine && lacks_room && !pools.is_empty() {
+    if is_in_queue && lacks_room && !pools.is_empty() {
         let needs = plan
             .needs
             .get_or_init(|| crate::sharing::needs(context.view, context.conditions.now_ms));
-        let is_served = needs.placed.get(&(run, task)).is_some_and(|placed| *placed > chosen);
-        reasons.extend(pools.iter().filter_map(|pool| context.pool(pool, needs, is_served)));
+        let is_served = match needs.placed.get(&(run, task)).filter(|placed| **placed > 0) {
+            Some(placed) => *placed > chosen && !turn.is_limited(),
+            None => needs.served.contains(&(run, task)),
+        };
+        if is_served || !turn.is_limited() {
+            reasons.extend(pools.iter().filter_map(|pool| context.pool(pool, needs, is_served)));
+        }
     }
     reasons.extend(obstacles.reasons);
     if !obstacles.any_free {

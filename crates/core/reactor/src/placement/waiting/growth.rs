@@ -40,6 +40,8 @@ pub struct Needs {
     pub nodes: BTreeSet<NodeId>,
     /// How many elements of each task would then be placed.
     pub placed: BTreeMap<QueuedTask, u64>,
+    /// The tasks that get machines, also if they have to preempt before they can be placed.
+    pub served: BTreeSet<QueuedTask>,
 }
 
 pub(in crate::placement) struct Growth {
@@ -110,6 +112,7 @@ impl Growth {
         if room < lacking || std::mem::replace(&mut self.last, progress) == progress {
             return false;
         }
+        self.needs.served.insert(request.queued());
         for is_new in [false, true] {
             for supply in &mut self.supplies {
                 let each = room_on(supply);

@@ -18,6 +18,7 @@ use super::*;
 
 mod locks;
 mod planner;
+mod pools;
 mod queue;
 mod usage;
 
@@ -29,8 +30,9 @@ struct World {
     _dir: tempfile::TempDir,
 }
 
+/// No real node has the id 0, which the templates of pools have.
 fn id(node: u8) -> Vec<u8> {
-    vec![node; 16]
+    vec![node + 1; 16]
 }
 
 fn task(cpu_milli: u64) -> TaskSpec {
