@@ -189,7 +189,7 @@ impl<'a> Turn<'a> {
         };
         let change = match start.is_certain {
             true => {
-                "the tasks there end, by their timeouts at the latest; only a higher priority can delay it"
+                "the tasks there end, by their timeouts at the latest; a higher priority, a longer timeout there or the loss of a node can delay it"
             }
             false => "the tasks there end, which may be sooner or later than expected",
         };
