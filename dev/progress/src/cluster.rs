@@ -203,6 +203,12 @@ impl Cluster {
     }
 }
 
+/// An empty report of a node.
+pub(crate) fn report(cluster: &Cluster, node: NodeId) -> record::Report {
+    let epoch = cluster.state().node(node).map_or(0, |node| node.epoch);
+    record::Report { node_id: node.to_bytes(), epoch, ..record::Report::default() }
+}
+
 /// An assignment with its run and its attempt.
 pub(crate) fn find(
     cluster: &Cluster,

@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use model::{
-    Actor, Attempt, Element, Ending, NodeId, NotStarted, Outcome, RunId, StopCause, TaskState,
-};
+use model::{Attempt, Element, Ending, NodeId, NotStarted, Outcome, StopCause, TaskState};
 use proto::job::{AttemptEnd, AttemptStart};
 use proto::record::{Report, command::Kind};
 use state_machine::{ActiveAttempt, Assigned, Event, Run};
 
 use crate::Fault;
 use crate::clients::Clients;
-use crate::cluster::{Cluster, SECOND, find};
+use crate::cluster::{Cluster, SECOND, find, report};
 use crate::random::Random;
 use crate::work::Lasts;
 
@@ -26,29 +24,6 @@ pub(crate) struct Nodes {
 fn attempts(cluster: &Cluster) -> Vec<(NodeId, u64)> {
     let nodes = cluster.state().nodes().values().filter(|node| cluster.view.is_ready(node.id));
     nodes.flat_map(|node| node.assigned.keys().map(|seq| (node.id, *seq))).collect()
-}
-
-fn report(cluster: &Cluster, node: NodeId) -> Report {
-    let epoch = cluster.state().node(node).map_or(0, |node| node.epoch);
-    Report { node_id: node.to_bytes(), epoch, ..Report::default() }
-}
-
-/// What the nodes will report of the attempts that are being preempted for a run.
-pub(crate) fn ends_of_victims(cluster: &Cluster, preemptor: RunId) -> Vec<Report> {
-    let nodes = cluster.state().nodes().values();
-    let places = nodes.flat_map(|node| node.assigned.keys().map(|seq| (node.id, *seq)));
-    let end = |place| {
-        let (_, _, attempt, live) = find(cluster, place)?;
-        let (cause, _) = live.stop.filter(|(_, because)| because.actor == Actor::Run(preemptor))?;
-        let ending = match live.started_us {
-            0 => Ending::NotStarted(NotStarted::Withdrawn),
-            _ => Ending::Exited { code: 0 },
-        };
-        let outcome = Outcome { stopped: Some(cause.for_node()), ..Outcome::from_ending(ending) };
-        let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
-        Some(Report { ends: vec![end], ..report(cluster, place.0) })
-    };
-    places.filter_map(end).collect()
 }
 
 impl Nodes {

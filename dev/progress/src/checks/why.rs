@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use model::{Quota, RunId};
-use proto::record::{self, command::Kind};
+use model::{Actor, Ending, NotStarted, Outcome, Quota, RunId};
+use proto::job::AttemptEnd;
+use proto::record::{self, Report, command::Kind};
 use query::{Reason, ReasonCode};
 use reactor::placement::{PlacementInput, Plan, plan};
 use state_machine::{Event, State};
@@ -11,8 +12,7 @@ use state_machine::{Event, State};
 use super::room::{Held, Need};
 use super::starts::ready;
 use crate::Fault;
-use crate::cluster::{Cluster, SECOND, apply};
-use crate::nodes::ends_of_victims;
+use crate::cluster::{Cluster, SECOND, apply, find, report};
 use crate::work::LOCK;
 
 /// A task that starts slowly has its timeout that much later, and a stop takes a second.
@@ -144,6 +144,24 @@ fn take_away(cluster: &Cluster, state: &mut State, need: &Need, reason: &Reason)
         }
         _ => {}
     }
+}
+
+/// What the nodes will report of the attempts that are being preempted for a run.
+fn ends_of_victims(cluster: &Cluster, preemptor: RunId) -> Vec<Report> {
+    let nodes = cluster.state().nodes().values();
+    let places = nodes.flat_map(|node| node.assigned.keys().map(|seq| (node.id, *seq)));
+    let end = |place| {
+        let (_, _, attempt, live) = find(cluster, place)?;
+        let (cause, _) = live.stop.filter(|(_, because)| because.actor == Actor::Run(preemptor))?;
+        let ending = match live.started_us {
+            0 => Ending::NotStarted(NotStarted::Withdrawn),
+            _ => Ending::Exited { code: 0 },
+        };
+        let outcome = Outcome { stopped: Some(cause.for_node()), ..Outcome::from_ending(ending) };
+        let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
+        Some(Report { ends: vec![end], ..report(cluster, place.0) })
+    };
+    places.filter_map(end).collect()
 }
 
 /// A plan for the moment that `why` speaks of. The time of the state may be earlier.
