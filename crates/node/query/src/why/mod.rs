@@ -12,6 +12,7 @@ mod context;
 mod each_node;
 mod ended;
 mod holders;
+mod lock_turns;
 mod locks;
 mod obstacles;
 mod overdue;

@@ -34,7 +34,8 @@ impl Context<'_> {
         !nodes.is_empty() && nodes.values().all(|node| Room::empty(node).fit(&demand, 1).is_err())
     }
 
-    fn is_in_nobodys_way(&self, job: &JobSpec, task: &TaskSpec) -> bool {
+    /// Whether the task could never start, for its quota or for the nodes.
+    pub(super) fn is_in_nobodys_way(&self, job: &JobSpec, task: &TaskSpec) -> bool {
         let (quota, wanted) =
             (self.view.state.sharing().quota(&job.owner), task.amounts().times(task.at_once()));
         quota.is_some_and(|quota| quota.fit_count(&model::Amounts::default(), &wanted).is_err())

@@ -9,6 +9,7 @@ use state_machine::Run;
 
 use super::answer::{Reason, ReasonCode, count_of};
 use super::context::Context;
+use super::lock_turns::NextTasks;
 
 /// The most owners or runs that a reason names.
 const NAMED_MAX: usize = 3;
@@ -18,12 +19,9 @@ impl Context<'_> {
     pub(super) fn fair_share(&self, task: TaskPosition) -> Option<Reason> {
         let (state, owner) = (&self.view.state, &self.resolved.spec.owner);
         state.sharing().settings().fair_share.then_some(())?;
-        let shapes = state
-            .queue()
-            .shapes()
-            .filter(|(shape, _)| shape.priority.0 == self.spec(task).priority);
-        let waiting: BTreeSet<&str> = shapes.map(|(shape, _)| &*shape.owner).collect();
-        (waiting.len() > 1).then_some(())?;
+        let next = NextTasks::new(state, self.spec(task).priority);
+        let waiting: BTreeSet<&str> = next.rivals(owner, (self.resolved.run, task)).collect();
+        (!waiting.is_empty()).then_some(())?;
         let shares = crate::sharing::shares(state, self.conditions.now_ms).owners;
         let own = shares.iter().position(|share| share.owner == *owner)?;
         let ahead: Vec<_> =

@@ -117,6 +117,11 @@ fn obstacles(
     let (kept, limits): (Vec<_>, Vec<_>) =
         turn.reasons().into_iter().partition(|reason| matches!(reason.code, KeptFree | Next));
     reasons.extend(limits);
+    if reasons.iter().any(|reason| reason.code == Locked) {
+        let is_new = |new: &Reason| reasons.iter().all(|reason| reason.text != new.text);
+        let behind = context.behind_passed_task(task).filter(is_new);
+        reasons.extend(behind);
+    }
     // The first in line may need more than the others, after `on_oom`.
     let resources =
         spec.resources_at(of.queued.first().map_or(0, |first| of.raised_memory_bytes(first)));

@@ -70,3 +70,62 @@ fn a_lock_with_enough_for_all_who_wait_is_no_reason() {
     world.place();
     assert!(lock_reason(&world, "3").is_none());
 }
+
+/// Ann's run 1 uses half of the CPUs. Her runs 3 and 4 and Bob's runs 5 and 6 wait for the lock that run 2 holds.
+fn with_two_owners() -> World {
+    let mut world = with_lock(1, &[]);
+    world
+        .apply(Kind::SetShares(record::SetShares { fair_share: Some(true), ..Default::default() }));
+    world.submit(task(4000));
+    (2..=4).for_each(|_| world.submit(locking(1, task(1000))));
+    world.place();
+    world.report(1, None);
+    world.conditions.now_ms += 60_000;
+    (5..=6).for_each(|_| world.submit_as("bob", locking(1, task(1000))));
+    world
+}
+
+/// Ends the holder of the lock, and returns the run that gets it.
+fn hand_over(world: &mut World, holder: u64) -> u64 {
+    world.report(holder, exited(0));
+    let ready = world.view.state.nodes().keys().map(|id| (*id, 0));
+    let input = reactor::placement::PlacementInput::of(ready);
+    let plan = reactor::placement::plan(&world.view.state, &input);
+    plan.commands().for_each(|kind| world.apply(kind));
+    crate::locks::locks(&world.view.state)["db"].holders[0]
+}
+
+fn texts(world: &World, run: &str, code: ReasonCode) -> Vec<String> {
+    let reasons = world.why(run).into_iter().flat_map(|why| why.reasons);
+    reasons.filter(|reason| reason.code == code).map(|reason| reason.text).collect()
+}
+
+#[test]
+fn a_task_that_was_passed_for_a_lock_is_not_behind_the_owner_who_passed_it() {
+    let mut world = with_two_owners();
+    let is_behind_owner = |world: &World, run| !texts(world, run, ReasonCode::FairShare).is_empty();
+    assert!(is_behind_owner(&world, "3"));
+    assert_eq!(hand_over(&mut world, 2), 5);
+    assert!(!is_behind_owner(&world, "3"));
+    assert!(is_behind_owner(&world, "4"));
+    world.submit_as("eve", task(8000));
+    let text = &texts(&world, "3", ReasonCode::FairShare)[0];
+    assert!(text.contains("`eve`") && !text.contains("`bob`"), "{text}");
+    world.cancel(7);
+    assert_eq!(hand_over(&mut world, 5), 3);
+}
+
+#[test]
+fn a_task_that_was_passed_for_a_lock_is_named_as_ahead_while_it_can_start() {
+    let mut world = with_two_owners();
+    assert_eq!(texts(&world, "6", Locked), ["the lock `db` is held by run 2"]);
+    assert_eq!(hand_over(&mut world, 2), 5);
+    let (held, ahead) =
+        ("the lock `db` is held by run 5", "run 3 is ahead of it in the queue for the lock `db`");
+    assert_eq!(texts(&world, "6", Locked), [held, ahead]);
+    let quota = Some(model::Quota { cpu_milli: Some(0), ..Default::default() }.into());
+    let quota = record::SetQuota { owner: "ann".into(), quota, ..Default::default() };
+    world.apply(Kind::SetQuota(quota.into()));
+    assert_eq!(texts(&world, "6", Locked), [held]);
+    assert_eq!(hand_over(&mut world, 5), 6);
+}

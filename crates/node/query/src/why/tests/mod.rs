@@ -95,7 +95,11 @@ impl World {
     }
 
     fn submit(&mut self, task: TaskSpec) {
-        let spec = JobSpec { owner: "ann".into(), tasks: vec![task], ..JobSpec::default() };
+        self.submit_as("ann", task);
+    }
+
+    fn submit_as(&mut self, owner: &str, task: TaskSpec) {
+        let spec = JobSpec { owner: owner.into(), tasks: vec![task], ..JobSpec::default() };
         let job = proto::encode_job(&spec);
         self.apply(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
     }
