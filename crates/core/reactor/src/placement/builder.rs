@@ -253,13 +253,17 @@ impl<'a> PlanBuilder<'a> {
         let reserve = passed.map(|task| Reservation::without_nodes(task).to_message()).collect();
         let Picks { mut candidates, gangs, rejected, .. } = self.picks;
         let (again_ms, turn) = (candidates.holds.again_ms(), candidates.turn);
+        let places_before_gangs = gangs.iter().map(|one| one.before.len()).collect();
+        let (before, gangs): (Vec<_>, _) =
+            gangs.into_iter().map(|one| (one.before, one.gang)).unzip();
         self.waiting.finish(Plan {
             gangs,
+            places_before_gangs,
             rejected,
             reserve,
             again_ms,
             turn,
-            places: candidates.places(),
+            places: before.into_iter().flatten().chain(candidates.places()).collect(),
             ..Plan::default()
         })
     }

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use model::{NodeId, Resources};
-use proto::record::Pick;
+use proto::record::{Pick, Place};
 use state_machine::{Assigned, Node, NodeLimits, Room, State, Taken};
 
 use super::input::NodeAvailability;
@@ -172,6 +172,13 @@ impl Candidate {
             self.lasting.set((plan, lasting));
         }
         self.node.capacity.has_room(self.lasting.get().1, wants)
+    }
+
+    /// Takes out the picks so far, to be committed before a gang. Prefetched ones stay, as they would take its room.
+    pub(super) fn take_allocated_picks(&mut self) -> Option<Place> {
+        let picks = Vec::from_iter(self.picks.extract_if(.., |pick| !pick.prefetched));
+        let (node_id, epoch) = (self.id.to_bytes(), self.node.epoch);
+        (!picks.is_empty()).then_some(Place { node_id, epoch, picks })
     }
 
     /// Adds a pick, merging it with the last one if both are of the same task.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::Gang;
-use proto::record::{GangNode, PlaceGang};
+use proto::record::{GangNode, Place, PlaceGang};
 
 use super::candidate::NodeKind;
 use super::candidates::Candidates;
@@ -60,10 +60,12 @@ pub(super) fn place<'a>(
     candidates: &mut Candidates<'a>,
     request: &Request<'a>,
     gang: Gang,
-) -> Option<PlaceGang> {
+) -> Option<PlacedGang> {
     let (mut nodes, found) = (Vec::new(), find(candidates, request, gang));
+    let mut before = Vec::new();
     (members(&found) == u64::from(gang.size)).then_some(())?;
     for (slot, members) in found {
+        before.extend(candidates.nodes.candidates[slot].take_allocated_picks());
         candidates.allocate(slot, request, members);
         let node = &candidates.nodes.candidates[slot].node;
         nodes.push(GangNode {
@@ -72,5 +74,12 @@ pub(super) fn place<'a>(
             members: members as u32,
         });
     }
-    Some(PlaceGang { run: request.run.0, task: request.task, nodes })
+    Some(PlacedGang { before, gang: PlaceGang { run: request.run.0, task: request.task, nodes } })
+}
+
+/// A gang in a plan.
+pub(super) struct PlacedGang {
+    /// What the plan has placed on its nodes earlier. After the gang, that might lack its headroom.
+    pub(super) before: Vec<Place>,
+    pub(super) gang: PlaceGang,
 }

@@ -110,10 +110,12 @@ pub struct NodeAvailability {
 /// The commands to commit.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
-    /// What to place where, with one entry per node.
+    /// What to place where, with one entry per node, and one more for what precedes a gang there.
     pub places: Vec<Place>,
     /// The gangs to place.
     pub gangs: Vec<PlaceGang>,
+    /// For each gang, how many more of the first `places` are committed before it.
+    pub places_before_gangs: Vec<usize>,
     /// The attempts to stop for tasks of a higher priority.
     pub preempted: Vec<Preempt>,
     /// The reservations that are new or have changed.
@@ -158,9 +160,15 @@ impl Plan {
 
     /// The commands, in the order in which they hold.
     pub fn commands(self) -> impl Iterator<Item = Kind> {
-        // An element that is placed in advance would take the room of a gang that came after it.
-        (self.gangs.into_iter().map(Kind::PlaceGang))
-            .chain(self.places.into_iter().map(Kind::Place))
+        let (mut places, mut first) = (self.places.into_iter().map(Kind::Place), Vec::new());
+        let mut counts = self.places_before_gangs.into_iter();
+        for gang in self.gangs {
+            first.extend(places.by_ref().take(counts.next().unwrap_or(0)));
+            first.push(Kind::PlaceGang(gang));
+        }
+        first
+            .into_iter()
+            .chain(places)
             .chain(self.rejected.into_iter().map(Kind::RejectUnplaceable))
             .chain(self.preempted.into_iter().map(Kind::Preempt))
             .chain(self.reserve.into_iter().map(Kind::Reserve))

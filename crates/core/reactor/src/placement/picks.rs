@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{NodeId, RunId};
-use proto::record::{Pick, PlaceGang, Range, RejectUnplaceable};
+use proto::record::{Pick, Range, RejectUnplaceable};
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Run, Shape, State};
 
@@ -66,7 +66,7 @@ pub(super) struct Picks<'a> {
     pub(super) state: &'a State,
     pub(super) input: &'a PlacementInput,
     pub(super) candidates: Candidates<'a>,
-    pub(super) gangs: Vec<PlaceGang>,
+    pub(super) gangs: Vec<gang::PlacedGang>,
     pub(super) rejected: Vec<RejectUnplaceable>,
     pub(super) limits: Limits<'a>,
     /// How many more elements may be placed of the runs that have a limit, as far as examined.

@@ -158,3 +158,31 @@ fn a_gang_is_preempted_and_preempts_as_a_whole() {
     world.stop_all();
     assert_eq!([world.place(), world.end(3)], [vec![3; 2], vec![1; 3]]);
 }
+
+fn with_headroom(headroom_percent: u32, task: TaskSpec) -> TaskSpec {
+    let policy = model::Policy::Spread;
+    TaskSpec { placement: model::Placement { policy, headroom_percent, ..task.placement }, ..task }
+}
+
+fn on_one_node(size: u32, task: TaskSpec) -> TaskSpec {
+    TaskSpec { gang: Some(Gang { size, share_nodes: true, ..Gang::default() }), ..task }
+}
+
+#[test]
+fn a_later_gang_does_not_take_the_headroom_that_a_task_of_the_same_plan_needs() {
+    let mut world = World::new(&[3]);
+    let first = world.submit("ann", with_headroom(50, task(1)));
+    let second = world.submit("ann", on_one_node(2, task(1)));
+    assert_eq!(world.place(), [first, second, second]);
+}
+
+#[test]
+fn gangs_and_tasks_with_headroom_are_placed_in_the_order_of_the_plan() {
+    let mut world = World::new(&[10]);
+    world.submit("ann", with_headroom(90, task(1)));
+    world.submit("ann", with_headroom(70, on_one_node(2, task(1))));
+    world.submit("ann", with_headroom(60, task(1)));
+    world.submit("ann", with_headroom(40, on_one_node(2, task(1))));
+    world.submit("ann", task(4));
+    assert_eq!(world.place(), [1, 2, 2, 3, 4, 4, 5]);
+}
