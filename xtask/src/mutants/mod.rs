@@ -56,7 +56,7 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "reactor",
         rules: moments::RULES,
-        method: Method::Tests(&["drain", "leases", "worker"]),
+        method: Method::Tests(&["control", "drain", "leases", "worker"]),
     },
     Checker {
         package: "progress",
@@ -244,9 +244,11 @@ fn test(copy: &Path, package: &str, tests: &[&str]) -> Result<Option<String>> {
         cargo.args(["--test", "all", "--"]).args(tests.iter().map(|test| format!("{test}::")));
         cargo.output().context("run cargo")
     };
+    let built = run(&["--no-run"])?;
     ensure!(
-        run(&["--no-run"])?.status.success(),
-        "the mutant does not compile: write it so that it does"
+        built.status.success(),
+        "the mutant does not compile: write it so that it does\n{}",
+        String::from_utf8_lossy(&built.stderr)
     );
     let output = run(&[])?;
     if output.status.success() {

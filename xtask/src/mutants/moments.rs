@@ -27,4 +27,10 @@ pub(super) const RULES: &[Rule] = &[
         from: "Some(to_worker::Kind::Assign(assign)) if self.epoch == Some(assign.epoch) => {",
         to: "Some(to_worker::Kind::Assign(assign)) if self.epoch.is_some() => {",
     },
+    Rule {
+        name: "ticks queue behind requests",
+        file: "crates/core/reactor/src/control/batch.rs",
+        from: "match self.was_full {",
+        to: "match self.was_full || self.has_ticks {",
+    },
 ];

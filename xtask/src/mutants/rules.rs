@@ -274,10 +274,4 @@ pub(super) const RULES: &[Rule] = &[
         from: "self.timetable.window_ms(latest) + 1",
         to: "self.timetable.window_ms(latest) / 2",
     },
-    Rule {
-        name: "ticks queue behind requests",
-        file: "crates/core/reactor/src/control/batch.rs",
-        from: "match self.was_full {",
-        to: "match self.was_full || self.has_ticks {",
-    },
 ];

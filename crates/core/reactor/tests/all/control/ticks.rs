@@ -113,6 +113,21 @@ fn a_job_is_removed_only_after_its_ticks_are_recorded() {
 }
 
 #[test]
+fn a_tick_goes_before_the_removal_of_its_job_that_waits_for_the_same_batch() {
+    let mut world = World::with_job(&nightly());
+    world.submit(2);
+    world.pass(10_000);
+    let remove = record::RemoveJob { job: "nightly".into(), ..Default::default() };
+    world.handle(Event::Request { id: 3, command: Kind::RemoveJob(remove) });
+    // After the tick, the removal needs no further batch. Before it, it would be refused and proposed again.
+    for _ in 0..2 {
+        let (_, record) = world.proposed.remove(0);
+        world.deliver(LEADER, record);
+    }
+    assert_eq!((world.state().jobs().len(), world.state().runs().len()), (0, 2));
+}
+
+#[test]
 fn a_clock_that_is_set_back_repeats_no_tick() {
     let mut world = World::with_job(&nightly());
     world.pass(10_000);
