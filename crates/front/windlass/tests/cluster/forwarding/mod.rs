@@ -56,6 +56,18 @@ fn is_up_to_date(status: &Value) -> bool {
     status["behind_bytes"] == 0 && status["failure"].is_null()
 }
 
+/// Waits until node `a` is up to date, for as long as its backlog keeps getting smaller.
+fn caught_up(harness: &Harness, node: &Node) -> Value {
+    let (behind, mut least) = (|status: &Value| status["behind_bytes"].as_u64().unwrap(), u64::MAX);
+    loop {
+        let now = status(harness, node, "a", |now| is_up_to_date(now) || behind(now) < least);
+        if is_up_to_date(&now) {
+            return now;
+        }
+        least = behind(&now);
+    }
+}
+
 fn is_failing(status: &Value) -> bool {
     status["behind_bytes"] != 0 && status["failure"].is_string()
 }
@@ -104,10 +116,10 @@ fn print_under_disruptions(
                 node.kill();
                 node.replace_daemon(start(harness, url));
             }
-            _ => drop(status(harness, node, "a", is_up_to_date)),
+            _ => drop(caught_up(harness, node)),
         }
     }
     assert!(harness.ask(node, &["wait", &run]).status.success());
-    assert_eq!(status(harness, node, "a", is_up_to_date)["gaps"], 0);
+    assert_eq!(caught_up(harness, node)["gaps"], 0);
     run
 }
