@@ -186,3 +186,22 @@ fn gangs_and_tasks_with_headroom_are_placed_in_the_order_of_the_plan() {
     world.submit("ann", task(4));
     assert_eq!(world.place(), [1, 2, 2, 3, 4, 4, 5]);
 }
+
+#[test]
+fn a_prefetched_task_does_not_take_the_room_of_a_gang_of_the_same_plan() {
+    let mut world = World::new(&[4]);
+    let short = world.submit("ann", task(2));
+    assert_eq!(world.place(), [short]);
+    world.input = input(1, 8);
+    world.submit("ann", task(3));
+    let members = world.submit("ann", on_one_node(2, task(1)));
+    let plan = world.plan();
+    assert!(plan.places[0].picks[0].prefetched && plan.gangs.len() == 1, "{plan:?}");
+    // The prefetched task would fit by the time that the plan is committed.
+    let (node, attempt) = world.attempts(|_, _| true)[0];
+    let outcome = Some(Outcome::from_ending(Ending::Exited { code: 0 }).into());
+    let ends = vec![AttemptEnd { attempt: Some(attempt.into()), outcome }];
+    world.apply(Kind::Report(record::Report { ends, ..world.report(node) }));
+    commit(&mut world.state, world.now_ms, plan);
+    assert_eq!(world.run(members).tasks[0].live.len(), 2);
+}
