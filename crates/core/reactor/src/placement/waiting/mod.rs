@@ -225,7 +225,13 @@ impl<'a> Waiting<'a> {
                     .and_then(|_| claims::gate_without_reservation(picks, &waiter, limited))
             })
         };
-        if let Some(gate) = gate.filter(|_| held.is_some()) {
+        if held.is_none() {
+            return;
+        }
+        // Nodes connect one by one to a new leader. That is no reason to lose a turn.
+        let until_they_are_back =
+            || waiter.needs_absent_nodes(&picks.candidates).then(|| Rc::new(Gate::closed(now_ms)));
+        if let Some(gate) = gate.or_else(until_they_are_back) {
             picks.limits.claim(least, claims::for_locks(picks, &waiter, gate));
         }
     }

@@ -117,7 +117,24 @@ impl<'a> Waiter<'a> {
         count
     }
 
-    /// The same for the machines that have not joined, or that pools could still start. With `is_soon`,
+    /// Whether it cannot start without nodes that are neither connected nor lost, and could with them.
+    pub(super) fn needs_absent_nodes(&self, candidates: &Candidates<'_>) -> bool {
+        if candidates.nodes.all_connected() {
+            return false;
+        }
+        let count = self.request.shape.at_once();
+        // A node without a lease is never lost, so the wait for it might not end.
+        let nodes = candidates.state.nodes().values().filter(|node| node.lease_ms > 0);
+        let absent =
+            nodes.filter(|node| node.takes_work() && candidates.nodes.slot(node.id).is_none());
+        let room = absent.filter_map(|node| {
+            Room::empty(node).fit(&self.request.demand, self.per_node_max()).ok()
+        });
+        let lacking = count.saturating_sub(self.room_on_nodes(candidates, count));
+        lacking > 0 && room.sum::<u64>() >= lacking
+    }
+
+    /// How many would fit on the machines that have not joined, or that pools could still start. With `is_soon`,
     /// only pools count whose last start has not failed.
     pub(super) fn room_in_pools(&self, state: &State, is_soon: bool) -> u64 {
         let pools = state

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod absent_nodes;
 mod backfill;
 mod checkpoints;
 mod fair_share;
