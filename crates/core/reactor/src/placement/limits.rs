@@ -114,11 +114,14 @@ pub(super) struct Limits<'a> {
     /// With what the plan has taken so far.
     locks: Locks,
     claims: Vec<Claim<'a>>,
+    /// The requests that have their part of the locks, and start once their victims have ended.
+    promised: Vec<Request<'a>>,
 }
 
 impl<'a> Limits<'a> {
     pub(super) fn new(state: &'a State) -> Limits<'a> {
-        Limits { state, owners: BTreeMap::new(), locks: state.locks().clone(), claims: Vec::new() }
+        let (owners, claims, promised) = Default::default();
+        Limits { state, owners, locks: state.locks().clone(), claims, promised }
     }
 
     /// What is held of the limits of a request; `None` if it has none, as most have not.
@@ -195,6 +198,18 @@ impl<'a> Limits<'a> {
         if let Some((_, held)) = self.quota(&request.shape.owner) {
             held.add(&request.demand.amounts().times(count));
         }
+    }
+
+    /// Notes that what a request has taken is for elements that cannot be placed yet.
+    pub(super) fn promise(&mut self, request: &Request<'a>) {
+        self.promised.extend((!request.locks().is_empty()).then_some(*request));
+    }
+
+    /// The first task that a lock is promised to, if enough of it is free for a request otherwise.
+    pub(super) fn promised_to(&self, request: &Request<'_>, name: &str) -> Option<QueuedTask> {
+        let wanted = request.locks().get(name).saturating_mul(request.shape.at_once());
+        let first = self.promised.iter().find(|other| other.locks().get(name) > 0)?;
+        (self.state.locks().free(name) >= wanted).then(|| first.queued())
     }
 
     pub(super) fn claim(&mut self, request: Request<'a>, gate: Rc<Gate>) {

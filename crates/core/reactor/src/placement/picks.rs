@@ -376,6 +376,7 @@ impl<'a> Picks<'a> {
     /// Notes elements that attempts are being stopped for.
     pub(super) fn serve(&mut self, request: &Request<'a>, count: u64) {
         self.cursors.entry(request.queued()).or_default().served += count;
+        self.limits.promise(request);
         self.take(request, count);
     }
 

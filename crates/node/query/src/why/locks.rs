@@ -39,7 +39,10 @@ pub(super) fn reason(
         1 => format!("the lock `{name}` is held by {by}"),
         _ => format!("it needs {amount} of the lock `{name}`; {held} of {size} are held by {by}"),
     };
-    let change = format!("one of them ends, or {}", raise(held.max(size) + amount));
+    // What is being placed is not held yet, and may take all that is free.
+    let enough = if held + amount > size { held + amount } else { size + amount };
+    let ends = if enough == size + 1 { "one of them ends" } else { "enough of them end" };
+    let change = format!("{ends}, or {}", raise(enough));
     let holders = holders.iter().filter_map(|id| holder(state, RunId(*id), name)).collect();
     Reason { holders, ..Reason::new(ReasonCode::Locked, text, change) }
 }

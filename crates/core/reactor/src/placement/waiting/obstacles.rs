@@ -60,6 +60,7 @@ fn of_limits<'a>(limits: &mut Limits<'a>, request: &Request<'a>, now_ms: u64) ->
         let kept_for = limits.claimed_by(request, now_ms, |held| {
             held.taken_locks(request).any(|other| other == name)
         });
+        let kept_for = kept_for.or_else(|| limits.promised_to(request, name));
         obstacles.push(Obstacle::Lock { name: name.to_owned(), kept_for });
     }
     obstacles

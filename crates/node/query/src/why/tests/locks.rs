@@ -129,3 +129,24 @@ fn a_task_that_was_passed_for_a_lock_is_named_as_ahead_while_it_can_start() {
     assert_eq!(texts(&world, "6", Locked), [held]);
     assert_eq!(hand_over(&mut world, 5), 6);
 }
+
+#[test]
+fn the_advice_for_a_lock_follows_from_how_much_is_missing() {
+    let change = |amounts: &[u64]| {
+        lock_reason(&with_lock(2, amounts), &amounts.len().to_string()).unwrap().change
+    };
+    assert!(change(&[1, 2]).starts_with("one of them ends, or `windlass lock set db 3`"));
+    assert!(change(&[1, 1, 2]).starts_with("enough of them end, or `windlass lock set db 4`"));
+}
+
+#[test]
+fn a_run_that_preempts_for_a_lock_is_named_as_ahead() {
+    let mut world = with_lock(2, &[]);
+    world.submit(locking(1, TaskSpec { preemptible: true, priority: 10, ..task(1000) }));
+    world.place();
+    world.report(1, None);
+    world.conditions.now_ms += 60_000;
+    world.submit(locking(2, TaskSpec { priority: 80, ..task(1000) }));
+    world.submit(locking(1, task(1000)));
+    assert_eq!(texts(&world, "3", Locked), ["run 2 is ahead of it in the queue for the lock `db`"]);
+}
