@@ -144,9 +144,19 @@ impl Context<'_> {
         } else {
             let requirements = task.requirements();
             let demand = Demand::new(&self.resolved.spec, task, requirements.as_deref());
-            let misfit = Room::now(node, self.view.limits(id)).fit(&demand, 1).err()?;
+            let limits = self.view.limits(id);
+            let misfit = Room::now(node, limits).fit(&demand, 1).err()?;
+            let when_idle = Room { limits, ..Room::empty(node) }.fit(&demand, 1);
+            let hides_disk =
+                matches!(when_idle, Err(Misfit::Disk)) && !matches!(misfit, Misfit::Disk);
             lack = lacking(node, task, &misfit);
-            self.misfit(name, node, task, misfit)
+            let mut reason = self.misfit(name, node, task, misfit);
+            if hides_disk {
+                let (text, cure) = disk(limits.free_disk_percent, task.placement.headroom_percent);
+                reason.text.push_str(&format!("; also, {text}"));
+                reason.change.push_str(&format!("; and {cure}"));
+            }
+            reason
         };
         Some((reason, lack))
     }
@@ -176,7 +186,11 @@ impl Context<'_> {
             ),
             Misfit::NotEnforced(_) => self.not_enforced(node.id, task),
             Misfit::Busy => busy(name, self.view.limits(node.id).foreign),
-            Misfit::Disk => disk(name, self.view.limits(node.id).free_disk_percent, headroom),
+            Misfit::Disk => {
+                let (text, cure) = disk(self.view.limits(node.id).free_disk_percent, headroom);
+                let text = format!("node {name} has enough CPUs and memory, but {text}");
+                Reason::new(ReasonCode::Headroom, text, cure)
+            }
             Misfit::TooSmall => Reason::new(
                 ReasonCode::NodeTooSmall,
                 format!("node {name} is too small for it: it requests {wants}, the node has {has}"),
@@ -340,22 +354,19 @@ fn busy(name: &str, foreign: Resources) -> Reason {
     )
 }
 
-fn disk(name: &str, free_percent: Option<u32>, headroom_percent: u32) -> Reason {
+/// What is wrong with the disk of a node, and what changes that.
+fn disk(free_percent: Option<u32>, headroom_percent: u32) -> (String, String) {
     let wanted = headroom_percent.max(1);
     let (text, cure) = match free_percent {
         Some(free) => {
             (format!("only {free}% of its disk is free, not {wanted}%"), "space is freed there")
         }
         None => (
-            "has not reported the size of its disk".to_owned(),
+            "it has not reported the size of its disk".to_owned(),
             "the node is upgraded and reports it",
         ),
     };
-    Reason::new(
-        ReasonCode::Headroom,
-        format!("node {name} has enough CPUs and memory, but {text}"),
-        format!("{cure}, or this job is submitted again without `count=disk`"),
-    )
+    (text, format!("{cure}, or this job is submitted again without `count=disk`"))
 }
 
 /// The reason for a node that does not have enough of a counted resource.

@@ -55,8 +55,9 @@ pub(super) fn groups(
         let Some((ordinal, first)) = lives.iter().min_by_key(|(_, live)| since_us(live)) else {
             continue;
         };
-        // It is not recorded when a node stopped responding.
-        group.since_ms = if state == TaskState::Unknown { 0 } else { since_us(first) / 1000 };
+        // It is not recorded when a node stopped responding, or when a stop began.
+        let is_recorded = !matches!(state, TaskState::Unknown | TaskState::Stopping);
+        group.since_ms = if is_recorded { since_us(first) / 1000 } else { 0 };
         let (name, progress) = (context.view.node_name(node), task_run.progress.get(*ordinal));
         let mut reason = match state {
             _ if has_succeeded => waits_for_gang(&name),
@@ -215,7 +216,7 @@ fn runs(
     let start = since(live.placed_ms, started_ms);
     match live.number {
         1 => description.push_str(&format!(
-            ", after {} of waiting for a node and {start} for its start",
+            ", after {} of waiting and {start} for its start",
             since(run.submitted_ms, live.placed_ms)
         )),
         number => description.push_str(&format!(

@@ -161,17 +161,19 @@ impl<'a> Turn<'a> {
     fn will_preempt(&self, start: &Expected) -> Option<Reason> {
         let runs = some_of(start.preempts.iter().map(|run| format!("run {run}")));
         let least = text::exact_duration_ms(self.view.state.sharing().settings().min_run_time_ms);
-        let (when, change) =
-            match start.waits_for.filter(|(basis, _)| *basis != TimeBasis::Preemption) {
-                Some((_, run)) => (
-                    format!("once run {run} has ended"),
-                    "until then, preemption would not free enough resources",
-                ),
-                None => (
-                    format!("after the minimum run time of {least}"),
-                    "none needed; `windlass share set --min-run-time` changes that time",
-                ),
-            };
+        let (when, change) = match start
+            .waits_for
+            .filter(|(basis, _)| *basis != TimeBasis::Preemption)
+        {
+            Some((_, run)) => (
+                format!("once run {run} has ended"),
+                "until then, preemption would not free enough resources; other runs may have to end too",
+            ),
+            None => (
+                format!("after the minimum run time of {least}"),
+                "none needed; `windlass share set --min-run-time` changes that time",
+            ),
+        };
         let text = format!("it will preempt {runs}, with a lower priority, {when}");
         (!start.preempts.is_empty()).then(|| Reason::new(ReasonCode::Preempts, text, change))
     }

@@ -260,6 +260,20 @@ fn a_queued_element_lists_missing_headroom() {
 }
 
 #[test]
+fn a_full_disk_is_named_also_while_the_node_is_busy() {
+    let mut world = World::new(&[4]);
+    let node = NodeId::from_bytes(&id(0)).unwrap();
+    world.view.connections.get_mut(&node).unwrap().limits.free_disk_percent = Some(10);
+    world.submit(task(4_000));
+    world.place();
+    let placement = model::Placement::parse("spread,headroom=25%,count=disk").unwrap();
+    world.submit(TaskSpec { placement, ..task(1_000) });
+    let text = &world.why("2")[0].reasons[0].text;
+    assert!(text.ends_with("; also, only 10% of its disk is free, not 25%"), "{text}");
+    assert_eq!(world.codes("2"), (Queued, vec![NoRoom]));
+}
+
+#[test]
 fn a_queued_element_lists_prefetched_elements_before_it() {
     let mut world = World::new(&[2]);
     world.submit(task(2_000));
@@ -361,6 +375,7 @@ fn placed_elements_are_explained() {
     world.cancel(1);
     assert_eq!(world.codes("1"), (TaskState::Stopping, vec![Stopping]));
     assert!(world.why("1")[0].reasons[0].text.contains("by user:ann: no longer needed"));
+    assert_eq!(world.why("1")[0].since_ms, 0, "its start is not the start of the stop");
     world.ready(0, false);
     assert_eq!(world.codes("1"), (Unknown, vec![NodeSilent]));
     assert_eq!(world.codes("2"), (Scheduled, vec![WaitsForSeat]));
