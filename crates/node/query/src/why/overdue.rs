@@ -48,7 +48,7 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
     let (text, change) = match run {
         0 => (
             format!("it is placed on node {name}, where its program has not started for {waited}"),
-            "the program becomes readable; it may be on a file server that does not answer",
+            "the program becomes readable; it may be on a file server that does not answer, or the node itself may hang",
         ),
         run => (
             format!(

@@ -238,10 +238,14 @@ fn runs(
     let mut until_ms = 0;
     if timeout_ms > 0 {
         until_ms = started_ms.saturating_add(timeout_ms.saturating_sub(progress.ran_ms));
-        change.push_str(&format!(
-            "; at the latest, its timeout of {} ends it",
-            text::duration_ms(timeout_ms)
-        ));
+        let [timeout, grace] = [timeout_ms, context.spec(task).grace_ms].map(text::duration_ms);
+        // The node stops it without a command, and reports only the end.
+        if until_ms < context.conditions.now_ms {
+            description.push_str(&format!("; its timeout of {timeout} has passed"));
+            change = format!("its processes end, or are killed {grace} after the timeout");
+        } else {
+            change.push_str(&format!("; at the latest, its timeout of {timeout} ends it"));
+        }
     }
     if let Some(drain) = context.view.state.node(live.node).and_then(|node| node.drain.as_ref()) {
         description.push_str(&format!("; the node is {}", describe_drain(&drain.because)));

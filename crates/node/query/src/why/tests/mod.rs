@@ -382,6 +382,18 @@ fn placed_elements_are_explained() {
 }
 
 #[test]
+fn a_timeout_that_has_passed_is_named() {
+    let mut world = World::new(&[1]);
+    world.submit(TaskSpec { timeout_ms: 2_000, ..task(1_000) });
+    world.place();
+    world.report(1, None);
+    let has_passed = |world: &World| world.why("1")[0].reasons[0].text.ends_with("2.0s has passed");
+    assert!(!has_passed(&world));
+    world.conditions.now_ms += 7_000;
+    assert!(has_passed(&world));
+}
+
+#[test]
 fn a_backoff_is_explained() {
     let mut world = World::new(&[1]);
     let mut flaky = task(1_000);
