@@ -199,7 +199,7 @@ fn cargo(copy: &Path) -> Command {
 fn build(copy: &Path, package: &str, is_optimized: bool) -> Result<PathBuf> {
     let (profile, dir) = if is_optimized { ("simulation", "simulation") } else { ("dev", "debug") };
     let status = cargo(copy)
-        .args(["build", "--quiet", "--offline", "--package", package, "--profile", profile])
+        .args(["build", "--quiet", "--locked", "--package", package, "--profile", profile])
         .status()
         .context("run cargo")?;
     ensure!(status.success(), "the mutant does not compile: write it so that it does");
@@ -240,7 +240,7 @@ fn find_failing_seed(
 fn test(copy: &Path, package: &str, tests: &[&str]) -> Result<Option<String>> {
     let run = |more: &[&str]| {
         let mut cargo = cargo(copy);
-        cargo.args(["test", "--quiet", "--offline", "--package", package]).args(more);
+        cargo.args(["test", "--quiet", "--locked", "--package", package]).args(more);
         cargo.args(["--test", "all", "--"]).args(tests.iter().map(|test| format!("{test}::")));
         cargo.output().context("run cargo")
     };
