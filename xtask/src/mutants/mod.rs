@@ -5,6 +5,7 @@
 //! until one fails. A mutant that is not found is an error, and so is one whose original text no longer exists. Rules
 //! that only matter in very rare moments are checked by dedicated tests.
 
+mod method;
 mod moments;
 mod progress;
 mod rules;
@@ -12,10 +13,11 @@ mod storm;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
+use method::{Method, Verdict};
 use rules::{RULES, Rule};
 
 use crate::workspace;
@@ -29,22 +31,6 @@ struct Checker {
     package: &'static str,
     rules: &'static [Rule],
     method: Method,
-}
-
-#[derive(Clone, Copy)]
-enum Method {
-    Worlds {
-        /// The most seeds tried per mutant.
-        seeds: u64,
-        /// Seeds per process.
-        chunk: u64,
-        /// Additional arguments of the program.
-        more: &'static [&'static str],
-        /// Optimizing pays only if the program has few crates, and many seeds to run.
-        is_optimized: bool,
-    },
-    /// The modules of the integration tests.
-    Tests(&'static [&'static str]),
 }
 
 const CHECKERS: &[Checker] = &[
@@ -102,35 +88,24 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let mut survivors = 0;
     println!("{:<28} {:>8} {:>7}  broken", "rule", "seeds", "s");
     let wanted = |rule: &&Rule| names.is_empty() || names.contains(&rule.name);
-    let both = |checker| move |rule| (checker, rule);
-    let all =
-        CHECKERS.iter().flat_map(|checker| checker.rules.iter().filter(wanted).map(both(checker)));
-    for (checker, rule) in all {
-        let began = Instant::now();
+    for checker in CHECKERS.iter().filter(|checker| checker.rules.iter().any(|rule| wanted(&rule)))
+    {
         copy_sources(&root, &copy)?;
-        rule.apply(&copy)?;
-        let (tried, found) = match checker.method {
-            Method::Worlds { seeds: most, chunk, more, is_optimized } => {
-                let seeds = seeds.unwrap_or(most);
-                let binary = build(&copy, checker.package, is_optimized)?;
-                let found = find_failing_seed(&binary, seeds, chunk, more)?;
-                (format!("{seeds} seeds"), found.map(|(seed, what)| (seed.to_string(), what)))
-            }
-            Method::Tests(tests) => {
-                let found = test(&copy, checker.package, tests)?;
-                (
-                    format!("the tests {}", tests.join(", ")),
-                    found.map(|what| ("-".to_owned(), what)),
-                )
-            }
-        };
-        let took = began.elapsed().as_secs();
-        match found {
-            Some((seed, what)) => println!("{:<28} {seed:>8} {took:>7}  {what}", rule.name),
-            None => {
-                survivors += 1;
-                println!("{:<28} {:>8} {took:>7}  SURVIVED {tried}", rule.name, "-");
-            }
+        checker.method.take_baseline(&copy, checker.package)?;
+        for rule in checker.rules.iter().filter(wanted) {
+            let began = Instant::now();
+            copy_sources(&root, &copy)?;
+            rule.apply(&copy)?;
+            let verdict = checker.method.try_mutant(&copy, checker.package, seeds);
+            let (seed, what) = match verdict.with_context(|| format!("mutant `{}`", rule.name))? {
+                Verdict::SeedFailed(seed, what) => (seed.to_string(), what),
+                Verdict::TestFailed(name) => ("-".to_owned(), name),
+                Verdict::Survived { tried } => {
+                    survivors += 1;
+                    ("-".to_owned(), format!("SURVIVED {tried}"))
+                }
+            };
+            println!("{:<28} {seed:>8} {:>7}  {what}", rule.name, began.elapsed().as_secs());
         }
     }
     Ok(if survivors == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -186,78 +161,6 @@ fn copy_changed(from: &Path, to: &Path) -> Result<()> {
     let dir = to.parent().context("a file lies in a directory")?;
     fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
     fs::write(to, bytes).with_context(|| format!("write {}", to.display()))
-}
-
-/// Each mutant changes a few lines, so builds are incremental whatever the environment says.
-fn cargo(copy: &Path) -> Command {
-    let mut cargo = workspace::cargo();
-    cargo.current_dir(copy).env("CARGO_TARGET_DIR", copy.join("target"));
-    cargo.env("CARGO_INCREMENTAL", "1");
-    cargo
-}
-
-fn build(copy: &Path, package: &str, is_optimized: bool) -> Result<PathBuf> {
-    let (profile, dir) = if is_optimized { ("simulation", "simulation") } else { ("dev", "debug") };
-    let status = cargo(copy)
-        .args(["build", "--quiet", "--locked", "--package", package, "--profile", profile])
-        .status()
-        .context("run cargo")?;
-    ensure!(status.success(), "the mutant does not compile: write it so that it does");
-    Ok(copy.join("target").join(dir).join(package))
-}
-
-/// The first failing seed and its error.
-fn find_failing_seed(
-    binary: &Path,
-    seeds: u64,
-    chunk: u64,
-    more: &[&str],
-) -> Result<Option<(u64, String)>> {
-    for first in (1..=seeds).step_by(chunk as usize) {
-        let range = format!("{first}-{}", (first + chunk - 1).min(seeds));
-        let output = Command::new(binary)
-            .args(["--seeds", &range])
-            .args(more)
-            .stdin(Stdio::null())
-            .output()
-            .with_context(|| format!("run {}", binary.display()))?;
-        let text = String::from_utf8_lossy(&output.stderr);
-        let failures = text.lines().filter_map(|line| {
-            let (seed, what) = line.strip_prefix("seed ")?.split_once(": ")?;
-            Some((seed.parse().ok()?, what.chars().take(90).collect()))
-        });
-        // With several workers the first reported failure may not have the lowest seed.
-        let failure: Option<(u64, String)> = failures.min();
-        if failure.is_some() {
-            return Ok(failure);
-        }
-        ensure!(output.status.success(), "the simulation failed and did not say why: {text}");
-    }
-    Ok(None)
-}
-
-/// The first failing test.
-fn test(copy: &Path, package: &str, tests: &[&str]) -> Result<Option<String>> {
-    let run = |more: &[&str]| {
-        let mut cargo = cargo(copy);
-        cargo.args(["test", "--quiet", "--locked", "--package", package]).args(more);
-        cargo.args(["--test", "all", "--"]).args(tests.iter().map(|test| format!("{test}::")));
-        cargo.output().context("run cargo")
-    };
-    let built = run(&["--no-run"])?;
-    ensure!(
-        built.status.success(),
-        "the mutant does not compile: write it so that it does\n{}",
-        String::from_utf8_lossy(&built.stderr)
-    );
-    let output = run(&[])?;
-    if output.status.success() {
-        return Ok(None);
-    }
-    let text = [output.stdout, output.stderr].concat();
-    let text = String::from_utf8_lossy(&text);
-    let failed = text.lines().find_map(|line| line.strip_prefix("thread '")?.split('\'').next());
-    Ok(Some(failed.context("the tests failed and did not say which")?.to_owned()))
 }
 
 #[cfg(test)]

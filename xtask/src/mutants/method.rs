@@ -1,0 +1,180 @@
+//! The two ways to notice a mutant in the copy of the sources: simulated worlds, and tests.
+//!
+//! A failure that also happens without the mutant must never count, or one real fault would hide every survivor.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, bail, ensure};
+
+use crate::files::install;
+use crate::workspace;
+
+/// Where the copy keeps the simulation that has no mutant.
+const BASELINE: &str = "target/baseline";
+
+/// A seed and its error.
+type Failure = (u64, String);
+
+#[derive(Clone, Copy)]
+pub(super) enum Method {
+    Worlds {
+        /// The most seeds tried per mutant.
+        seeds: u64,
+        /// Seeds per process.
+        chunk: u64,
+        /// Additional arguments of the program.
+        more: &'static [&'static str],
+        /// Optimizing pays only if the program has few crates, and many seeds to run.
+        is_optimized: bool,
+    },
+    /// The modules of the integration tests.
+    Tests(&'static [&'static str]),
+}
+
+pub(super) enum Verdict {
+    SeedFailed(u64, String),
+    TestFailed(String),
+    Survived { tried: String },
+}
+
+impl Method {
+    /// While `copy` has no mutant: keeps its simulation for comparison, or checks that its tests pass.
+    pub(super) fn take_baseline(self, copy: &Path, package: &str) -> Result<()> {
+        match self {
+            Method::Worlds { is_optimized, .. } => {
+                install(&build(copy, package, is_optimized)?, &copy.join(BASELINE), 0o755)
+            }
+            Method::Tests(tests) => match test(copy, package, tests)? {
+                Some(name) => bail!("`{name}` fails without a mutant, so fix that first"),
+                None => Ok(()),
+            },
+        }
+    }
+
+    /// Looks for the mutant in `copy`. `seeds` replaces the method's own number of them.
+    pub(super) fn try_mutant(
+        self,
+        copy: &Path,
+        package: &str,
+        seeds: Option<u64>,
+    ) -> Result<Verdict> {
+        Ok(match self {
+            Method::Worlds { seeds: most, chunk, more, is_optimized } => {
+                let seeds = seeds.unwrap_or(most);
+                let binary = build(copy, package, is_optimized)?;
+                let mutant = |first, last| simulate(&binary, first, last, more);
+                let baseline = |first, last| simulate(&copy.join(BASELINE), first, last, more);
+                match find_failing_seed(seeds, chunk, mutant, baseline)? {
+                    Some((seed, what)) => Verdict::SeedFailed(seed, what),
+                    None => Verdict::Survived { tried: format!("{seeds} seeds") },
+                }
+            }
+            Method::Tests(tests) => match test(copy, package, tests)? {
+                Some(name) => Verdict::TestFailed(name),
+                None => Verdict::Survived { tried: format!("the tests {}", tests.join(", ")) },
+            },
+        })
+    }
+}
+
+/// Each mutant changes a few lines, so builds are incremental whatever the environment says.
+fn cargo(copy: &Path) -> Command {
+    let mut cargo = workspace::cargo();
+    cargo.current_dir(copy).env("CARGO_TARGET_DIR", copy.join("target"));
+    cargo.env("CARGO_INCREMENTAL", "1");
+    cargo
+}
+
+fn build(copy: &Path, package: &str, is_optimized: bool) -> Result<PathBuf> {
+    let (profile, dir) = if is_optimized { ("simulation", "simulation") } else { ("dev", "debug") };
+    let status = cargo(copy)
+        .args(["build", "--quiet", "--locked", "--package", package, "--profile", profile])
+        .status()
+        .context("run cargo")?;
+    ensure!(status.success(), "`{package}` does not build: see cargo's error above");
+    Ok(copy.join("target").join(dir).join(package))
+}
+
+/// The first seed that fails with `mutant`, and its error. That seed has to pass with `baseline`.
+fn find_failing_seed(
+    seeds: u64,
+    chunk: u64,
+    mutant: impl Fn(u64, u64) -> Result<Option<Failure>>,
+    baseline: impl Fn(u64, u64) -> Result<Option<Failure>>,
+) -> Result<Option<Failure>> {
+    for first in (1..=seeds).step_by(chunk as usize) {
+        if let Some((seed, what)) = mutant(first, (first + chunk - 1).min(seeds))? {
+            if let Some((_, what)) = baseline(seed, seed)? {
+                bail!("seed {seed} also fails without a mutant, so fix that first: {what}");
+            }
+            return Ok(Some((seed, what)));
+        }
+    }
+    Ok(None)
+}
+
+/// Runs the seeds from `first` to `last`, and returns the lowest that fails.
+fn simulate(binary: &Path, first: u64, last: u64, more: &[&str]) -> Result<Option<Failure>> {
+    let output = Command::new(binary)
+        .args(["--seeds", &format!("{first}-{last}")])
+        .args(more)
+        .stdin(Stdio::null())
+        .output()
+        .with_context(|| format!("run {}", binary.display()))?;
+    let text = String::from_utf8_lossy(&output.stderr);
+    let failures = text.lines().filter_map(|line| {
+        let (seed, what) = line.strip_prefix("seed ")?.split_once(": ")?;
+        Some((seed.parse().ok()?, what.chars().take(90).collect()))
+    });
+    // With several workers the first reported failure may not have the lowest seed.
+    let failure = failures.min();
+    ensure!(
+        failure.is_some() || output.status.success(),
+        "the simulation failed and did not say why: {text}"
+    );
+    Ok(failure)
+}
+
+/// The first failing test.
+fn test(copy: &Path, package: &str, tests: &[&str]) -> Result<Option<String>> {
+    let run = |more: &[&str]| {
+        let mut cargo = cargo(copy);
+        cargo.args(["test", "--quiet", "--locked", "--package", package]).args(more);
+        cargo.args(["--test", "all", "--"]).args(tests.iter().map(|test| format!("{test}::")));
+        cargo.output().context("run cargo")
+    };
+    let built = run(&["--no-run"])?;
+    ensure!(
+        built.status.success(),
+        "the tests of `{package}` do not build:\n{}",
+        String::from_utf8_lossy(&built.stderr)
+    );
+    let output = run(&[])?;
+    if output.status.success() {
+        return Ok(None);
+    }
+    let text = [output.stdout, output.stderr].concat();
+    let text = String::from_utf8_lossy(&text);
+    let failed = text.lines().find_map(|line| line.strip_prefix("thread '")?.split('\'').next());
+    Ok(Some(failed.context("the tests failed and did not say which")?.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failing_at(seed: u64) -> impl Fn(u64, u64) -> Result<Option<Failure>> {
+        move |first, last| Ok((first..=last).contains(&seed).then(|| (seed, "stuck".to_owned())))
+    }
+
+    #[test]
+    fn a_seed_counts_only_if_it_passes_without_the_mutant() {
+        let find =
+            |mutant, baseline| find_failing_seed(10, 4, failing_at(mutant), failing_at(baseline));
+        assert_eq!(find(7, 8).unwrap(), Some((7, "stuck".to_owned())));
+        assert_eq!(find(11, 12).unwrap(), None);
+        let error = find(7, 7).unwrap_err().to_string();
+        assert!(error.starts_with("seed 7 also fails without a mutant"), "{error}");
+    }
+}
