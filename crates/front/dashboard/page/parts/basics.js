@@ -88,6 +88,12 @@ export function Took({ from, to }) {
   return from ? format.duration((to ? Date.parse(to) : Date.now()) - Date.parse(from)) : "–";
 }
 
+/** The same for an attempt. It is unknown if nobody saw the end, as on a lost node. */
+export function AttemptTook({ attempt }) {
+  if (!attempt || (attempt.outcome && !attempt.ended_at)) return "–";
+  return html`<${Took} from=${attempt.started_at} to=${attempt.ended_at} />`;
+}
+
 export const RunLink = ({ run }) => html`<a href=${link(["runs", run])}>${run}</a>`;
 export const NodeLink = ({ name }) => html`<a href=${link(["nodes", name])}>${name}</a>`;
 

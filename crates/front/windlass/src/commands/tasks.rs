@@ -5,6 +5,7 @@ use model::TaskState;
 use proto::api::{ElementStatus, FindElementsRequest, ListElementsResponse};
 
 use crate::commands::filter::state;
+use crate::commands::status::attempt_took;
 use crate::commands::synonyms::UnsupportedFollow;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table};
@@ -103,10 +104,6 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
         // The attempt of an element that waits for its retry is past.
         let last = element.attempts.last();
         let current = last.filter(|_| element.state != TaskState::Queued);
-        let took = current.filter(|last| last.started_us > 0).map(|last| {
-            let end_ms = if last.ended_us > 0 { last.ended_us / 1000 } else { now_ms };
-            model::text::duration_ms(end_ms.saturating_sub(last.started_us / 1000))
-        });
         let because = element.because.as_ref().map(|because| &because.reason);
         let result = because.or(last.map(|last| &last.summary)).filter(|text| !text.is_empty());
         let cells = [
@@ -115,7 +112,7 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
             current.map(|last| last.node.clone()),
             Some(element.attempts.len().to_string()),
             current.map(|last| time::ago(now_ms, last.placed_ms)),
-            took,
+            current.map(|last| attempt_took(last, now_ms)),
             result.cloned(),
         ];
         table.row(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())).to_vec());

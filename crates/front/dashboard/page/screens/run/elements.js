@@ -6,7 +6,7 @@ import { describe } from "../../lib/items.js";
 import { useLive } from "../../lib/live.js";
 import { link } from "../../lib/route.js";
 import { hasIndices, hasItems } from "../../lib/tasks.js";
-import { Filter, Loaded, Name, NodeLink, Pages, Section, State, Table, Took } from "../../parts/basics.js";
+import { AttemptTook, Filter, Loaded, Name, NodeLink, Pages, Section, State, Table } from "../../parts/basics.js";
 import { html, useRef } from "../../vendor/preact.js";
 
 /** Loads a part of a run, for the last time when it has ended. */
@@ -95,7 +95,7 @@ function AttemptTable({ run, elements }) {
     ["State", ({ element, attempt }) => html`<${State} state=${(attempt ?? element).state} />`],
     ["Outcome", outcomeOf, "grow"],
     ["Node", ({ attempt }) => attempt && html`<${NodeLink} name=${attempt.node} />`],
-    ["Took", ({ attempt }) => attempt && html`<${Took} from=${attempt.started_at} to=${attempt.ended_at} />`, "number"],
+    ["Took", ({ attempt }) => attempt && html`<${AttemptTook} attempt=${attempt} />`, "number"],
     ["CPU", used(({ cpu_us }) => duration(cpu_us / 1000)), "number"],
     ["Peak memory", used(peak), "number"],
   ];

@@ -5,7 +5,7 @@ import { count, number, printable } from "../../lib/format.js";
 import { go, link, linkWith } from "../../lib/route.js";
 import { columnsOf, rounded, sorted } from "../../lib/sheet.js";
 import { allTasks, hasIndices, hasItems } from "../../lib/tasks.js";
-import { Filter, Loaded, State, Table, Took } from "../../parts/basics.js";
+import { AttemptTook, Filter, Loaded, State, Table } from "../../parts/basics.js";
 import { html, useMemo } from "../../vendor/preact.js";
 import { useRunLive } from "./elements.js";
 import { Plot } from "./plot.js";
@@ -35,8 +35,7 @@ function Sheet({ run, task, page: { entries, next }, tasks, query }) {
       : column.kind === "result" && column.isNumeric
         ? html`<span title=${column.values[at]}>${cell(rounded(column.values[at]))}</span>`
         : cell(column.values[at]);
-  const took = (at) =>
-    html`<${Took} from=${entries[at].attempts.at(-1)?.started_at} to=${entries[at].attempts.at(-1)?.ended_at} />`;
+  const took = (at) => html`<${AttemptTook} attempt=${entries[at].attempts.at(-1)} />`;
   const shown = [
     ...columns.map((column) => [heading(column), value(column), column.isNumeric ? "number" : ""]),
     ["State", (at) => html`<${State} state=${entries[at].state} />`, "tight"],

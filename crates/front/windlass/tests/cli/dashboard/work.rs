@@ -283,3 +283,19 @@ fn durations_are_read_as_on_the_command_line() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn an_attempt_whose_end_nobody_saw_has_no_run_time() -> Result<()> {
+    let node = Home::new().up();
+    let browser = logged_in(&node)?;
+    let show = "return Promise.all([import('/ui/parts/basics.js'), import('/ui/vendor/preact.js')]) \
+        .then(([{ AttemptTook }, { html, render }]) => { \
+            const attempt = { started_at: '2026-01-01T00:00:00Z', ended_at: null, outcome: arguments[0] }; \
+            const cell = document.createElement('td'); \
+            render(html`<${AttemptTook} attempt=${attempt} />`, cell); \
+            return cell.textContent; })";
+    assert_eq!(browser.run(show, &[serde_json::json!({})])?, "–");
+    let running = browser.run(show, &[serde_json::Value::Null])?.to_string();
+    assert!(running.contains(char::is_numeric), "{running}");
+    Ok(())
+}
