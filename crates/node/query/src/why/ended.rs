@@ -2,7 +2,8 @@
 //! allowed.
 
 use model::{
-    Actor, Ending, JobId, NotStarted, Outcome, RangeSet, RunId, TaskPosition, TaskState, text,
+    Actor, Ending, JobId, NotStarted, OnLost, Outcome, RangeSet, RunId, TaskPosition, TaskState,
+    text,
 };
 
 use super::super::live::ended_of;
@@ -163,6 +164,7 @@ fn reason(
         let tries = count_of(tries.max(1) as u64, "attempt");
         text.push_str(&match (status.state, spec.retries.attempts) {
             (TaskState::Canceled, _) => String::new(),
+            (TaskState::Lost, _) => rule_of_losses(spec, &tries),
             (_, 0) if spec.limits.on_oom.is_some() && status.attempts.len() > 1 => {
                 format!("; after {tries}, with as much memory as `on_oom`, the nodes and the quota allow")
             }
@@ -196,6 +198,17 @@ fn reason(
     reason
 }
 
+/// Why a lost element does not run again. Retries have no part in that.
+fn rule_of_losses(spec: &model::TaskSpec, tries: &str) -> String {
+    if spec.at_most_once {
+        "; the task may start at most once".to_owned()
+    } else if spec.on_lost == OnLost::Fail {
+        "; a lost task runs again only with `--on-lost requeue`".to_owned()
+    } else {
+        format!("; after {tries}, and its `losses_max` is {}", spec.losses_max)
+    }
+}
+
 /// Whether a task without uploads has ended as a shell or an interpreter does that misses a script.
 fn may_miss_its_files(spec: &model::TaskSpec, status: &ElementStatus) -> bool {
     let outcome = status.attempts.last().and_then(|last| last.outcome.as_ref());
@@ -227,7 +240,8 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
     };
     if let (true, Some(last)) = (is_one, last) {
         text.push_str(&format!(" on node {}", last.node));
-        if let Some(outcome) = last.outcome.as_ref().filter(|outcome| outcome.started_us > 0) {
+        let has_times = |outcome: &&Outcome| outcome.started_us > 0 && outcome.ended_us > 0;
+        if let Some(outcome) = last.outcome.as_ref().filter(has_times) {
             let ran_ms = outcome.ended_us.saturating_sub(outcome.started_us) / 1000;
             let waited_ms = (outcome.started_us / 1000).saturating_sub(last.placed_ms);
             let (ran, waited) = (text::duration_ms(ran_ms), text::duration_ms(waited_ms));

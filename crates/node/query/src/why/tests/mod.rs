@@ -417,6 +417,22 @@ fn a_backoff_is_explained() {
 }
 
 #[test]
+fn a_loss_is_explained_by_its_own_rule_and_without_a_run_time() {
+    for (spec, rule) in [
+        (TaskSpec { on_lost: model::OnLost::Fail, ..task(1_000) }, "`--on-lost requeue`"),
+        (TaskSpec { at_most_once: true, ..task(1_000) }, "at most once"),
+        (TaskSpec { losses_max: 0, ..task(1_000) }, "`losses_max` is 0"),
+    ] {
+        let mut world = World::new(&[1]);
+        world.submit(spec);
+        world.place();
+        world.report(1, Some(Outcome { started_us: 1, ..Outcome::from_ending(Ending::Gone) }));
+        let text = &world.why("1")[0].reasons[0].text;
+        assert!(text.ends_with(rule) && text.contains("on node n0;"), "{text}");
+    }
+}
+
+#[test]
 fn every_outcome_is_explained() {
     let check = |outcome: Outcome, on_lost, state: TaskState, words: &str| {
         let mut world = World::new(&[1]);
