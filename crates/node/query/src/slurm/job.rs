@@ -45,6 +45,7 @@ pub(super) fn array(ArraySpec { first, last, step, .. }: ArraySpec) -> proto::jo
     proto::job::Array { first, last, step, ..Default::default() }
 }
 
+/// Without the details of a job there may be no name, and an empty cell would shift the columns for `awk`.
 fn name(spec: &JobSpec) -> &str {
     let title = spec
         .labels
@@ -55,5 +56,5 @@ fn name(spec: &JobSpec) -> &str {
     title
         .or(Some(spec.name.as_str()).filter(|name| !name.is_empty()))
         .or_else(program)
-        .unwrap_or_default()
+        .unwrap_or("-")
 }

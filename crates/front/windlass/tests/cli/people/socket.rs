@@ -128,6 +128,8 @@ fn slurms_commands_and_python_need_no_token() {
         &["--wait", "-o", "out", "--wrap", "echo $USER; bin/squeue -h -o %u"],
     );
     assert_eq!(std::fs::read_to_string(home.join("out")).unwrap(), "bob\nbob\n");
+    done(lab.by("ann", "run -d --hold", "true"));
+    assert_eq!(as_bob(&home.join("bin/squeue"), &["-h", "-u", "ann", "-o", "%j %u"]), "- ann\n");
 
     let package = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python/src/windlass");
     let mut find = Command::new(testkit::needs::python("package"));
