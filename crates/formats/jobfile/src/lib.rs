@@ -40,6 +40,6 @@ pub use advice::advice;
 pub use options::Options;
 pub use read::{locate, read, read_while, read_with_files};
 pub use schema::schema;
-pub use warnings::warnings;
+pub use warnings::{tied_task_warning, warnings};
 pub use write::{diff, to_value, to_yaml};
 pub use zone::zone_hint;

@@ -44,11 +44,16 @@ pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
         };
         found.into_iter().map(at_task)
     });
-    of_schedules.chain(of_tied_task(definition)).chain(of_tasks).take(WARNINGS_MAX).collect()
+    let remedy = "give the task a `pending_timeout`, or the job `on: {missed: …}`";
+    of_schedules
+        .chain(tied_task_warning(definition, remedy))
+        .chain(of_tasks)
+        .take(WARNINGS_MAX)
+        .collect()
 }
 
-/// A task that waits for its node without a limit holds up all later ticks.
-fn of_tied_task(definition: &JobDefinition) -> Option<Fault> {
+/// A task that waits for its node without a limit holds up all later ticks. `remedy` ends the warning.
+pub fn tied_task_warning(definition: &JobDefinition, remedy: &str) -> Option<Fault> {
     let stops_silently = |schedule: &ScheduleSpec| {
         matches!(schedule.overlap, Overlap::Skip | Overlap::QueueOne | Overlap::QueueAll(_))
             && !matches!(schedule.timing, Timing::At(_))
@@ -66,7 +71,7 @@ fn of_tied_task(definition: &JobDefinition) -> Option<Fault> {
         task.nodes.names.len() == 1 && task.each_node.is_none() && limits == [0; 3]
     })?;
     let problem = format!(
-        "while `{}` is down, the run waits and delays later ticks, and nobody is notified; give the task a `pending_timeout`, or the job `on: {{missed: …}}`",
+        "while `{}` is down, the run waits and delays later ticks, and nobody is notified; {remedy}",
         job.tasks[at].nodes.names[0]
     );
     Some(Fault::new(&format!("{}.nodes", job.task_field(at)), &problem))

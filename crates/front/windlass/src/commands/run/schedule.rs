@@ -125,11 +125,15 @@ pub(super) async fn register(
 ) -> Result<u8, Failure> {
     client.require_level(definition.level()).await?;
     let words = in_words(&definition);
+    let tied = jobfile::tied_task_warning(&definition, "add `--pending-timeout TIME`");
     let registration = Registration { definitions: vec![definition], ..Registration::default() };
     let applied = registration.send(client).await;
     let applied = applied
         .map_err(|status| registration.failure(client, &status, |_, fault| by_flag(fault)))?;
     register::print(&applied, json)?;
+    if let Some(Fault { problem, .. }) = tied {
+        out::note(format!("warning: {problem}"));
+    }
     if let Some(words) = words.filter(|_| !json) {
         out::note(format!("it runs {words}"));
     }

@@ -190,3 +190,16 @@ fn apply_warns_of_a_schedule_that_one_node_can_stop_silently() {
         !warns("", ", pending_timeout: 1h") && !warns("on: {missed: 'http://127.0.0.1:1/'}", "")
     );
 }
+
+#[test]
+fn run_warns_of_a_schedule_that_one_node_can_stop_silently() {
+    let node = Home::new().up();
+    let warns = |more: &[&str]| {
+        let run = ["run", "--cron", "0 6 1 1 *", "--name", "tied", "--on", "alpha"];
+        let output = node.windlass(&[&run, more, &["--", "true"]].concat());
+        let shown = output.to_string();
+        done(output);
+        shown.contains("nobody is notified; add `--pending-timeout")
+    };
+    assert!(warns(&[]) && !warns(&["--pending-timeout", "1h"]));
+}
