@@ -289,3 +289,13 @@ pub(crate) fn a_redirecting_node_only_answers_requests_about_itself() {
     // Commands use gRPC, which is forwarded instead.
     assert!(harness.ask(&b, &["run", "--", "true"]).status.success());
 }
+
+#[test]
+fn a_redirected_join_token_is_not_repeated_on_stderr() {
+    let harness = Harness::new();
+    let first = harness.start_first("a");
+    let made = harness.ask(&first, &["cluster", "token"]);
+    let (token, hint) = (text(&made.stdout), text(&made.stderr));
+    assert!(token.starts_with("wlj_"), "{hint}");
+    assert!(hint.contains("--token @FILE") && !hint.contains(token.trim()), "{hint}");
+}

@@ -1,5 +1,7 @@
 //! `windlass cluster token`: prints a token that lets a machine join the cluster.
 
+use std::io::IsTerminal as _;
+
 use client::{Client, Target};
 use model::{Roles, text};
 use proto::api::CreateJoinTokenRequest;
@@ -55,9 +57,11 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     out::line(&made.text)?;
     let (nodes, until) = (made.uses_max, time::human_utc_ms(made.expires_ms));
     let nodes = if nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
+    // If the token goes to a file or a program, stderr often goes to a log.
+    let token = if std::io::stdout().is_terminal() { &made.text } else { "@FILE" };
     out::note(format!(
-        "it allows {nodes} to join as {} until {until}; on the new machine, run:\n  windlass join {} --token {}",
-        made.roles, made.address, made.text
+        "it allows {nodes} to join as {} until {until}; on the new machine, run:\n  windlass join {} --token {token}",
+        made.roles, made.address
     ));
     Ok(0)
 }
