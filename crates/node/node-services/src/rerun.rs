@@ -140,7 +140,7 @@ fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
             more => format!("`{first}` and {more} more tasks"),
         };
         all.push(format!(
-            "the old results of {who} are kept, although the command or files have changed; `--from {first}` repeats it"
+            "the old results of {who} are kept, although the command, parameters or files have changed; `--from {first}` repeats it"
         ));
     }
     all
