@@ -73,10 +73,15 @@ impl<'a, 'b> Converter<'a, 'b> {
         expected.dedup();
         let expected = expected.join(" or ");
         let wants_text = all.iter().any(|one| one.allows("string") && one.allows("boolean"));
+        // A matrix often comes from a program, whose author has written no YAML.
+        let quotes = |in_yaml| {
+            let in_matrix = "each value of a matrix is passed as one text, so write it in quotes";
+            wants_text.then_some(if self.path.contains(".matrix.") { in_matrix } else { in_yaml })
+        };
         let (problem, hint) = match node {
             Node::Empty => (
                 format!("has no value; it must be {expected}"),
-                wants_text.then_some("an empty text, `~` and `null` need quotes"),
+                quotes("an empty text, `~` and `null` need quotes"),
             ),
             Node::Value(_) => (
                 format!("must be {expected}, not a single value"),
@@ -104,7 +109,7 @@ impl<'a, 'b> Converter<'a, 'b> {
                     Some("on") => Some(
                         "this field lists who is notified, as in `on: {failed: ann@example.org}`; `schedule` or `windlass run NAME` starts a job",
                     ),
-                    _ => wants_text.then_some("a text that begins with `[` needs quotes"),
+                    _ => quotes("a text that begins with `[` needs quotes"),
                 },
             ),
             Node::Map(_) => (
@@ -119,8 +124,7 @@ impl<'a, 'b> Converter<'a, 'b> {
                     path if path.contains(".artifacts[") => Some(
                         "write its path alone; one that may be missing is in `optional_artifacts`",
                     ),
-                    _ => wants_text
-                        .then_some("a text that begins with `{` or contains `: ` needs quotes"),
+                    _ => quotes("a text that begins with `{` or contains `: ` needs quotes"),
                 },
             ),
         };
@@ -179,6 +183,10 @@ impl<'a, 'b> Converter<'a, 'b> {
             self.path.truncate(length);
         }
         let (path, faults) = (&self.path, &mut *self.faults);
+        // A map of names that has lost all its entries was not written empty.
+        if object.properties.is_none() && fields.is_empty() && !entries.is_empty() {
+            faults.leave_out(path);
+        }
         let field =
             |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
         if object.name == "Task" && fields.contains_key("script") {

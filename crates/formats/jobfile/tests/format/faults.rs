@@ -187,3 +187,11 @@ fn the_schema_refuses_faults_and_knows_task_graphs() {
         assert!(!is_valid(task.parse().unwrap()), "{task}");
     }
 }
+
+#[test]
+fn a_matrix_with_a_faulty_value_is_not_called_empty() {
+    check(&task("matrix: {a: 1}"), &["3:15 tasks[0].matrix.a: must be a list"]);
+    check(&task("matrix: {a: [[1, 2]]}"), &["3:16 tasks[0].matrix.a[0]: must be…as one text"]);
+    check(&task("matrix: {a: [null]}"), &["3:16 tasks[0].matrix.a[0]: has no value…as one text"]);
+    check(&task("matrix: {}"), &["3:…tasks[0].matrix: has no names"]);
+}
