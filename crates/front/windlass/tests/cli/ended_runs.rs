@@ -52,6 +52,11 @@ fn a_part_of_an_ended_run_is_repeated() {
     --- stdout ---
     [2] 2
     ");
+    check!(node, ["logs", "3[1]"], @r"
+    exit code: 0
+    --- stderr ---
+    windlass: 3/main[1] did not run again; `windlass logs '1/main[1]'` shows its output
+    ");
     check!(node, ["rerun", "--failed", "3"], @r"
     exit code: 1
     --- stderr ---
