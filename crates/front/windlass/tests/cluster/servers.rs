@@ -62,7 +62,8 @@ fn each_node_has_one_element_and_one_that_is_drained_holds_up_nobody() {
         code != 0 && shown == "[a] on a, [c] on c" && said.contains("node b is drained"),
         "{shown}\n{said}"
     );
-    assert_eq!(run(&harness, &a, &format!("{rolling} --allow-absent"), &NAME).0, 0);
+    let (code, _, said) = run(&harness, &a, &format!("{rolling} --allow-absent"), &NAME);
+    assert!(code == 0 && said.contains("was skipped: node b is drained"), "{said}");
 
     let waiting = run(&harness, &a, "-d", &NAME).1;
     let _late = harness.join("d", &a, "worker");

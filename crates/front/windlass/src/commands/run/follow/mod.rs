@@ -5,6 +5,7 @@
 
 mod bar;
 mod interrupt;
+mod skipped_nodes;
 
 use bar::Bar;
 use client::Client;
@@ -93,7 +94,11 @@ impl Follow {
         loop {
             match self.stream(&mut backoff).await {
                 Stop::Ended(end) => {
-                    return Ok((self.ended(&end)?, self.run.map(|run| (self.client, run))));
+                    let code = self.ended(&end)?;
+                    if !self.json {
+                        skipped_nodes::report(&mut self.client, &end).await;
+                    }
+                    return Ok((code, self.run.map(|run| (self.client, run))));
                 }
                 Stop::Detached => return Ok((self.detached(), None)),
                 Stop::Failed(failure) => return Err(failure),
