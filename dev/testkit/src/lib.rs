@@ -6,6 +6,7 @@
 //! - [`moto::Moto`] answers like the APIs of AWS, and [`ecs::Ecs`] runs tasks like ECS.
 //! - [`Wire`] is a way to a server that can be cut or slowed down.
 //! - [`until`] and [`find`] poll for a condition.
+//! - [`write_script`] writes a program that cannot fail with "Text file busy".
 //! - [`needs`] and [`skip`] report a test that cannot run on this machine.
 //!
 //! It must never use a crate of the program: `xtask` has to build in seconds, and the tests see what a user sees.
@@ -27,6 +28,7 @@ mod polling;
 pub mod pools;
 pub mod processes;
 mod rng;
+mod script;
 pub mod site;
 mod skip;
 mod wire;
@@ -39,5 +41,6 @@ pub use node::{NOBODY, Node};
 pub use polling::{Look, PATIENCE, find, find_within, pause, poll, until};
 pub use rng::Rng;
 pub use rustix::process::Signal;
+pub use script::write_script;
 pub use skip::{SKIPPED, skip};
 pub use wire::Wire;

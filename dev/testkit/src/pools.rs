@@ -1,7 +1,6 @@
 //! Machines of pools that are processes on this one.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
@@ -14,16 +13,6 @@ pub fn path(first: &Path) -> String {
     let contrib = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../contrib/provider");
     let dirs = [first, binary().parent().unwrap(), &contrib].map(|dir| dir.display().to_string());
     format!("{}:{}", dirs.join(":"), std::env::var("PATH").unwrap())
-}
-
-/// Writes a shell script that can be run.
-pub fn write_script(file: &Path, text: &str) {
-    fs::create_dir_all(file.parent().unwrap()).unwrap();
-    // A thread that forks while this process has the file open would make it busy.
-    let mut write = std::process::Command::new("sh");
-    write.args(["-c", r#"printf '#!/bin/sh\n%s\n' "$1" > "$0""#]).arg(file).arg(text);
-    assert!(write.status().unwrap().success());
-    fs::set_permissions(file, PermissionsExt::from_mode(0o755)).unwrap();
 }
 
 /// The directory of the provider in `contrib`. Its machines are killed on drop.

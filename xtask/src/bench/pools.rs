@@ -4,8 +4,7 @@ use std::fs;
 use std::time::Instant;
 
 use anyhow::Result;
-use testkit::pools::write_script;
-use testkit::{PATIENCE, poll};
+use testkit::{PATIENCE, poll, write_script};
 
 use super::harness::Harness;
 use super::pairs;

@@ -310,9 +310,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let of = |package: &str, script: &str| {
             let executable = dir.path().join(format!("{package}-0"));
-            std::fs::write(&executable, format!("#!/bin/sh\n{script}\n")).unwrap();
-            let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-            std::fs::set_permissions(&executable, mode).unwrap();
+            testkit::write_script(&executable, script);
             let directory = dir.path().to_owned();
             Binary { package: package.into(), source: "src/lib.rs".into(), executable, directory }
         };

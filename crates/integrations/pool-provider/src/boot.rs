@@ -53,8 +53,6 @@ exit 1
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
     use proto::job::{Label, Resources};
 
     use super::*;
@@ -63,9 +61,8 @@ mod tests {
     fn run(setup: &str) -> String {
         let dir = tempfile::tempdir().unwrap();
         let program = dir.path().join("windlass");
-        let fake = "#!/bin/sh\ntest $2 = b:1 && cat \"${4#@}\" && shift 4 && printf '%s\\n' \"$@\" $WINDLASS_UP_EXIT_WHEN_ALONE";
-        std::fs::write(&program, fake).unwrap();
-        std::fs::set_permissions(&program, PermissionsExt::from_mode(0o700)).unwrap();
+        let fake = "test $2 = b:1 && cat \"${4#@}\" && shift 4 && printf '%s\\n' \"$@\" $WINDLASS_UP_EXIT_WHEN_ALONE";
+        testkit::write_script(&program, fake);
         let counted = vec![proto::job::Counted { name: "gpu_milli".into(), amount: 2_000 }];
         let pool = Pool {
             name: "p".into(),

@@ -140,9 +140,7 @@ fn an_item_is_set_only_if_there_is_one() {
 fn the_working_directory_and_relative_programs_are_those_of_the_task() {
     let mut node = Node::new();
     let dir = node.dir.path().to_str().unwrap().to_owned();
-    let script = node.path("tool");
-    fs::write(&script, "#!/bin/sh\npwd > $OUT\n").unwrap();
-    fs::set_permissions(&script, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    testkit::write_script(&node.path("tool"), "pwd > $OUT");
     let out = node.path("out");
     let variable = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     let mut spec = task(&["./tool"]);

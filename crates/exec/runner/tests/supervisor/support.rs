@@ -143,9 +143,7 @@ impl Node {
         }
         let dir = tempfile::tempdir().unwrap();
         let script = dir.path().join("systemctl");
-        std::fs::write(&script, format!("#!/bin/sh\necho {state}\n")).unwrap();
-        std::fs::set_permissions(&script, std::os::unix::fs::PermissionsExt::from_mode(0o755))
-            .unwrap();
+        testkit::write_script(&script, &format!("echo {state}"));
         let set_up = "mount -t tmpfs tmpfs /run && mkdir -p /run/systemd/system && \
                     mount --bind \"$0\" /usr/bin/systemctl && exec \"$@\"";
         let mut command = Command::new("/usr/bin/unshare");

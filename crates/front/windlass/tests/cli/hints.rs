@@ -1,7 +1,7 @@
 //! Common mistakes on the command line, and the hints for them.
 
 use std::io::Write;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::symlink;
 use std::process::{Command, Stdio};
 
 use crate::node::{CommandOutput, Filtered, Home, Node, filters};
@@ -145,8 +145,7 @@ fn environment(node: &Node) -> String {
     let bin = node.home().path().join("env/bin");
     std::fs::create_dir_all(&bin).unwrap();
     std::fs::write(bin.join("../pyvenv.cfg"), "").unwrap();
-    std::fs::write(bin.join("mytool"), "#!/bin/sh\necho mine\n").unwrap();
-    std::fs::set_permissions(bin.join("mytool"), PermissionsExt::from_mode(0o755)).unwrap();
+    testkit::write_script(&bin.join("mytool"), "echo mine");
     symlink("/bin/sh", bin.join("sh")).unwrap();
     format!("{}:/usr/bin:/bin", bin.display())
 }

@@ -120,7 +120,7 @@ fn json_output_about_jobs_matches_the_schemas() {
 fn json_output_about_pools_matches_the_schemas() {
     let home = Home::new();
     let bin = home.path().join("bin");
-    testkit::pools::write_script(&bin.join("windlass-provider-none"), "");
+    testkit::write_script(&bin.join("windlass-provider-none"), "");
     let path = testkit::pools::path(&bin);
     let node = home.up_with_env(&[("PATH", &path), ("WINDLASS_UP_PEER", "127.0.0.1:0")]);
     let add = "pool add p --provider none --min 1 --max 1 --cpus 1 --memory 1GiB --json";

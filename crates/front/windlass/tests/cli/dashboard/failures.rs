@@ -111,7 +111,7 @@ fn each_of_a_few_failures_in_a_large_array_has_a_ring() -> Result<()> {
 fn an_alert_that_does_not_arrive_a_silent_node_and_a_failing_pool_need_a_person() -> Result<()> {
     let home = Home::new();
     let bin = home.path().join("bin");
-    testkit::pools::write_script(&bin.join("windlass-provider-none"), "test $1 != start");
+    testkit::write_script(&bin.join("windlass-provider-none"), "test $1 != start");
     let node = home
         .up_with_env(&[("PATH", &testkit::pools::path(&bin)), ("WINDLASS_UP_PEER", "127.0.0.1:0")]);
     let browser = logged_in(&node)?;

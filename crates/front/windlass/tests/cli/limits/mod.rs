@@ -184,8 +184,7 @@ fn a_task_gets_a_slice_of_a_gpu_and_the_order_of_its_node() {
     let home = Home::new();
     let (dir, tool) = (home.path().display().to_string(), home.path().join("nvidia-smi"));
     let listed = "GPU 0: A100 (UUID: GPU-a)\n  MIG 1g Device 0: (UUID: MIG-b)\n  MIG 1g Device 1: (UUID: MIG-c)";
-    std::fs::write(&tool, format!("#!/bin/sh\necho '{listed}'")).unwrap();
-    std::fs::set_permissions(tool, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    testkit::write_script(&tool, &format!("echo '{listed}'"));
     std::fs::write(home.path().join("nvidia0"), "").unwrap();
     let node = home.up_with_env(&[
         ("PATH", &format!("{dir}:/usr/bin:/bin")),

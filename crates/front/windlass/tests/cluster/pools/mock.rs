@@ -10,8 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use base64::Engine;
 use rustix::process::{Pid, Signal, kill_process_group};
-use testkit::Daemon;
-use testkit::pools::write_script;
+use testkit::{Daemon, write_script};
 
 type Form = BTreeMap<String, String>;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use serde_json::{Value, json};
-use testkit::pools::{LocalMachines, write_script};
-use testkit::{PATIENCE, find_within, text, until};
+use testkit::pools::LocalMachines;
+use testkit::{PATIENCE, find_within, text, until, write_script};
 
 use super::{done, is_empty, refused, until_pool};
 use crate::harness::Harness;
