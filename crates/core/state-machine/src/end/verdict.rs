@@ -30,6 +30,7 @@ pub(super) fn verdict(
     (level, gets_more_memory): (u32, bool),
 ) -> Verdict {
     let drained = matches!(live.stop, Some((StopCause::Drain, _)));
+    let is_overdue = matches!(live.stop, Some((StopCause::Deadline, _)));
     let is_ended = live.stop.as_ref().is_some_and(|(cause, _)| !cause.is_interruption());
     let stopped = run_canceled || is_ended;
     let (failures, losses) = (live.failures, live.losses);
@@ -66,6 +67,10 @@ pub(super) fn verdict(
         if spec.poll_ms > 0 && goes_on && matches!(state, TaskState::Failed | TaskState::TimedOut) {
             return Verdict::Retry { failures, losses, delay_ms: spec.poll_ms };
         }
+        // The last look may exit before the stop reaches it, and is no more a failure than the others.
+        if spec.poll_ms > 0 && is_overdue && state == TaskState::Failed {
+            return Verdict::Final(TaskState::TimedOut);
+        }
         let retry = !matches!(state, TaskState::Succeeded | TaskState::Canceled)
             && goes_on
             && failures < spec.retries.attempts
@@ -79,14 +84,12 @@ pub(super) fn verdict(
         };
     }
     // The attempt has written a checkpoint, or was lost: its end was not observed, or its node was shut down or drained.
-    match &live.stop {
-        Some((StopCause::Deadline, _)) => return Verdict::Final(TaskState::TimedOut),
-        _ if stopped => return Verdict::Final(TaskState::Canceled),
-        _ if outcome.is_checkpointed() => return Verdict::Retry { failures, losses, delay_ms: 0 },
-        _ if matches!(outcome.stopped, Some(StopCause::Preemption | StopCause::Gang)) => {
-            return Verdict::Retry { failures, losses, delay_ms: 0 };
-        }
-        _ => {}
+    if stopped {
+        return Verdict::Final(if is_overdue { TaskState::TimedOut } else { TaskState::Canceled });
+    }
+    let gave_way = matches!(outcome.stopped, Some(StopCause::Preemption | StopCause::Gang));
+    if outcome.is_checkpointed() || gave_way {
+        return Verdict::Retry { failures, losses, delay_ms: 0 };
     }
     let unstarted = matches!(outcome.ending, Ending::NotStarted(NotStarted::Withdrawn));
     let lost = match outcome.stopped {

@@ -16,6 +16,7 @@ mod jobs;
 mod members;
 mod naive;
 mod pages;
+mod polls;
 mod recovered;
 mod refused;
 mod steps;
