@@ -51,7 +51,10 @@ impl CommandOutput {
     /// Its stdout, which must be JSON.
     #[track_caller]
     pub fn json(&self) -> serde_json::Value {
-        serde_json::from_slice(&self.0.stdout).unwrap()
+        match serde_json::from_slice(&self.0.stdout) {
+            Ok(value) => value,
+            Err(error) => panic!("the command printed no valid JSON: {error}\n{self}"),
+        }
     }
 }
 
