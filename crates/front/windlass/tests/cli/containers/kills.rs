@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
 
 use rustix::process::Signal;
 
@@ -11,6 +12,9 @@ use super::image::kill;
 use super::*;
 use crate::node::Home;
 use crate::processors::Script;
+
+/// Between two kills, up to 50 containers start, and each takes seconds on a busy machine.
+const TURN_MAX: Duration = Duration::from_secs(600);
 
 #[test]
 fn no_element_is_lost_or_runs_twice_at_once() {
@@ -39,12 +43,17 @@ fn run(sizes: [usize; 3], between: usize) {
     }
     let random = RandomState::new();
     for (turn, begun) in (between..elements).step_by(between).enumerate() {
-        while read(&node, "notes").matches(" start").count() < begun {
-            let listed = node.windlass(&["ps", "--json"]).json();
-            if listed["runs"].as_array().unwrap().iter().all(|run| run["ended_at"].is_string()) {
-                break;
+        testkit::find_within(TURN_MAX, || {
+            let started = read(&node, "notes").matches(" start").count();
+            if started >= begun {
+                return Ok(());
             }
-        }
+            let listed = node.windlass(&["ps", "--json"]).json();
+            match listed["runs"].as_array().unwrap().iter().all(|run| run["ended_at"].is_string()) {
+                true => Ok(()),
+                false => Err(format!("{started} of {begun} starts: {listed:#}")),
+            }
+        });
         // Each of the five has its turn in every round.
         match (random.hash_one(turn / 5) as usize % 5 + turn) % 5 {
             0 => node = engine.node(node.crash(), &[]),
