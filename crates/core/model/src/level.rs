@@ -152,4 +152,8 @@ levels! {
         /// Webhooks and watches that start runs.
         TRIGGERS,
     }
+    13 => {
+        /// The cluster knows the key of each worker, with which it can renew a certificate that has expired.
+        MEMBER_KEYS,
+    }
 }

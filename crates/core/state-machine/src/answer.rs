@@ -207,6 +207,12 @@ pub enum Refusal {
         /// The id.
         node: NodeId,
     },
+    /// A member has asked for a certificate with another key than the recorded one.
+    #[error("the cluster does not know this key as the latest one of node {node}")]
+    MemberKeyUnknown {
+        /// The member.
+        node: NodeId,
+    },
     /// The limit on members is reached.
     #[error("the cluster has reached the limit of {most} nodes")]
     MembersFull {

@@ -135,6 +135,7 @@ impl State {
             Some(Kind::CreateJoinToken(new)) => command::member::create_token(self, context, new),
             Some(Kind::AdmitNode(admit)) => command::member::admit(self, context, admit),
             Some(Kind::SetMember(set)) => command::member::set(self, context, set),
+            Some(Kind::SetMemberKey(set)) => command::member::set_key(self, context, set),
             Some(Kind::AuditEntry(entry)) => command::audit_entry::apply(context, entry),
             Some(Kind::ApplyJobs(apply)) => command::job::apply(self, context, apply),
             Some(Kind::RemoveJob(remove)) => command::job::remove(self, context, remove),
@@ -192,6 +193,7 @@ fn level_of(kind: &Kind) -> u32 {
             level::MAX_TIME
         }
         Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
+        Kind::SetMemberKey(_) => level::MEMBER_KEYS,
         Kind::ChangeTriggers(_) => level::TRIGGERS,
         Kind::SetTimeout(_) => level::SET_TIMEOUT,
         Kind::RotateToken(_) | Kind::ChangeAccess(_) => level::NARROWING,

@@ -29,6 +29,9 @@ pub struct Member {
     /// The drain of a member without a worker part. Otherwise the drain is stored in
     /// [`crate::Node`].
     pub drain: Option<Drain>,
+    /// The SHA-256 of the public key that it joined with, or last had certified by another node.
+    /// `None` if that was before [`model::level::MEMBER_KEYS`].
+    pub key_hash: Option<[u8; 32]>,
 }
 
 /// The public part of a join token, by which it is looked up.

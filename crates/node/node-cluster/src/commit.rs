@@ -233,7 +233,7 @@ fn is_idempotent(command: &Kind) -> bool {
         Kind::SubmitJob(submit) => !submit.idempotency_key.is_empty(),
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
         Kind::DrainNode(_) | Kind::ResumeNode(_) | Kind::AddProcessor(_) => true,
-        Kind::ChangeTriggers(_) => true,
+        Kind::ChangeTriggers(_) | Kind::SetMemberKey(_) => true,
         Kind::Approve(_) | Kind::StageTasks(_) | Kind::ChangeAccess(_) => true,
         Kind::SetPool(_) | Kind::SetShares(_) | Kind::SetQuota(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) | Kind::SetTimeout(_) => true,
@@ -282,6 +282,7 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::JoinTokenRoles { .. }
         | Refusal::JoinTokenUsedUp { .. }
         | Refusal::MemberThere { .. }
+        | Refusal::MemberKeyUnknown { .. }
         | Refusal::MembersFull { .. }
         | Refusal::NodeRevoked { .. } => Refused::Invalid(refusal.to_string()),
         other => Refused::Failed(other.to_string()),

@@ -1,7 +1,9 @@
-//! `CreateJoinToken`, `AdmitNode` and `SetMember`: cluster membership and how nodes join.
+//! `CreateJoinToken`, `AdmitNode`, `SetMember` and `SetMemberKey`: cluster membership and how nodes
+//! join.
 
-use model::{Actor, NodeId, Roles};
-use proto::record::{self, AdmitNode, CreateJoinToken, SetMember};
+use model::{Actor, NodeId, Roles, level};
+use proto::record::set_member_key::AfterExpiry;
+use proto::record::{self, AdmitNode, CreateJoinToken, SetMember, SetMemberKey};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
@@ -38,18 +40,13 @@ pub(crate) fn admit(
 ) -> Result<Answer, Refusal> {
     let (node, mut member) = read(proto::required(admit.member.as_ref(), "member")?)?;
     let token_id = join_token_id(&admit.token_id)?;
-    let key_hash = admit.key_hash[..].try_into().map_err(|_| proto::InvalidField("key_hash"))?;
+    let key_hash = read_key_hash(&admit.key_hash)?;
     if state.members.is_revoked(node) {
         return Err(Refusal::NodeRevoked { node });
     }
     let full = state.members.len() >= Members::max(context.level);
     let known = state.members.get(node).is_some();
-    let now_ms = context.now_ms;
-    let token = state.members.token_mut(token_id).filter(|token| token.expires_ms > now_ms);
-    let token = token.ok_or(Refusal::UnknownJoinToken)?;
-    if !member.roles.within(token.roles) {
-        return Err(Refusal::JoinTokenRoles { allowed: token.roles });
-    }
+    let token = valid_token(state, context, token_id, member.roles)?;
     if token.used_by.contains(&(node, key_hash)) {
         return Ok(Answer::Admitted);
     }
@@ -63,7 +60,8 @@ pub(crate) fn admit(
         return Err(Refusal::MembersFull { most: Members::max(context.level) });
     }
     token.used_by.push((node, key_hash));
-    member.joined_ms = now_ms;
+    member.joined_ms = context.now_ms;
+    member.key_hash = (context.level >= level::MEMBER_KEYS).then_some(key_hash);
     let on = format!("{} ({node}, {})", member.name, member.roles);
     state.members.set(node, member);
     state.pools.admit(token_id, node);
@@ -78,21 +76,82 @@ pub(crate) fn set(
     set: &SetMember,
 ) -> Result<Answer, Refusal> {
     let (node, mut member) = read(proto::required(set.member.as_ref(), "member")?)?;
-    (member.joined_ms, member.drain) = match state.members.get(node) {
-        Some(known) if known.roles == member.roles => (known.joined_ms, known.drain.clone()),
+    (member.joined_ms, member.drain, member.key_hash) = match state.members.get(node) {
+        Some(known) if known.roles == member.roles => {
+            (known.joined_ms, known.drain.clone(), known.key_hash)
+        }
         Some(known) => return Err(Refusal::JoinTokenRoles { allowed: known.roles }),
-        None if state.members.is_empty() => (context.now_ms, None),
+        None if state.members.is_empty() => (context.now_ms, None, None),
         None => return Err(Refusal::UnknownNode { node }),
     };
     state.members.set(node, member);
     Ok(Answer::MemberSet)
 }
 
+pub(crate) fn set_key(
+    state: &mut State,
+    context: &mut Context,
+    set: &SetMemberKey,
+) -> Result<Answer, Refusal> {
+    let node = NodeId::from_bytes(&set.node_id).ok_or(proto::InvalidField("node_id"))?;
+    let key_hash = read_key_hash(&set.key_hash)?;
+    if state.members.is_revoked(node) {
+        return Err(Refusal::NodeRevoked { node });
+    }
+    let member = Member::clone(state.members.get(node).ok_or(Refusal::UnknownNode { node })?);
+    // The answer to the same request was lost.
+    if member.key_hash == Some(key_hash) {
+        return Ok(Answer::MemberSet);
+    }
+
+    if let Some(after_expiry) = &set.after_expiry {
+        let why = match after_expiry {
+            AfterExpiry::OldKeyHash(old) if member.key_hash == Some(read_key_hash(old)?) => {
+                "its certificate was out of date, and it has shown its key"
+            }
+            AfterExpiry::OldKeyHash(_) => return Err(Refusal::MemberKeyUnknown { node }),
+            AfterExpiry::TokenId(id) => {
+                let token = valid_token(state, context, join_token_id(id)?, member.roles)?;
+                if token.used_by.len() >= token.uses_max as usize {
+                    return Err(Refusal::JoinTokenUsedUp { uses_max: token.uses_max });
+                }
+                token.used_by.push((node, key_hash));
+                "its certificate was out of date, and it has shown its key and a join token"
+            }
+        };
+        let on = format!("{} ({node}, {})", member.name, member.roles);
+        let because = model::Cause::new(Actor::Node, why).into();
+        context.record_change(Change::new(Action::AdmitNode, on, &because, None));
+    }
+
+    state.members.set(node, Member { key_hash: Some(key_hash), ..member });
+    Ok(Answer::MemberSet)
+}
+
+/// The join token with this id, unless it has expired or does not allow these roles.
+fn valid_token<'a>(
+    state: &'a mut State,
+    context: &Context,
+    id: JoinTokenId,
+    roles: Roles,
+) -> Result<&'a mut JoinToken, Refusal> {
+    let token = state.members.token_mut(id).filter(|token| token.expires_ms > context.now_ms);
+    let token = token.ok_or(Refusal::UnknownJoinToken)?;
+    if !roles.within(token.roles) {
+        return Err(Refusal::JoinTokenRoles { allowed: token.roles });
+    }
+    Ok(token)
+}
+
+pub(crate) fn read_key_hash(bytes: &[u8]) -> Result<[u8; 32], Refusal> {
+    Ok(bytes.try_into().map_err(|_| proto::InvalidField("key_hash"))?)
+}
+
 pub(crate) fn join_token_id(bytes: &[u8]) -> Result<JoinTokenId, Refusal> {
     Ok(bytes.try_into().map_err(|_| proto::InvalidField("token_id"))?)
 }
 
-/// Decodes a member, except for its drain, which only `DrainNode` and snapshots set.
+/// Decodes a member, except for its drain and its key, which other commands and snapshots set.
 pub(crate) fn read(member: &record::Member) -> Result<(NodeId, Member), Refusal> {
     let node = NodeId::from_bytes(&member.node_id).ok_or(proto::InvalidField("member.node_id"))?;
     let roles = Roles { control: member.control, worker: member.worker };
@@ -111,6 +170,7 @@ pub(crate) fn read(member: &record::Member) -> Result<(NodeId, Member), Refusal>
         journal_life: member.journal_life,
         joined_ms: member.joined_ms,
         drain: None,
+        key_hash: None,
     };
     Ok((node, read))
 }

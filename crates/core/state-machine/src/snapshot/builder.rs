@@ -279,6 +279,10 @@ impl StateBuilder {
         let drain = item.drain.clone();
         member.drain =
             drain.map(|because| Drain { because: because.into(), since_ms, until_ms, stops });
+        if !item.key_hash.is_empty() {
+            let key_hash = command::member::read_key_hash(&item.key_hash);
+            member.key_hash = Some(key_hash.map_err(|refusal| refusal.to_string())?);
+        }
         self.state.members.set(node, member);
         Ok(())
     }

@@ -151,6 +151,7 @@ fn member(id: NodeId, member: &Member) -> proto::record::Member {
         joined_ms: member.joined_ms,
         drain: member.drain.as_ref().map(|drain| drain.because.clone().into()),
         drain_since_ms: member.drain.as_ref().map_or(0, |drain| drain.since_ms),
+        key_hash: member.key_hash.map(Vec::from).unwrap_or_default(),
     }
 }
 

@@ -2,10 +2,11 @@
 //! removed.
 
 use model::level;
+use proto::record::set_member_key::AfterExpiry;
 use proto::record::{self, command::Kind};
 use state_machine::{Answer, Members, Refusal};
 
-use crate::steps::{node_id, register, remove, set_member};
+use crate::steps::{node_id, register, remove, set_member, set_member_key, with_old_key};
 use crate::world::World;
 
 const TOKEN: [u8; 8] = [5; 8];
@@ -31,6 +32,10 @@ fn member(node: u8) -> record::Member {
 fn admit(node: u8) -> Kind {
     let (token_id, key_hash) = (TOKEN.to_vec(), vec![node; 32]);
     Kind::AdmitNode(record::AdmitNode { token_id, key_hash, member: Some(member(node)) })
+}
+
+fn with_token() -> AfterExpiry {
+    AfterExpiry::TokenId(TOKEN.to_vec())
 }
 
 /// A cluster whose first node is a member and that has admitted a second one.
@@ -67,11 +72,47 @@ fn a_removed_member_is_refused_whatever_it_sends() {
     let [(node, until_ms)] = revoked[..] else { panic!("{revoked:?}") };
     assert_eq!(node, node_id(1));
     assert!(until_ms > Members::REVOKED_MS, "remembered until its certificates have expired");
-    for late in [register(1, 0, 3), admit(1), set_member(1, true)] {
+    let keys = [None, Some(with_old_key(1)), Some(with_token())];
+    let keys = keys.map(|after_expiry| set_member_key(1, 1, after_expiry));
+    for late in [register(1, 0, 3), admit(1), set_member(1, true)].into_iter().chain(keys) {
         let answers = world.apply(late.clone(), (1, 1));
         assert!(matches!(answers[..], [Answer::Refused(_)]), "{late:?}: {answers:?}");
     }
     assert_eq!(world.state.node(node_id(1)).map(|node| node.epoch), None);
+}
+
+#[test]
+fn only_the_latest_key_renews_an_expired_certificate() {
+    let mut world = two();
+    let unknown = [Answer::Refused(Refusal::MemberKeyUnknown { node: node_id(1) })];
+    let after_expiry = |key, old_key| set_member_key(1, key, Some(with_old_key(old_key)));
+    assert_eq!(world.apply(after_expiry(2, 1), (1, 1)), [Answer::MemberSet], "the key of its join");
+    assert_eq!(world.apply(after_expiry(2, 1), (1, 1)), [Answer::MemberSet], "a repeated request");
+    assert_eq!(world.apply(after_expiry(3, 1), (1, 1)), unknown, "a copy of the node");
+
+    world.apply(set_member_key(1, 4, None), (1, 1));
+    world.apply(set_member(1, true), (1, 1));
+    assert_eq!(world.apply(after_expiry(5, 2), (1, 1)), unknown);
+    assert_eq!(world.apply(after_expiry(5, 4), (1, 1)), [Answer::MemberSet]);
+}
+
+#[test]
+fn a_member_that_returns_with_a_join_token_uses_it() {
+    let mut world = two();
+    let returns = |key| set_member_key(1, key, Some(with_token()));
+    assert_eq!(world.apply(returns(2), (1, 1)), [Answer::MemberSet]);
+    assert_eq!(world.apply(returns(2), (1, 1)), [Answer::MemberSet], "a repeated request");
+    let used_up = Answer::Refused(Refusal::JoinTokenUsedUp { uses_max: 2 });
+    assert_eq!(world.apply(returns(3), (1, 1)), [used_up]);
+}
+
+#[test]
+fn no_key_is_recorded_below_its_level() {
+    let mut world = two();
+    for kind in [admit(2), set_member_key(2, 3, None)] {
+        world.apply_at(level::MEMBER_KEYS - 1, kind, (1, 1));
+        assert_eq!(world.state.members().get(node_id(2)).unwrap().key_hash, None);
+    }
 }
 
 #[test]

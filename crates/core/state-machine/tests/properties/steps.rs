@@ -5,6 +5,7 @@ use model::{
 };
 use model::{TaskSpec, WhenFull};
 use proptest::prelude::*;
+use proto::record::set_member_key::AfterExpiry;
 use proto::record::{self, command::Kind};
 use state_machine::State;
 use uuid::Uuid;
@@ -23,6 +24,11 @@ pub(crate) enum Step {
     },
     /// The fourth node, which has no worker part, announces itself.
     SetMember,
+    /// It gets a new key, and shows its former one if its certificate has expired.
+    SetMemberKey {
+        key: u8,
+        old_key: Option<u8>,
+    },
     Drain {
         node: u8,
         wait_ms: Option<u16>,
@@ -109,6 +115,8 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(node, supervisor, cpus)| Step::Register { node, supervisor, cpus }),
         1 => (0..3u8, prop::bool::weighted(0.1)).prop_map(|(node, stale)| Step::Lose { node, stale }),
         1 => Just(Step::SetMember),
+        1 => (0..3u8, prop::option::of(0..3u8))
+            .prop_map(|(key, old_key)| Step::SetMemberKey { key, old_key }),
         1 => (0..4u8, prop::option::weighted(0.8, 0..3u16))
             .prop_map(|(node, wait)| Step::Drain { node, wait_ms: wait.map(|wait| wait * 150) }),
         1 => (0..4u8).prop_map(|node| Step::Resume { node }),
@@ -169,6 +177,15 @@ pub(crate) fn set_member(node: u8, worker: bool) -> Kind {
     let (node_id, name) = (node_id(node).to_bytes(), format!("n{node}"));
     let member = record::Member { node_id, name, control: true, worker, ..Default::default() };
     Kind::SetMember(record::SetMember { member: Some(member) })
+}
+
+pub(crate) fn set_member_key(node: u8, key: u8, after_expiry: Option<AfterExpiry>) -> Kind {
+    let (node_id, key_hash) = (node_id(node).to_bytes(), vec![key; 32]);
+    Kind::SetMemberKey(record::SetMemberKey { node_id, key_hash, after_expiry })
+}
+
+pub(crate) fn with_old_key(key: u8) -> AfterExpiry {
+    AfterExpiry::OldKeyHash(vec![key; 32])
 }
 
 pub(crate) fn lose(state: &State, node: u8, stale: bool) -> Option<Kind> {

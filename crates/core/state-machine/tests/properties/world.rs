@@ -11,7 +11,7 @@ use crate::naive;
 use crate::steps::{
     Step, cancel, create_token, drain, end_recovery, hold, lose, place, recover, register,
     reject_unplaceable, release, remove, report, rerun, resume, revoke_token, set_member,
-    set_priority, submit,
+    set_member_key, set_priority, submit, with_old_key,
 };
 use crate::store::{Store, created};
 
@@ -192,6 +192,9 @@ impl World {
             Step::Register { node, supervisor, cpus } => Some(register(node, supervisor, cpus)),
             Step::Lose { node, stale } => lose(&self.state, node, stale),
             Step::SetMember => Some(set_member(3, false)),
+            Step::SetMemberKey { key, old_key } => {
+                Some(set_member_key(3, key, old_key.map(with_old_key)))
+            }
             Step::Drain { node, wait_ms } => Some(drain(node, wait_ms)),
             Step::Resume { node } => Some(resume(node)),
             Step::Remove { node, force, stale } => Some(remove(&self.state, node, force, stale)),

@@ -51,7 +51,7 @@ fn check_each_ran_once(harness: &Harness, nodes: &[&Node], notes: &std::path::Pa
 fn check_new_options_are_refused(harness: &Harness, upgraded: &Node, older_level: u32) {
     let words: &[&str] = match older_level {
         ..level::PROCESS_OPTIONS => &["run", "--umask", "077", "--", "true"],
-        level::HIGHEST => return,
+        level::GUESSES.. => return,
         _ => &["share", "set", "--guesses", "off"],
     };
     let refused = harness.ask(upgraded, words);

@@ -44,6 +44,7 @@ impl Announcement {
             journal_life: self.journal_life,
             joined_ms: 0,
             drain: None,
+            key_hash: None,
         }
     }
 
@@ -111,8 +112,9 @@ impl Announcement {
             let known = views.borrow_and_update().state.members().get(self.node).cloned();
             let same = known.is_some_and(|known| {
                 // These fields are set by the cluster.
+                let (joined_ms, drain, key_hash) = (0, None, None);
                 let announced =
-                    state_machine::Member { joined_ms: 0, drain: None, ..(*known).clone() };
+                    state_machine::Member { joined_ms, drain, key_hash, ..(*known).clone() };
                 announced == self.member()
             });
             if !same {
