@@ -59,6 +59,7 @@ pub(crate) fn batches() -> Vec<Batch> {
             // The last ones find deadlines and waits that have passed.
             time_ms: START_MS + if number < 8 { 1_000 } else { 20_000 } * number as u64,
             number: number as u64 + 1,
+            clock: None,
         }),
         commands: kinds.into_iter().map(|kind| Command { kind: Some(kind) }).collect(),
     };

@@ -17,7 +17,7 @@ const REDACTED: &[&str] = &[
 ];
 
 /// All files but those of the protocols between nodes and of `srun`.
-const FILES: [&str; 26] = [
+const FILES: [&str; 27] = [
     "windlass/job/v1/job.proto",
     "windlass/job/v1/definition.proto",
     "windlass/job/v1/pool.proto",
@@ -30,6 +30,7 @@ const FILES: [&str; 26] = [
     "windlass/record/v1/sharing.proto",
     "windlass/record/v1/snapshot.proto",
     "windlass/record/v1/source.proto",
+    "windlass/record/v1/time.proto",
     "windlass/record/v1/triggers.proto",
     "windlass/session/v1/session.proto",
     "windlass/supervisor/v1/supervisor.proto",

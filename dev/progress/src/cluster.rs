@@ -90,7 +90,7 @@ impl Cluster {
     pub(crate) fn pass_second(&mut self) {
         self.now_ms += SECOND;
         self.events.clear();
-        let due = self.state().timers().next_timer_ms().into_iter().chain(self.plan_again_ms);
+        let due = self.state().next_timer_ms().into_iter().chain(self.plan_again_ms);
         if due.min().is_some_and(|due_ms| due_ms <= self.now_ms) {
             self.commit(Kind::AdvanceTime(Default::default()));
         }

@@ -109,8 +109,8 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "deadlines are late",
         file: "crates/core/state-machine/src/fire.rs",
-        from: "state.timers.take_due(context.now_ms)",
-        to: "state.timers.take_due(context.now_ms.saturating_sub(2_000))",
+        from: "state.timers.take_due(context.now_ms, kept_until_ms)",
+        to: "state.timers.take_due(context.now_ms.saturating_sub(2_000), kept_until_ms)",
     },
     Rule {
         name: "withdrawn tasks are stopped instead",

@@ -153,6 +153,9 @@ levels! {
         TRIGGERS,
     }
     13 => {
+        /// The cluster's time can be shifted, schedules follow a clock that goes back, and what looks expired after
+        /// a leap of the time is kept for a while.
+        CLOCKS,
         /// The cluster knows the key of each worker, with which it can renew a certificate that has expired.
         MEMBER_KEYS,
     }

@@ -25,6 +25,11 @@ pub enum Answer {
     },
     /// The recovery has ended: nothing from earlier incarnations is still running.
     Recovered,
+    /// The cluster's time was shifted.
+    TimeShifted {
+        /// How far, in milliseconds; negative if it went back.
+        by_ms: i64,
+    },
     /// The node is being drained.
     Draining,
     /// The node accepts work again.

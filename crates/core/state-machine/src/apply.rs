@@ -1,5 +1,6 @@
 //! Applies one batch: first the checks that cover the whole batch, then each command in order.
 
+use model::job::alerts::Trouble;
 use model::{ScheduleId, level};
 use proto::record::{Batch, command::Kind};
 
@@ -50,7 +51,7 @@ impl State {
             return refuse(BatchRefusal::Incarnation);
         }
         self.raise_level(header.level);
-        self.time_ms = self.time_ms.max(header.time_ms);
+        self.advance_time(&header);
         let (level, now_ms) = (header.level, self.time_ms);
         let mut context = Context { index, level, now_ms, ..Context::default() };
         self.staged.remove_expired(now_ms);
@@ -87,12 +88,16 @@ impl State {
         context.events.into_iter().filter_map(paused).collect()
     }
 
-    /// Tasks that already wait for an approval get their time limit with the level that has one.
+    /// Adds to the state what a higher level needs. Tasks that already wait for an approval get
+    /// their time limit with the level that has one.
     fn raise_level(&mut self, level: u32) {
         if self.level < level::APPROVAL_LIMITS && level >= level::APPROVAL_LIMITS {
             for (id, run) in self.runs.graphs() {
                 timers::approvals(level, id, run).for_each(|timer| self.timers.set(timer));
             }
+        }
+        if self.level < level::CLOCKS && level >= level::CLOCKS {
+            self.begin_cluster_time();
         }
         self.level = self.level.max(level);
     }
@@ -128,6 +133,9 @@ impl State {
             Some(Kind::SetShares(set)) => sharing::set_shares(self, context, set),
             Some(Kind::SetQuota(set)) => sharing::set_quota(self, context, set),
             Some(Kind::AdvanceTime(advance)) => Ok(mark(context, advance.mark)),
+            Some(Kind::ShiftTime(shift)) => Ok(command::shift_time::apply(self, context, shift)),
+            Some(Kind::RewindSchedules(to)) => Ok(scheduling::rewind(self, context, to.to_ms)),
+            Some(Kind::ReopenTicks(reopen)) => Ok(scheduling::reopen(self, reopen)),
             Some(Kind::CreateToken(create)) => command::token::create(self, context, create),
             Some(Kind::ChangeAccess(change)) => command::access::apply(self, context, change),
             Some(Kind::RotateToken(rotate)) => command::token::rotate(self, context, rotate),
@@ -193,6 +201,8 @@ fn level_of(kind: &Kind) -> u32 {
             level::MAX_TIME
         }
         Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
+        Kind::ShiftTime(_) | Kind::RewindSchedules(_) | Kind::ReopenTicks(_) => level::CLOCKS,
+        Kind::NoteTrouble(note) if note.trouble.parse() == Ok(Trouble::ClockWrong) => level::CLOCKS,
         Kind::SetMemberKey(_) => level::MEMBER_KEYS,
         Kind::ChangeTriggers(_) => level::TRIGGERS,
         Kind::SetTimeout(_) => level::SET_TIMEOUT,

@@ -68,6 +68,8 @@ model::named_enum! {
         Restore = "restore",
         /// The cluster was recovered after it had lost its majority.
         Recover = "recover",
+        /// The cluster's time was set to the leader's clock.
+        ResetTime = "reset-time",
         /// A node was drained.
         DrainNode = "drain-node",
         /// A drained node was resumed.

@@ -17,8 +17,11 @@ const TIMERS_MAX: usize = 1024;
 
 /// Fires all due timers, up to [`TIMERS_MAX`].
 pub(crate) fn due(state: &mut State, context: &mut Context) {
+    let kept_until_ms = state.cluster_time.keeps_expired_until_ms;
     for _ in 0..TIMERS_MAX {
-        let Some((timer, ordinals)) = state.timers.take_due(context.now_ms) else { return };
+        let Some((timer, ordinals)) = state.timers.take_due(context.now_ms, kept_until_ms) else {
+            return;
+        };
         match timer {
             Timer::Token { id, .. } => command::token::expire(state, context, &id),
             Timer::JoinToken { id, .. } => state.members.remove_token(id),

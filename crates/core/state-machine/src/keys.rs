@@ -6,6 +6,8 @@ use imbl::{OrdMap, Vector};
 use model::RunId;
 use sha2::{Digest, Sha256};
 
+use crate::cluster_time::Shift;
+
 /// The runs created with each key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IdempotencyKeys {
@@ -76,6 +78,13 @@ impl IdempotencyKeys {
             self.by_key.remove(key);
             self.in_order.pop_front();
         }
+    }
+
+    pub(crate) fn shift(&mut self, shift: Shift) {
+        let shifted = |(key, answer): (&KeyHash, &KeyAnswer)| {
+            (*key, KeyAnswer { at_ms: shift.past(answer.at_ms), ..*answer })
+        };
+        self.by_key = self.by_key.iter().map(shifted).collect();
     }
 
     pub(crate) fn is_consistent(&self) -> bool {

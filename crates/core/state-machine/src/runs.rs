@@ -178,6 +178,17 @@ impl Runs {
         }
     }
 
+    /// Replaces a run whose job is the same. One that is stored as its job takes only the time of
+    /// its submission.
+    pub(crate) fn replace(&mut self, id: RunId, run: Run) {
+        self.latest.take_if(|(latest, _)| *latest == id);
+        let Some(stored) = self.by_id.get_mut(&id) else { return };
+        *stored = match stored {
+            StoredRun::Fresh(bytes) => StoredRun::fresh(run.submitted_ms, split_fresh(bytes).1),
+            StoredRun::Touched(_, bytes) => StoredRun::Touched(Arc::new(run), *bytes),
+        };
+    }
+
     /// Updates the size of a run whose job has changed.
     pub(crate) fn measure_again(&mut self, run: RunId) {
         if let Some(StoredRun::Touched(run, bytes)) = self.by_id.get_mut(&run) {

@@ -8,6 +8,7 @@ use imbl::OrdMap;
 use proto::record::{StageTasks, StagedTasks};
 
 use crate::answer::Refusal;
+use crate::cluster_time::Shift;
 
 /// The maximum size of all parts, in bytes.
 const BYTES_MAX: usize = 128 << 20;
@@ -43,6 +44,12 @@ impl Staged {
                 self.0.iter().filter(|(_, (at_ms, _))| at_ms.saturating_add(KEPT_MS) >= now_ms);
             self.0 = kept.map(|(key, part)| (*key, part.clone())).collect();
         }
+    }
+
+    pub(crate) fn shift(&mut self, shift: Shift) {
+        let shifted =
+            self.0.iter().map(|(key, (at_ms, part))| (*key, (shift.moved(*at_ms), part.clone())));
+        self.0 = shifted.collect();
     }
 
     /// All parts with their times.

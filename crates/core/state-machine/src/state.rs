@@ -11,6 +11,7 @@ use model::{ClusterId, Items, JobId, JobSpec, NodeId, Parent, RunId, TaskPositio
 
 use crate::access::Access;
 use crate::answer::AppliedJob;
+use crate::cluster_time::ClusterTime;
 use crate::jobs::{Alerts, JobVersion, Jobs, Webhooks};
 use crate::keys::{IdempotencyKeys, KeyHash};
 use crate::locks::Locks;
@@ -35,6 +36,7 @@ pub struct State {
     pub(crate) level: u32,
     pub(crate) applied: u64,
     pub(crate) time_ms: u64,
+    pub(crate) cluster_time: ClusterTime,
     pub(crate) last_run: RunId,
     pub(crate) runs: Runs,
     /// Named runs, by name.
@@ -143,6 +145,21 @@ impl State {
         self.time_ms
     }
 
+    /// What is known about the cluster's time.
+    pub fn cluster_time(&self) -> &ClusterTime {
+        &self.cluster_time
+    }
+
+    /// When the next timer fires, Unix milliseconds.
+    pub fn next_timer_ms(&self) -> Option<u64> {
+        self.timers.next_timer_ms(self.cluster_time.keeps_expired_until_ms)
+    }
+
+    /// Whether what has expired is kept, because the time may be wrong.
+    pub(crate) fn keeps_expired(&self) -> bool {
+        self.time_ms < self.cluster_time.keeps_expired_until_ms
+    }
+
     /// The id of the latest run; 0 if there has been none.
     pub fn last_run(&self) -> RunId {
         self.last_run
@@ -235,9 +252,14 @@ impl State {
     /// Whether the token that a version was applied with is still valid, or its author could still apply it.
     pub fn is_authorized(&self, version: &JobVersion) -> bool {
         version.token.is_empty()
-            || self.tokens.get(&version.token).is_some()
+            || self.tokens.get(&version.token).is_some_and(|token| !self.is_kept_expired(token))
             || (self.access.rights_by_id(&version.token))
                 .is_some_and(|rights| rights.may_author(&version.definition().job))
+    }
+
+    /// Whether a token has expired, and is only kept because the time may be wrong.
+    pub(crate) fn is_kept_expired(&self, token: &Token) -> bool {
+        self.keeps_expired() && (1..=self.time_ms).contains(&token.expires_ms)
     }
 
     /// The version that a job has once a definition with this digest is applied. The same

@@ -81,6 +81,14 @@ impl Timer {
         }
     }
 
+    /// When it fires, if no credential is deleted before `kept_until_ms`.
+    fn fires_ms(&self, kept_until_ms: u64) -> u64 {
+        match self {
+            Timer::Token { .. } | Timer::JoinToken { .. } => self.at_ms().max(kept_until_ms),
+            Timer::Drain { .. } | Timer::Task { .. } => self.at_ms(),
+        }
+    }
+
     /// The lowest possible timer of each kind.
     fn lowest() -> [Timer; 4] {
         let (at_ms, run) = (0, RunId(0));
@@ -100,9 +108,9 @@ pub struct Timers {
 }
 
 impl Timers {
-    /// When the next is due, Unix milliseconds.
-    pub fn next_timer_ms(&self) -> Option<u64> {
-        self.first_of_each_kind().map(Timer::at_ms).min()
+    /// When the next fires, Unix milliseconds, if no credential is deleted before `kept_until_ms`.
+    pub(crate) fn next_timer_ms(&self, kept_until_ms: u64) -> Option<u64> {
+        self.first_of_each_kind().map(|timer| timer.fires_ms(kept_until_ms)).min()
     }
 
     /// All timers.
@@ -128,6 +136,11 @@ impl Timers {
         self.due.remove(timer);
     }
 
+    /// Removes a timer. Returns whether it was set.
+    pub(crate) fn take(&mut self, timer: &Timer) -> bool {
+        self.due.remove(timer).is_some()
+    }
+
     /// Delays the retry of an element until `at_ms`.
     pub(crate) fn add_retry(&mut self, at_ms: u64, run: RunId, task: TaskPosition, ordinal: u32) {
         let timer = Timer::Task { at_ms, run, task, purpose: TaskTimer::Retry };
@@ -151,9 +164,15 @@ impl Timers {
         }
     }
 
-    /// Removes and returns the next timer that is due at `now_ms`.
-    pub(crate) fn take_due(&mut self, now_ms: u64) -> Option<(Timer, RangeSet)> {
-        let timer = self.first_of_each_kind().find(|timer| timer.at_ms() <= now_ms)?.clone();
+    /// Removes and returns the next timer that is due at `now_ms`. No credential is deleted before
+    /// `kept_until_ms`.
+    pub(crate) fn take_due(
+        &mut self,
+        now_ms: u64,
+        kept_until_ms: u64,
+    ) -> Option<(Timer, RangeSet)> {
+        let is_due = |timer: &&Timer| timer.fires_ms(kept_until_ms) <= now_ms;
+        let timer = self.first_of_each_kind().find(is_due)?.clone();
         self.due.remove(&timer).map(|ordinals| (timer, ordinals))
     }
 }

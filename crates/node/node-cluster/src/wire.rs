@@ -56,6 +56,7 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
         | Answer::Woken
         | Answer::Recovering { .. }
         | Answer::Recovered
+        | Answer::TimeShifted { .. }
         | Answer::TurnedAway { .. }
         | Answer::Refused(_) => return None,
     };

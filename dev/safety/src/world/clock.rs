@@ -229,7 +229,7 @@ impl World {
 
     /// Checks that due timers fire after the disruptions have ended, even if nothing else happens.
     pub(super) fn check_timers(&mut self) {
-        let due = self.oracle.state.timers().next_timer_ms();
+        let due = self.oracle.state.next_timer_ms();
         if due.is_none_or(|due_ms| due_ms > self.clock.stamp_ms(self.now_us)) {
             self.clock.overdue_us = None;
             return;

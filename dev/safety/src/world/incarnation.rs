@@ -169,6 +169,7 @@ impl World {
             incarnation: was,
             time_ms,
             number: 1,
+            clock: None,
         };
         let last_run = (last_run / ROUND + 1) * ROUND;
         let how = how.to_owned();

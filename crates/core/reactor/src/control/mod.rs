@@ -406,7 +406,7 @@ impl Control {
         let look_ms = self.leases.due_ms().into_iter().chain(ticker::wake_ms(&self.state, now));
         let look_ms = look_ms.chain(self.sessions.renewal_look_ms());
         self.plan_again_ms.take_if(|at_ms| *at_ms <= self.state.time_ms());
-        let next_timer_ms = self.state.timers().next_timer_ms();
+        let next_timer_ms = self.state.next_timer_ms();
         let next_timer_ms = next_timer_ms.into_iter().chain(self.plan_again_ms).min();
         let is_due = next_timer_ms.is_some_and(|next_timer_ms| next_timer_ms <= stamp_ms);
         // Jobs can use the features of a new level once a batch of that level is committed.
@@ -455,6 +455,7 @@ impl Control {
             incarnation: incarnation.into(),
             time_ms,
             number: 0,
+            clock: None,
         };
         if let Some(number) = self.batcher.seal(header, inline_placement)
             && let Some((record, commands)) = self.batcher.in_flight(number)

@@ -22,6 +22,7 @@ pub(crate) fn apply(
     apply: &ApplyJobs,
 ) -> Result<Answer, Refusal> {
     let definitions = check(state, apply)?;
+    scheduling::note_wall_clock(state, context, apply.now_ms);
     let mut applied = Vec::new();
     for (definition, wanted) in definitions.iter().zip(&apply.jobs) {
         let id = definition.id();
@@ -142,7 +143,12 @@ fn add_version(
         continued.flat_map(|at| old[at].active.iter().map(|(run, _)| *run)).collect();
     let schedules = definition.schedules.iter().enumerate().map(|(position, spec)| {
         if let Some(at) = succession.predecessor(position) {
-            return continue_as(old[at].clone(), &earlier[at], (definition, spec), now_ms);
+            return continue_as(
+                old[at].clone(),
+                &earlier[at],
+                (definition, spec),
+                (now_ms, context.level),
+            );
         }
         let mut active = surviving_runs(state, definition, &spec.name);
         active.retain(|(run, _)| !taken.contains(run));
@@ -177,14 +183,18 @@ fn continue_as(
     mut schedule: Arc<Schedule>,
     earlier: &ScheduleSpec,
     (definition, spec): (&JobDefinition, &ScheduleSpec),
-    now_ms: u64,
+    (now_ms, level): (u64, u32),
 ) -> Arc<Schedule> {
     if earlier.name != spec.name {
         Arc::make_mut(&mut schedule).name = spec.name.as_str().into();
     }
     if !earlier.has_same_ticks(spec) {
         let schedule = Arc::make_mut(&mut schedule);
-        schedule.until_ms = schedule.until_ms.max(now_ms);
+        let until_ms = schedule.until_ms.max(now_ms);
+        match level >= model::level::CLOCKS {
+            true => schedule.set_progress(until_ms, schedule.spent()),
+            false => schedule.until_ms = until_ms,
+        }
         (schedule.next_ms, schedule.local_s) = (Some(0), 0);
     }
     if spec.deadline.is_none() && !schedule.deadlines.is_empty() {

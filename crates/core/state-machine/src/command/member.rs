@@ -135,7 +135,9 @@ fn valid_token<'a>(
     id: JoinTokenId,
     roles: Roles,
 ) -> Result<&'a mut JoinToken, Refusal> {
-    let token = state.members.token_mut(id).filter(|token| token.expires_ms > context.now_ms);
+    // Its expiry is a date by the wall clock, so nodes can join while the cluster's time is wrong.
+    let wall_ms = state.cluster_time.to_wall_ms(context.now_ms);
+    let token = state.members.token_mut(id).filter(|token| token.expires_ms > wall_ms);
     let token = token.ok_or(Refusal::UnknownJoinToken)?;
     if !roles.within(token.roles) {
         return Err(Refusal::JoinTokenRoles { allowed: token.roles });

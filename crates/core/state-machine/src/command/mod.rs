@@ -28,6 +28,7 @@ pub(crate) mod secret;
 pub(crate) mod set_priority;
 pub(crate) mod set_timeout;
 pub(crate) mod sharing;
+pub(crate) mod shift_time;
 pub(crate) mod signal;
 pub(crate) mod submit_job;
 pub(crate) mod token;

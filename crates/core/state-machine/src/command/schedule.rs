@@ -17,26 +17,56 @@ use crate::state::State;
 /// Records the ticks of each schedule that has got exactly as far as the leader assumed. So no tick
 /// counts twice, however often it is proposed.
 pub(crate) fn record(state: &mut State, context: &mut Context, record: &RecordTicks) -> Answer {
+    let tracks_spent = context.level >= level::CLOCKS;
+    scheduling::note_wall_clock(state, context, record.now_ms);
     for due in &record.schedules {
         let Some((id, position, ticks)) = current(state, due) else { continue };
         if ticks.iter().any(|(_, outcome, _)| outcome.is_none()) {
             make_way(state, context, &id, position);
         }
         Scheduler::with(state, context, &id, position, |scheduler| {
-            let has_backlog = !scheduler.schedule.waiting.is_empty();
-            for (pending, outcome, sent) in ticks {
-                match outcome {
-                    Some(outcome) => scheduler.record_range(pending, sent, outcome),
-                    None => scheduler.admit_due(pending, sent.deadline_ms, has_backlog),
-                }
-            }
-            let schedule = &mut scheduler.schedule;
-            (schedule.until_ms, schedule.next_ms) = (due.until_ms, due.next_ms);
-            schedule.local_s = due.local_s;
+            record_ticks(scheduler, due, ticks, tracks_spent);
             scheduler.check_deadlines(record.now_ms);
         });
     }
     Answer::Done
+}
+
+/// Records the ticks of one schedule. Those that were spent before the clock went back are left out.
+fn record_ticks(
+    scheduler: &mut Scheduler<'_>,
+    due: &ScheduleTicks,
+    ticks: Decoded<'_>,
+    tracks_spent: bool,
+) {
+    let has_backlog = !scheduler.schedule.waiting.is_empty();
+    let mut spent = scheduler.schedule.spent();
+    let mut after_ms = due.after_ms;
+    for (pending, outcome, sent) in ticks {
+        let last_ms = sent.last_ms.max(sent.at_ms);
+        let is_missed = outcome.map_or(scheduler.schedule.paused.is_some(), TickOutcome::is_missed);
+        match outcome {
+            Some(outcome) => scheduler.record_range(pending, sent, outcome),
+            None if tracks_spent && spent.end_of(sent.at_ms).is_some() => {}
+            None => scheduler.admit_due(pending, sent.deadline_ms, has_backlog),
+        }
+        if !is_missed {
+            spent.insert(after_ms.min(last_ms), last_ms);
+        }
+        after_ms = last_ms;
+    }
+
+    let schedule = &mut scheduler.schedule;
+    (schedule.next_ms, schedule.local_s) = (due.next_ms, due.local_s);
+    if !tracks_spent {
+        schedule.until_ms = due.until_ms;
+    } else if let Some(end_ms) = due.next_ms.and_then(|next_ms| spent.end_of(next_ms)) {
+        // The leader looks for the first tick after those that are spent.
+        schedule.next_ms = Some(0);
+        schedule.set_progress(end_ms, spent);
+    } else {
+        schedule.set_progress(due.until_ms, spent);
+    }
 }
 
 /// A node that is away does not hold up the next tick.

@@ -8,6 +8,7 @@ use proto::record::{Rerun, SubmitJob};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
+use crate::cluster_time::TimeFault;
 use crate::context::Context;
 use crate::graph::admission;
 use crate::keys::{IdempotencyKeys, KeyAnswer, KeyHash, PayloadHash};
@@ -26,7 +27,9 @@ pub(crate) fn apply(
     if staged.is_none() && !spec.has_elements() {
         return Err(proto::InvalidField("tasks").into());
     }
-    state.keys.remove_expired(now_ms);
+    if !state.keeps_expired() || state.keys.len() >= IdempotencyKeys::MAX {
+        state.keys.remove_expired(now_ms);
+    }
     let payload_hash = payload_hash(&submit.payload_hash);
     let key = (!submit.idempotency_key.is_empty())
         .then(|| KeyHash::of(&spec.owner, &submit.idempotency_key));
@@ -42,6 +45,7 @@ pub(crate) fn apply(
             return Err(Refusal::KeysFull);
         }
     }
+    check_start_time(state, spec.graph.not_before_ms)?;
     let mut staged = staged.map(|job| job.ok_or(proto::InvalidField("staged"))).transpose()?;
     if let Some(job) = &mut staged {
         spec.tasks = proto::decode_job(job)?.tasks;
@@ -84,6 +88,17 @@ pub(crate) fn apply(
     let because = Because { actor: spec.actor.clone(), reason: String::new() };
     context.record_change(Change::new(action, on, &because, submit.from.as_ref()));
     Ok(Answer::Submitted { run, already_existed: false })
+}
+
+/// Refuses a start time in the future while the cluster's time is ahead, since the run would start early.
+fn check_start_time(state: &State, not_before_ms: u64) -> Result<(), Refusal> {
+    let is_in_future = not_before_ms > state.cluster_time.to_wall_ms(state.time_ms);
+    match state.cluster_time.fault() {
+        Some(fault @ TimeFault::Ahead { .. }) if is_in_future => {
+            Err(Refusal::NotNow(format!("the run would start too early: {fault}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Truncates a hash to its first half, or pads a shorter one with zeros.

@@ -1,5 +1,7 @@
 //! `CreateToken`, `RotateToken` and `RevokeToken`: API tokens.
 
+use std::sync::Arc;
+
 use model::{Actor, Role};
 use proto::record::{self, CreateToken, RevokeToken, RotateToken};
 
@@ -24,6 +26,7 @@ pub(crate) fn create(
     let because = create.because.clone().unwrap_or_default();
     let creator = because.actor.clone();
     let token = Token { created_ms: context.now_ms, expires_ms, creator, ..read(wanted)? };
+    delete_expired_namesake(state, context, &token.name);
     if state.tokens.is_named(&token.name) || state.tokens.get(&token.id).is_some() {
         return Err(Refusal::TokenThere { name: token.name });
     }
@@ -36,6 +39,14 @@ pub(crate) fn create(
     let from = create.from.as_ref();
     context.record_change(Change::new(Action::CreateToken, on, &because, from));
     Ok(Answer::TokenCreated { expires_ms })
+}
+
+/// Frees the name of an expired token that is only kept because the time may be wrong.
+fn delete_expired_namesake(state: &mut State, context: &mut Context, name: &str) {
+    let is_namesake = |token: &&Arc<Token>| token.name == name && state.is_kept_expired(token);
+    let Some(expired) = state.tokens.iter().find(is_namesake).cloned() else { return };
+    expired.timer().iter().for_each(|timer| state.timers.clear(timer));
+    expire(state, context, &expired.id);
 }
 
 pub(crate) fn rotate(

@@ -6,6 +6,7 @@
 mod alerts;
 mod schedule;
 mod sparse;
+mod spent;
 mod succession;
 pub(crate) mod triggers;
 mod webhooks;

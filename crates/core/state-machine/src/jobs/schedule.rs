@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use model::{Actor, Cause, Moment, RunId, TickRecord, Trigger};
-use proto::record::Undelivered;
+use proto::record::{TickRange, Undelivered};
 
 use super::Sparse;
+use super::spent::Spent;
 
 /// A schedule of a registered job.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub struct Schedule {
     pub next_ms: Option<u64>,
     /// The latest local time that has had its tick, in seconds since 1970.
     pub local_s: i64,
+    /// When its ticks have had their turn. Empty while all of them have, to save memory.
+    pub(crate) spent: Sparse<TickRange>,
     /// Ticks up to this instant may have run before the cluster was restored.
     pub unknown_until_ms: u64,
     /// The pause, if it is paused.
@@ -112,6 +115,7 @@ impl Schedule {
             until_ms: now_ms,
             next_ms: Some(0),
             local_s: 0,
+            spent: Sparse::default(),
             unknown_until_ms: 0,
             paused: None,
             failures: 0,
@@ -127,6 +131,27 @@ impl Schedule {
             undelivered: Sparse::default(),
             last: None,
         }
+    }
+
+    /// When its ticks have had their turn.
+    pub(crate) fn spent(&self) -> Spent {
+        match self.spent.is_empty() {
+            true => Spent(vec![self.all_ticks()]),
+            false => Spent(self.spent.iter().copied().collect()),
+        }
+    }
+
+    /// Sets how far its ticks are recorded, and which of them have had their turn.
+    pub(crate) fn set_progress(&mut self, until_ms: u64, spent: Spent) {
+        self.until_ms = until_ms;
+        self.spent = match spent.0 == [self.all_ticks()] {
+            true => Sparse::default(),
+            false => spent.0.into_iter().collect(),
+        };
+    }
+
+    fn all_ticks(&self) -> TickRange {
+        TickRange { after_ms: self.first_applied_ms, until_ms: self.until_ms }
     }
 
     /// Frees what it does not need while it is idle.

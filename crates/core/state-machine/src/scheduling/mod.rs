@@ -16,6 +16,7 @@ mod dispatch;
 mod overlap;
 mod pause;
 mod results;
+mod rewind;
 
 use std::sync::Arc;
 
@@ -35,6 +36,7 @@ use crate::{each_node, new_run};
 
 pub(crate) use dispatch::{enqueue, job_failed};
 pub(crate) use results::{follow_rights, mark_restored, pause_unauthorized, settle_all};
+pub(crate) use rewind::{note_wall_clock, reopen, rewind};
 
 /// Changes one schedule.
 pub(crate) struct Scheduler<'a> {

@@ -2,7 +2,7 @@
 //!
 //! The ledger is only appended to, so the range stays in the state until it has ended.
 
-use model::{Cause, TickOutcome, TickRecord};
+use model::{Cause, TickOutcome, TickRecord, level};
 
 use super::Scheduler;
 use crate::event::{Event, JobChange};
@@ -30,8 +30,19 @@ impl Scheduler<'_> {
         self.end_paused_range();
         if self.schedule.paused.take().is_some() {
             self.schedule.failures = 0;
+            self.mark_end_of_pause();
             let change = JobChange::Resumed { schedule: self.id.name.clone() };
             self.context.events.push(Event::job(&self.id.job, change, because));
+        }
+    }
+
+    /// Keeps a clock that goes back from catching up the ticks of the pause.
+    fn mark_end_of_pause(&mut self) {
+        if self.context.level >= level::CLOCKS {
+            let mut spent = self.schedule.spent();
+            let end_ms = self.context.now_ms.min(self.schedule.until_ms);
+            spent.insert(end_ms, end_ms);
+            self.schedule.set_progress(self.schedule.until_ms, spent);
         }
     }
 

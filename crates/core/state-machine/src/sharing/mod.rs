@@ -18,6 +18,7 @@ pub use account::{Account, Dominant, dominant};
 pub use reservations::Reservation;
 pub use run_times::LastTimes;
 
+use crate::cluster_time::Shift;
 use crate::queue::QueuedTask;
 
 /// How long an attempt is taken to run if nothing is known about it or its owner, in milliseconds.
@@ -129,6 +130,17 @@ impl Sharing {
     /// Whether the quota of an owner allows it to reserve this much more.
     pub fn check_quota(&self, owner: &str, more: &Amounts) -> Result<(), Shortage> {
         self.quota(owner).map_or(Ok(()), |quota| quota.fit_count(&self.held(owner), more).map(drop))
+    }
+
+    /// Shifts the accounts and the reservations with the cluster's time.
+    pub(crate) fn shift(&mut self, shift: Shift) {
+        for (owner, account) in self.accounts.clone() {
+            self.accounts.insert(owner, Account { at_ms: shift.past(account.at_ms), ..account });
+        }
+        for reservation in Arc::make_mut(&mut self.reservations) {
+            reservation.since_ms = shift.past(reservation.since_ms);
+            reservation.chosen_ms = shift.past(reservation.chosen_ms);
+        }
     }
 
     /// The use of an owner up to a time, with that of its running attempts.

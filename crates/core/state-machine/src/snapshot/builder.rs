@@ -12,6 +12,7 @@ use proto::record::{
 use super::fields::{self, ItemResult};
 use super::jobs;
 use super::run_builder::RunBuilder;
+use crate::cluster_time::ClusterTime;
 use crate::command;
 use crate::keys::{KeyAnswer, KeyHash};
 use crate::node::{Assigned, Drain, Node};
@@ -131,6 +132,7 @@ impl StateBuilder {
         }
         let state = &mut self.state;
         (state.applied, state.time_ms) = (header.applied, header.time_ms);
+        state.cluster_time = header.time.map(ClusterTime::from_message).unwrap_or_default();
         state.level = header.level;
         state.last_run = RunId(header.last_run);
         state.epoch_floor = header.epoch_floor;

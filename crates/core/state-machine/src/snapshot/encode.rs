@@ -93,6 +93,7 @@ fn header(state: &State) -> Kind {
         is_recovering: state.is_recovering,
         epoch_floor: state.epoch_floor,
         last_webhook: state.webhooks.last_id,
+        time: state.cluster_time.to_message(),
     })
 }
 

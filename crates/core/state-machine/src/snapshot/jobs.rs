@@ -95,6 +95,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         until_ms: schedule.until_ms,
         next_ms: schedule.next_ms,
         local_s: schedule.local_s,
+        spent: schedule.spent.iter().copied().collect(),
         unknown_until_ms: schedule.unknown_until_ms,
         paused: schedule.paused.as_ref().map(|pause| pause.because.clone().into()),
         paused_ms: schedule.paused.as_ref().map_or(0, |pause| pause.since_ms),
@@ -173,6 +174,7 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         until_ms: item.until_ms,
         next_ms: item.next_ms,
         local_s: item.local_s,
+        spent: item.spent.into_iter().collect(),
         unknown_until_ms: item.unknown_until_ms,
         paused: item
             .paused

@@ -88,11 +88,7 @@ fn waiting_attempts_are_withdrawn_at_once_and_running_ones_at_the_deadline() {
         "all but the one that is known to have started"
     );
     let until_ms = world.state.node(node_id(0)).unwrap().drain.as_ref().unwrap().until_ms.unwrap();
-    assert_eq!(
-        world.state.timers().next_timer_ms(),
-        Some(until_ms),
-        "the leader has to advance the time"
-    );
+    assert_eq!(world.state.next_timer_ms(), Some(until_ms), "the leader has to advance the time");
     // The last element was withdrawn before it started: it is queued again without counting a loss.
     let back = report(&world.state, 0, 4, 10, false).unwrap();
     world.apply(back, (1, 1));
@@ -138,7 +134,7 @@ fn resuming_a_node_keeps_running_attempts_but_not_those_being_stopped() {
     let mut world = busy(3, 0);
     world.apply(drain(0, Some(50)), (1, 1));
     world.apply(resume(0), (1, 1));
-    assert_eq!(world.state.timers().next_timer_ms(), None, "the timer was removed");
+    assert_eq!(world.state.next_timer_ms(), None, "the timer was removed");
     assert!(task(&world).live.values().all(|live| live.stop.is_none()));
     world.apply(drain(0, Some(0)), (1, 1));
     world.apply(resume(0), (1, 1));
@@ -152,7 +148,7 @@ fn a_node_without_a_worker_part_can_be_drained() {
     assert_eq!(world.apply(drain(3, None), (1, 1)), [unknown]);
     world.apply(set_member(3, false), (1, 1));
     assert!(is_drained(&events(&mut world, drain(3, Some(500)))), "nothing is placed there");
-    assert_eq!(world.state.timers().next_timer_ms(), None, "so there is nothing to wait for");
+    assert_eq!(world.state.next_timer_ms(), None, "so there is nothing to wait for");
     // The drain survives a restart of the node, and a second drain keeps the time of the first.
     world.apply(set_member(3, false), (1, 1));
     let since_ms = world.state.drain(node_id(3)).unwrap().since_ms;
@@ -182,7 +178,7 @@ fn a_second_drain_replaces_the_deadline() {
     world.apply(drain(0, None), (1, 1));
     let after = world.state.node(node_id(0)).unwrap().drain.clone().unwrap();
     assert_eq!((after.since_ms, after.until_ms), (before.since_ms, None));
-    assert_eq!(world.state.timers().next_timer_ms(), None);
+    assert_eq!(world.state.next_timer_ms(), None);
 }
 
 #[test]
@@ -286,7 +282,7 @@ fn a_node_is_removed_only_if_none_of_its_tasks_can_be_running() {
     let kind = remove(&world.state, 0, true, false);
     assert_eq!(world.apply(kind, (1, 1)), [Answer::NodeRemoved { returned: 3 }]);
     assert_eq!(task(&world).queued.len(), 3, "tasks that waited for the node are requeued");
-    assert_eq!(world.state.timers().next_timer_ms(), None);
+    assert_eq!(world.state.next_timer_ms(), None);
     let kind = remove(&world.state, 0, true, false);
     let unknown = Answer::Refused(Refusal::UnknownNode { node: node_id(0) });
     assert_eq!(world.apply(kind, (1, 1)), [unknown]);

@@ -7,6 +7,7 @@
 mod access;
 mod allocation;
 mod checkpoints;
+mod clocks;
 mod damaged;
 mod drained;
 mod full;
@@ -116,11 +117,7 @@ fn a_token_exists_until_it_is_revoked_or_expires() {
         panic!("the token was refused");
     };
     assert_eq!(expires_ms, world.state.time_ms() + 100);
-    assert_eq!(
-        world.state.timers().next_timer_ms(),
-        Some(expires_ms),
-        "the leader has to advance the time"
-    );
+    assert_eq!(world.state.next_timer_ms(), Some(expires_ms), "the leader has to advance the time");
     world.time_ms = expires_ms - 2;
     world.apply(Kind::AdvanceTime(record::AdvanceTime::default()), (1, 1));
     assert!(there(&world, "t2"));

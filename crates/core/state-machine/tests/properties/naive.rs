@@ -99,8 +99,14 @@ pub(crate) fn check(state: &State) {
         .collect();
     assert_eq!(kept, queue(state), "the queue");
     let all = state.timers().iter();
-    let next_timer_ms = all.map(|(timer, _)| timer.at_ms()).min();
-    assert_eq!(state.timers().next_timer_ms(), next_timer_ms);
+    let fires_ms = |timer: &Timer| match timer {
+        Timer::Token { at_ms, .. } | Timer::JoinToken { at_ms, .. } => {
+            state.cluster_time().keeps_expired_until_ms.max(*at_ms)
+        }
+        _ => timer.at_ms(),
+    };
+    let next_timer_ms = all.map(|(timer, _)| fires_ms(timer)).min();
+    assert_eq!(state.next_timer_ms(), next_timer_ms);
     let of_tasks = state.timers().iter().filter(|(timer, _)| matches!(timer, Timer::Task { .. }));
     let kept: Timers = of_tasks.map(|(timer, of)| (timer.clone(), of.iter().collect())).collect();
     assert_eq!(kept, timers(state), "the timers");

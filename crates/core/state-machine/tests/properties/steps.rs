@@ -87,6 +87,14 @@ pub(crate) enum Step {
     Wait {
         ms: u16,
     },
+    /// The time leaps forward, without the timers.
+    Leap {
+        ms: u16,
+    },
+    /// The time is shifted together with the timers.
+    Shift {
+        ms: i16,
+    },
     Rerun {
         elements: u8,
         first: u8,
@@ -138,6 +146,10 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => (any::<u8>(), 49..102u8)
             .prop_map(|(run, priority)| Step::SetPriority { run, priority }),
         2 => (0..600u16).prop_map(|ms| Step::Wait { ms }),
+        1 => prop_oneof![
+            (0..600u16).prop_map(|ms| Step::Leap { ms }),
+            (-600..600i16).prop_map(|ms| Step::Shift { ms }),
+        ],
         1 => (1..12u8, 0..12u8, 0..12u8)
             .prop_map(|(elements, first, last)| Step::Rerun { elements, first, last }),
         1 => (0..4u8, 0..3u16).prop_map(|(which, lasts)| Step::CreateToken { which, lasts_ms: lasts * 200 }),

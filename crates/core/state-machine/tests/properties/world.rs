@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Actor, OnLost, RunId, TickRecord, level};
-use proto::record::{self, Batch, Command, Header, command::Kind};
+use proto::record::{self, Batch, Command, Header, LeaderClock, command::Kind};
 use state_machine::snapshot::{Reader, encode};
 use state_machine::{Action, Answer, Assigned, Event, RaisedAlert, State, Timer};
 
@@ -25,6 +25,8 @@ pub(crate) struct World {
     /// The number of elements that reruns have carried over.
     pub(crate) carried_over: u64,
     pub(crate) time_ms: u64,
+    /// What the next batch says about the leader's clock.
+    pub(crate) clock: LeaderClock,
     pub(crate) ended: BTreeSet<(RunId, u32)>,
     pub(crate) store: Store,
     /// The number of audited changes by action.
@@ -57,6 +59,11 @@ impl World {
             incarnation,
             time_ms: self.time_ms,
             number: self.index,
+            clock: (level >= level::CLOCKS).then(|| LeaderClock {
+                shifts: self.state.cluster_time().shifts,
+                has_leapt: std::mem::take(&mut self.clock.has_leapt),
+                ..self.clock
+            }),
         };
         let batch = Batch { header: Some(header), commands: vec![Command { kind: Some(kind) }] };
         let bytes = state_machine::encode(&batch);
@@ -77,6 +84,20 @@ impl World {
         let broken = self.state.check_invariants();
         assert!(broken.is_empty(), "after {:?}: {broken:#?}", self.batches.last());
         applied.answers
+    }
+
+    /// Lets a new leader start with a clock that is so far ahead of the last stamp.
+    pub(crate) fn leap(&mut self, by_ms: u64) {
+        self.time_ms += by_ms;
+        self.clock.has_leapt = true;
+        self.apply(Kind::AdvanceTime(record::AdvanceTime::default()), (1, 1));
+    }
+
+    /// Shifts the time, and goes on from there with a clock that agrees with it.
+    pub(crate) fn shift(&mut self, by_ms: i64) {
+        let to_ms = (self.time_ms + 1).saturating_add_signed(by_ms).max(1);
+        self.apply(Kind::ShiftTime(record::ShiftTime { to_ms, ..Default::default() }), (1, 1));
+        (self.time_ms, self.clock) = (to_ms, LeaderClock::default());
     }
 
     /// A state restored from a snapshot equals the original.
@@ -215,6 +236,8 @@ impl World {
             Step::Hold { run } => Some(hold(&self.state, run)),
             Step::Release { run } => Some(release(&self.state, run)),
             Step::SetPriority { run, priority } => Some(set_priority(&self.state, run, priority)),
+            Step::Leap { ms } => return self.leap(ms.into()),
+            Step::Shift { ms } => return self.shift(ms.into()),
             Step::Wait { ms } => {
                 self.time_ms += u64::from(ms);
                 Some(Kind::AdvanceTime(record::AdvanceTime::default()))

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use journal::raft::{self, Raft};
 use journal::{Delivery, Journal, LeaderId, Leadership, Subscription};
 use proto::record::command::Kind;
-use proto::record::{Batch, Command, Header};
+use proto::record::{Batch, Command, Header, LeaderClock};
+use state_machine::cluster_time::LEAP_MS;
 use state_machine::{Answer, State};
 
 use super::error::Error;
@@ -49,14 +50,21 @@ impl SingleVoterJournal {
 
     /// Commits a command and applies it.
     pub(super) async fn commit(&mut self, command: Kind) -> Result<Answer, Error> {
+        let time_ms = self.state.time_ms().max(system::now_ms());
+        let clock = LeaderClock {
+            shifts: self.state.cluster_time().shifts,
+            has_leapt: time_ms > self.state.time_ms().saturating_add(LEAP_MS),
+            ..LeaderClock::default()
+        };
         let header = Header {
             leader_term: self.leader.term,
             leader_node: self.leader.node,
             // Other nodes may have an older version, and have to be able to join again.
             level: self.state.level(),
             incarnation: self.state.cluster().map_or(0, |cluster| cluster.incarnation.into()),
-            time_ms: self.state.time_ms().max(system::now_ms()),
+            time_ms,
             number: 1,
+            clock: (self.state.level() >= model::level::CLOCKS).then_some(clock),
         };
         let commands = vec![Command { kind: Some(command) }];
         let batch = Batch { header: Some(header), commands };

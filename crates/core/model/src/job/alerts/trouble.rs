@@ -15,6 +15,8 @@ named_enum! {
         MajorityAtRisk = "majority_at_risk",
         /// A node cannot forward its output, or not fast enough.
         ForwardingBehind = "forwarding_behind",
+        /// The clocks of the voters disagree with each other, or with the cluster's time.
+        ClockWrong = "clock_wrong",
     }
 }
 
@@ -27,6 +29,7 @@ impl Trouble {
             Trouble::DiskLow => "disk_recovered",
             Trouble::MajorityAtRisk => "majority_recovered",
             Trouble::ForwardingBehind => "forwarding_recovered",
+            Trouble::ClockWrong => "clock_recovered",
         }
     }
 }

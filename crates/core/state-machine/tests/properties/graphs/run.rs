@@ -71,6 +71,7 @@ pub(crate) fn execute(state: &mut State, kind: Kind) -> state_machine::Applied {
         incarnation: 1,
         time_ms: index * 100,
         number: index,
+        clock: None,
     };
     let batch = Batch { header: Some(header), commands: vec![Command { kind: Some(kind) }] };
     let applied = state.apply(index, (1, 1), &batch);

@@ -7,6 +7,7 @@ mod locks;
 mod overlap;
 mod pauses;
 mod random;
+mod rewinds;
 mod run_alerts;
 mod schedules;
 mod secrets;

@@ -1,0 +1,43 @@
+//! What can be wrong with the cluster's time, in the words that every interface shows.
+
+use std::fmt;
+
+use model::text::duration_ms;
+
+/// A disagreement between the cluster's time and the leader's wall clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeFault {
+    /// The leader's clock shows a time that is certainly wrong.
+    ClockUnset,
+    /// The cluster's time is ahead of the leader's clock.
+    Ahead {
+        /// How far, in milliseconds.
+        by_ms: u64,
+    },
+    /// The cluster's time is behind the leader's clock.
+    Behind {
+        /// How far, in milliseconds.
+        by_ms: u64,
+    },
+}
+
+const REMEDY: &str =
+    "if that clock is wrong, set it; if it is right, run `windlass cluster reset-time`";
+
+impl fmt::Display for TimeFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            TimeFault::ClockUnset => f.write_str(
+                "the leader's clock shows a time before this version of Windlass was made, so no schedule runs; set that clock",
+            ),
+            TimeFault::Ahead { by_ms } => {
+                let by = duration_ms(by_ms);
+                write!(f, "the cluster's time is {by} ahead of the leader's clock; {REMEDY}")
+            }
+            TimeFault::Behind { by_ms } => {
+                let by = duration_ms(by_ms);
+                write!(f, "the cluster's time is {by} behind the leader's clock; {REMEDY}")
+            }
+        }
+    }
+}

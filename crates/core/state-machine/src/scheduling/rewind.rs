@@ -1,0 +1,90 @@
+//! Lets schedules go on after the leader's clock has gone back, without running a tick twice.
+
+use model::{JobId, level};
+use proto::record::ReopenTicks;
+
+use super::Scheduler;
+use crate::answer::Answer;
+use crate::cluster_time::AGREEMENT_MS;
+use crate::context::Context;
+use crate::jobs::Schedule;
+use crate::state::State;
+
+/// Takes back all schedules that are ahead of `to_ms`.
+pub(crate) fn rewind(state: &mut State, context: &mut Context, to_ms: u64) -> Answer {
+    for (id, job) in state.jobs.clone().iter() {
+        for (position, schedule) in job.schedules.iter().enumerate() {
+            if schedule.until_ms > to_ms || schedule.unknown_until_ms > context.now_ms {
+                Scheduler::with(state, context, id, position, |scheduler| scheduler.rewind(to_ms));
+            }
+        }
+    }
+    state.cluster_time.ticked_until_ms = to_ms;
+    Answer::Done
+}
+
+/// Takes note of ticks that an earlier version has recorded as missed. The leader's next rewind
+/// then finds them.
+pub(crate) fn reopen(state: &mut State, reopen: &ReopenTicks) -> Answer {
+    // A repeated command must not free ticks that have run since the first.
+    if state.cluster_time.legacy_ticks_until_ms == 0 {
+        return Answer::Done;
+    }
+
+    for missed in &reopen.missed {
+        let (Ok(id), Some(range)) = (missed.job.parse::<JobId>(), missed.range) else { continue };
+        let Some(job) = state.jobs.get(&id) else { continue };
+        let Some(position) = job.position(&missed.schedule) else { continue };
+
+        let mut schedule = Schedule::clone(&job.schedules[position]);
+        let mut spent = schedule.spent();
+        spent.remove(range);
+        schedule.set_progress(schedule.until_ms, spent);
+        state.jobs.set_schedule(&id, position, schedule);
+    }
+
+    if reopen.is_last {
+        let time = &mut state.cluster_time;
+        time.ticked_until_ms = time.ticked_until_ms.max(time.legacy_ticks_until_ms);
+        time.legacy_ticks_until_ms = 0;
+    }
+    Answer::Done
+}
+
+/// Notes the leader's wall clock, up to which it has advanced a schedule.
+pub(crate) fn note_wall_clock(state: &mut State, context: &Context, wall_ms: u64) {
+    if context.level >= level::CLOCKS {
+        let time = &mut state.cluster_time;
+        time.ticked_until_ms = time.ticked_until_ms.max(wall_ms);
+    }
+}
+
+impl Scheduler<'_> {
+    fn rewind(&mut self, to_ms: u64) {
+        let now_ms = self.context.now_ms;
+        // Only a shift back leaves the time of a restore in the future.
+        self.schedule.unknown_until_ms = self.schedule.unknown_until_ms.min(now_ms);
+        if self.schedule.until_ms <= to_ms {
+            return;
+        }
+
+        self.end_paused_range();
+        let schedule = &mut self.schedule;
+        let spent = schedule.spent();
+        // A schedule has no ticks before it was applied, unless that was by a clock that was ahead.
+        if schedule.first_applied_ms > now_ms.saturating_add(AGREEMENT_MS) {
+            schedule.first_applied_ms = schedule.first_applied_ms.min(to_ms);
+        }
+        let until_ms = spent.progress_at(to_ms).unwrap_or(0).max(schedule.first_applied_ms);
+        let has_gone_back = until_ms < schedule.until_ms;
+        schedule.set_progress(until_ms, spent);
+        if !has_gone_back {
+            return;
+        }
+
+        (schedule.next_ms, schedule.local_s) = (Some(0), 0);
+        schedule.deadlines.retain(|(_, tick_ms)| *tick_ms <= until_ms);
+        schedule.alerted_tick_ms = schedule.alerted_tick_ms.min(until_ms);
+        schedule.last.take_if(|last| last.last_ms > until_ms);
+    }
+}

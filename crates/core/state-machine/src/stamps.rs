@@ -1,0 +1,43 @@
+//! Takes the time of each batch, and notes what the leader says about its clock.
+
+use model::level;
+use proto::record::Header;
+
+use crate::cluster_time::TimeFault;
+use crate::state::State;
+
+impl State {
+    /// Takes the time of a batch.
+    pub(crate) fn advance_time(&mut self, header: &Header) {
+        let Some(clock) = header.clock.filter(|_| header.level >= level::CLOCKS) else {
+            self.time_ms = self.time_ms.max(header.time_ms);
+            return;
+        };
+        // A batch that was stamped before a shift back would undo it, and fire all timers.
+        if clock.shifts != self.cluster_time.shifts {
+            return;
+        }
+
+        self.time_ms = self.time_ms.max(header.time_ms);
+        let time = &mut self.cluster_time;
+        time.clock_ahead_ms = clock.ahead_ms;
+        time.is_clock_unset = clock.is_unset;
+        if clock.has_leapt {
+            time.leapt_to_ms = self.time_ms;
+        }
+        if clock.has_leapt || matches!(time.fault(), Some(TimeFault::Ahead { .. })) {
+            time.keep_expired_from(self.time_ms);
+        }
+    }
+
+    /// Begins to keep track of the time, when the cluster reaches [`level::CLOCKS`]. Earlier leaps
+    /// were not recorded, so there may just have been one.
+    pub(crate) fn begin_cluster_time(&mut self) {
+        let schedules = self.jobs.iter().flat_map(|(_, job)| &job.schedules);
+        let until_ms = schedules.map(|schedule| schedule.until_ms).max().unwrap_or(0);
+
+        self.cluster_time.leapt_to_ms = self.time_ms;
+        self.cluster_time.ticked_until_ms = until_ms;
+        self.cluster_time.legacy_ticks_until_ms = until_ms;
+    }
+}
