@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
+use checker::any;
 use testkit::Rng;
 
-use crate::clients::any;
 use crate::network::Wire;
 
 /// A kind of disruption.

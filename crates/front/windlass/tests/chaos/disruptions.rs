@@ -7,13 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
+use checker::{Freeze, Incidents, Node as _, any, boot_s};
 use testkit::{Rng, Signal, find, pause};
 
-use crate::clients::any;
 use crate::disruption::Disruption;
 use crate::machine::{LEASE, Machine, PEER_PORT};
 use crate::network::{Network, Wire};
-use crate::task_log::{Freeze, boot_s};
 
 /// The most simultaneous disruptions.
 const ACTIVE_MAX: usize = 2;
@@ -39,9 +38,7 @@ pub(crate) struct Disruptions<'a> {
     active: Vec<Active>,
     begun: Instant,
     counts: BTreeMap<Disruption, usize>,
-    pub(crate) freezes: Vec<Freeze>,
-    /// The names of the machines that were replaced, in order.
-    pub(crate) replaced: Vec<&'static str>,
+    pub(crate) incidents: Incidents,
     /// The number of daemon restarts.
     restarts: usize,
 }
@@ -55,8 +52,7 @@ impl<'a> Disruptions<'a> {
             active: Vec::new(),
             begun: Instant::now(),
             counts: BTreeMap::new(),
-            freezes: Vec::new(),
-            replaced: Vec::new(),
+            incidents: Incidents::default(),
             restarts: 0,
         }
     }
@@ -142,7 +138,7 @@ impl<'a> Disruptions<'a> {
             self.counts.iter().map(|(disruption, count)| format!("{count} {disruption:?}"));
         let counts = counts.collect::<Vec<String>>().join(", ");
         let all: usize = self.counts.values().sum();
-        let (restarts, replaced) = (self.restarts, self.replaced.join(" "));
+        let (restarts, replaced) = (self.restarts, self.incidents.replaced.join(" "));
         format!(
             "{all} disruptions ({counts}), {restarts} restarts of daemons, replaced: {replaced}"
         )
@@ -154,9 +150,10 @@ impl<'a> Disruptions<'a> {
         self.machines.iter().for_each(|machine| _ = machine.ready());
         let (controls, workers): (Vec<&Machine>, Vec<&Machine>) =
             self.machines.iter().partition(|machine| machine.is_control());
-        let turn = self.replaced.iter().filter(|name| controls.iter().any(|c| c.name == **name));
+        let turn =
+            self.incidents.replaced.iter().filter(|name| controls.iter().any(|c| c.name == **name));
         let turn = turn.count();
-        let lost = match self.replaced.len() % 4 {
+        let lost = match self.incidents.replaced.len() % 4 {
             1 => any(&workers, rng),
             _ => controls[turn % controls.len()],
         };
@@ -164,7 +161,7 @@ impl<'a> Disruptions<'a> {
         through.until_a_loss_is_survived();
         println!("{:7.2} Replace {}", self.begun.elapsed().as_secs_f64(), lost.name);
         lost.replace(through);
-        self.replaced.push(lost.name);
+        self.incidents.replaced.push(lost.name);
     }
 
     /// Injects a random disruption, unless no machine is available for it.
@@ -232,7 +229,7 @@ impl<'a> Disruptions<'a> {
                 Disruption::Freeze => {
                     first.thaw();
                     let (from_s, to_s) = (ended.from_s, boot_s());
-                    self.freezes.push(Freeze { node: first.name, from_s, to_s });
+                    self.incidents.freezes.push(Freeze { node: first.name, from_s, to_s });
                 }
                 _ => {}
             }

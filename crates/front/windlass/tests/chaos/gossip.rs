@@ -1,12 +1,11 @@
 //! A worker whose packets do not reach the control node, but other workers.
 
+use checker::{Call, TaskLog};
 use serde_json::{Value, json};
 use testkit::{find, text};
 
-use crate::client::Call;
 use crate::machine::Machine;
 use crate::network::Network;
-use crate::task_log::TaskLog;
 
 #[test]
 fn a_node_that_only_others_reach_is_told_from_a_dead_one_and_loses_its_lease() {

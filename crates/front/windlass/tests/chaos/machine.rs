@@ -1,18 +1,17 @@
 //! A machine with one node, whose processes can be started, killed, paused and frozen.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Output};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use checker::{API, Node};
 use serde_json::Value;
 use testkit::processes::signal;
 use testkit::{Daemon, Mount, PATIENCE, Signal, find, text};
 
 use crate::network::Host;
 
-/// The API address of every node; each machine has its own loopback interface.
-const API: &str = "127.0.0.1:7400";
 /// The port for other nodes.
 pub(crate) const PEER_PORT: u16 = 7401;
 /// Long enough for six nodes on two CPUs, and short enough to expire often.
@@ -145,11 +144,6 @@ impl Machine {
         });
     }
 
-    /// Fails if the daemon has exited by itself.
-    pub(crate) fn assert_alive(&self) {
-        self.daemon().assert_alive();
-    }
-
     /// Kills the daemon as in a crash; supervisor and tasks keep running.
     pub(crate) fn kill(&self) {
         self.assert_alive();
@@ -216,10 +210,6 @@ impl Machine {
         daemon.signal(Signal::CONT);
     }
 
-    pub(crate) fn is_control(&self) -> bool {
-        self.roles.contains("control")
-    }
-
     pub(crate) fn is_worker(&self) -> bool {
         self.roles.contains("worker")
     }
@@ -240,18 +230,38 @@ impl Machine {
         OnMachine { machine: self, command }
     }
 
-    /// The address of the API on this machine.
-    pub(crate) fn api(&self) -> &'static str {
-        API
-    }
-
-    pub(crate) fn token(&self) -> String {
-        // The disk may be away for a moment.
-        find(|| std::fs::read_to_string(self.data_dir().join("token")).ok()).trim().to_owned()
-    }
-
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.dir.join("data")
+    }
+}
+
+impl Node for Machine {
+    const LEASE: Duration = LEASE;
+
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn is_control(&self) -> bool {
+        self.roles.contains("control")
+    }
+
+    fn assert_alive(&self) {
+        self.daemon().assert_alive();
+    }
+
+    fn token(&self) -> Result<String, String> {
+        // The disk may be away for a moment.
+        let token = find(|| std::fs::read_to_string(self.data_dir().join("token")).ok());
+        Ok(token.trim().to_owned())
+    }
+
+    fn within<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+        self.host.within(work)
+    }
+
+    fn output(&self, words: &[&str]) -> Output {
+        self.windlass(words).output().unwrap()
     }
 }
 
@@ -266,7 +276,7 @@ impl OnMachine<'_> {
         self.machine.host.within(|| self.command.spawn())
     }
 
-    pub(crate) fn output(mut self) -> std::io::Result<std::process::Output> {
+    pub(crate) fn output(mut self) -> std::io::Result<Output> {
         self.machine.host.within(|| self.command.output())
     }
 }

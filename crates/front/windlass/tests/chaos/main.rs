@@ -1,24 +1,17 @@
 //! Runs the real program in network namespaces, where machines lose connections, power or time while clients submit
 //! jobs.
 //!
-//! The tests do not rely on what Windlass reports: tasks log their start and end outside of the cluster. Root is
+//! The tests do not rely on what Windlass reports: `dev/checker` judges them by what the tasks have logged. Root is
 //! required; without it the tests fail, because skipping them would prove nothing. `cargo xtask chaos` runs them for
 //! longer.
 
 // The lint also applies to helpers outside of `#[test]` functions.
 #![allow(clippy::unwrap_used)]
 
-mod client;
-mod clients;
 mod disruption;
 mod disruptions;
 mod machine;
 mod network;
-mod output;
-mod task_log;
-mod user;
-mod verdict;
-mod work;
 
 mod gossip;
 mod lab;

@@ -7,13 +7,12 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
+use checker::{Call, TaskLog};
 use serde_json::json;
 use testkit::find;
 
-use crate::client::Call;
 use crate::machine::{LEASE, Machine, PEER_PORT};
 use crate::network::Network;
-use crate::task_log::TaskLog;
 
 /// Prints a word, and the next ones when files appear, so that each is read while the task runs.
 const SCRIPT: &str = r#"

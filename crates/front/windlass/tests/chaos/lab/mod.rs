@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use browser::Browser;
+use checker::Node as _;
 use serde_json::Value;
 use testkit::{CommandOutput, Home, find, needs};
 
@@ -43,7 +44,9 @@ impl Lab {
             directories.join(":")
         );
         let mut shell = testkit::command("/bin/bash".as_ref(), &self.home.path());
-        shell.env("WINDLASS_NODE", self.control.api()).env("WINDLASS_TOKEN", self.control.token());
+        shell
+            .env("WINDLASS_NODE", checker::API)
+            .env("WINDLASS_TOKEN", self.control.token().unwrap());
         let ran = CommandOutput(
             self.control.host.within(|| shell.args(["-c", &script]).output().unwrap()),
         );

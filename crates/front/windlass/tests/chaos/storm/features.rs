@@ -6,20 +6,17 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use checker::jobs::{self, Kind};
+use checker::ticks::Schedules;
+use checker::{Clients, Node as _, StopOnDrop, TaskLog, Verdict, any, witness};
 use testkit::etcd::Etcd;
 use testkit::{Rng, find_within, pause};
 
-use super::jobs::Kind;
-use super::ticks::{Schedules, now_ms};
 use super::triggers::Triggers;
-use super::{KeepOnFailure, cluster, minutes, witness};
-use crate::client::Call;
-use crate::clients::{Clients, StopOnDrop, any};
+use super::{KeepOnFailure, cluster, minutes};
 use crate::disruptions::Disruptions;
 use crate::machine::{LEASE, Machine};
 use crate::network::Network;
-use crate::task_log::TaskLog;
-use crate::verdict::{Verdict, answer};
 
 /// A leader is replaced, and then waits for the lease of a node that has just been given the task.
 const GOES_ON_WITHIN: Duration = LEASE.saturating_mul(6);
@@ -49,7 +46,7 @@ fn check(is_on_etcd: bool) {
     let mut disruptions = Disruptions::new(&network, &machines);
     disruptions.etcd = Some(etcd_host.addr);
     let (runs, is_over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
-    let submit = |clients: &Clients<'_>, kind: Kind, rng: &mut Rng| {
+    let submit = |clients: &Clients<'_, Machine>, kind: Kind, rng: &mut Rng| {
         let key = format!("key-{}", rng.from(0, u64::MAX));
         let run = clients.submit_until_acknowledged(&kind.job(task_log.path()), &key, rng);
         runs.lock().unwrap().push((run, kind));
@@ -72,18 +69,18 @@ fn check(is_on_etcd: bool) {
         });
         let length = Duration::from_secs_f64(minutes().unwrap_or(0.0) * 60.0);
         disruptions.hold_each(length, &mut rng, |controls, rng| {
-            let (begun, begun_ms) = (Instant::now(), now_ms());
+            let (begun, begun_ms) = (Instant::now(), machines[0].now_ms());
             let run = submit(&Clients::of(controls, task_log.path()), Kind::Plain, rng);
             until_work_goes_on(task_log.path(), run, (begun, begun_ms));
         });
     });
     println!("{}", disruptions.summary());
-    let ledger = schedules.end(&machines[0]);
+    let ledger = schedules.end(&machines[0], &[]);
     triggers.end(&machines[0]);
-    Verdict::once_all_ended(&machines, task_log, &disruptions).assert_no_node_lost();
+    Verdict::once_all_ended(&machines, task_log, &disruptions.incidents).assert_no_node_lost();
     let (seen, runs) = (witness::read(task_log.path()), runs.into_inner().unwrap());
     println!("{}; {}", ledger.check(&seen), triggers.check(&machines));
-    check_runs(&runs, &seen, &machines);
+    jobs::check(&runs, &seen, &machines);
 }
 
 /// Waits until this run and a tick have run since then.
@@ -100,30 +97,4 @@ fn until_work_goes_on(ground: &Path, run: u64, (begun, begun_ms): (Instant, u64)
     println!("        work goes on after {took:.1?}");
     // The submission has a longer limit of its own.
     assert!(took <= GOES_ON_WITHIN, "work has stood still for too long");
-}
-
-fn check_runs(runs: &[(u64, Kind)], seen: &[witness::Line], machines: &[Machine]) {
-    let beside = Vec::from_iter(seen.iter().filter(|line| !line.is_alone));
-    assert!(beside.is_empty(), "these ran beside what they must not: {beside:#?}");
-    let is_known = |line: &&witness::Line| {
-        line.tick_ms.is_some() || runs.iter().any(|(run, _)| *run == line.run)
-    };
-    assert_eq!(seen.iter().find(|line| !is_known(line)), None, "nobody has submitted it");
-    for (run, kind) in runs {
-        for control in machines.iter().filter(|machine| machine.is_control()) {
-            let shown = answer(control, &Call::get(format!("/v1/runs/{run}"))).json();
-            assert_eq!(
-                shown["run"]["state"], "succeeded",
-                "{kind:?} on {}: {shown:#}",
-                control.name
-            );
-        }
-        let lines = Vec::from_iter(seen.iter().filter(|line| line.run == *run));
-        kind.check(&lines).unwrap_or_else(|fault| panic!("run {run}: {fault}: {lines:#?}"));
-    }
-    for kind in [Kind::Graph, Kind::Locked, Kind::Gang] {
-        let count = runs.iter().filter(|(_, own)| *own == kind).count();
-        println!("{count} runs of the kind {kind:?}");
-        assert!(count > 0, "too few runs to prove anything");
-    }
 }

@@ -6,21 +6,16 @@
 //! seed does not reproduce a run exactly.
 
 mod features;
-mod jobs;
-mod ticks;
 mod triggers;
-mod witness;
 
 use std::time::{Duration, Instant};
 
+use checker::{Clients, TaskLog, Verdict};
 use testkit::Rng;
 
-use crate::clients::Clients;
 use crate::disruptions::Disruptions;
 use crate::machine::Machine;
 use crate::network::Network;
-use crate::task_log::TaskLog;
-use crate::verdict::Verdict;
 
 const CLIENTS: usize = 3;
 /// The default for `WINDLASS_CHAOS_MINUTES`.
@@ -46,8 +41,11 @@ fn acknowledged_runs_survive_and_attempts_never_overlap() {
     });
     let calm = Instant::now();
     println!("{}", disruptions.summary());
-    let verdict = Verdict::once_all_ended(&machines, task_log, &disruptions);
-    assert!(!disruptions.replaced.is_empty() || minutes < MINUTES, "no machine was replaced");
+    let verdict = Verdict::once_all_ended(&machines, task_log, &disruptions.incidents);
+    assert!(
+        !disruptions.incidents.replaced.is_empty() || minutes < MINUTES,
+        "no machine was replaced"
+    );
     println!("all has ended {:.1} s after the last disruption", calm.elapsed().as_secs_f64());
     verdict.assert_no_node_lost();
     let unanswered = clients.unanswered.into_inner();

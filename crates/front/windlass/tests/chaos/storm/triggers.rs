@@ -4,12 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use checker::{Call, Clients, Node as _};
 use serde_json::json;
 use testkit::{Rng, find_within};
 
-use super::ticks::succeed;
-use crate::client::Call;
-use crate::clients::Clients;
 use crate::machine::Machine;
 
 const SECRET: &str = "known to the sender";
@@ -25,7 +23,7 @@ impl Triggers {
         let [keys, secret, file] = ["keys", "secret", "event.json"].map(|name| ground.join(name));
         std::fs::create_dir(&keys).unwrap();
         std::fs::write(&secret, SECRET).unwrap();
-        succeed(machine, &["secret", "set", "hook", "--file", secret.to_str().unwrap()]);
+        machine.succeed(&["secret", "set", "hook", "--file", secret.to_str().unwrap()]);
         let job = json!({
             "name": "event", "params": { "key": {} },
             "webhook": { "secret": "hook", "params": { "key": "${body.key}" } },
@@ -40,12 +38,12 @@ impl Triggers {
             ],
         });
         std::fs::write(&file, job.to_string()).unwrap();
-        succeed(machine, &["apply", file.to_str().unwrap()]);
+        machine.succeed(&["apply", file.to_str().unwrap()]);
         Triggers { ground: ground.to_owned(), sent: 0 }
     }
 
     /// Adds a key, and sends a delivery until it is taken, and then again.
-    pub(super) fn send(&mut self, clients: &Clients<'_>, rng: &mut Rng) {
+    pub(super) fn send(&mut self, clients: &Clients<'_, Machine>, rng: &mut Rng) {
         self.sent += 1;
         std::fs::write(self.ground.join(format!("keys/key-{}", self.sent)), "").unwrap();
         let body = json!({ "key": format!("delivery-{}", self.sent) });
@@ -57,10 +55,10 @@ impl Triggers {
     /// Waits until the watch knows all keys, and pauses it.
     pub(super) fn end(&self, machine: &Machine) {
         find_within(Duration::from_secs(120), || {
-            let listed = succeed(machine, &["trigger", "ls"]);
+            let listed = machine.succeed(&["trigger", "ls"]);
             listed.contains(&format!("keys: {} ", self.sent)).then_some(()).ok_or(listed)
         });
-        succeed(machine, &["trigger", "pause", "event"]);
+        machine.succeed(&["trigger", "pause", "event"]);
     }
 
     /// Fails at the first that is wrong; returns a summary. All runs must have ended.

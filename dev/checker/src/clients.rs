@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use testkit::{Rng, pause};
 
 use crate::client::{Answer, Call};
-use crate::machine::Machine;
+use crate::node::{Node, any};
 use crate::user::{Seen, run_random_command};
 use crate::work::{End, Work};
 
@@ -20,42 +20,42 @@ const ANSWERED_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// An acknowledged run and its expected result.
 #[derive(Clone, Debug)]
-pub(crate) struct Accepted {
+pub struct Accepted {
     pub(crate) run: u64,
     pub(crate) work: Work,
 }
 
 /// State shared by all clients.
-pub(crate) struct Clients<'a> {
-    /// The machines whose nodes can be called.
-    controls: Vec<&'a Machine>,
+pub struct Clients<'a, N> {
+    /// The nodes that can be called.
+    controls: Vec<&'a N>,
     log_dir: &'a Path,
-    pub(crate) accepted: Mutex<Vec<Accepted>>,
-    keys: AtomicU64,
+    /// The random jobs that have been acknowledged.
+    pub accepted: Mutex<Vec<Accepted>>,
     /// Requests without a response, or with a temporary error.
-    pub(crate) unanswered: AtomicU64,
+    pub unanswered: AtomicU64,
     stopped: AtomicBool,
 }
 
-impl<'a> Clients<'a> {
-    pub(crate) fn new(machines: &'a [Machine], log_dir: &'a Path) -> Clients<'a> {
-        Clients::of(machines.iter().filter(|machine| machine.is_control()).collect(), log_dir)
+impl<'a, N: Node> Clients<'a, N> {
+    /// Clients that call all control nodes. Their tasks log to `log_dir`.
+    pub fn new(nodes: &'a [N], log_dir: &'a Path) -> Clients<'a, N> {
+        Clients::of(nodes.iter().filter(|node| node.is_control()).collect(), log_dir)
     }
 
     /// Clients that call only these nodes.
-    pub(crate) fn of(controls: Vec<&'a Machine>, log_dir: &'a Path) -> Clients<'a> {
+    pub fn of(controls: Vec<&'a N>, log_dir: &'a Path) -> Clients<'a, N> {
         Clients {
             controls,
             log_dir,
             accepted: Mutex::default(),
-            keys: AtomicU64::new(0),
             unanswered: AtomicU64::new(0),
             stopped: AtomicBool::new(false),
         }
     }
 
     /// Submits jobs while `storm` runs. When this returns, every started submission has been acknowledged.
-    pub(crate) fn during(&self, clients: usize, rng: &mut Rng, storm: impl FnOnce(&mut Rng)) {
+    pub fn during(&self, clients: usize, rng: &mut Rng, storm: impl FnOnce(&mut Rng)) {
         std::thread::scope(|scope| {
             // Set even if the storm panics, so that the test ends.
             let stopped = StopOnDrop(&self.stopped);
@@ -82,12 +82,13 @@ impl<'a> Clients<'a> {
         });
     }
 
-    fn submit(&self, rng: &mut Rng) {
+    /// Submits a random job, and cancels it if that is its end.
+    pub fn submit(&self, rng: &mut Rng) {
         let work = Work::any(rng);
         let upload = |content| self.answer(&Call::upload("in", content), &[201], rng).json();
         let tree = work.upload.as_deref().map(upload).map(|uploaded| uploaded["tree"].clone());
         let job = work.job(self.log_dir, tree);
-        let key = format!("chaos-{}", self.keys.fetch_add(1, Ordering::Relaxed));
+        let key = new_key(rng);
         let run = self.submit_until_acknowledged(&job, &key, rng);
         self.accepted.lock().unwrap().push(Accepted { run, work: work.clone() });
         if rng.from(0, 4) == 0 {
@@ -106,7 +107,16 @@ impl<'a> Clients<'a> {
         self.check_one(rng);
     }
 
-    pub(crate) fn submit_until_acknowledged(&self, job: &Value, key: &str, rng: &mut Rng) -> u64 {
+    /// Submits a job that runs on this node until [`TaskLog::release`](crate::TaskLog::release), and returns its run.
+    pub fn submit_waiting(&self, node: &str, rng: &mut Rng) -> u64 {
+        let work = Work::waiting_on(node);
+        let run = self.submit_until_acknowledged(&work.job(self.log_dir, None), &new_key(rng), rng);
+        self.accepted.lock().unwrap().push(Accepted { run, work });
+        run
+    }
+
+    /// Submits a job with an idempotency key, and returns its run.
+    pub fn submit_until_acknowledged(&self, job: &Value, key: &str, rng: &mut Rng) -> u64 {
         let submit = Call::post("/v1/runs".to_owned(), job).key(key);
         // Created now, or by an earlier attempt whose response got lost.
         self.answer(&submit, &[200, 201], rng).json()["run"].as_u64().unwrap()
@@ -123,14 +133,14 @@ impl<'a> Clients<'a> {
     }
 
     /// Calls one node after the other until one responds. A permanent error fails the test.
-    pub(crate) fn answer(&self, call: &Call<'_>, wanted: &[u16], rng: &mut Rng) -> Answer {
+    pub fn answer(&self, call: &Call<'_>, wanted: &[u16], rng: &mut Rng) -> Answer {
         let begun = Instant::now();
         loop {
-            let machine = any(&self.controls, rng);
-            let instead = match call.at(machine) {
+            let node = any(&self.controls, rng);
+            let instead = match call.at(*node) {
                 Ok(answer) if wanted.contains(&answer.status) => return answer,
                 Ok(answer) if answer.is_transient() => answer.text(),
-                Ok(answer) => panic!("{} rejects {call:?}: {}", machine.name, answer.text()),
+                Ok(answer) => panic!("{} rejects {call:?}: {}", node.name(), answer.text()),
                 Err(why) => why,
             };
             self.unanswered.fetch_add(1, Ordering::Relaxed);
@@ -141,13 +151,12 @@ impl<'a> Clients<'a> {
     }
 }
 
-/// A random item.
-pub(crate) fn any<'a, T>(all: &'a [T], rng: &mut Rng) -> &'a T {
-    &all[rng.from(0, all.len() as u64) as usize]
+fn new_key(rng: &mut Rng) -> String {
+    format!("key-{}", rng.from(0, u64::MAX))
 }
 
 /// Sets a flag, also if a panic ends the scope.
-pub(crate) struct StopOnDrop<'a>(pub(crate) &'a AtomicBool);
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {

@@ -3,22 +3,24 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use testkit::find;
 use ureq::Agent;
 use ureq::http::Request;
 
-use crate::machine::Machine;
+use crate::node::{API, Node};
 
 /// After this time the client tries another node.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A response of a node.
-pub(crate) struct Answer {
+pub struct Answer {
     pub(crate) status: u16,
     pub(crate) body: Vec<u8>,
 }
 
 impl Answer {
-    pub(crate) fn json(&self) -> Value {
+    /// The body, which must be JSON.
+    pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_else(|_| panic!("no JSON: {}", self.text()))
     }
 
@@ -27,7 +29,7 @@ impl Answer {
     }
 
     /// The JSON body, if the response has this status.
-    pub(crate) fn with(self, status: u16) -> Result<Value, String> {
+    pub fn with(self, status: u16) -> Result<Value, String> {
         if self.status == status { Ok(self.json()) } else { Err(self.text()) }
     }
 
@@ -39,7 +41,7 @@ impl Answer {
 
 /// A request.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Call<'a> {
+pub struct Call<'a> {
     method: &'a str,
     path: String,
     header: Option<(&'a str, &'a str)>,
@@ -49,11 +51,13 @@ pub(crate) struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    pub(crate) fn get(path: String) -> Call<'a> {
+    /// Asks for JSON.
+    pub fn get(path: String) -> Call<'a> {
         Call { method: "GET", path, accept: "application/json", ..Call::default() }
     }
 
-    pub(crate) fn post(path: String, body: &Value) -> Call<'a> {
+    /// Sends JSON.
+    pub fn post(path: String, body: &Value) -> Call<'a> {
         Call {
             method: "POST",
             body: Some(("application/json", body.to_string())),
@@ -79,22 +83,31 @@ impl<'a> Call<'a> {
     }
 
     /// Sets its one additional header.
-    pub(crate) fn header(self, name: &'a str, value: &'a str) -> Call<'a> {
+    pub fn header(self, name: &'a str, value: &'a str) -> Call<'a> {
         Call { header: Some((name, value)), ..self }
     }
 
-    /// Sends the request to the machine's node once; an error says why there is no response.
-    pub(crate) fn at(&self, machine: &Machine) -> Result<Answer, String> {
-        machine.host.within(|| self.here(machine)).map_err(|error| error.to_string())
+    /// Sends the request to a node once; an error says why there is no response.
+    pub fn at(&self, node: &impl Node) -> Result<Answer, String> {
+        let token = node.token()?;
+        node.within(|| self.here(&token)).map_err(|error| error.to_string())
     }
 
-    fn here(&self, machine: &Machine) -> Result<Answer, ureq::Error> {
+    /// Retries until the request succeeds, for use when all disruptions are over.
+    pub fn answered_by(&self, node: &impl Node) -> Answer {
+        find(|| match self.at(node)? {
+            answer if answer.status == 200 => Ok(answer),
+            answer => Err(format!("{} to {self:?}: {}", answer.status, answer.text())),
+        })
+    }
+
+    fn here(&self, token: &str) -> Result<Answer, ureq::Error> {
         let config = Agent::config_builder().http_status_as_error(false);
         let config = config.timeout_global(Some(ANSWER_TIMEOUT));
         let agent: Agent = config.build().into();
         let request = Request::builder().method(self.method);
-        let request = request.uri(format!("http://{}{}", machine.api(), self.path));
-        let request = request.header("authorization", format!("Bearer {}", machine.token()));
+        let request = request.uri(format!("http://{API}{}", self.path));
+        let request = request.header("authorization", format!("Bearer {token}"));
         let request = request.header("accept", self.accept);
         let request = match self.header {
             Some((name, value)) => request.header(name, value),

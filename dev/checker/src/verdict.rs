@@ -2,15 +2,14 @@
 //! attempt overlapped with its successor.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde_json::Value;
 use testkit::{Rng, find, find_within};
 
-use crate::client::{Answer, Call};
-use crate::clients::{Accepted, any};
-use crate::disruptions::Disruptions;
-use crate::machine::{LEASE, Machine};
+use crate::client::Call;
+use crate::clients::Accepted;
+use crate::node::{Node, any};
 use crate::output::Outputs;
 use crate::task_log::{Element, Freeze, LogEntry, TaskLog, overlaps};
 
@@ -19,13 +18,21 @@ const BY_COMMAND: usize = 40;
 /// How much of the output of an attempt outlives its machine.
 const TAIL_BYTES: usize = 64 << 10;
 /// Counted from the last disruption: leases have to expire, and queued runs have to finish.
-const ENDED_WITHIN: Duration = LEASE.saturating_mul(30);
+const ENDED_WITHIN_LEASES: u32 = 30;
+
+/// What has happened to machines that excuses a difference between runs and the task log.
+#[derive(Debug, Default)]
+pub struct Incidents {
+    /// An attempt on a frozen machine may overlap with its successor.
+    pub freezes: Vec<Freeze>,
+    /// The names of the machines that were replaced, in order. Only the end of their output is left.
+    pub replaced: Vec<&'static str>,
+}
 
 /// Compares runs with the task log.
-pub(crate) struct Verdict<'a> {
-    controls: Vec<&'a Machine>,
-    freezes: &'a [Freeze],
-    replaced: &'a [&'static str],
+pub struct Verdict<'a, N> {
+    controls: Vec<&'a N>,
+    incidents: &'a Incidents,
     task_log: BTreeMap<Element, Vec<LogEntry>>,
     /// The number of repeated attempts.
     repeated: usize,
@@ -34,31 +41,29 @@ pub(crate) struct Verdict<'a> {
     artifacts: usize,
 }
 
-impl<'a> Verdict<'a> {
+impl<'a, N: Node> Verdict<'a, N> {
     /// Waits until all runs have ended.
-    pub(crate) fn once_all_ended(
-        machines: &'a [Machine],
+    pub fn once_all_ended(
+        nodes: &'a [N],
         task_log: &TaskLog,
-        disruptions: &'a Disruptions<'_>,
-    ) -> Verdict<'a> {
-        let controls: Vec<_> = machines.iter().filter(|machine| machine.is_control()).collect();
-        for control in &controls {
-            find_within(ENDED_WITHIN, || {
-                machines.iter().for_each(Machine::assert_alive);
+        incidents: &'a Incidents,
+    ) -> Verdict<'a, N> {
+        let controls: Vec<_> = nodes.iter().filter(|node| node.is_control()).collect();
+        for &control in &controls {
+            find_within(N::LEASE * ENDED_WITHIN_LEASES, || {
+                nodes.iter().for_each(N::assert_alive);
                 let live = Call::get("/v1/runs?limit=1000".to_owned()).at(control)?;
                 let live = live.with(200)?["runs"].as_array().unwrap().clone();
                 let Some(first) = live.first() else { return Ok(()) };
-                let why = control.windlass(&["why", &first["run"].to_string()]).output();
-                let why = String::from_utf8_lossy(&why.unwrap().stdout).into_owned();
+                let why = control.output(&["why", &first["run"].to_string()]);
+                let why = String::from_utf8_lossy(&why.stdout).into_owned();
                 Err(format!("{} runs have not ended, first {first:#}\n{why}", live.len()))
             });
         }
         let task_log = task_log.read();
-        let (freezes, replaced) = (&disruptions.freezes, &disruptions.replaced);
         Verdict {
             controls,
-            freezes,
-            replaced,
+            incidents,
             task_log,
             repeated: 0,
             excused: 0,
@@ -69,7 +74,7 @@ impl<'a> Verdict<'a> {
 
     /// Fails if a node is still lost. When this returns, every node has been registered for longer than a lease and its
     /// margin.
-    pub(crate) fn assert_no_node_lost(&self) {
+    pub fn assert_no_node_lost(&self) {
         let epochs = || -> Result<BTreeMap<String, u64>, String> {
             let nodes = Call::get("/v1/nodes".to_owned()).at(self.controls[0])?.with(200)?;
             let nodes = nodes["nodes"].as_array().unwrap();
@@ -84,14 +89,14 @@ impl<'a> Verdict<'a> {
             let now = epochs()?;
             assert_eq!(now, before, "the epoch of each node, {:?} later", begun.elapsed());
             match begun.elapsed() {
-                quiet if quiet > LEASE + LEASE / 2 => Ok(()),
+                quiet if quiet > N::LEASE + N::LEASE / 2 => Ok(()),
                 quiet => Err(format!("only {quiet:?} have passed")),
             }
         });
     }
 
     /// Fails at the first difference; returns a summary.
-    pub(crate) fn check(mut self, accepted: &[Accepted], rng: &mut Rng) -> String {
+    pub fn check(mut self, accepted: &[Accepted], rng: &mut Rng) -> String {
         accepted.iter().for_each(|accepted| self.check_run(accepted, rng));
         assert!(
             self.task_log.is_empty(),
@@ -114,7 +119,7 @@ impl<'a> Verdict<'a> {
         let Accepted { run, work } = accepted;
         let responses: Vec<Value> = (self.controls.iter())
             .map(|control| {
-                answer(control, &Call::get(format!("/v1/runs/{run}"))).json()["run"].clone()
+                Call::get(format!("/v1/runs/{run}")).answered_by(*control).json()["run"].clone()
             })
             .collect();
         assert!(
@@ -126,12 +131,12 @@ impl<'a> Verdict<'a> {
         }
         let control = any(&self.controls, rng);
         let shown =
-            answer(control, &Call::get(format!("/v1/runs/{run}/elements?limit=1000"))).json();
+            Call::get(format!("/v1/runs/{run}/elements?limit=1000")).answered_by(*control).json();
         let shown = shown["elements"].as_array().unwrap();
         assert_eq!(shown.len(), work.indices.len(), "{accepted:?} {shown:#?}");
         let control = any(&self.controls, rng);
         let lines = Call::get(format!("/v1/runs/{run}/output")).accept("application/x-ndjson");
-        let mut output = Outputs::read(&answer(control, &lines).body);
+        let mut output = Outputs::read(&lines.answered_by(*control).body);
         let has_lost_output = (self.task_log.range((*run, 0)..=(*run, u32::MAX)))
             .any(|(_, lines)| lines.iter().any(|line| self.was_replaced(line)));
         assert!(
@@ -149,10 +154,10 @@ impl<'a> Verdict<'a> {
 
     /// Whether the machine on which an attempt ran was replaced at some time.
     fn was_replaced(&self, line: &LogEntry) -> bool {
-        self.replaced.contains(&&*line.node)
+        self.incidents.replaced.contains(&&*line.node)
     }
 
-    fn check_artifacts(&mut self, Accepted { run, work }: &Accepted, control: &Machine) {
+    fn check_artifacts(&mut self, Accepted { run, work }: &Accepted, control: &N) {
         let Some(upload) = work.upload.as_ref().filter(|_| work.exit_code().is_some()) else {
             return;
         };
@@ -164,7 +169,7 @@ impl<'a> Verdict<'a> {
             {
                 let file = Call::get(format!("/v1/runs/{run}/artifacts/file?path={path}{select}"));
                 assert_eq!(
-                    answer(control, &file.accept("*/*")).text(),
+                    file.accept("*/*").answered_by(control).text(),
                     content,
                     "{path} of {run}.{index}"
                 );
@@ -183,7 +188,7 @@ impl<'a> Verdict<'a> {
         let (state, code) = accepted.work.end.of(index);
         assert_eq!(shown["state"], state, "{details}");
         if !lines.is_empty() {
-            let overlaps = overlaps(&lines, self.freezes);
+            let overlaps = overlaps(&lines, &self.incidents.freezes);
             self.excused += overlaps.unwrap_or_else(|what| panic!("{what}: {details}"));
         }
         for line in &lines {
@@ -241,23 +246,23 @@ impl<'a> Verdict<'a> {
             let Accepted { run, work } = any(accepted, rng);
             let run = run.to_string();
             let control = any(&self.controls, rng);
-            let wait = control.windlass(&["wait", &run]).output().unwrap();
+            let wait = control.output(&["wait", &run]);
             let Some(code) = work.exit_code() else { continue };
             let exit = wait.status.code().map(i64::from);
-            assert_eq!(exit, Some(code), "wait {run} on {}", control.name);
+            assert_eq!(exit, Some(code), "wait {run} on {}", control.name());
             let control = any(&self.controls, rng);
-            let logs = control.windlass(&["logs", "--json", &run]).output().unwrap();
+            let logs = control.output(&["logs", "--json", &run]);
             assert!(logs.status.success(), "logs {run}: {}", String::from_utf8_lossy(&logs.stderr));
             let output = Outputs::read(&logs.stdout);
             let ways = Call::get(format!("/v1/runs/{run}/output")).accept("application/x-ndjson");
             let other = any(&self.controls, rng);
-            let of_other = Outputs::read(&answer(other, &ways).body);
+            let of_other = Outputs::read(&ways.answered_by(*other).body);
             let differ = output.differs(&of_other);
             assert!(
                 differ.is_empty(),
                 "logs {run} of {} and {}: {differ:#?}",
-                control.name,
-                other.name
+                control.name(),
+                other.name()
             );
         }
         count
@@ -266,12 +271,4 @@ impl<'a> Verdict<'a> {
 
 fn epoch(node: &Value) -> (String, u64) {
     (node["name"].as_str().unwrap().to_owned(), node["epoch"].as_u64().unwrap())
-}
-
-/// Retries until there is a response, since all disruptions are over.
-pub(crate) fn answer(machine: &Machine, call: &Call<'_>) -> Answer {
-    find(|| match call.at(machine)? {
-        answer if answer.status == 200 => Ok(answer),
-        answer => Err(format!("{} to {call:?}: {}", answer.status, answer.text())),
-    })
 }

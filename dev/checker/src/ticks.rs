@@ -1,33 +1,31 @@
 //! Computes the ticks of schedules, and wants for each one witnessed run, or an entry of the ledger that says why not.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use model::instant::{parse_ms, rfc3339_seconds};
+use jiff::Timestamp;
 use serde_json::{Value, json};
-use testkit::{find_within, text};
+use testkit::find_within;
 
-use super::witness::{Line, task};
-use crate::machine::Machine;
+use crate::node::Node;
+use crate::witness::{Line, parse_ms, task};
 
 /// The name of each job and of its task, the seconds between its ticks and of a run, and its overlap.
 const JOBS: [(&str, u64, f64, &str); 2] = [("quick", 2, 0.0, "allow"), ("slow", 3, 4.0, "skip")];
 
-pub(super) fn now_ms() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64
-}
-
 /// Schedules that tick from this time on.
-pub(super) struct Schedules {
+pub struct Schedules {
     from_ms: u64,
 }
 
 /// For each job and tick, the entries of the ledger that stand for it.
-pub(super) struct Ledger(BTreeMap<(&'static str, u64), Vec<Value>>);
+pub struct Ledger(BTreeMap<(&'static str, u64), Vec<Value>>);
 
 impl Schedules {
-    pub(super) fn apply(machine: &Machine, ground: &Path) -> Schedules {
+    /// Registers the jobs. Their tasks write to the witness in `ground`.
+    pub fn apply(node: &impl Node, ground: &Path) -> Schedules {
         for (name, every_s, seconds, overlap) in JOBS {
             // What the schedule skips by, the witness sees as a lock.
             let lock = if overlap == "skip" { name } else { "" };
@@ -37,20 +35,25 @@ impl Schedules {
             });
             let file = ground.join(format!("{name}.json"));
             std::fs::write(&file, job.to_string()).unwrap();
-            succeed(machine, &["apply", file.to_str().unwrap()]);
+            node.succeed(&["apply", file.to_str().unwrap()]);
+            // Earlier schedules of the same cluster have left it paused.
+            node.succeed(&["schedule", "resume", name]);
         }
-        Schedules { from_ms: now_ms() }
+        Schedules { from_ms: node.now_ms() }
     }
 
-    /// Waits until all ticks up to now are decided, and pauses the schedules.
-    pub(super) fn end(self, machine: &Machine) -> Ledger {
-        let (until_ms, mut ledger) = (now_ms(), BTreeMap::new());
+    /// Waits until all ticks up to now are decided, and pauses the schedules. Ticks in the times that a test has
+    /// jumped over are left out.
+    pub fn end(self, node: &impl Node, skipped_ms: &[Range<u64>]) -> Ledger {
+        let (until_ms, mut ledger) = (node.now_ms(), BTreeMap::new());
         for (name, every_s, ..) in JOBS {
-            let ticks = (self.from_ms..until_ms).filter(|ms| ms % (every_s * 1_000) == 0);
-            let ticks = Vec::from_iter(ticks);
+            let every_ms = every_s * 1_000;
+            let all =
+                (self.from_ms.next_multiple_of(every_ms)..until_ms).step_by(every_ms as usize);
+            let is_skipped = |tick: &u64| skipped_ms.iter().any(|times| times.contains(tick));
+            let ticks = Vec::from_iter(all.filter(|tick| !is_skipped(tick)));
             ledger.extend(find_within(Duration::from_secs(120), || {
-                let page =
-                    succeed(machine, &["schedule", "history", name, "--json", "-n", "10000"]);
+                let page = node.succeed(&["schedule", "history", name, "--json", "-n", "10000"]);
                 let page: Value = serde_json::from_str(&page).unwrap();
                 assert_eq!(page["damaged"], 0);
                 let entries = page["ticks"].as_array().unwrap();
@@ -60,14 +63,15 @@ impl Schedules {
                         |entry: &&Value| (ms(&entry["at"])..=ms(&entry["last_at"])).contains(tick);
                     match Vec::from_iter(entries.iter().filter(has).cloned()) {
                         own if own.is_empty() => {
-                            Err(format!("{name} lacks {}", rfc3339_seconds(*tick)))
+                            let time = Timestamp::from_millisecond(*tick as i64).unwrap();
+                            Err(format!("{name} lacks {time}"))
                         }
                         own => Ok(((name, *tick), own)),
                     }
                 };
                 ticks.iter().map(of_tick).collect::<Result<Vec<_>, _>>()
             }));
-            succeed(machine, &["schedule", "pause", name]);
+            node.succeed(&["schedule", "pause", name]);
         }
         Ledger(ledger)
     }
@@ -75,7 +79,7 @@ impl Schedules {
 
 impl Ledger {
     /// Fails at the first tick that is wrong; returns a summary.
-    pub(super) fn check(&self, seen: &[Line]) -> String {
+    pub fn check(&self, seen: &[Line]) -> String {
         let mut outcomes = BTreeMap::new();
         for ((job, tick_ms), entries) in &self.0 {
             let own =
@@ -99,10 +103,4 @@ impl Ledger {
         );
         format!("ticks: {outcomes:?}")
     }
-}
-
-pub(super) fn succeed(machine: &Machine, words: &[&str]) -> String {
-    let done = machine.windlass(words).output().unwrap();
-    assert!(done.status.success(), "{words:?}: {}", text(&done.stderr));
-    text(&done.stdout)
 }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 /// `SCRIPT SECONDS`. Each attempt holds the file of its element, and with `LOCK` that of the lock. A member of a gang
@@ -31,20 +32,22 @@ say end
 
 /// What a task has said.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Line {
-    pub(super) is_start: bool,
-    pub(super) run: u64,
-    pub(super) task: String,
-    pub(super) index: u32,
-    pub(super) attempt: u32,
-    pub(super) is_alone: bool,
-    pub(super) tick_ms: Option<u64>,
+pub struct Line {
+    pub(crate) is_start: bool,
+    /// The run of its task.
+    pub run: u64,
+    pub(crate) task: String,
+    pub(crate) index: u32,
+    pub(crate) attempt: u32,
+    pub(crate) is_alone: bool,
+    /// The tick that has started the run, if any.
+    pub tick_ms: Option<u64>,
     /// The result that it got from another task, which is the number of that one's attempt.
-    pub(super) got: Option<u32>,
+    pub(crate) got: Option<u32>,
 }
 
 /// A task that takes this long, with more fields.
-pub(super) fn task(name: &str, seconds: f64, ground: &Path, more: Value) -> Value {
+pub(crate) fn task(name: &str, seconds: f64, ground: &Path, more: Value) -> Value {
     let mut task = more;
     task["name"] = json!(name);
     task["command"] = json!(["sh", "-c", SCRIPT, "task", seconds.to_string()]);
@@ -55,7 +58,7 @@ pub(super) fn task(name: &str, seconds: f64, ground: &Path, more: Value) -> Valu
 }
 
 /// All whole lines, in the order of the events.
-pub(super) fn read(ground: &Path) -> Vec<Line> {
+pub fn read(ground: &Path) -> Vec<Line> {
     let text = std::fs::read_to_string(ground.join("witness")).unwrap_or_default();
     let line = |text: &str| {
         let [what, run, task, index, attempt, alone, tick, got] =
@@ -70,9 +73,15 @@ pub(super) fn read(ground: &Path) -> Vec<Line> {
             index: index.parse().unwrap(),
             attempt: attempt.parse().unwrap(),
             is_alone: alone == "yes",
-            tick_ms: model::instant::parse_ms(tick),
+            tick_ms: parse_ms(tick),
             got: got.parse().ok(),
         }
     };
     text.split_inclusive('\n').filter(|text| text.ends_with('\n')).map(line).collect()
+}
+
+/// The Unix milliseconds of a time in the format of RFC 3339.
+pub(crate) fn parse_ms(time: &str) -> Option<u64> {
+    let time: Timestamp = time.parse().ok()?;
+    time.as_millisecond().try_into().ok()
 }

@@ -4,21 +4,56 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::witness::{Line, task};
+use crate::client::Call;
+use crate::node::Node;
+use crate::witness::{Line, task};
 
 /// Each task of the graph with those that it needs. It gets the result of the first.
 const GRAPH: [(&str, &[&str]); 4] = [("a", &[]), ("b", &["a"]), ("c", &["a"]), ("d", &["b", "c"])];
 
+/// A kind of job.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Kind {
+pub enum Kind {
+    /// One short task.
     Plain,
+    /// Four tasks that need each other's results.
     Graph,
+    /// An array whose elements take the same lock.
     Locked,
+    /// A gang of two.
     Gang,
 }
 
+/// Fails unless all these runs have succeeded and kept their rules, and nothing else has run but ticks.
+pub fn check(runs: &[(u64, Kind)], seen: &[Line], nodes: &[impl Node]) {
+    let beside = Vec::from_iter(seen.iter().filter(|line| !line.is_alone));
+    assert!(beside.is_empty(), "these ran beside what they must not: {beside:#?}");
+    let is_known =
+        |line: &&Line| line.tick_ms.is_some() || runs.iter().any(|(run, _)| *run == line.run);
+    assert_eq!(seen.iter().find(|line| !is_known(line)), None, "nobody has submitted it");
+    for (run, kind) in runs {
+        for control in nodes.iter().filter(|node| node.is_control()) {
+            let shown = Call::get(format!("/v1/runs/{run}")).answered_by(control).json();
+            assert_eq!(
+                shown["run"]["state"],
+                "succeeded",
+                "{kind:?} on {}: {shown:#}",
+                control.name()
+            );
+        }
+        let lines = Vec::from_iter(seen.iter().filter(|line| line.run == *run));
+        kind.check(&lines).unwrap_or_else(|fault| panic!("run {run}: {fault}: {lines:#?}"));
+    }
+    for kind in [Kind::Graph, Kind::Locked, Kind::Gang] {
+        let count = runs.iter().filter(|(_, own)| *own == kind).count();
+        println!("{count} runs of the kind {kind:?}");
+        assert!(count > 0, "too few runs to prove anything");
+    }
+}
+
 impl Kind {
-    pub(super) fn job(self, ground: &Path) -> Value {
+    /// The request body for REST. Its tasks write to the witness in `ground`.
+    pub fn job(self, ground: &Path) -> Value {
         let main = |seconds, more| vec![task("main", seconds, ground, more)];
         let of_graph = |(name, needs): (&str, &[&str])| {
             let got = needs
@@ -39,7 +74,7 @@ impl Kind {
     }
 
     /// Checks the lines of a run that has succeeded.
-    pub(super) fn check(self, lines: &[&Line]) -> Result<(), String> {
+    fn check(self, lines: &[&Line]) -> Result<(), String> {
         // The position of the end of the last attempt, and its number.
         let end = |task: &str, index: Option<u32>| {
             let is_own =

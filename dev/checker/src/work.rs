@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use testkit::Rng;
 
 /// `SCRIPT LINES SECONDS HOW TERM`: writes LINES lines, sleeps halfway, and exits with a code, by a signal (`KILL`), or
-/// with a remainder of its index (`index`). With `deaf` it ignores SIGTERM.
+/// with a remainder of its index (`index`). With `deaf` it ignores SIGTERM. With `WAITS` it also waits for its release.
 const SCRIPT: &str = r#"
 [ "$4" = deaf ] && trap '' TERM
 exec 9>>"$GROUND/locks/$WINDLASS_ELEMENT"
@@ -26,6 +26,7 @@ say start
 write 1 "$1"
 echo "$WINDLASS_RUN.$WINDLASS_INDEX half" >&2
 [ "$2" = 0 ] || sleep "$2"
+[ -z "$WAITS" ] || until [ -e "$GROUND/release.$WINDLASS_RUN" ]; do sleep 0.3; done
 write $(($1 + 1)) $(($1 * 2))
 say end
 case $3 in
@@ -50,6 +51,8 @@ pub(crate) struct Work {
     pub(crate) end: End,
     /// The content of the file `in`, from which each element makes the artifact `out`.
     pub(crate) upload: Option<String>,
+    /// The node on which it runs until it is released.
+    waits_on: Option<String>,
 }
 
 /// The expected result of each element.
@@ -66,17 +69,29 @@ pub(crate) enum End {
 }
 
 impl Work {
-    /// A random job.
-    pub(crate) fn any(rng: &mut Rng) -> Work {
-        let mut work = Work {
+    /// A job that succeeds at once.
+    fn short() -> Work {
+        Work {
             indices: vec![0],
             lines: 2,
             seconds: 0.0,
             ignores_sigterm: false,
             cpu_milli: 500,
             end: End::Code(0),
-            upload: (rng.from(0, 3) == 0).then(|| format!("upload {}\n", rng.from(0, 1 << 40))),
-        };
+            upload: None,
+            waits_on: None,
+        }
+    }
+
+    /// A job that runs on this node until it is released.
+    pub(crate) fn waiting_on(node: &str) -> Work {
+        Work { cpu_milli: 100, waits_on: Some(node.to_owned()), ..Work::short() }
+    }
+
+    /// A random job.
+    pub(crate) fn any(rng: &mut Rng) -> Work {
+        let upload = (rng.from(0, 3) == 0).then(|| format!("upload {}\n", rng.from(0, 1 << 40)));
+        let mut work = Work { upload, ..Work::short() };
         match rng.from(0, 18) {
             0..=2 => {}
             3 => work.end = End::Code(rng.from(1, 100) as u8),
@@ -121,6 +136,10 @@ impl Work {
         }
         if let End::Widened(code) = self.end {
             task["success_codes"] = json!([code]);
+        }
+        if let Some(node) = &self.waits_on {
+            task["nodes"] = json!({ "names": [node] });
+            task["env"]["WAITS"] = json!("yes");
         }
         if let Some(tree) = tree {
             task["files"] = json!([{ "tree": tree }]);

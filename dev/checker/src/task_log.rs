@@ -10,7 +10,7 @@ use tempfile::TempDir;
 pub(crate) type Element = (u64, u32);
 
 /// The directory with the log.
-pub(crate) struct TaskLog {
+pub struct TaskLog {
     dir: TempDir,
 }
 
@@ -29,25 +29,35 @@ pub(crate) struct LogEntry {
 
 /// A machine was frozen and thawed later.
 #[derive(Clone, Debug)]
-pub(crate) struct Freeze {
-    pub(crate) node: &'static str,
-    pub(crate) from_s: f64,
-    pub(crate) to_s: f64,
+pub struct Freeze {
+    /// The name of its node.
+    pub node: &'static str,
+    /// When it was frozen, by [`boot_s`].
+    pub from_s: f64,
+    /// When it was thawed.
+    pub to_s: f64,
 }
 
 impl TaskLog {
-    pub(crate) fn new() -> TaskLog {
+    /// An empty log in a temporary directory.
+    #[allow(clippy::new_without_default)]
+    pub fn new() -> TaskLog {
+        TaskLog::below(&std::env::temp_dir())
+    }
+
+    /// An empty log in a new directory below `parent`.
+    pub fn below(parent: &Path) -> TaskLog {
         for tool in ["flock", "seq", "sleep"] {
             let there = Command::new(tool).arg("--version").output();
             assert!(there.is_ok(), "`{tool}` is missing: install util-linux and coreutils");
         }
-        let dir = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir_in(parent).unwrap();
         std::fs::create_dir(dir.path().join("locks")).unwrap();
         TaskLog { dir }
     }
 
     /// The directory for the logs of tasks and the disks of machines.
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         self.dir.path()
     }
 
@@ -55,7 +65,8 @@ impl TaskLog {
     pub(crate) fn read(&self) -> BTreeMap<Element, Vec<LogEntry>> {
         let text = std::fs::read_to_string(self.path().join("truth")).unwrap_or_default();
         let mut all: BTreeMap<Element, Vec<LogEntry>> = BTreeMap::new();
-        for text in text.lines() {
+        // A task may be writing the last line.
+        for text in text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')) {
             let words: Vec<&str> = text.split(' ').collect();
             let [what, run, index, attempt, fence, node, boot_s, alone] = words[..] else {
                 panic!("a damaged line: {text:?}");
@@ -75,12 +86,23 @@ impl TaskLog {
     }
 
     /// Creates a file that a task may be waiting for.
-    pub(crate) fn touch(&self, name: &str) {
+    pub fn touch(&self, name: &str) {
         std::fs::write(self.path().join(name), "").unwrap();
     }
 
+    /// Lets the task of a run end that waits for this.
+    pub fn release(&self, run: u64) {
+        self.touch(&format!("release.{run}"));
+    }
+
+    /// How many attempts of a run with one element have started.
+    pub fn starts(&self, run: u64) -> usize {
+        let lines = self.read().remove(&(run, 0)).unwrap_or_default();
+        lines.iter().filter(|line| line.is_start).count()
+    }
+
     /// Keeps the directory for debugging.
-    pub(crate) fn keep(&mut self) -> PathBuf {
+    pub fn keep(&mut self) -> PathBuf {
         self.dir.disable_cleanup(true);
         self.dir.path().to_owned()
     }
@@ -124,7 +146,7 @@ pub(crate) fn overlaps(lines: &[LogEntry], freezes: &[Freeze]) -> Result<usize, 
 }
 
 /// Seconds since boot, on the same clock as the tasks.
-pub(crate) fn boot_s() -> f64 {
+pub fn boot_s() -> f64 {
     let uptime = std::fs::read_to_string("/proc/uptime").unwrap();
     uptime.split(' ').next().unwrap().parse().unwrap()
 }

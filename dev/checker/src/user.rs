@@ -2,8 +2,7 @@
 
 use testkit::{Rng, text};
 
-use crate::clients::any;
-use crate::machine::Machine;
+use crate::node::{Node, any};
 use crate::output::Outputs;
 
 /// The exit code if no node or leader responded within the retry time of a command.
@@ -21,18 +20,17 @@ pub(crate) struct Seen {
 }
 
 /// Runs a command that writes, sleeps and exits with a code, and checks everything that is printed.
-pub(crate) fn run_random_command(controls: &[&Machine], rng: &mut Rng, seen: &mut Seen) {
+pub(crate) fn run_random_command(controls: &[&impl Node], rng: &mut Rng, seen: &mut Seen) {
     let (half, code) = (rng.from(1, LINES_MAX / 2), rng.from(0, 4) as i32);
     let (seconds, lines) = (rng.from(0, 4), half * 2);
     let rest = half + 1;
     let script = format!("seq 1 {half}; sleep {seconds}; seq {rest} {lines}; exit {code}");
     let control = any(controls, rng);
-    let mut run = control.windlass(&["run", "--json", "--losses-max", "1000", "--cpus", "0.5"]);
-    run.command.args(["--", "sh", "-c", &script]);
-    let shown = run.output().unwrap();
+    let run = ["run", "--json", "--losses-max", "1000", "--cpus", "0.5"];
+    let shown = control.output(&[&run[..], &["--", "sh", "-c", &script]].concat());
     let details = || {
         let (stdout, stderr) = (text(&shown.stdout), text(&shown.stderr));
-        format!("`{script}` on {} ends with {}: {stderr}{stdout}", control.name, shown.status)
+        format!("`{script}` on {} ends with {}: {stderr}{stdout}", control.name(), shown.status)
     };
     let exit = shown.status.code().unwrap_or_default();
     if exit == OWN_FAILURE {
