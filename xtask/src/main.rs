@@ -7,6 +7,7 @@
 mod bench;
 mod chaos;
 mod files;
+mod fleet;
 mod metrics;
 mod mutants;
 mod node;
@@ -40,6 +41,11 @@ usage: cargo xtask <chore>
   chaos [--minutes N] [--seed S]
                             six nodes in network namespaces, killed, cut off, paused and restarted;
                             10 minutes and a seed of the moment unless told otherwise; needs root
+  fleet [--short] [--seed S] [--debian 12|13] [--from COMMIT] [--keep] [EVENT[:busy][@MACHINE]…]
+                            five machines with systemd and the Debian package, restarted, upgraded, moved and
+                            cloned; each event idle and busy, or once with `--short`, or those that are named;
+                            `--from` installs an older release first; `--keep` leaves the machines running;
+                            `--binary PATH` and `--from-binary PATH` take the place of builds; needs root
   mutants [--seeds N] [NAME…]
                             break a rule at a time and have the simulation find it
   package [--profile NAME] [--out DIR] [binary] [archive] [deb] [image] [wheels]
@@ -66,6 +72,7 @@ fn main() -> ExitCode {
         Some("site") => site::run(rest),
         Some("soak") => soak::run(rest),
         Some("chaos") => chaos::run(rest),
+        Some("fleet") => fleet::run(rest),
         Some("upgrade") => upgrade::run(rest),
         Some("mutants") => mutants::run(rest),
         Some("__bare-spawn") => bench::bare_spawn_child(rest),

@@ -30,8 +30,8 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Builds the binary of a commit in a separate worktree.
-fn build(commit: &str) -> Result<PathBuf> {
+/// Checks a commit out in a separate worktree, and returns its root.
+pub(crate) fn sources(commit: &str) -> Result<PathBuf> {
     let place = workspace::target_directory()?.join("upgrade").join(commit);
     if !place.exists() {
         let mut git = Command::new("git");
@@ -41,6 +41,12 @@ fn build(commit: &str) -> Result<PathBuf> {
             bail!("the sources of {commit} cannot be laid out in `{}`", place.display());
         }
     }
+    Ok(place)
+}
+
+/// Builds the debug binary of a commit.
+pub(crate) fn build(commit: &str) -> Result<PathBuf> {
+    let place = sources(commit)?;
     let mut cargo = workspace::cargo();
     cargo.current_dir(&place).args(["build", "--package", "windlass", "--target-dir", "target"]);
     if !cargo.status().context("starting `cargo build`")?.success() {

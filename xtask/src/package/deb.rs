@@ -20,6 +20,22 @@ const DESCRIPTION: &str = concat!(
 
 /// Builds the package in `work` and writes it to `out`.
 pub(super) fn build(binary: &Path, work: &Path, out: &Path) -> Result<PathBuf> {
+    build_with(binary, &workspace::root(), "-Zgzip", work, out)
+}
+
+/// Builds a package in `out` from any binary, with the unit, scripts and settings of the checkout at `root`. It is not
+/// compressed, which would take long for a debug build.
+pub(crate) fn build_for_tests(binary: &Path, root: &Path, out: &Path) -> Result<PathBuf> {
+    build_with(binary, root, "-Znone", out, out)
+}
+
+fn build_with(
+    binary: &Path,
+    root: &Path,
+    compression: &str,
+    work: &Path,
+    out: &Path,
+) -> Result<PathBuf> {
     let arch = match std::env::consts::ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
@@ -28,7 +44,7 @@ pub(super) fn build(binary: &Path, work: &Path, out: &Path) -> Result<PathBuf> {
     let name = format!("windlass_{}_{arch}", workspace::VERSION);
     let tree = work.join(&name);
     clear(&tree)?;
-    fill(binary, &tree)?;
+    fill(binary, root, &tree)?;
     let size = size_of(&tree)?.div_ceil(1024);
     let control = format!(
         "Package: windlass\nVersion: {}\nArchitecture: {arch}\nMaintainer: The Windlass authors <windlass@localhost>\n\
@@ -43,19 +59,18 @@ pub(super) fn build(binary: &Path, work: &Path, out: &Path) -> Result<PathBuf> {
     fs::create_dir_all(tree.join("DEBIAN")).context("making the package's control files")?;
     write("control", &control)?;
     for script in ["postinst", "prerm", "postrm"] {
-        let from = workspace::root().join("packaging/deb").join(script);
+        let from = root.join("packaging/deb").join(script);
         install(&from, &tree.join("DEBIAN").join(script), 0o755)?;
     }
     let deb = out.join(format!("{name}.deb"));
     let mut dpkg = Command::new("dpkg-deb");
-    dpkg.args(["--build", "--root-owner-group", "-Zgzip"]).arg(&tree).arg(&deb);
+    dpkg.args(["--build", "--root-owner-group", compression]).arg(&tree).arg(&deb);
     run_program(&mut dpkg, "it comes with Debian's `dpkg`, which makes the package")?;
     Ok(deb)
 }
 
 /// Copies everything to be installed to `tree`.
-fn fill(binary: &Path, tree: &Path) -> Result<()> {
-    let root = workspace::root();
+fn fill(binary: &Path, root: &Path, tree: &Path) -> Result<()> {
     prefix::fill(binary, &tree.join("usr"), "vendor-completions")?;
     let unit = "lib/systemd/system/windlass.service";
     install(&root.join("packaging/windlass.service"), &tree.join(unit), 0o644)?;

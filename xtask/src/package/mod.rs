@@ -4,7 +4,7 @@
 
 mod archive;
 mod binary;
-mod deb;
+pub(crate) mod deb;
 mod image;
 mod prefix;
 mod wheels;

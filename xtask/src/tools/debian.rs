@@ -27,6 +27,18 @@ pub(super) fn unpack(packages: &[&str], dir: &Path) -> Result<()> {
     make_with(script, packages, dir)
 }
 
+/// Installs a minimal system of a release that can boot into a new directory, from the mirror that apt uses.
+pub(super) fn bootstrap(release: &str, dir: &Path) -> Result<()> {
+    if !may_install() {
+        bail!("it takes root and `apt-get`");
+    }
+    if !testkit::needs::is_in_path("debootstrap") {
+        eprintln!("installing into the system, with apt-get: debootstrap");
+        install(&["debootstrap"])?;
+    }
+    make_with(include_str!("bootstrap.sh"), &[release], dir)
+}
+
 /// Has a script that uses apt fill a new directory, which appears only when it is complete.
 pub(super) fn make_with(script: &str, args: &[&str], dir: &Path) -> Result<()> {
     let mut sh = with_lists("sh")?;

@@ -37,6 +37,16 @@ pub(super) fn criu(dir: &Path, _: &str) -> Result<()> {
     debian::make_with(include_str!("criu.sh"), &[], dir)
 }
 
+/// The system of the fleet's machines.
+pub(super) fn debian_12(dir: &Path, _: &str) -> Result<()> {
+    debian::bootstrap("bookworm", dir)
+}
+
+/// The same with a newer systemd.
+pub(super) fn debian_13(dir: &Path, _: &str) -> Result<()> {
+    debian::bootstrap("trixie", dir)
+}
+
 /// The current kernel for virtual machines.
 pub(super) fn kernel(dir: &Path, _: &str) -> Result<()> {
     const LATEST: &str = "linux-image-cloud-amd64";

@@ -17,7 +17,7 @@ use testkit::needs;
 use crate::workspace;
 
 /// Programs with their Debian packages.
-const PROGRAMS: [(&str, &str); 25] = [
+const PROGRAMS: [(&str, &str); 26] = [
     // The examples of REST, and uploads from a repository.
     ("curl", "curl"),
     ("git", "git"),
@@ -27,6 +27,7 @@ const PROGRAMS: [(&str, &str); 25] = [
     ("ip", "iproute2"),
     ("nft", "nftables"),
     ("faketime", "faketime"),
+    ("mkfs.ext4", "e2fsprogs"),
     ("mkfs.btrfs", "btrfs-progs"),
     // An emulated machine with only cgroup v2. Busybox is also the image of containers, and serves processors.
     ("qemu-system-x86_64", "qemu-system-x86"),
@@ -67,13 +68,13 @@ const fn python(dir: &'static str, list: &'static str) -> Fetched {
 }
 
 /// Those that only long tests use.
-const FOR_LONG_TESTS: [&str; 6] =
-    ["python/lab", "python/wheels", "python/workflows", "slurm", "open-mpi-5", "sshd"];
+const FOR_LONG_TESTS: [&str; 7] =
+    ["debian-13", "python/lab", "python/wheels", "python/workflows", "slurm", "open-mpi-5", "sshd"];
 
 /// Those that no test uses. Each benchmark installs what it needs.
 const FOR_BENCHMARKS: [&str; 3] = ["parallel", "rsync", "target/python/peers"];
 
-const FETCHED: [Fetched; 25] = [
+const FETCHED: [Fetched; 27] = [
     python("python/client", "docs/examples/python/requirements.txt"),
     python("python/etcd3", "xtask/src/tools/etcd3.txt"),
     python("python/lab", "xtask/src/tools/lab.txt"),
@@ -88,6 +89,8 @@ const FETCHED: [Fetched; 25] = [
     python("python/workflows", "xtask/src/tools/workflows.txt"),
     Fetched { dir: "npm", list: "crates/front/dashboard/package-lock.json", make: fetch::npm },
     Fetched { dir: "kernel", list: "", make: fetch::kernel },
+    Fetched { dir: "debian-12", list: "xtask/src/tools/bootstrap.sh", make: fetch::debian_12 },
+    Fetched { dir: "debian-13", list: "xtask/src/tools/bootstrap.sh", make: fetch::debian_13 },
     Fetched { dir: "criu", list: "", make: fetch::criu },
     Fetched { dir: "etcd", list: "", make: fetch::etcd },
     Fetched { dir: "rsyslog", list: "", make: fetch::rsyslog },

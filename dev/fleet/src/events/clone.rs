@@ -1,0 +1,33 @@
+//! A running worker is cloned with its disks, and the clone is switched on beside it.
+//!
+//! The clone has to give up with an error, and the original has to keep its tasks.
+
+use checker::Node as _;
+use testkit::Rng;
+
+use super::{Event, Load};
+use crate::fleet::Fleet;
+use crate::machine::Machine;
+use crate::polling;
+
+pub(super) const EVENT: Event = Event {
+    name: "clone",
+    targets: Fleet::workers,
+    keeps_tasks: true,
+    in_short_round: Load::Busy,
+    inject,
+};
+
+fn inject(fleet: &Fleet, original: &Machine, _: &mut Rng) {
+    let clone = Machine { name: "clone", is_control: false, site: fleet.site.clone() };
+    clone.create_as_copy_of(original);
+    clone.boot();
+
+    // Until the lease of the original could have expired, the clone may be that machine after a move.
+    polling::within(Machine::LEASE * 4, || {
+        let log = clone.run("journalctl --boot --unit windlass --output cat");
+        let has_given_up = log.contains("Failed with result 'exit-code'");
+        has_given_up.then_some(()).ok_or(format!("the clone has not given up:\n{log}"))
+    });
+    clone.destroy();
+}

@@ -1,0 +1,68 @@
+//! What operators and time do to servers. An event is a file here, and its line in [`ALL`].
+//!
+//! An event returns when its cause is over and the operator has done what the manual asks for. The cluster need not
+//! have recovered by then: the round waits for that, and checks it.
+
+mod clone;
+mod key_rotation;
+mod new_address;
+mod new_host_name;
+mod reboot;
+mod restart;
+mod upgrade;
+mod weeks_off;
+mod wrong_clock;
+mod wrong_clocks;
+
+use testkit::Rng;
+
+use crate::fleet::Fleet;
+use crate::machine::Machine;
+
+/// All events.
+pub(crate) const ALL: [&Event; 10] = [
+    &restart::EVENT,
+    &upgrade::EVENT,
+    &reboot::EVENT,
+    &new_address::EVENT,
+    &new_host_name::EVENT,
+    &clone::EVENT,
+    &weeks_off::EVENT,
+    &wrong_clock::EVENT,
+    &wrong_clocks::EVENT,
+    &key_rotation::EVENT,
+];
+
+/// The event with which a round from an older release begins.
+pub(crate) const UPGRADE: &Event = &upgrade::EVENT;
+
+/// A kind of event.
+#[derive(Debug)]
+pub(crate) struct Event {
+    /// Its name on the command line.
+    pub(crate) name: &'static str,
+    /// The machines of which a round chooses one.
+    pub(crate) targets: fn(&Fleet) -> &[Machine],
+    /// Whether the tasks of that machine have to go on without a new attempt.
+    pub(crate) keeps_tasks: bool,
+    /// The load under which the short round has it.
+    pub(crate) in_short_round: Load,
+    pub(crate) inject: fn(&Fleet, &Machine, &mut Rng),
+}
+
+/// What the fleet is doing when an event happens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Load {
+    /// No task runs.
+    Idle,
+    /// All kinds of work run, and a long task on the machine of the event.
+    Busy,
+}
+
+pub(crate) fn named(name: &str) -> Option<&'static Event> {
+    ALL.into_iter().find(|event| event.name == name)
+}
+
+fn any_machine(fleet: &Fleet) -> &[Machine] {
+    &fleet.machines
+}
