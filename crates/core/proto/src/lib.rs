@@ -90,7 +90,8 @@ pub const SUPERVISOR_VERSION: u32 = 2;
 /// 5: volumes that are parts of the attempt's directory; the times and modes of files; the traits of an engine;
 /// checkpoints; optional artifacts; masked secrets; signals; named files for output; the jobs of Slurm's commands.
 /// 6: users of the machine's directory; variables in one secret also in containers; terminals; ports; timeouts that change.
-pub const SUPERVISOR_LEVEL: u32 = 6;
+/// 7: cgroups that were removed are created again.
+pub const SUPERVISOR_LEVEL: u32 = 7;
 
 /// The highest level of tasks that a supervisor of this level can run.
 pub fn task_level(supervisor_level: u32) -> u32 {

@@ -9,6 +9,8 @@
 //! Empty cgroups are pooled and reused, so that a short task does not cost a directory. A pid alone
 //! identifies nothing, because pids are reused. So a process is signalled only while a frozen
 //! cgroup, or a parent that has not reaped it, keeps its pid from being reused.
+//!
+//! Any empty cgroup may disappear at any time: systemd removes them whenever the daemon's unit stops.
 
 mod cgroupfs;
 mod devices;
@@ -18,6 +20,7 @@ mod mounts;
 mod nested_cgroups;
 pub mod predecessor;
 mod procfs;
+pub mod record;
 mod tree;
 mod v1;
 mod v2;
@@ -32,6 +35,7 @@ pub use kind::{Error, Kind, UnknownKind};
 use limits::Limiter;
 pub use limits::{ResourceGroup, Settings};
 pub use mounts::cgroup_dirs;
+pub use nested_cgroups::is_gone;
 pub use procfs::{boot_id, has_executed, kill_children, lower_oom_score, reap_ended_children};
 pub use tree::Tree;
 
@@ -145,9 +149,12 @@ impl Containment {
 
     /// An empty tree for an attempt, and the cgroups that limit it.
     pub fn take(&mut self, settings: &Settings) -> io::Result<(Tree, ResourceGroup)> {
-        let (tree, mut group) = match self.idle.iter().rposition(|(_, group)| group.has(settings)) {
-            Some(at) => self.idle.remove(at),
-            None => self.make(settings)?,
+        let (tree, mut group) = match self.take_idle(settings) {
+            Some(idle) => idle,
+            None => self.make(settings).or_else(|_| {
+                self.restore_bases()?;
+                self.make(settings)
+            })?,
         };
         match group.open_entries() {
             Ok(()) => Ok((tree, group)),
@@ -156,6 +163,24 @@ impl Containment {
                 Err(error)
             }
         }
+    }
+
+    /// The newest idle cgroups with these settings that still exist in every hierarchy.
+    fn take_idle(&mut self, settings: &Settings) -> Option<(Tree, ResourceGroup)> {
+        loop {
+            let at = self.idle.iter().rposition(|(_, group)| group.has(settings))?;
+            let (tree, group) = self.idle.remove(at);
+            if tree.dir().into_iter().chain(group.dirs()).all(Path::exists) {
+                return Some((tree, group));
+            }
+            self.remove(tree, group);
+        }
+    }
+
+    /// Creates the directories that hold its cgroups if they are missing, with their controllers.
+    fn restore_bases(&self) -> io::Result<()> {
+        self.base().map(std::fs::create_dir_all).transpose()?;
+        self.limiter.restore()
     }
 
     fn make(&mut self, settings: &Settings) -> io::Result<(Tree, ResourceGroup)> {

@@ -36,6 +36,14 @@ pub(super) struct Mounts {
     cgroup: String,
 }
 
+/// A line of `mountinfo`.
+struct Mount<'a> {
+    root: String,
+    point: String,
+    kind: &'a str,
+    options: &'a str,
+}
+
 impl Mounts {
     pub(super) fn read() -> Mounts {
         let text = |path| fs::read_to_string(path).unwrap_or_default();
@@ -61,11 +69,16 @@ impl Mounts {
 
     /// The directory of this process's cgroup v1 in the hierarchy of a controller.
     pub(super) fn v1_controller(&self, controller: Controllers) -> Option<PathBuf> {
-        self.v1_named(&if controller == Controllers::IO {
-            "blkio".to_owned()
-        } else {
-            controller.to_string()
-        })
+        self.v1_named(&v1_name(controller))
+    }
+
+    /// Where the hierarchy of a controller is mounted, if it is one of v1.
+    pub(super) fn v1_mount_point(&self, controller: Controllers) -> Option<PathBuf> {
+        let name = v1_name(controller);
+        let has = |mount: &Mount<'_>| mount.options.split(',').any(|option| option == name);
+        self.all()
+            .find(|mount| mount.kind == "cgroup" && has(mount))
+            .map(|mount| mount.point.into())
     }
 
     fn v1_named(&self, controller: &str) -> Option<PathBuf> {
@@ -80,21 +93,28 @@ impl Mounts {
 
     /// The directory of the cgroup `own`, in the first mount that is `wanted` and contains it.
     fn find(&self, own: &str, wanted: impl Fn(&str, &str) -> bool) -> Option<PathBuf> {
-        self.mountinfo.lines().find_map(|line| {
+        self.all().filter(|mount| wanted(mount.kind, mount.options)).find_map(|mount| {
+            // In a container the mount may show only part of the hierarchy.
+            let inside = Path::new(own).strip_prefix(&mount.root).ok()?;
+            let dir = Path::new(&mount.point).join(inside);
+            dir.is_dir().then_some(dir)
+        })
+    }
+
+    fn all(&self) -> impl Iterator<Item = Mount<'_>> {
+        self.mountinfo.lines().filter_map(|line| {
             let (before, after) = line.split_once(" - ")?;
             let mut before = before.split(' ').skip(3);
             let (root, point) = (unescape(before.next()?), unescape(before.next()?));
             let mut after = after.split(' ');
             let (kind, options) = (after.next()?, after.nth(1)?);
-            if !wanted(kind, options) {
-                return None;
-            }
-            // In a container the mount may show only part of the hierarchy.
-            let inside = Path::new(own).strip_prefix(&root).ok()?;
-            let dir = Path::new(&point).join(inside);
-            dir.is_dir().then_some(dir)
+            Some(Mount { root, point, kind, options })
         })
     }
+}
+
+fn v1_name(controller: Controllers) -> String {
+    if controller == Controllers::IO { "blkio".to_owned() } else { controller.to_string() }
 }
 
 /// Spaces and some other characters are written as three octal digits.

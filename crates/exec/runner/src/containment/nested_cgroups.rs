@@ -51,7 +51,7 @@ pub(super) fn has_any(dir: BorrowedFd<'_>) -> io::Result<bool> {
 }
 
 /// Whether an error means that the cgroup was removed.
-pub(super) fn is_gone(error: &io::Error) -> bool {
+pub fn is_gone(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ENODEV))
 }
 

@@ -6,7 +6,6 @@
 //! child is in its cgroup, or has executed its program, it holds the dead supervisor's lock on the
 //! data directory, which the new supervisor must take first.
 
-use std::fs;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
@@ -16,11 +15,8 @@ use model::NodeId;
 use super::kind::Kind;
 use super::mounts::cgroup_dirs;
 use super::v1::STATE;
-use super::{cgroupfs, nested_cgroups, procfs};
+use super::{cgroupfs, nested_cgroups, procfs, record};
 use crate::spawn::Pid;
-
-/// The record's name in the data directory.
-pub const RECORD: &str = "supervisor.trees";
 
 /// Where processes of earlier supervisors may be.
 #[derive(Debug)]
@@ -34,17 +30,11 @@ impl Predecessor {
     pub fn read(data_dir: &Path, node_id: NodeId) -> Predecessor {
         let mut cgroups = cgroup_dirs(node_id);
         let mut weak = false;
-        let record = fs::read_to_string(data_dir.join(RECORD)).unwrap_or_default();
-        let mut lines = record.lines();
-        if lines.next() == Some(procfs::boot_id().as_str()) {
-            for (kind, path) in lines.filter_map(|line| line.split_once(' ')) {
-                match kind.parse() {
-                    Ok(Kind::Weak) => weak = true,
-                    Ok(kind) if !cgroups.contains(&(kind, path.into())) => {
-                        cgroups.push((kind, path.into()));
-                    }
-                    _ => {}
-                }
+        for (kind, path) in record::read(data_dir) {
+            if kind == Kind::Weak {
+                weak = true;
+            } else if !cgroups.contains(&(kind, path.clone())) {
+                cgroups.push((kind, path));
             }
         }
         let marked = weak.then(|| format!("{}={node_id}", task_variables::NODE_ID));
@@ -77,25 +67,6 @@ impl Predecessor {
         }
         Ok(left)
     }
-}
-
-/// Records what this supervisor is going to use.
-pub fn record(
-    data_dir: &Path,
-    kind: Kind,
-    base: Option<&Path>,
-    limit_bases: &[&Path],
-) -> io::Result<()> {
-    let base = base.map(|base| base.display().to_string()).unwrap_or_default();
-    let mut text = format!("{}\n{kind} {base}\n", procfs::boot_id());
-    text.extend(limit_bases.iter().map(|base| format!("{} {}\n", Kind::V1, base.display())));
-    let path = data_dir.join(RECORD);
-    if fs::read_to_string(&path).is_ok_and(|recorded| recorded == text) {
-        return Ok(());
-    }
-    let new = data_dir.join("supervisor.trees.new");
-    fs::write(&new, text)?;
-    fs::rename(new, path)
 }
 
 fn kill_cgroup(kind: Kind, base: &Path) -> io::Result<Vec<Pid>> {

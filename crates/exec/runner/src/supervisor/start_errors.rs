@@ -6,6 +6,7 @@ use model::NotStarted;
 
 use super::log;
 use super::prepared_task::PreparedTask;
+use crate::containment::is_gone;
 use crate::spawn::{AttemptStart, SpawnFailure, Step};
 
 /// Errors for a temporary lack of processes, memory, descriptors or disk space. The same start can
@@ -27,6 +28,12 @@ const PROGRAM_BYTES_MAX: usize = 1_000;
 pub(super) fn start_error(why: String, error: &io::Error) -> NotStarted {
     let is_transient = error.raw_os_error().is_some_and(|errno| TRANSIENT_ERRNOS.contains(&errno));
     if is_transient { NotStarted::Transient(why) } else { NotStarted::Refused(why) }
+}
+
+/// The same for an error of its cgroup. One that was removed a moment ago is created again for the
+/// next attempt.
+pub(super) fn cgroup_error(why: String, error: &io::Error) -> NotStarted {
+    if is_gone(error) { NotStarted::Transient(why) } else { start_error(why, error) }
 }
 
 /// Cuts a program's name to the length that an outcome may quote: it is stored with each attempt.
@@ -78,7 +85,11 @@ pub(super) fn classify(
                 Step::Limits => "set its limits",
                 _ => "set up its session and descriptors",
             };
-            start_error(format!("cannot {what}: {error}"), error)
+            let why = format!("cannot {what}: {error}");
+            match step {
+                Step::Clone | Step::Enter => cgroup_error(why, error),
+                _ => start_error(why, error),
+            }
         }
     }
 }
@@ -124,6 +135,10 @@ mod tests {
             check(Step::Directory, errno, true);
         }
         check(Step::Exec, libc::ETXTBSY, true);
+        for cgroup_removed in [libc::ENOENT, libc::ENODEV] {
+            check(Step::Clone, cgroup_removed, true);
+            check(Step::Enter, cgroup_removed, true);
+        }
         for errno in [libc::ENOENT, libc::EACCES, libc::ENOEXEC, libc::E2BIG, libc::EPERM] {
             check(Step::Exec, errno, false);
             check(Step::Directory, errno, false);

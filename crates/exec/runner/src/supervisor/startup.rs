@@ -24,8 +24,8 @@ use super::threads::THREADS;
 use super::{contained, lock, log};
 use crate::args::Args;
 use crate::client::socket_path;
-use crate::containment::predecessor::{self, Predecessor};
-use crate::containment::{Containment, Kind, lower_oom_score};
+use crate::containment::predecessor::Predecessor;
+use crate::containment::{Containment, Kind, lower_oom_score, record};
 use crate::spawn::Spawner;
 use crate::user;
 
@@ -55,7 +55,7 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     let running_max = raise_file_limit().map_err(Error::Process)?;
     let containment = open_containment(args, &mut spawners[0])?;
     let limit_bases: Vec<&Path> = containment.limit_bases().collect();
-    predecessor::record(data_dir, containment.kind(), containment.base(), &limit_bases)
+    record::write(data_dir, containment.kind(), containment.base(), &limit_bases)
         .map_err(path("record the cgroups in"))?;
     let config = Config { dir: data_dir.join("output"), ..Config::default() };
     let writer = Writer::start(config).map_err(path("write output in"))?;

@@ -24,3 +24,4 @@ mod orphans;
 mod process;
 mod queue;
 mod refusals;
+mod removed_cgroups;

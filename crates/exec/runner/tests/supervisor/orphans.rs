@@ -3,7 +3,8 @@
 
 use model::NodeId;
 use runner::containment::Kind;
-use runner::containment::predecessor::{Predecessor, RECORD};
+use runner::containment::predecessor::Predecessor;
+use runner::containment::record::RECORD;
 
 use super::file_lease::HangingProgram;
 use super::kinds::kinds;

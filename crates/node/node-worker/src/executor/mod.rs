@@ -7,6 +7,7 @@
 //! The worker part needs a [`Connector`] and the [`Connection`] that it makes, and no more. Nothing
 //! here may know of sessions with the control part, or decide what runs.
 
+mod cgroup_repair;
 mod in_process;
 mod socket;
 mod supervisor;

@@ -12,6 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
 use super::Connection;
+use super::cgroup_repair::CgroupRepair;
 
 /// How long the answer to a greeting may take.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,6 +26,7 @@ pub struct SocketConnection {
     read: Vec<u8>,
     pub(super) hello: Hello,
     pub(super) replaced_idle: bool,
+    pub(super) cgroup_repair: Option<CgroupRepair>,
 }
 
 impl SocketConnection {
@@ -39,6 +41,7 @@ impl SocketConnection {
             read: vec![0; READ_BYTES],
             hello: Hello::default(),
             replaced_idle: false,
+            cgroup_repair: None,
         };
         let greeting =
             Greeting { version: proto::SUPERVISOR_VERSION, capacity: Some(capacity.into()) };
@@ -78,7 +81,12 @@ impl Connection for SocketConnection {
 
     async fn send(&mut self, messages: Vec<ToSupervisor>) -> io::Result<()> {
         let mut bytes = Vec::new();
-        messages.iter().for_each(|message| frame::encode_into(message, &mut bytes));
+        for mut message in messages {
+            if let Some(repair) = &self.cgroup_repair {
+                repair.before_send(&mut message);
+            }
+            frame::encode_into(&message, &mut bytes);
+        }
         self.stream.write_all(&bytes).await
     }
 
@@ -96,6 +104,10 @@ impl Connection for SocketConnection {
     }
 
     fn try_receive(&mut self) -> io::Result<Option<FromSupervisor>> {
-        self.decoder.next_message().map_err(io::Error::other)
+        let mut message = self.decoder.next_message().map_err(io::Error::other)?;
+        if let (Some(repair), Some(message)) = (&mut self.cgroup_repair, &mut message) {
+            repair.after_receive(message);
+        }
+        Ok(message)
     }
 }

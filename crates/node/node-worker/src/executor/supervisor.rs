@@ -13,6 +13,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use tokio::net::UnixStream;
 
 use super::Connector;
+use super::cgroup_repair::CgroupRepair;
 use super::socket::SocketConnection;
 use node_base::error::StartError;
 
@@ -121,6 +122,8 @@ impl SupervisorConnector {
                 Ok(mut connection) if connection.hello.version == proto::SUPERVISOR_VERSION => {
                     self.launches = 0;
                     connection.replaced_idle = self.take_replaced();
+                    connection.cgroup_repair =
+                        CgroupRepair::begin(&self.data_dir, &connection.hello);
                     return Ok(connection);
                 }
                 Ok(connection) => {

@@ -72,6 +72,40 @@ impl Limiter {
         limiter
     }
 
+    /// The controllers that another process has opened: those of v1 that have their directory among
+    /// `v1_bases`, and the others in `v2_base`.
+    pub(super) fn of_other_process(
+        controllers: Controllers,
+        v2_base: Option<&Path>,
+        v1_bases: &[&Path],
+    ) -> Limiter {
+        let mounts = Mounts::read();
+        let hierarchy = |controller: Controllers| match mounts.v1_mount_point(controller) {
+            Some(top) => {
+                let base = v1_bases.iter().find(|base| base.starts_with(&top))?;
+                Some(Hierarchy { controller, base: base.into(), is_v2: false })
+            }
+            None => Some(Hierarchy { controller, base: v2_base?.into(), is_v2: true }),
+        };
+        let used = Controllers::EACH.into_iter().filter(|(one, _)| controllers.contains(*one));
+        let hierarchies = used.filter_map(|(one, _)| hierarchy(one)).collect();
+        Limiter { hierarchies, ..Limiter::default() }
+    }
+
+    /// Sets up again what [`Limiter::open`] has set up, as far as it is missing.
+    pub(super) fn restore(&self) -> io::Result<()> {
+        for Hierarchy { controller, base, is_v2 } in &self.hierarchies {
+            match is_v2 {
+                true => {
+                    delegation::enable(base, &controller.to_string()).map_err(io::Error::other)?
+                }
+                false => std::fs::create_dir_all(base)?,
+            }
+        }
+        self.weigh_node();
+        Ok(())
+    }
+
     /// Against other programs, the tasks together count as one process for each CPU, as they
     /// would without a cgroup.
     fn weigh_node(&self) {

@@ -18,7 +18,7 @@ use crate::supervisor::held::State;
 use crate::supervisor::pending_starts::StartResult;
 use crate::supervisor::prepared_task::PreparedTask;
 use crate::supervisor::running::{MainExit, RunningAttempt};
-use crate::supervisor::start_errors::{classify, start_error};
+use crate::supervisor::start_errors::{cgroup_error, classify};
 
 /// How long after its start an attempt's pipes are first watched, and its start is reported. Until
 /// then the pipes buffer the output. Most short tasks end earlier, which saves five system calls
@@ -88,7 +88,7 @@ impl EventLoop {
                 }
                 Err(error) => {
                     let why = format!("cannot make a cgroup for it: {error}");
-                    self.never_started(attempt, start_error(why, &error));
+                    self.never_started(attempt, cgroup_error(why, &error));
                 }
             }
         }
