@@ -27,6 +27,8 @@ pub struct Incidents {
     pub freezes: Vec<Freeze>,
     /// The names of the machines that were replaced, in order. Only the end of their output is left.
     pub replaced: Vec<&'static str>,
+    /// Earlier names of nodes, each with the present one, which their old attempts show too.
+    pub renamed: BTreeMap<String, String>,
 }
 
 /// Compares runs with the task log.
@@ -196,8 +198,9 @@ impl<'a, N: Node> Verdict<'a, N> {
             let attempt = attempts.iter().find(is_same);
             let attempt = attempt.unwrap_or_else(|| panic!("unknown attempt {line:?}: {details}"));
             assert_eq!(attempt["fence"], line.fence, "{details}");
+            let name = self.incidents.renamed.get(&line.node).unwrap_or(&line.node);
             // A node that was removed has no name any more.
-            assert!(attempt["node"] == *line.node || self.was_replaced(line), "{details}");
+            assert!(attempt["node"] == **name || self.was_replaced(line), "{details}");
         }
         let Some(last) = attempts.last() else {
             assert!(state == "canceled" && lines.is_empty(), "{details}");

@@ -52,9 +52,12 @@ impl Work<'_> {
         event: impl FnOnce(),
     ) -> usize {
         let run = self.clients.submit_waiting(&machine.node_id().unwrap(), rng);
-        polling::within(Machine::LEASE * 2, || match self.task_log.starts(run) {
-            0 => Err(format!("run {run} has not started on {}", machine.name)),
-            _ => Ok(()),
+        polling::within(Machine::LEASE * 2, || {
+            if self.task_log.starts(run) > 0 {
+                return Ok(());
+            }
+            let why = self.fleet.machines[0].try_run(&format!("windlass why {run}"))?;
+            Err(format!("the long task has not started on {}: {why}", machine.name))
         });
         event();
         self.task_log.release(run);
@@ -84,7 +87,7 @@ impl Work<'_> {
                 let run = self.clients.submit_until_acknowledged(&job, &key.to_string(), rng);
                 self.witnessed.lock().unwrap().push((run, kind));
                 self.clients.submit(rng);
-                pause(rng.ms(500, 2_500));
+                pause(rng.ms(1_500, 3_500));
             }
         }
     }
@@ -92,7 +95,8 @@ impl Work<'_> {
     fn judge(self, schedules: Schedules, rng: &mut Rng) {
         let machines = &self.fleet.machines;
         let ledger = schedules.end(&machines[0], &self.fleet.site.clock().skipped_ms());
-        let incidents = Incidents::default();
+        let renamed = machines.iter().flat_map(Machine::renames).collect();
+        let incidents = Incidents { renamed, ..Incidents::default() };
         let verdict = Verdict::once_all_ended(machines, self.task_log, &incidents);
         println!("{}", verdict.check(&self.clients.accepted.into_inner().unwrap(), rng));
 

@@ -20,6 +20,10 @@ pub(super) const EVENT: Event = Event {
 
 fn inject(fleet: &Fleet, original: &Machine, _: &mut Rng) {
     let clone = Machine { name: "clone", is_control: false, site: fleet.site.clone() };
+    // A fleet that is kept may still have one from a failure.
+    if clone.exists() {
+        clone.destroy();
+    }
     clone.create_as_copy_of(original);
     clone.boot();
 

@@ -61,12 +61,15 @@ impl Machine {
     /// Makes it a copy of a running machine, as a hypervisor does: only the hardware id and the address differ.
     pub(crate) fn create_as_copy_of(&self, original: &Machine) {
         self.create_hardware();
-        let mut copy = shell::command("cp");
-        copy.args(["--archive", "--sparse=always"]);
-        copy.args(["upper", "disk"].map(|part| original.path(part))).arg(self.path(""));
+        let copy = |part| {
+            let mut cp = shell::command("cp");
+            cp.args(["--archive", "--sparse=always"]).args([original.path(part), self.path(part)]);
+            shell::run(&mut cp)
+        };
+        copy("upper").unwrap();
 
         original.run("fsfreeze --freeze /var/lib/windlass");
-        let copied = shell::run(&mut copy);
+        let copied = copy("disk");
         original.run("fsfreeze --unfreeze /var/lib/windlass");
         copied.unwrap();
         self.connect();
@@ -82,7 +85,9 @@ impl Machine {
 
     /// Switches it off, and deletes it.
     pub(crate) fn destroy(&self) {
-        self.shut_down();
+        if self.is_on() {
+            self.shut_down();
+        }
         self.disconnect();
         fs::remove_dir_all(self.path("")).unwrap();
     }
@@ -133,7 +138,11 @@ impl Machine {
         });
     }
 
-    pub(crate) fn is_on(&self) -> bool {
+    pub(crate) fn exists(&self) -> bool {
+        self.path("").exists()
+    }
+
+    fn is_on(&self) -> bool {
         self.path("is-on").exists()
     }
 
