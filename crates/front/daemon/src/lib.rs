@@ -7,6 +7,7 @@
 mod serving;
 
 mod api_listener;
+mod kept_file;
 pub mod keyspace_listener;
 pub mod logging;
 pub mod names;

@@ -8,6 +8,8 @@ use client::failure::Failure;
 use serde_json::{Value, json};
 use system::private_file::write_atomic;
 
+use crate::kept_file::KeptFile;
+
 /// The module for `--log`.
 const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
@@ -63,7 +65,13 @@ pub struct Ready {
 
 impl Ready {
     /// Writes the ready file atomically, so that a waiting program never reads a partial file.
-    pub(crate) fn write(&self, path: &Path) -> Result<(), Failure> {
+    pub(crate) fn write(&self, path: &Path) -> Result<KeptFile, Failure> {
+        KeptFile::write(path, self.text().as_bytes()).map_err(|error| {
+            Failure::new(format!("cannot write the ready file `{}`: {error}", path.display()))
+        })
+    }
+
+    fn text(&self) -> String {
         let mut value = json!({
             "api": self.api.to_string(),
             "tls": self.tls,
@@ -78,16 +86,14 @@ impl Ready {
         if let Some(url) = &self.keyspace {
             value["keyspace"] = json!(url);
         }
-        write_atomic(path, format!("{value:#}\n").as_bytes()).map_err(|error| {
-            Failure::new(format!("cannot write the ready file `{}`: {error}", path.display()))
-        })
+        format!("{value:#}\n")
     }
 
     /// Writes a copy to the data directory, for commands that only know this directory.
     pub(crate) fn write_copy(&self) {
-        if let Err(failure) = self.write(&self.data_dir.join(NAME)) {
+        if let Err(error) = write_atomic(&self.data_dir.join(NAME), self.text().as_bytes()) {
             // A full disk must not prevent the node from serving.
-            tracing::warn!(target: LOG_TARGET, %failure, "`windlass down --data-dir` will not find this node");
+            tracing::warn!(target: LOG_TARGET, %error, "`windlass down --data-dir` will not find this node");
         }
     }
 }

@@ -7,7 +7,6 @@
 //! ```
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use client::failure::Failure;
@@ -92,14 +91,17 @@ async fn run_node(
     let keyspace = keyspace.map(|listener| listener.open(&node, advertised.clone())).transpose()?;
     let mut api = ApiServer::open(&node, api_listener, advertised, (config.redirect, public_url))?;
     let keyspace_url = keyspace.as_ref().map(|keyspace| keyspace.url.clone());
-    on_ready(&announce(config.ready_file.as_deref(), &node, addr, api.speaks_tls(), keyspace_url)?);
+    let ready = describe(&node, addr, api.speaks_tls(), keyspace_url);
+    let ready_file = config.ready_file.as_deref().map(|path| ready.write(path)).transpose()?;
+    ready.write_copy();
     notify_systemd(&[NotifyState::Ready]);
+    on_ready(&ready);
     let info = node.info();
     tracing::info!(target: LOG_TARGET, node = %info.node, name = info.name, %addr, version = info.version, "the node serves");
 
     let cause = until_shutdown(&node, &mut api, &mut signals).await;
     notify_systemd(&[NotifyState::Stopping]);
-    drop(keyspace);
+    drop((keyspace, ready_file));
     let result = shut_down(node, api, cause, &mut signals).await;
     traces.end().await;
     result
@@ -198,16 +200,10 @@ async fn close(node: Node, signals: &mut Signals) {
     }
 }
 
-/// Writes the ready file and its copy.
-fn announce(
-    ready_file: Option<&Path>,
-    node: &Node,
-    addr: SocketAddr,
-    tls: bool,
-    keyspace: Option<String>,
-) -> Result<Ready, Failure> {
+/// What is announced about the node.
+fn describe(node: &Node, addr: SocketAddr, tls: bool, keyspace: Option<String>) -> Ready {
     let info = node.info();
-    let ready = Ready {
+    Ready {
         api: addr,
         tls,
         keyspace,
@@ -219,12 +215,7 @@ fn announce(
         node_id: info.node.to_string(),
         node_name: info.name.clone(),
         supervisor_pid: node.supervisor_pid(),
-    };
-    if let Some(path) = ready_file {
-        ready.write(path)?;
     }
-    ready.write_copy();
-    Ok(ready)
 }
 
 /// The signals that stop a node.

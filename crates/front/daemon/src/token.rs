@@ -9,6 +9,8 @@ use client::failure::Failure;
 use client::token::{published_path, read};
 use system::private_file::{make_private_dir, write_atomic};
 
+use crate::kept_file::KeptFile;
+
 /// Random bytes of a token, written as hexadecimal digits.
 const TOKEN_BYTES: usize = 32;
 
@@ -35,6 +37,8 @@ pub(crate) fn load_or_create(dir: &Path) -> Result<String, Failure> {
 pub(crate) struct PublishedToken {
     path: PathBuf,
     token: String,
+    /// Only `None` while it is dropped.
+    kept: Option<KeptFile>,
 }
 
 impl PublishedToken {
@@ -44,13 +48,14 @@ impl PublishedToken {
             .ok_or_else(|| Failure::new("cannot save the token for clients: HOME is not set"))?;
         let fault = |error| cannot("save the token for clients in", &path, &error);
         make_private_dir(path.parent().expect("the path has a parent")).map_err(fault)?;
-        write_atomic(&path, token.as_bytes()).map_err(fault)?;
-        Ok(PublishedToken { path, token: token.to_owned() })
+        let kept = KeptFile::write(&path, token.as_bytes()).map_err(fault)?;
+        Ok(PublishedToken { path, token: token.to_owned(), kept: Some(kept) })
     }
 }
 
 impl Drop for PublishedToken {
     fn drop(&mut self) {
+        self.kept = None;
         // Another node may serve at this address by now.
         if read(&self.path).is_ok_and(|token| token == self.token) {
             let _ = fs::remove_file(&self.path);

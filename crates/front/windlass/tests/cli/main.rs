@@ -69,6 +69,7 @@ mod sharing;
 mod signals;
 mod slow_readers;
 mod slurm;
+mod surroundings;
 mod sweeps;
 mod tasks;
 mod tokens;
