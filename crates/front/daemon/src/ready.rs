@@ -25,6 +25,11 @@ pub fn address(data_dir: &Path) -> Result<String, Failure> {
     };
     let text = fs::read_to_string(&path).map_err(|error| none(error.to_string()))?;
     let ready: Value = serde_json::from_str(&text).map_err(|error| none(error.to_string()))?;
+    // A copy of a data directory has the address and the token of the original's node.
+    let is_elsewhere = ready["data_dir"].as_str().is_some_and(|dir| Path::new(dir) != data_dir);
+    if is_elsewhere && node::lock_holder(data_dir).is_none() {
+        return Err(none(format!("its last node was started in {}", ready["data_dir"])));
+    }
     let api = ready["api"].as_str().and_then(|api| api.parse().ok());
     api.map(local_address).ok_or_else(|| none(format!("`{}` contains no address", path.display())))
 }
@@ -125,6 +130,10 @@ mod tests {
         assert!(refused.contains("no running node was found in"), "{refused}");
         Ready { data_dir: dir.path().to_owned(), ..ready("0.0.0.0:7400") }.write_copy();
         assert_eq!(address(dir.path()).unwrap(), "127.0.0.1:7400");
+
+        let copy = tempfile::tempdir().unwrap();
+        fs::copy(dir.path().join(NAME), copy.path().join(NAME)).unwrap();
+        assert!(address(copy.path()).is_err(), "the node of the original is not that of a copy");
     }
 
     #[test]

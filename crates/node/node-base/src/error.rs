@@ -16,6 +16,20 @@ pub enum StartError {
         /// The process id of the other node.
         pid: u32,
     },
+    /// The same node is running on this machine from another copy of its data directory.
+    #[error(
+        "`{}` is a copy of `{}`, whose node or tasks are running on this machine (pid {pid}); starting it would end those tasks\nhint: try the copy on a machine that cannot reach the cluster, or first end that node and its tasks with `windlass down`, for which its daemon has to be running",
+        path.display(),
+        other.display()
+    )]
+    RunsFromOtherCopy {
+        /// The data directory.
+        path: PathBuf,
+        /// The one that is in use.
+        other: PathBuf,
+        /// The process id of its daemon or supervisor.
+        pid: u32,
+    },
     /// The data directory cannot be created or written.
     #[error(
         "cannot use the data directory `{}`: {what}\nhint: make it writable for this user, or name another one with `--data-dir`",

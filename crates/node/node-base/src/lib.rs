@@ -21,3 +21,4 @@ pub mod secrets;
 pub mod stopping;
 pub mod task_token;
 pub mod traces;
+pub mod twin;

@@ -19,6 +19,7 @@ mod capacity;
 mod checkpoints;
 mod config;
 mod containers;
+mod copied_directory;
 mod criu;
 mod dashboard;
 mod disconnects;

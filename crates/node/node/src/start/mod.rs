@@ -69,6 +69,7 @@ pub fn start(config: Config) -> LocalBoxFuture<'static, Result<Node, StartError>
 async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     memory::limit_arenas();
     let data_dir = DataDir::open(&config.data_dir)?;
+    node_base::twin::check_none(&data_dir.path).await?;
     recovery::check_finished(&data_dir.path)?;
     open_journal::choose(&mut config, &data_dir).await?;
     // A node has to send its address when it joins, and its peers know the former one.
