@@ -9,12 +9,14 @@ mod serving;
 mod api_listener;
 mod kept_file;
 pub mod keyspace_listener;
+mod log_queue;
 pub mod logging;
 pub mod names;
 pub mod ready;
 mod tls;
 mod token;
 pub mod traces;
+mod watchdog;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

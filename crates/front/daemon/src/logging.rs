@@ -2,7 +2,10 @@
 //!
 //! Log messages contain runs, nodes and indices, but never the commands, environment or secrets of tasks.
 
+use std::fs::File;
 use std::io::IsTerminal;
+use std::os::fd::AsFd;
+use std::sync::Arc;
 
 use client::failure::Failure;
 use tracing_subscriber::EnvFilter;
@@ -10,11 +13,23 @@ use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use crate::log_queue::LogQueue;
+
 /// openraft logs every step, so it is off unless requested by name.
 const QUIET: &str = "openraft=off";
 
+/// The log. Dropping it waits a short while for the lines that are not written yet.
+#[must_use]
+pub struct Log(Arc<LogQueue>);
+
+impl Drop for Log {
+    fn drop(&mut self) {
+        self.0.wait_written();
+    }
+}
+
 /// Sets up logging. With `as_json` each line is an object. `verbose` counts `-v`; `directives` take precedence over it.
-pub fn start(verbose: u8, directives: Option<&str>, as_json: bool) -> Result<(), Failure> {
+pub fn start(verbose: u8, directives: Option<&str>, as_json: bool) -> Result<Log, Failure> {
     let usual = match verbose {
         0 => "warn",
         1 => "info",
@@ -24,7 +39,11 @@ pub fn start(verbose: u8, directives: Option<&str>, as_json: bool) -> Result<(),
         _ => "trace",
     };
     let filter = filter(directives.unwrap_or(usual))?;
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    // With a descriptor of its own, a write that hangs does not hold the lock of `stderr`.
+    let stderr = std::io::stderr().as_fd().try_clone_to_owned();
+    let queue = stderr.and_then(|stderr| LogQueue::start(File::from(stderr)));
+    let queue = queue.map_err(|error| Failure::new(format!("cannot start the log: {error}")))?;
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(queue.clone());
     let discreet = filter_fn(|metadata| !may_log_secrets(metadata));
     match as_json {
         false => {
@@ -37,7 +56,7 @@ pub fn start(verbose: u8, directives: Option<&str>, as_json: bool) -> Result<(),
             lines.finish().with(discreet).init();
         }
     }
-    Ok(())
+    Ok(Log(queue))
 }
 
 fn filter(directives: &str) -> Result<EnvFilter, Failure> {

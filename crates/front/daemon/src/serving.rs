@@ -20,7 +20,7 @@ use crate::api_listener::{ApiListener, ApiServer, advertised_host};
 use crate::keyspace_listener::KeyspaceListener;
 use crate::ready::Ready;
 use crate::traces::Traces;
-use crate::{Config, Ended};
+use crate::{Config, Ended, watchdog};
 
 /// The module for `--log`.
 const LOG_TARGET: &str = concat!("windlass::", module_path!());
@@ -60,6 +60,8 @@ pub fn serve(config: Config, on_ready: impl FnOnce(&Ready)) -> Result<Ended, Fai
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("cannot start: {error}")))?;
+    watchdog::start(runtime.handle().clone())
+        .map_err(|error| Failure::new(format!("cannot start a thread: {error}")))?;
     let result = runtime.block_on(run_node(config, api_listener, on_ready));
     runtime.shutdown_timeout(RUNTIME_EXIT_TIMEOUT);
     result

@@ -30,6 +30,7 @@ pub use node_base::data_dir::holds_node;
 pub use node_base::error::StartError;
 pub use node_base::info::Info;
 pub use node_base::lock::lock_holder;
+pub use node_base::metrics::DROPPED_LOG_LINES;
 pub use node_base::stopping::StopReason;
 pub use node_cluster::hook::HookConfig;
 pub use node_cluster::{ClusterConfig, Join, reachable_address, snapshot as cluster_snapshot};

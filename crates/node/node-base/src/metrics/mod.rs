@@ -14,7 +14,7 @@ mod work;
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 pub use buckets::SECONDS;
 use buckets::SIZES;
@@ -26,6 +26,9 @@ use prometheus_client::registry::Registry;
 pub use registrar::Registrar;
 use schedules::Schedules;
 pub(crate) use work::Work;
+
+/// Lines of the log that could not be written. The log is older than the node, and belongs to the process.
+pub static DROPPED_LOG_LINES: LazyLock<Counter> = LazyLock::new(Counter::default);
 
 /// All metrics of a node.
 #[derive(Debug)]
@@ -108,6 +111,11 @@ impl Metrics {
         let schedules = Schedules::new(registrar);
         let storage = Storage::new(registrar);
         let traces = Traces::new(registrar);
+        registrar.add(
+            "log_dropped_lines",
+            "Lines of the node's log that were dropped because it could not be written",
+            DROPPED_LOG_LINES.clone(),
+        );
         let registry = Mutex::new(registry);
         Metrics { registry, journal, leases, placement, work, schedules, storage, traces }
     }

@@ -29,7 +29,8 @@ pub(crate) fn execute(args: Args, verbose: u8) -> Result<u8, Failure> {
 
 /// Starts a node, which first joins a cluster if `join` is given, and serves until it is stopped.
 pub(super) fn serve(args: Args, verbose: u8, join: Option<node::Join>) -> Result<u8, Failure> {
-    logging::start(verbose, args.log.as_deref(), args.log_format == log_format::Format::Json)?;
+    let _log =
+        logging::start(verbose, args.log.as_deref(), args.log_format == log_format::Format::Json)?;
     let config = config(args, join)?;
     let ended = daemon::serve(config, |ready| out::banner(&messages::banner(ready)))?;
     if let Ended::Interrupted { tasks } = ended {
