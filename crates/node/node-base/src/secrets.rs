@@ -4,11 +4,14 @@
 //! copies contain only the sealed value. It is opened when its task is handed to the supervisor.
 //! The keys are stored in the data directory beside the data: they protect copies of the data, not
 //! the directory itself. Each sealed value names its key, so keys can be rotated.
+//! During a rotation another node may seal with a key that was added since this one started, so the
+//! file is read again for a key that is not known.
 //!
 //! Values and keys must never be logged or printed.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{PoisonError, RwLock};
 use std::{fs, io};
 
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
@@ -28,16 +31,17 @@ const FILE: &str = "secrets.key";
 const KEY_BYTES: usize = 32;
 const NONCE_BYTES: usize = 24;
 
+type Key = (u32, [u8; KEY_BYTES]);
+
 /// The encryption keys of a node.
 pub struct Secrets {
-    keys: BTreeMap<u32, [u8; KEY_BYTES]>,
-    /// The key that new secrets are sealed with.
-    newest: u32,
-    /// The key that payloads are hashed with. It is the first one, because the hashes must not
-    /// change.
-    oldest: u32,
-    /// The key file's content.
-    text: String,
+    path: PathBuf,
+    /// In the order of the file. Keys are only ever added, at the end.
+    keys: RwLock<Vec<Key>>,
+    /// The keys that the file had at the start. One of these seals.
+    at_start: Vec<Key>,
+    /// The position of that one.
+    sealing: AtomicUsize,
 }
 
 /// Why a secret cannot be decrypted.
@@ -78,45 +82,59 @@ impl Secrets {
             }
             Err(error) => return Err(fault("cannot read it")(error)),
         };
-        let keys: Option<Vec<_>> = text.lines().map(key).collect();
         let invalid = || fault("cannot read its keys")(io::ErrorKind::InvalidData.into());
-        let keys = keys.ok_or_else(invalid)?;
-        let (Some((oldest, _)), Some((newest, _))) = (keys.first(), keys.last()) else {
-            return Err(invalid());
-        };
-        let (oldest, newest) = (*oldest, *newest);
-        Ok(Secrets { keys: keys.into_iter().collect(), newest, oldest, text })
+        let keys = parse(&text).filter(|keys| !keys.is_empty()).ok_or_else(invalid)?;
+        let sealing = AtomicUsize::new(keys.len() - 1);
+        Ok(Secrets { path, at_start: keys.clone(), keys: RwLock::new(keys), sealing })
+    }
+
+    /// Whether a key was ever added to the first one.
+    pub fn is_rotated(&self) -> bool {
+        self.at_start.len() > 1
+    }
+
+    /// From now on seals with the newest key that all of these key files have too, because any of
+    /// their nodes may have to open the secret. Returns whether that is this node's newest key.
+    pub fn seal_with_shared_key(&self, other_files: &[String]) -> bool {
+        let others: Vec<Vec<Key>> = other_files.iter().filter_map(|text| parse(text)).collect();
+        let is_shared = |key: &Key| others.iter().all(|keys| keys.contains(key));
+        let newest = self.at_start.len() - 1;
+        let shared = self.at_start.iter().rposition(is_shared).unwrap_or(newest);
+        self.sealing.store(shared, Ordering::Relaxed);
+        shared == newest
     }
 
     /// Seals all plaintext secrets of a job.
     pub fn seal(&self, spec: &mut JobSpec) -> Result<(), Refused> {
         let clear = spec.tasks.iter_mut().flat_map(|task| &mut task.secrets);
         for secret in clear.filter(|secret| secret.key == 0) {
-            secret.value = self.encrypt(&secret.name, secret.name.as_bytes(), &secret.value)?;
-            secret.key = self.newest;
+            (secret.key, secret.value) =
+                self.encrypt(&secret.name, secret.name.as_bytes(), &secret.value)?;
         }
         Ok(())
     }
 
     /// Seals the value of a named secret. Returns the key and the sealed value.
     pub fn seal_named(&self, name: &str, value: &[u8]) -> Result<(u32, Vec<u8>), Refused> {
-        Ok((self.newest, self.encrypt(name, &named_context(name), value)?))
+        self.encrypt(name, &named_context(name), value)
     }
 
     /// The value opens only with the same `context`, so that it cannot be used under another name.
-    fn encrypt(&self, name: &str, context: &[u8], value: &[u8]) -> Result<Vec<u8>, Refused> {
+    fn encrypt(&self, name: &str, context: &[u8], value: &[u8]) -> Result<(u32, Vec<u8>), Refused> {
         let nonce = random_bytes::<NONCE_BYTES>()?;
         let payload = Payload { msg: value, aad: context };
-        let sealed = self
-            .cipher(self.newest)
-            .and_then(|cipher| cipher.encrypt(XNonce::from_slice(&nonce), payload).ok());
+        let (number, key) = &self.at_start[self.sealing.load(Ordering::Relaxed)];
+        let cipher = XChaCha20Poly1305::new(key.into());
+        let sealed = cipher.encrypt(XNonce::from_slice(&nonce), payload).ok();
         let failed = || Refused::Failed(format!("the secret `{name}` cannot be encrypted"));
-        Ok([&nonce[..], &sealed.ok_or_else(failed)?].concat())
+        Ok((*number, [&nonce[..], &sealed.ok_or_else(failed)?].concat()))
     }
 
     /// The key file's content, for other control nodes, which need the same keys.
     pub fn text(&self) -> String {
-        self.text.clone()
+        self.read_added_keys();
+        let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
+        keys.iter().map(|(number, key)| format!("{number} {}\n", hex::encode(key))).collect()
     }
 
     /// Stores the cluster's keys in a data directory that has none yet.
@@ -186,15 +204,34 @@ impl Secrets {
 
     /// A keyed hash of a payload, so that its secrets cannot be guessed from the hash.
     pub fn hash(&self, payload: &[u8]) -> Vec<u8> {
-        let key = self.keys.get(&self.oldest).map_or(&[][..], |key| key);
+        // Always the first key, because the hashes must not change.
+        let (_, key) = &self.at_start[0];
         let mac = <Hmac<Sha256> as Mac>::new_from_slice(key);
         let mac = mac.expect("HMAC accepts keys of any length");
         mac.chain_update(payload).finalize().into_bytes().to_vec()
     }
 
-    fn cipher(&self, key: u32) -> Option<XChaCha20Poly1305> {
-        let key = self.keys.get(&key)?;
-        Some(XChaCha20Poly1305::new(key.into()))
+    fn cipher(&self, number: u32) -> Option<XChaCha20Poly1305> {
+        let find = || {
+            let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
+            let (_, key) = keys.iter().rfind(|(found, _)| *found == number)?;
+            Some(XChaCha20Poly1305::new(key.into()))
+        };
+        find().or_else(|| {
+            self.read_added_keys();
+            find()
+        })
+    }
+
+    /// A file that is missing or invalid, as while it is edited, adds nothing.
+    fn read_added_keys(&self) {
+        let in_file = fs::read_to_string(&self.path).ok().and_then(|text| parse(&text));
+        let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
+        for (number, key) in in_file.unwrap_or_default() {
+            if keys.iter().all(|(known, _)| *known != number) {
+                keys.push((number, key));
+            }
+        }
     }
 }
 
@@ -208,7 +245,11 @@ fn named_context(name: &str) -> Vec<u8> {
     format!("named\0{name}").into_bytes()
 }
 
-fn key(line: &str) -> Option<(u32, [u8; KEY_BYTES])> {
+fn parse(text: &str) -> Option<Vec<Key>> {
+    text.lines().map(key).collect()
+}
+
+fn key(line: &str) -> Option<Key> {
     let (number, digits) = line.split_once(' ')?;
     let key = hex::FromHex::from_hex(digits).ok()?;
     Some((number.parse().ok().filter(|number| *number > 0)?, key))
@@ -292,6 +333,13 @@ mod tests {
         let new = Secrets::open(dir.path()).unwrap();
         assert_eq!(sealed(&new).key, 77);
         assert_eq!(new.unseal(&one).unwrap().value, "hidden");
+        assert_eq!(old.unseal(&sealed(&new)).unwrap().value, "hidden", "without a restart");
+        assert_eq!(sealed(&old).key, one.key, "only a restart changes the key that seals");
+
+        assert!(!new.seal_with_shared_key(&[old.text(), text]));
+        assert_eq!(sealed(&new).key, one.key, "another node lacks the new key");
+        assert!(new.seal_with_shared_key(&[old.text()]));
+        assert_eq!(sealed(&new).key, 77);
         assert_eq!(new.hash(b"x"), old.hash(b"x"), "idempotency keys still find their runs");
         fs::write(&path, "not a key").unwrap();
         assert!(Secrets::open(dir.path()).is_err());

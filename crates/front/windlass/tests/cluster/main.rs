@@ -20,6 +20,7 @@ mod gossip;
 mod graphs;
 mod harness;
 mod join_settings;
+mod key_rotation;
 mod leader_change;
 mod local_copies;
 mod on_etcd;

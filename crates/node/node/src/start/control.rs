@@ -100,6 +100,7 @@ pub(super) async fn start(
     parts.peers.peer_listener.serve(parts.peers.clone());
     let removal_watch = spawn_removal_watch(&this_node, parts.stopped.clone());
     let view = join_group(&config, data_dir, &parts, socket).await?;
+    super::sealing_key::choose(&this_node, &parts.stores.secrets).await;
 
     parts.metrics.work.start_counting();
     let cluster = view.state.cluster().map_or(this_node.cluster(), |cluster| cluster.id);

@@ -12,6 +12,7 @@ mod gossip;
 mod noop_workers;
 mod open_journal;
 mod parts;
+mod sealing_key;
 mod shutdown;
 pub mod simulated;
 mod worker;
