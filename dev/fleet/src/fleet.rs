@@ -39,6 +39,10 @@ impl Fleet {
         &self.machines[CONTROLS.len()..]
     }
 
+    pub(crate) fn all_but(&self, machine: &Machine) -> impl Iterator<Item = &Machine> {
+        self.machines.iter().filter(|other| other.name != machine.name)
+    }
+
     pub(crate) fn machine(&self, name: &str) -> Option<&Machine> {
         self.machines.iter().find(|machine| machine.name == name)
     }

@@ -42,9 +42,14 @@ pub(crate) fn package(machine: &Machine, package: &Path) {
     machine.run(&format!("apt install --yes --reinstall {}", package.display()));
 }
 
+/// Makes the service join at this host from its next start on, and starts it if it is not running.
+pub(crate) fn join_at(machine: &Machine, host: &str) {
+    machine.run(&commands_of_guide(1).replace("NAME-OF-THE-FIRST", host));
+}
+
 fn join(machine: &Machine, through: &Machine, token: &str) {
     machine.run(&format!("umask 077; echo {} > /etc/windlass/join-token", token.trim()));
-    machine.run(&commands_of_guide(1).replace("NAME-OF-THE-FIRST", &through.host_name()));
+    join_at(machine, &through.host_name());
 }
 
 /// A block of commands from the section about the package.

@@ -39,7 +39,7 @@ pub(crate) fn run(args: &[String]) -> Result<()> {
         ["boot", name] => machine(name)?.boot(),
         ["clock", name, seconds] => {
             let error_s: i64 = seconds.parse().context("reading the seconds")?;
-            machine(name)?.clock().set(fleet.site.clock().ahead_s() + error_s);
+            machine(name)?.set_clock_error(error_s);
         }
         ["stop"] => fleet.site.close(),
         _ => bail!("this is no command\n\n{}", usage(&fleet)),

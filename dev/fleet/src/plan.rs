@@ -61,13 +61,14 @@ impl fmt::Display for Step {
 
 /// The names of all events.
 pub(crate) fn names() -> String {
-    events::ALL.map(|event| event.name).join(", ")
+    Vec::from_iter(events::ALL.iter().map(|event| event.name)).join(", ")
 }
 
-/// Each event once. The busy ones follow each other, so that work has to end and be judged only once.
+/// Most events once. The busy ones follow each other, so that work has to end and be judged only once.
 pub(crate) fn short(rng: &mut Rng) -> Vec<Step> {
-    let steps = events::ALL.map(|event| Step::new(event, event.in_short_round));
-    let mut steps = shuffled(steps.into(), rng);
+    let steps =
+        events::ALL.iter().filter_map(|event| Some(Step::new(event, event.in_short_round?)));
+    let mut steps = shuffled(steps.collect(), rng);
     steps.sort_by_key(|step| step.load);
     steps
 }
@@ -75,7 +76,7 @@ pub(crate) fn short(rng: &mut Rng) -> Vec<Step> {
 /// Each event once on an idle fleet and once on a busy one.
 pub(crate) fn whole(rng: &mut Rng) -> Vec<Step> {
     let both = |event| [Step::new(event, Load::Idle), Step::new(event, Load::Busy)];
-    shuffled(events::ALL.into_iter().flat_map(both).collect(), rng)
+    shuffled(events::ALL.iter().copied().flat_map(both).collect(), rng)
 }
 
 /// Upgrades one machine after the other, some of them idle and some busy.

@@ -12,6 +12,9 @@ use std::time::SystemTime;
 
 use crate::shell;
 
+pub(crate) const HOUR_S: i64 = 3_600;
+pub(crate) const YEAR_S: i64 = 365 * 24 * HOUR_S;
+
 /// As in `preload.c`.
 const STEPS_MAX: usize = 256;
 const STEP_BYTES: usize = 16;

@@ -14,7 +14,7 @@ pub(super) const EVENT: Event = Event {
     name: "clone",
     targets: Fleet::workers,
     keeps_tasks: true,
-    in_short_round: Load::Busy,
+    in_short_round: Some(Load::Busy),
     inject,
 };
 

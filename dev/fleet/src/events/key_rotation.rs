@@ -13,7 +13,7 @@ pub(super) const EVENT: Event = Event {
     name: "key-rotation",
     targets: Fleet::controls,
     keeps_tasks: true,
-    in_short_round: Load::Idle,
+    in_short_round: Some(Load::Idle),
     inject,
 };
 

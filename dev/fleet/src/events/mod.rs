@@ -6,9 +6,11 @@
 mod clone;
 mod key_rotation;
 mod new_address;
+mod new_addresses;
 mod new_host_name;
 mod reboot;
 mod restart;
+mod start_ahead;
 mod upgrade;
 mod weeks_off;
 mod wrong_clock;
@@ -20,16 +22,18 @@ use crate::fleet::Fleet;
 use crate::machine::Machine;
 
 /// All events.
-pub(crate) const ALL: [&Event; 10] = [
+pub(crate) const ALL: &[&Event] = &[
     &restart::EVENT,
     &upgrade::EVENT,
     &reboot::EVENT,
     &new_address::EVENT,
+    &new_addresses::EVENT,
     &new_host_name::EVENT,
     &clone::EVENT,
     &weeks_off::EVENT,
     &wrong_clock::EVENT,
     &wrong_clocks::EVENT,
+    &start_ahead::EVENT,
     &key_rotation::EVENT,
 ];
 
@@ -45,8 +49,8 @@ pub(crate) struct Event {
     pub(crate) targets: fn(&Fleet) -> &[Machine],
     /// Whether the tasks of that machine have to go on without a new attempt.
     pub(crate) keeps_tasks: bool,
-    /// The load under which the short round has it.
-    pub(crate) in_short_round: Load,
+    /// The load under which the short round has it, if it has time for it.
+    pub(crate) in_short_round: Option<Load>,
     pub(crate) inject: fn(&Fleet, &Machine, &mut Rng),
 }
 
@@ -60,7 +64,7 @@ pub(crate) enum Load {
 }
 
 pub(crate) fn named(name: &str) -> Option<&'static Event> {
-    ALL.into_iter().find(|event| event.name == name)
+    ALL.iter().copied().find(|event| event.name == name)
 }
 
 fn any_machine(fleet: &Fleet) -> &[Machine] {

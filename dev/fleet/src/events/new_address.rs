@@ -10,7 +10,7 @@ pub(super) const EVENT: Event = Event {
     name: "new-address",
     targets: any_machine,
     keeps_tasks: false,
-    in_short_round: Load::Idle,
+    in_short_round: Some(Load::Idle),
     inject,
 };
 

@@ -11,7 +11,7 @@ pub(super) const EVENT: Event = Event {
     name: "new-host-name",
     targets: any_machine,
     keeps_tasks: true,
-    in_short_round: Load::Idle,
+    in_short_round: Some(Load::Idle),
     inject,
 };
 

@@ -10,7 +10,7 @@ pub(super) const EVENT: Event = Event {
     name: "reboot",
     targets: any_machine,
     keeps_tasks: false,
-    in_short_round: Load::Busy,
+    in_short_round: Some(Load::Busy),
     inject,
 };
 

@@ -11,7 +11,7 @@ pub(super) const EVENT: Event = Event {
     name: "upgrade",
     targets: any_machine,
     keeps_tasks: true,
-    in_short_round: Load::Busy,
+    in_short_round: Some(Load::Busy),
     inject,
 };
 

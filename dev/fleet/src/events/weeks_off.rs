@@ -6,6 +6,7 @@
 use testkit::Rng;
 
 use super::{Event, Load, any_machine};
+use crate::clock::HOUR_S;
 use crate::fleet::{Fleet, at_once};
 use crate::machine::Machine;
 use crate::probe;
@@ -14,22 +15,22 @@ pub(super) const EVENT: Event = Event {
     name: "weeks-off",
     targets: any_machine,
     keeps_tasks: false,
-    in_short_round: Load::Idle,
+    in_short_round: Some(Load::Idle),
     inject,
 };
 
-const OFF_S: i64 = 5 * 7 * 24 * 3_600;
+const OFF_S: i64 = 5 * 7 * 24 * HOUR_S;
 
 fn inject(fleet: &Fleet, machine: &Machine, _: &mut Rng) {
-    let others = || fleet.machines.iter().filter(|other| other.name != machine.name);
+    let others = || fleet.all_but(machine);
     machine.shut_down();
     // In the order of the manual.
     at_once(others().filter(|other| !other.is_control), Machine::shut_down);
     at_once(others().filter(|other| other.is_control), Machine::shut_down);
 
-    let ahead_s = fleet.site.clock().ahead_s() + OFF_S;
-    fleet.site.clock().set(ahead_s);
-    fleet.machines.iter().for_each(|machine| machine.clock().set(ahead_s));
+    let true_time = fleet.site.clock();
+    true_time.set(true_time.ahead_s() + OFF_S);
+    fleet.machines.iter().for_each(|machine| machine.set_clock_error(0));
 
     at_once(others(), Machine::boot);
     at_once(others(), |other| probe::until_ready(fleet, other));

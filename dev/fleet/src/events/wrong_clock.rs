@@ -4,6 +4,7 @@ use checker::any;
 use testkit::{Rng, pause};
 
 use super::{Event, Load, any_machine};
+use crate::clock::{HOUR_S, YEAR_S};
 use crate::fleet::Fleet;
 use crate::machine::Machine;
 
@@ -11,26 +12,22 @@ pub(super) const EVENT: Event = Event {
     name: "wrong-clock",
     targets: any_machine,
     keeps_tasks: false,
-    in_short_round: Load::Busy,
+    in_short_round: Some(Load::Busy),
     inject,
 };
 
-const HOUR_S: i64 = 3_600;
-const YEAR_S: i64 = 365 * 24 * HOUR_S;
-
 fn inject(fleet: &Fleet, machine: &Machine, rng: &mut Rng) {
-    let true_time = fleet.site.clock();
     // A hardware clock in local time, a wrong year, and a hardware clock without a battery.
-    let to_1970_s = HOUR_S - (true_time.now_ms() / 1_000) as i64;
+    let to_1970_s = HOUR_S - (fleet.site.clock().now_ms() / 1_000) as i64;
     let error_s = *any(&[9 * HOUR_S, -9 * HOUR_S, YEAR_S, to_1970_s], rng);
     let restarts = rng.from(0, 2) == 0;
     println!("        it is {} h off; a restart: {restarts}", error_s / HOUR_S);
 
-    machine.clock().set(true_time.ahead_s() + error_s);
+    machine.set_clock_error(error_s);
     if restarts {
         // With such a clock the node may not become ready.
         machine.run("systemctl restart --no-block windlass");
     }
     pause(rng.ms(6_000, 12_000));
-    machine.clock().set(true_time.ahead_s());
+    machine.set_clock_error(0);
 }

@@ -151,7 +151,12 @@ impl Machine {
         self.run("cat /proc/sys/kernel/random/boot_id").trim().to_owned()
     }
 
-    pub(crate) fn clock(&self) -> Clock {
+    /// Sets its clock this far ahead of the true time.
+    pub(crate) fn set_clock_error(&self, error_s: i64) {
+        self.clock().set(self.site.clock().ahead_s() + error_s);
+    }
+
+    fn clock(&self) -> Clock {
         Clock(self.path("clock"))
     }
 
