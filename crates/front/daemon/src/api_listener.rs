@@ -86,12 +86,18 @@ impl ApiListener {
         };
         match host.or_else(|| advertised_host(cluster_config)) {
             Some(host) => host_port::join(&host, port),
-            None => {
-                let towards = cluster_config.join.as_ref().map(|join| join.address.as_str());
-                node::reachable_address(self.addr, towards).to_string()
+            None if self.addr.ip().is_unspecified() && joins_on_loopback(cluster_config) => {
+                SocketAddr::from((Ipv4Addr::LOCALHOST, port)).to_string()
             }
+            // The node replaces an unspecified address.
+            None => self.addr.to_string(),
         }
     }
+}
+
+/// Whether the node joins a cluster on its own machine, and only members there can call it.
+fn joins_on_loopback(cluster_config: &ClusterConfig) -> bool {
+    cluster_config.join.is_some() && cluster_config.peer.ip().is_loopback()
 }
 
 /// The host under which other nodes reach this one.

@@ -156,14 +156,6 @@ pub enum StartError {
         "the cluster has a new certificate authority since this data directory was used, as after a restore\nhint: join with an empty data directory"
     )]
     OtherAuthority,
-    /// The node's certificate expired while it was offline.
-    #[error(
-        "the node's certificate expired {days} day(s) ago: the node was offline for too long\nhint: remove it at a control node, `windlass node rm NAME`, then `windlass join` with a new token and an empty data directory"
-    )]
-    CertificateExpired {
-        /// Days since it expired.
-        days: u64,
-    },
     /// The cluster was restored or recovered without this control node.
     #[error(
         "the cluster continues in incarnation {found}, without this node, whose journal is from an earlier one\nhint: keep this data directory as long as you may need something in it, and `windlass join` with a new token and an empty one"

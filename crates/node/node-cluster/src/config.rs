@@ -1,6 +1,6 @@
-//! How a node takes part in its cluster, and at which address its peers reach it.
+//! How a node takes part in its cluster.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use model::Roles;
@@ -32,10 +32,14 @@ pub struct ClusterConfig {
     pub advertise: Option<String>,
     /// How to join a cluster, if the node is not a member yet.
     pub join: Option<Join>,
+    /// `HOST:PORT` of members, at which the node looks for its cluster when it has lost it.
+    pub seeds: Vec<String>,
     /// How long a voter has to be silent before another node replaces it.
     pub voter_timeout: Duration,
     /// Validity of the certificates that this node issues.
     pub certificate_life: Duration,
+    /// For how long after its expiry this node replaces a worker's certificate without a join token.
+    pub certificate_grace: Duration,
 }
 
 impl ClusterConfig {
@@ -43,42 +47,4 @@ impl ClusterConfig {
     pub fn requested_roles(&self) -> Option<Roles> {
         self.roles.or(self.join.as_ref().map(|join| join.token.roles))
     }
-}
-
-/// The address at which peers reach the listener, as far as it can be known before the listener is
-/// open.
-///
-/// `towards` is the `HOST:PORT` of a peer that has to reach it.
-pub(crate) fn advertised_address(config: &ClusterConfig, towards: Option<&str>) -> String {
-    if let Some(address) = &config.advertise {
-        return address.clone();
-    }
-    reachable_address(config.peer, towards).to_string()
-}
-
-/// The name or address under which other machines reach the tasks of this node, whether it listens
-/// for peers or not.
-pub fn task_host(config: &ClusterConfig, towards: Option<&str>) -> String {
-    let address = advertised_address(config, towards);
-    // A node that reaches its control node on this machine may have more than that one to meet.
-    let is_local = address.parse::<SocketAddr>().is_ok_and(|own| own.ip().is_loopback());
-    let address = if is_local { advertised_address(config, None) } else { address };
-    host_port::host(&address).to_owned()
-}
-
-/// The listener's address as peers see it. If it listens on all interfaces, this is the local
-/// address on the route to `towards`. No packet is sent to find out.
-pub fn reachable_address(bound: SocketAddr, towards: Option<&str>) -> SocketAddr {
-    if !bound.ip().is_unspecified() {
-        return bound;
-    }
-    let local_ip_towards = |towards: &str| -> std::io::Result<IpAddr> {
-        let socket = UdpSocket::bind(("0.0.0.0", 0))?;
-        socket.connect(towards)?;
-        Ok(socket.local_addr()?.ip())
-    };
-    // Without a known peer, take the default route.
-    let ip = local_ip_towards(towards.unwrap_or("192.0.2.1:9"));
-    let ip = ip.unwrap_or(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST));
-    SocketAddr::new(ip, bound.port())
 }

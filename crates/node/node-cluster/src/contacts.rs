@@ -15,6 +15,8 @@ use system::durable;
 use tokio::sync::watch;
 
 const FILE: &str = "contacts";
+/// The listed addresses at which nodes were not found. A node may advertise such an address for ever.
+const MOVES_FILE: &str = "moves";
 /// Far more than any cluster has control nodes.
 const CONTACTS_MAX: usize = 1_000;
 /// How many former addresses of a node are recognized as such.
@@ -25,6 +27,8 @@ pub struct Contacts {
     dir: PathBuf,
     own: NodeId,
     dialer: Arc<Dialer>,
+    /// Addresses that the operator has given. Any member may be there, or none.
+    seeds: Vec<String>,
     known: watch::Sender<BTreeMap<NodeId, String>>,
     /// The nodes that were found at another address than the listed one. It is held during changes.
     moves: Mutex<BTreeMap<NodeId, Move>>,
@@ -46,10 +50,32 @@ impl Contacts {
     pub fn open(data_dir: &Path, own: NodeId, dialer: Arc<Dialer>) -> Contacts {
         let dir = data_dir.join("peer");
         let text = fs::read_to_string(dir.join(FILE)).unwrap_or_default();
-        let (known, moves, members, listed) = Default::default();
-        let contacts = Contacts { dir, own, dialer, known, moves, members, listed };
-        contacts.replace(text.lines().take(CONTACTS_MAX).filter_map(line).collect());
+        let stored = text.lines().take(CONTACTS_MAX).filter_map(line).collect();
+        let moves = Mutex::new(read_moves(&dir, &stored));
+        let (seeds, known, members, listed) = Default::default();
+        let contacts = Contacts { dir, own, dialer, seeds, known, moves, members, listed };
+        contacts.replace(stored);
         contacts
+    }
+
+    /// Adds the addresses that the operator has given.
+    pub(crate) fn with_seeds(self, seeds: Vec<String>) -> Contacts {
+        Contacts { seeds, ..self }
+    }
+
+    /// Those addresses.
+    pub(crate) fn seeds(&self) -> &[String] {
+        &self.seeds
+    }
+
+    /// All addresses at which a member may be, the operator's first.
+    pub(crate) fn all_addresses(&self) -> Vec<String> {
+        self.seeds.iter().chain(self.known.borrow().values()).cloned().collect()
+    }
+
+    /// The address that is used for a control node.
+    pub(crate) fn address(&self, node: NodeId) -> Option<String> {
+        self.known.borrow().get(&node).cloned()
     }
 
     /// Replaces the contacts. Nodes without an address are left out.
@@ -57,9 +83,13 @@ impl Contacts {
         let mut new: BTreeMap<NodeId, String> = control_nodes.take(CONTACTS_MAX).collect();
         new.retain(|node, address| *node != self.own && !address.is_empty());
         let mut moves = self.moves();
+        let count = moves.len();
         moves.retain(|node, moved| {
             new.get(node).is_some_and(|listed| *listed == moved.to || moved.from.contains(listed))
         });
+        if moves.len() < count {
+            self.store_moves(&moves);
+        }
         new.extend(moves.iter().map(|(node, moved)| (*node, moved.to.clone())));
         self.store(new);
     }
@@ -74,6 +104,7 @@ impl Contacts {
         from.insert(0, std::mem::replace(known, address.to_owned()));
         from.truncate(OLD_ADDRESSES_MAX);
         moves.insert(node, Move { from, to: address.to_owned() });
+        self.store_moves(&moves);
         self.store(new);
     }
 
@@ -86,8 +117,16 @@ impl Contacts {
             return;
         }
         let lines = new.iter().map(|(node, address)| format!("{node} {address}\n"));
-        let text: String = lines.collect();
-        if let Err(error) = durable::write(&self.dir.join(FILE), text.as_bytes()) {
+        self.write(FILE, &lines.collect::<String>());
+    }
+
+    fn store_moves(&self, moves: &BTreeMap<NodeId, Move>) {
+        let lines = moves.iter().map(|(node, moved)| format!("{node} {}\n", moved.from.join(" ")));
+        self.write(MOVES_FILE, &lines.collect::<String>());
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        if let Err(error) = durable::write(&self.dir.join(file), text.as_bytes()) {
             tracing::warn!(%error, "the addresses of the control nodes cannot be saved");
         }
     }
@@ -162,6 +201,16 @@ impl Contacts {
             true
         })
     }
+}
+
+/// Reads the moves that have led to these contacts.
+fn read_moves(dir: &Path, contacts: &BTreeMap<NodeId, String>) -> BTreeMap<NodeId, Move> {
+    let text = fs::read_to_string(dir.join(MOVES_FILE)).unwrap_or_default();
+    let moves = text.lines().filter_map(line).filter_map(|(node, from)| {
+        let from = from.split(' ').take(OLD_ADDRESSES_MAX).map(str::to_owned).collect();
+        Some((node, Move { from, to: contacts.get(&node)?.clone() }))
+    });
+    moves.collect()
 }
 
 /// Reads a line with a node and its address.

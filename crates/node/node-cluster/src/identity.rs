@@ -5,13 +5,14 @@
 //!  join, empty directory   join: an id, a certificate of the cluster
 //!  either, later           restart: load what is stored
 //!  join, expired           join again: same id, new certificate; the journal is set aside
-//!  the same, still known   restart: a control node renews its own certificate
+//!  the same, still known   restart: the certificate is renewed afterwards
 //!  join, worker forgotten  join again: same id, certificate of the new incarnation
 //! ```
 //!
 //! It must never create a cluster in a directory that has joined one, and never store part of an
 //! identity.
 
+use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +20,14 @@ use std::time::Duration;
 use model::{ClusterId, NodeId, Roles};
 use peer::files::{IdentityFiles, OwnCertificate};
 use peer::{
-    Authority, Clock, Credentials, Dialer, Identity as Certificate, JoinError, JoinInfo, Joined,
-    NodeKey, Trust,
+    Authority, CertificateDer, Clock, Credentials, Dialer, Identity as Certificate, JoinError,
+    JoinInfo, Joined, NodeKey, Trust, call_back,
 };
 use system::durable;
 use uuid::Uuid;
 
-use super::config::{ClusterConfig, Join, advertised_address};
+use super::address;
+use super::config::{ClusterConfig, Join};
 use super::contacts::Contacts;
 use super::heard::Gossip;
 use node_base::data_dir::{DataDir, Identity};
@@ -45,6 +47,8 @@ pub struct NodeIdentity {
 
 /// The file for the settings that the node joined with. The node itself does not read it.
 const SETTINGS: &str = "joined.yaml";
+/// The file with the address that the node last joined at.
+const JOINED_AT: &str = "peer/joined-at";
 /// How often a join is attempted if the cluster does not answer, and the pause between attempts.
 const JOIN_TRIES: u32 = 20;
 const JOIN_RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -54,19 +58,28 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl NodeIdentity {
     /// Loads the identity, or joins or creates a cluster. If the node joins again because the cluster
-    /// has forgotten it, `set_journal_aside` is called before the new identity is stored.
+    /// has forgotten it, `set_journal_aside` is called before the new identity is stored. At
+    /// `socket`, the cluster calls a new node back.
+    ///
+    /// The node's certificate may be out of date.
     pub async fn open(
         data_dir: &DataDir,
         name: &str,
         config: &ClusterConfig,
+        socket: Option<&TcpListener>,
         set_journal_aside: impl FnOnce() -> Result<(), StartError>,
     ) -> Result<NodeIdentity, StartError> {
         let files = IdentityFiles::open(&data_dir.path)?;
         let identity = data_dir.identity()?;
         match (identity, &config.join) {
             (None, Some(join)) => {
-                let joining = joining(None, name, config, join);
-                let joined = request_join(&files, join, &joining).await?;
+                let joining = joining(None, name, config, join).await;
+                let joined = match socket {
+                    Some(socket) => {
+                        join_with_call_back(&files, join, &joining, config, socket).await?
+                    }
+                    None => request_join(&files, join, &joining).await?,
+                };
                 // Written before the identity, so that an identity is never without them.
                 save_settings(data_dir, join)?;
                 finish_join(data_dir, files, joined, config, &joining)
@@ -83,6 +96,13 @@ impl NodeIdentity {
     /// are not accepted any more. This node's own certificate is renewed automatically.
     pub fn set_incarnation(&self, incarnation: u16) {
         self.credentials.change_trust(|trust| trust.incarnation = incarnation);
+    }
+
+    /// The certificate of the cluster's authority, for clients of the API.
+    pub fn authority_for_clients(&self) -> CertificateDer<'static> {
+        let latest = self.files.latest_certificate().ok().flatten();
+        // The first one has the same key, and differs only in its dates.
+        latest.unwrap_or_else(|| self.credentials.trust().authority)
     }
 
     /// Records that the cluster has other members, so that this node never creates it again.
@@ -107,14 +127,17 @@ async fn join_again(
 ) -> Result<NodeIdentity, StartError> {
     let roles = config.requested_roles().unwrap_or(Roles::BOTH);
     join.token.check(Some(identity.cluster()), roles, 0)?;
-    let is_control = current_certificate(&files)?.is_some_and(|own| own.roles.control);
+    let own = files.own()?.map(|own| own.certified);
+    let has_expired = own.is_none_or(|own| own.until_s <= Clock::wall().now_s());
+    let is_control = !has_expired && own.is_some_and(|own| own.identity.roles.control);
     if is_control && files.certificate()?.is_some_and(|authority| !join.token.names(&authority)) {
         return Err(StartError::OtherAuthority);
     }
     save_settings(data_dir, join)?;
-    let joining = joining(Some(identity), name, config, join);
+    let joining = joining(Some(identity), name, config, join).await;
     let request = || request_join(&files, join, &joining);
-    let Some(certificate) = current_certificate(&files)? else {
+    let usable = own.map(|own| own.identity).filter(|own| !has_expired || !own.roles.control);
+    let Some(certificate) = usable else {
         // A control node can renew its own certificate, unless the cluster has forgotten it.
         let joined = match files.authority(identity.cluster())? {
             None => request().await?,
@@ -131,7 +154,7 @@ async fn join_again(
     // without being asked for.
     if !certificate.roles.control {
         match tokio::time::timeout(REJOIN_TIMEOUT, request()).await {
-            Ok(Ok(joined)) if joined.trust.incarnation > certificate.incarnation => {
+            Ok(Ok(joined)) if has_expired || joined.trust.incarnation > certificate.incarnation => {
                 return finish_join(data_dir, files, joined, config, &joining);
             }
             Ok(Err(why)) => tracing::info!(%why, "the node starts as the one it was"),
@@ -231,43 +254,39 @@ fn load(
             hint: "leave out `--roles`; for other roles remove the node and join again, with an empty data directory",
         });
     }
-    let now_s = Clock::wall().now_s();
-    if own.certified.until_s < now_s {
-        // A control node renews its own certificate; a worker has to join again.
-        let Some(authority) = &authority else {
-            return Err(StartError::CertificateExpired {
-                days: (now_s - own.certified.until_s) / 86_400,
-            });
-        };
-        certify(&files, authority, own.certified.identity, config.certificate_life)?;
-        return load(data_dir, files, identity, config);
-    }
     let trust = Trust::new(cluster, incarnation, certificate);
     let credentials = Credentials::new(trust, &own, Clock::wall())?;
     let dialer = Dialer::new(credentials.clone());
     let contacts = Contacts::open(&data_dir.path, node, dialer.clone());
+    let contacts = contacts.with_seeds(seeds(data_dir, config));
     let authority = authority.map(Arc::new);
     let contacts = Arc::new(contacts);
     let gossip = Gossip::new(credentials.clone());
     Ok(NodeIdentity { identity, roles, files, credentials, authority, dialer, contacts, gossip })
 }
 
-/// This node's certificate, unless it has expired.
-fn current_certificate(files: &IdentityFiles) -> Result<Option<Certificate>, StartError> {
-    let now_s = Clock::wall().now_s();
-    let own = files.own()?.filter(|own| own.certified.until_s > now_s);
-    Ok(own.map(|own| own.certified.identity))
+/// The addresses that the operator has given: in the settings, and to the last `join`.
+fn seeds(data_dir: &DataDir, config: &ClusterConfig) -> Vec<String> {
+    let joined_at = std::fs::read_to_string(data_dir.path.join(JOINED_AT)).ok();
+    let joined_at = joined_at.filter(|address| !config.seeds.contains(address));
+    config.seeds.iter().cloned().chain(joined_at).collect()
 }
 
 /// What the node sends to join, with its stored id or a new one.
-fn joining(known: Option<Identity>, name: &str, config: &ClusterConfig, join: &Join) -> JoinInfo {
+async fn joining(
+    known: Option<Identity>,
+    name: &str,
+    config: &ClusterConfig,
+    join: &Join,
+) -> JoinInfo {
     let node = known.map_or_else(|| NodeId(Uuid::new_v4()), |identity| identity.node());
     let roles = config.roles.unwrap_or(join.token.roles);
     let address = match roles.control {
-        true => advertised_address(config, Some(&join.address)),
+        true => address::when_joining(config, &join.address).await,
         false => String::new(),
     };
-    JoinInfo { node, name: name.to_owned(), roles, address, etcd_prefix: join.etcd_prefix.clone() }
+    let (name, etcd_prefix) = (name.to_owned(), join.etcd_prefix.clone());
+    JoinInfo { node, name, roles, address, etcd_prefix, call_back_address: String::new() }
 }
 
 /// Stores the cluster's answer and loads the new identity.
@@ -289,9 +308,34 @@ fn finish_join(
 }
 
 fn save_settings(data_dir: &DataDir, join: &Join) -> Result<(), StartError> {
-    let path = data_dir.path.join(SETTINGS);
-    let kept = durable::write(&data_dir.path.join(SETTINGS), join.settings.as_bytes());
-    kept.map_err(|source| StartError::DataDir { path, what: "cannot write it", source })
+    for (file, text) in [(SETTINGS, &join.settings), (JOINED_AT, &join.address)] {
+        let path = data_dir.path.join(file);
+        let kept = durable::write(&path, text.as_bytes());
+        kept.map_err(|source| StartError::DataDir { path, what: "cannot write it", source })?;
+    }
+    Ok(())
+}
+
+/// Joins, and has the cluster check that it can call this node at its socket.
+async fn join_with_call_back(
+    files: &IdentityFiles,
+    join: &Join,
+    joining: &JoinInfo,
+    config: &ClusterConfig,
+    socket: &TcpListener,
+) -> Result<Joined, StartError> {
+    let call_back_address = address::when_joining(config, &join.address).await;
+    let joining = JoinInfo { call_back_address, ..joining.clone() };
+    let joined = tokio::select! {
+        joined = request_join(files, join, &joining) => joined?,
+        Err(source) = call_back::answer(socket, joining.node) => {
+            return Err(StartError::Peer { address: config.peer, source });
+        }
+    };
+    if !joined.call_back_failure.is_empty() {
+        tracing::warn!("{}", joined.call_back_failure);
+    }
+    Ok(joined)
 }
 
 /// Sends the join request until a node answers. All attempts, including those after a restart, use

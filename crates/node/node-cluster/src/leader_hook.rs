@@ -28,7 +28,7 @@ pub type HookFailure = watch::Sender<String>;
 pub struct LeaderHook {
     pub config: HookConfig,
     pub name: String,
-    pub api_address: String,
+    pub api_address: watch::Receiver<String>,
     pub peer_address: watch::Receiver<String>,
     pub leader: LeaderClient,
     pub state: StateReader,
@@ -46,14 +46,18 @@ impl LeaderHook {
     async fn call_for_each_address(&self) {
         let _forget = ForgetOnDrop(&self.failure);
         let mut peer_address = self.peer_address.clone();
+        let mut api_address = self.api_address.clone();
         loop {
             let address = peer_address.borrow_and_update().clone();
+            api_address.mark_unchanged();
             let calls = async {
                 call_until_success(&self.config, &self.failure, || self.variables(&address)).await;
                 std::future::pending().await
             };
             tokio::select! {
                 () = calls => {}
+                // An address that cannot change has no sender.
+                Ok(()) = api_address.changed() => {}
                 changed = peer_address.wait_for(|now| *now != address) => if changed.is_err() { return },
             }
         }
@@ -71,7 +75,7 @@ impl LeaderHook {
                 return vec![
                     ("WINDLASS_LEADER_NAME", self.name.clone()),
                     ("WINDLASS_LEADER_ID", self.leader.node.to_string()),
-                    ("WINDLASS_LEADER_API", self.api_address.clone()),
+                    ("WINDLASS_LEADER_API", self.api_address.borrow().clone()),
                     ("WINDLASS_LEADER_PEER", peer_address.to_owned()),
                     ("WINDLASS_LEADER_TERM", leader.term.to_string()),
                     ("WINDLASS_LEADER_INCARNATION", cluster.incarnation.to_string()),

@@ -3,6 +3,8 @@
 //! ```text
 //!  config         how the node takes part in its cluster
 //!  identity       who this node is: loaded, joined, or the first node of a new cluster
+//!  renewal        keeps its certificate valid
+//!  address        the address by which other machines reach it, and its changes
 //!  peer_listener  the listener for peers, open only if the node expects any
 //!  contacts       the addresses of the control nodes, stored for the next start
 //!  heard          what this node has heard of the members
@@ -37,6 +39,7 @@
     reason = "`node` wires the parts field by field; their types say what they are"
 )]
 
+pub mod address;
 pub mod api_proxy;
 pub mod callers;
 pub mod commit;
@@ -59,6 +62,7 @@ pub mod peers;
 mod pieces;
 pub mod publish_pace;
 pub mod read;
+pub mod renewal;
 pub mod repair;
 mod required_level;
 pub mod session;
@@ -67,4 +71,4 @@ pub mod store;
 pub mod verify;
 pub(crate) mod wire;
 
-pub use config::{ClusterConfig, Join, reachable_address, task_host};
+pub use config::{ClusterConfig, Join};

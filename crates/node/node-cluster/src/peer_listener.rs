@@ -5,27 +5,35 @@
 //! or the address was set explicitly.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv6Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use node_base::error::StartError;
 use peer::{Credentials, Listener, Service};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use system::durable;
 use tokio::sync::{Mutex, watch};
+use tokio::task::JoinHandle;
 
-use super::config::{ClusterConfig, reachable_address};
+use super::address;
+use super::config::ClusterConfig;
+use super::contacts::Contacts;
 
 /// The file with the port that was used last. It is used again because the peers know it.
 const FILE: &str = "port";
+/// How many connections may wait to be accepted. The kernel lowers it to its own limit.
+const BACKLOG: i32 = 4_096;
 
 /// The listener, which may not be open yet.
 pub struct PeerListener {
     dir: PathBuf,
     config: ClusterConfig,
     credentials: Arc<Credentials>,
+    contacts: Arc<Contacts>,
     service: OnceLock<Arc<dyn Service>>,
-    listener: Mutex<Option<Listener>>,
+    /// With the task that follows its address.
+    listener: Mutex<Option<(Listener, JoinHandle<()>)>>,
     /// The address at which peers reach the listener; empty until it is open.
     address: watch::Sender<String>,
 }
@@ -35,11 +43,13 @@ impl PeerListener {
         data_dir: &Path,
         config: ClusterConfig,
         credentials: Arc<Credentials>,
+        contacts: Arc<Contacts>,
     ) -> PeerListener {
         PeerListener {
             dir: data_dir.join("peer"),
             config,
             credentials,
+            contacts,
             service: OnceLock::new(),
             listener: Mutex::new(None),
             address: watch::Sender::new(String::new()),
@@ -58,17 +68,17 @@ impl PeerListener {
         let (None, Some(service)) = (&*listener, self.service.get()) else { return Ok(()) };
         let socket = match socket {
             Some(socket) => socket,
-            None => bind(&self.dir, self.config.peer)?,
+            None => bind_configured(&self.dir, &self.config)?,
         };
         let open = Listener::open(socket, self.credentials.clone(), service.clone())?;
         let bound = open.local_addr();
-        let address = match &self.config.advertise {
-            Some(address) => address.clone(),
-            None => reachable_address(bound, None).to_string(),
-        };
+        let advertised = self.config.advertise.clone();
+        let mut changes = address::follow(advertised, bound, &self.contacts).await;
+        let address = changes.borrow_and_update().clone();
         tracing::info!(%bound, address, "peers are listened to");
         self.address.send_replace(address);
-        *listener = Some(open);
+        let follower = tokio::spawn(pass_on(changes, self.address.clone()));
+        *listener = Some((open, follower));
         Ok(())
     }
 
@@ -78,7 +88,8 @@ impl PeerListener {
     }
 
     pub async fn close(&self) {
-        if let Some(listener) = self.listener.lock().await.take() {
+        if let Some((listener, follower)) = self.listener.lock().await.take() {
+            follower.abort();
             listener.close().await;
         }
     }
@@ -87,25 +98,57 @@ impl PeerListener {
 /// Binds the socket early if peers have to know this node's address.
 pub fn bind_early(data_dir: &Path, config: &mut ClusterConfig) -> Result<TcpListener, StartError> {
     let dir = data_dir.join("peer");
-    let bound = bind(&dir, config.peer).and_then(|socket| Ok((socket.local_addr()?, socket)));
+    let bound = bind_configured(&dir, config).and_then(|socket| Ok((socket.local_addr()?, socket)));
     let (address, socket) =
         bound.map_err(|source| StartError::Peer { address: config.peer, source })?;
     config.peer = address;
     Ok(socket)
 }
 
+async fn pass_on(mut changes: watch::Receiver<String>, address: watch::Sender<String>) {
+    while changes.changed().await.is_ok() {
+        address.send_replace(changes.borrow_and_update().clone());
+    }
+}
+
+/// The default address stands for IPv6 too, if the machine has that.
+fn bind_configured(dir: &Path, config: &ClusterConfig) -> io::Result<TcpListener> {
+    if !config.peer_address_given
+        && config.peer.ip().is_unspecified()
+        && let Ok(socket) = bind(dir, (Ipv6Addr::UNSPECIFIED, config.peer.port()).into())
+    {
+        return Ok(socket);
+    }
+    bind(dir, config.peer)
+}
+
 /// Binds the socket. For port 0 the last port is used again if it is free.
 fn bind(dir: &Path, address: SocketAddr) -> io::Result<TcpListener> {
     let socket = match (address.port(), last_port(dir)) {
-        (0, Some(port)) => TcpListener::bind(SocketAddr::new(address.ip(), port))
-            .or_else(|_| TcpListener::bind(address))?,
-        _ => TcpListener::bind(address)?,
+        (0, Some(port)) => {
+            listen(SocketAddr::new(address.ip(), port)).or_else(|_| listen(address))?
+        }
+        _ => listen(address)?,
     };
     let port = socket.local_addr()?.port();
     if address.port() == 0 && last_port(dir) != Some(port) && dir.exists() {
         durable::write(&dir.join(FILE), port.to_string().as_bytes())?;
     }
     Ok(socket)
+}
+
+/// Listens at an address. `[::]` includes IPv4, whatever the machine's default is.
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    if address.ip() != Ipv6Addr::UNSPECIFIED {
+        return TcpListener::bind(address);
+    }
+    let (family, flags) = (AddressFamily::INET6, SocketFlags::CLOEXEC);
+    let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
+    sockopt::set_ipv6_v6only(&socket, false)?;
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    rustix::net::bind(&socket, &address)?;
+    rustix::net::listen(&socket, BACKLOG)?;
+    Ok(socket.into())
 }
 
 fn last_port(dir: &Path) -> Option<u16> {

@@ -50,7 +50,8 @@ pub struct Config {
     pub etcd: Option<EtcdSettings>,
     /// How the node takes part in its cluster.
     pub cluster_config: ClusterConfig,
-    /// `HOST:PORT` at which clients on other machines reach the API; empty if they cannot.
+    /// `HOST:PORT` at which clients on other machines reach the API; empty if they cannot. An unspecified
+    /// IP address stands for the one by which this machine reaches the cluster.
     pub api_address: String,
     /// The URL at which people reach the dashboard, if that is not the API's own address.
     pub public_url: Option<String>,
@@ -69,15 +70,10 @@ pub struct Config {
 }
 
 impl Config {
-    /// The address of the API for other machines, or else for this one.
-    pub(crate) fn best_api_address(&self) -> &str {
-        if self.api_address.is_empty() { &self.local_api.address } else { &self.api_address }
-    }
-
-    /// What the links in alerts begin with.
-    pub(crate) fn url(&self) -> String {
+    /// What the links in alerts begin with, if the API has this address.
+    pub(crate) fn url(&self, api_address: &str) -> String {
         let scheme = if self.local_api.certificate.is_some() { "https" } else { "http" };
-        self.public_url.clone().unwrap_or_else(|| format!("{scheme}://{}", self.best_api_address()))
+        self.public_url.clone().unwrap_or_else(|| format!("{scheme}://{api_address}"))
     }
 
     /// Describes a node that starts with this identity.

@@ -33,12 +33,12 @@ pub use node_base::lock::lock_holder;
 pub use node_base::metrics::DROPPED_LOG_LINES;
 pub use node_base::stopping::StopReason;
 pub use node_cluster::hook::HookConfig;
-pub use node_cluster::{ClusterConfig, Join, reachable_address, snapshot as cluster_snapshot};
+pub use node_cluster::{ClusterConfig, Join, snapshot as cluster_snapshot};
 pub use node_services::{Handle, View, WorkerHandle, events};
 /// The record format level that this version writes.
 pub use output_forwarding::Destination;
 pub use peer::JoinToken;
-pub use peer::ca::LIFE as CERTIFICATE_LIFE;
+pub use peer::ca::{GRACE as CERTIFICATE_GRACE, LIFE as CERTIFICATE_LIFE};
 pub use peer::token::LIFE as JOIN_TOKEN_LIFE;
 /// Whether a clock that differs from the median by this many milliseconds counts as wrong.
 pub use reactor::clock_skew::is_wrong as clock_is_wrong;

@@ -11,9 +11,10 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyUsagePurpose, SanType, SerialNumber, date_time_ymd,
 };
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use sha2::{Digest, Sha256};
 
+use crate::clock::{NOW_S_MIN, check_time};
 use crate::identity::{Identity, Serial, uri};
 use crate::random::random;
 use crate::{Error, NodeKey, PublicKey};
@@ -22,6 +23,8 @@ use crate::{Error, NodeKey, PublicKey};
 pub const LIFE: Duration = Duration::from_secs(30 * 24 * 3600);
 /// The maximum lifetime of a certificate, except for the authority's own.
 pub const LIFE_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+/// For how long after its expiry a worker's certificate is replaced without a join token, by default and at most.
+pub const GRACE: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Certificates are valid from this long before they are issued, to allow for clocks that are behind.
 pub const BACKDATED: Duration = Duration::from_secs(3600);
 /// 20 years, because replacing the authority means creating a new cluster.
@@ -44,13 +47,7 @@ impl Authority {
     /// Creates the authority of a new cluster. `now_s` is in seconds since 1970.
     pub fn create(cluster: ClusterId, now_s: u64) -> Result<Authority, Error> {
         let key = NodeKey::generate()?;
-        // A closure, because the library does not export the type of the result.
-        let at = |seconds| date_time_ymd(1970, 1, 1) + Duration::from_secs(seconds);
-        let mut params = params(cluster);
-        params.not_before = at(now_s.saturating_sub(BACKDATED.as_secs()));
-        params.not_after = at(now_s + AUTHORITY_LIFE.as_secs());
-        params.serial_number = Some(SerialNumber::from_slice(&random_serial()?.0));
-        let certificate = params.self_signed(key.pair())?.der().clone();
+        let certificate = self_signed(cluster, &key, now_s)?;
         Ok(Authority { cluster, key, certificate })
     }
 
@@ -119,12 +116,18 @@ impl Authority {
         Ok(params.signed_by(key, &issuer)?.der().clone())
     }
 
+    /// Signs another certificate for the same name and key, which is valid now. Whatever the authority has
+    /// issued verifies against both.
+    pub(crate) fn sign_again(&self, now_s: u64) -> Result<CertificateDer<'static>, Error> {
+        self_signed(self.cluster, &self.key, now_s)
+    }
+
     /// The cluster it issues certificates for.
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// Its certificate, which is public.
+    /// Its first certificate, which is public and by which join tokens name it.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
@@ -145,8 +148,41 @@ pub fn fingerprint_text(certificate: &CertificateDer<'_>) -> String {
     hex::encode(fingerprint(certificate))
 }
 
+/// Whether an authority's certificate is valid now, and for as long as any certificate that it issues now.
+pub(crate) fn is_in_date(certificate: &CertificateDer<'_>, now_s: u64) -> bool {
+    let Ok(read) = webpki::EndEntityCert::try_from(certificate) else { return false };
+    [now_s, now_s + LIFE_MAX.as_secs()].into_iter().all(|at_s| {
+        let at = UnixTime::since_unix_epoch(Duration::from_secs(at_s));
+        // The verifier checks the dates before everything else, which fails here.
+        let usage = webpki::KeyUsage::server_auth();
+        let error = read.verify_for_usage(&[], &[], &[], at, usage, None, None).err();
+        !matches!(
+            error,
+            Some(webpki::Error::CertExpired { .. } | webpki::Error::CertNotValidYet { .. })
+        )
+    })
+}
+
+/// Signs an authority's certificate. Its validity begins at a fixed time in the past, because `now_s` may be
+/// ahead.
+fn self_signed(
+    cluster: ClusterId,
+    key: &NodeKey,
+    now_s: u64,
+) -> Result<CertificateDer<'static>, Error> {
+    check_time(now_s)?;
+    // A closure, because the library does not export the type of the result.
+    let at = |seconds| date_time_ymd(1970, 1, 1) + Duration::from_secs(seconds);
+    let mut params = params(cluster);
+    params.not_before = at(NOW_S_MIN - BACKDATED.as_secs());
+    params.not_after = at(now_s + AUTHORITY_LIFE.as_secs());
+    params.serial_number = Some(SerialNumber::from_slice(&random_serial()?.0));
+    Ok(params.self_signed(key.pair())?.der().clone())
+}
+
 /// The start and end of a certificate's validity.
 fn times(life: Duration, now_s: u64) -> Result<(u64, u64), Error> {
+    check_time(now_s)?;
     if life > LIFE_MAX || life < Duration::from_secs(1) {
         return Err(Error::Unfit { why: "its lifetime must be between a second and 366 days" });
     }
@@ -185,7 +221,7 @@ mod tests {
     use crate::identity::{CertificateInfo, Roles};
     use model::NodeId;
 
-    const NOW_S: u64 = 1_800_000_000;
+    const NOW_S: u64 = 4_000_000_000;
 
     fn identity() -> Identity {
         let (cluster, node) = (ClusterId(Uuid::from_u128(1)), NodeId(Uuid::from_u128(2)));
@@ -253,6 +289,24 @@ mod tests {
         let none = Roles { control: false, worker: false };
         assert!(refused(Identity { roles: none, ..identity() }, LIFE));
         assert!(refused(identity(), LIFE_MAX * 2) && refused(identity(), Duration::ZERO));
+    }
+
+    #[test]
+    fn a_clock_that_is_certainly_wrong_issues_nothing() {
+        let (early_s, key) = (NOW_S_MIN - 1, NodeKey::generate().unwrap().public());
+        let created = Authority::create(identity().cluster, early_s);
+        assert!(matches!(created, Err(Error::ClockIsWrong)));
+        let certified = authority().certify(&identity(), &key, LIFE, early_s);
+        assert!(matches!(certified, Err(Error::ClockIsWrong)));
+        let names = ["alpha.example".try_into().unwrap()];
+        let for_server = authority().certify_server(&names, &key, LIFE, early_s);
+        assert!(matches!(for_server, Err(Error::ClockIsWrong)));
+    }
+
+    #[test]
+    fn an_authority_from_the_future_is_valid_now() {
+        assert!(is_in_date(authority().certificate(), NOW_S_MIN));
+        assert!(!is_in_date(authority().certificate(), NOW_S_MIN - 2 * BACKDATED.as_secs()));
     }
 
     #[test]

@@ -3,6 +3,16 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::Error;
+
+/// The earliest time that a correct clock can show, in seconds since 1970.
+pub(crate) const NOW_S_MIN: u64 = system::CLOCK_MS_MIN / 1000;
+
+/// Refuses a time that is certainly wrong. Whatever is issued at such a time would have expired already.
+pub fn check_time(now_s: u64) -> Result<(), Error> {
+    if now_s < NOW_S_MIN { Err(Error::ClockIsWrong) } else { Ok(()) }
+}
+
 /// Returns the current time.
 #[derive(Clone)]
 pub struct Clock(Arc<dyn Fn() -> u64 + Send + Sync>);

@@ -22,7 +22,7 @@ use crate::connection::{Caller, EndSignal, GuardedConnection};
 use crate::credentials::Credentials;
 use crate::limits::{CONNECTION_WINDOW, PING_INTERVAL, PING_TIMEOUT, STREAM_WINDOW};
 use crate::simulated::{self, Network};
-use crate::{CertificateInfo, verify};
+use crate::{CertificateInfo, Identity, verify};
 
 /// How long it may take to establish a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -39,6 +39,21 @@ pub(crate) fn endpoint() -> Endpoint {
         .keep_alive_while_idle(true)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
+}
+
+/// Finds out which member of the cluster listens at an address, or why none answers.
+pub async fn identify(address: &str, credentials: &Arc<Credentials>) -> Result<Identity, String> {
+    let config = verify::client(credentials, None).map_err(|error| verify::explain(&error))?;
+    let tls = Tls { config, credentials: Some(credentials.clone()) };
+    let Caller(certified) = connect_in_time(&tls, address).await?.from;
+    let certified = certified.ok_or_else(|| format!("{address}: it has no certificate"))?;
+    Ok(certified.identity)
+}
+
+async fn connect_in_time<C: Connect>(transport: &C, address: &str) -> Result<C::Stream, String> {
+    let connected = tokio::time::timeout(CONNECT_TIMEOUT, transport.connect(address)).await;
+    connected
+        .unwrap_or_else(|_| Err(format!("no connection to {address} within {CONNECT_TIMEOUT:?}")))
 }
 
 /// Establishes connections.
@@ -138,10 +153,7 @@ impl<C: Connect> Service<Uri> for Connector<C> {
             if state().not_before.is_some_and(|at| Instant::now() < at) {
                 return Err(not_connected(state().why.clone()));
             }
-            let connected = tokio::time::timeout(CONNECT_TIMEOUT, transport.connect(&address));
-            let connected = connected.await.unwrap_or_else(|_| {
-                Err(format!("no connection to {address} within {CONNECT_TIMEOUT:?}"))
-            });
+            let connected = connect_in_time(&transport, &address).await;
             let mut state = state();
             match connected {
                 Ok(stream) => {

@@ -2,6 +2,7 @@
 //! connections are open.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use model::NodeId;
@@ -16,7 +17,7 @@ use crate::trust::{Refusal, Trust};
 use crate::{CertificateInfo, Error};
 
 /// How often an open connection checks its certificate again at least, as the clock may be changed.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Shared by the listener, the dialer and the renewer.
 pub struct Credentials {
@@ -28,6 +29,8 @@ pub struct Credentials {
     removed: watch::Sender<bool>,
     /// The highest incarnation of the cluster seen in another node's certificate.
     highest_incarnation: watch::Sender<u16>,
+    /// Set when the cluster asks for a renewal before one is due.
+    is_renewal_wanted: AtomicBool,
 }
 
 /// The certificate with its key as needed for TLS, and its content.
@@ -54,14 +57,38 @@ impl Credentials {
         let presented = presented(own, &trust.authority, &provider)?;
         let (trust, own) = (watch::Sender::new(trust), watch::Sender::new(presented));
         let (removed, highest_incarnation) = (watch::Sender::new(false), watch::Sender::new(0));
-        Ok(Arc::new(Credentials { trust, own, clock, provider, removed, highest_incarnation }))
+        let is_renewal_wanted = AtomicBool::new(false);
+        Ok(Arc::new(Credentials {
+            trust,
+            own,
+            clock,
+            provider,
+            removed,
+            highest_incarnation,
+            is_renewal_wanted,
+        }))
     }
 
     /// Presents this certificate from the next handshake on.
     pub fn renew(&self, own: &OwnCertificate) -> Result<(), Error> {
         let presented = presented(own, &self.trust.borrow().authority, &self.provider)?;
         self.own.send_replace(presented);
+        self.is_renewal_wanted.store(false, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Has the certificate renewed at the next check, however new it is.
+    pub fn request_renewal(&self) {
+        self.is_renewal_wanted.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_renewal_wanted(&self) -> bool {
+        self.is_renewal_wanted.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node's certificate has expired or is not valid yet, by this node's clock.
+    pub fn is_out_of_date(&self) -> bool {
+        self.certified().is_out_of_date(self.clock.now_s())
     }
 
     /// Changes which certificates are trusted, for example after a revocation. Connections with certificates

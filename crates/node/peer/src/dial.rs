@@ -123,6 +123,13 @@ impl Dialer {
         self.known().keys().copied().collect()
     }
 
+    /// The addresses of these nodes.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        let address =
+            |node: &KnownNode| node.address.lock().expect("no holder of the lock panics").clone();
+        self.known().values().map(address).collect()
+    }
+
     /// Returns a client that calls the node on the connection of this lane.
     pub fn client(&self, node: NodeId, lane: Lane) -> Result<PeerClient<Channel>, CallError> {
         Ok(PeerClient::new(self.connection(node, lane)?)
@@ -251,7 +258,7 @@ impl Dialer {
             let connector = Connector { transport: network.clone(), address, backoff };
             return Ok(endpoint.connect_with_connector_lazy(connector));
         }
-        let config = verify::client(&self.credentials, node);
+        let config = verify::client(&self.credentials, Some(node));
         let config = config
             .map_err(|error| CallError::NotConnected { node, why: verify::explain(&error) })?;
         let config = if lane == Lane::Urgent { verify::as_urgent(config) } else { config };

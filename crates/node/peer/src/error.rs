@@ -43,6 +43,17 @@ pub enum Error {
         /// What is wrong with it.
         why: &'static str,
     },
+    /// The clock shows a time before this program was written.
+    #[error(
+        "the clock of this machine is wrong: it shows a time before this version of windlass was made\nhint: set the clock, for example with `timedatectl set-ntp true`"
+    )]
+    ClockIsWrong,
+    /// The node's certificate is out of date, and the cluster refuses to issue another one.
+    #[error("the node's certificate is out of date, and the cluster does not renew it: {why}")]
+    NotRenewed {
+        /// The cluster's reason, with a hint.
+        why: String,
+    },
     /// Sealed data could not be opened.
     #[error(
         "the authority's key cannot be decrypted: it was encrypted for another node or with another token, or it was modified"

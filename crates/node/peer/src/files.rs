@@ -1,10 +1,12 @@
 //! The files with the certificates and keys of a node and, on control nodes, of the authority.
 //!
 //! ```text
-//! DATA_DIR/peer/  authority.crt   of the cluster's authority: everybody may know it
-//!                 authority.key   on control nodes alone
-//!                 node.pem        the node's certificate and its key: one file, so that they never part
-//!                 joining.key     the key of a join that was not answered yet
+//! DATA_DIR/peer/  authority.crt    of the cluster's authority: everybody may know it
+//!                 authority.first  its first certificate, if that had to be replaced: join tokens name this one
+//!                 authority.key    on control nodes alone
+//!                 node.pem         the node's certificate and its key: one file, so that they never part
+//!                 joining.key      the key of a join that was not answered yet
+//!                 next.key         the same for a renewal
 //! ```
 //!
 //! All are PEM files that only their owner can read, and they are replaced atomically. A key that other users
@@ -21,12 +23,14 @@ use model::ClusterId;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::{Authority, CertificateInfo, Error, NodeKey};
+use crate::{Authority, CertificateInfo, Error, NodeKey, ca};
 
 const AUTHORITY_CERTIFICATE: &str = "authority.crt";
+const FIRST_CERTIFICATE: &str = "authority.first";
 const AUTHORITY_KEY: &str = "authority.key";
 const NODE_IDENTITY: &str = "node.pem";
 const JOINING_KEY: &str = "joining.key";
+const NEXT_KEY: &str = "next.key";
 /// The maximum size of a file, in bytes.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
@@ -87,7 +91,25 @@ impl IdentityFiles {
 
     /// Stores the certificate of the trusted authority.
     pub fn save_certificate(&self, authority: &CertificateDer<'_>) -> Result<(), Error> {
+        self.remove(FIRST_CERTIFICATE)?;
         self.write(AUTHORITY_CERTIFICATE, &certificate_pem(authority))
+    }
+
+    /// Replaces the authority's certificate if it is out of date, as when it was made under a wrong clock.
+    /// Nodes ignore its dates, but most clients of the API do not.
+    pub fn keep_authority_in_date(&self, authority: &Authority, now_s: u64) -> Result<(), Error> {
+        let latest = self.latest_certificate()?;
+        if latest.is_some_and(|latest| ca::is_in_date(&latest, now_s)) {
+            return Ok(());
+        }
+
+        let renewed = authority.sign_again(now_s)?;
+        self.write(FIRST_CERTIFICATE, &certificate_pem(authority.certificate()))?;
+        self.write(AUTHORITY_CERTIFICATE, &certificate_pem(&renewed))?;
+        tracing::warn!(
+            "the certificate of the cluster's authority was out of date and is replaced; clients that reject the former one need the output of `windlass cluster ca`"
+        );
+        Ok(())
     }
 
     /// Stores the node's certificate and key.
@@ -100,14 +122,7 @@ impl IdentityFiles {
     /// The key for joining the cluster. It is created on the first attempt and kept until the join succeeds,
     /// so that repeated attempts are recognized as the same node, even after a crash.
     pub fn joining_key(&self) -> Result<NodeKey, Error> {
-        if let Some(text) = self.read(JOINING_KEY)? {
-            let key = PrivateKeyDer::from_pem_slice(&text);
-            let key = key.map_err(|error| self.damaged(JOINING_KEY, error))?;
-            return NodeKey::from_der(&key);
-        }
-        let key = NodeKey::generate()?;
-        self.write(JOINING_KEY, &pem("PRIVATE KEY", key.to_der().secret_der()))?;
-        Ok(key)
+        self.pending_key(JOINING_KEY)
     }
 
     /// Deletes the joining key, after the result of the join has been stored.
@@ -115,11 +130,29 @@ impl IdentityFiles {
         self.remove(JOINING_KEY)
     }
 
-    /// The certificate of the trusted authority; `None` if the node has not joined a cluster yet.
+    /// The key for the next certificate. The cluster records it before it answers, so it has to outlast a lost
+    /// answer and a crash.
+    pub(crate) fn next_key(&self) -> Result<NodeKey, Error> {
+        self.pending_key(NEXT_KEY)
+    }
+
+    /// Deletes that key, after it has been stored with its certificate.
+    pub(crate) fn remove_next_key(&self) -> Result<(), Error> {
+        self.remove(NEXT_KEY)
+    }
+
+    /// The certificate by which nodes and join tokens know the authority; `None` if the node has not joined a
+    /// cluster yet.
     pub fn certificate(&self) -> Result<Option<CertificateDer<'static>>, Error> {
-        let Some(text) = self.read(AUTHORITY_CERTIFICATE)? else { return Ok(None) };
-        let read = CertificateDer::from_pem_slice(&text);
-        read.map(Some).map_err(|error| self.damaged(AUTHORITY_CERTIFICATE, error))
+        match self.read_certificate(FIRST_CERTIFICATE)? {
+            Some(first) => Ok(Some(first)),
+            None => self.latest_certificate(),
+        }
+    }
+
+    /// The authority's certificate for clients of the API.
+    pub fn latest_certificate(&self) -> Result<Option<CertificateDer<'static>>, Error> {
+        self.read_certificate(AUTHORITY_CERTIFICATE)
     }
 
     /// The authority; `None` if this node does not have its key.
@@ -145,6 +178,22 @@ impl IdentityFiles {
         own.map(Some).map_err(|error| self.damaged(NODE_IDENTITY, error))
     }
 
+    fn pending_key(&self, name: &str) -> Result<NodeKey, Error> {
+        if let Some(text) = self.read(name)? {
+            let key = PrivateKeyDer::from_pem_slice(&text);
+            return NodeKey::from_der(&key.map_err(|error| self.damaged(name, error))?);
+        }
+        let key = NodeKey::generate()?;
+        self.write(name, &pem("PRIVATE KEY", key.to_der().secret_der()))?;
+        Ok(key)
+    }
+
+    fn read_certificate(&self, name: &str) -> Result<Option<CertificateDer<'static>>, Error> {
+        let Some(text) = self.read(name)? else { return Ok(None) };
+        let read = CertificateDer::from_pem_slice(&text);
+        read.map(Some).map_err(|error| self.damaged(name, error))
+    }
+
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Error> {
         let path = self.dir.join(name);
         let metadata = match fs::metadata(&path) {
@@ -152,7 +201,8 @@ impl IdentityFiles {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(source) => return Err(Error::File { what: "cannot read", path, source }),
         };
-        if name != AUTHORITY_CERTIFICATE && metadata.permissions().mode() & 0o077 != 0 {
+        let is_public = [AUTHORITY_CERTIFICATE, FIRST_CERTIFICATE].contains(&name);
+        if !is_public && metadata.permissions().mode() & 0o077 != 0 {
             return Err(Error::Exposed { path });
         }
         if metadata.len() > FILE_BYTES_MAX {
@@ -207,6 +257,8 @@ mod tests {
     use crate::ca::LIFE;
     use crate::{Identity, Roles};
 
+    const NOW_S: u64 = 4_000_000_000;
+
     fn identity() -> Identity {
         let (cluster, node) = (ClusterId(Uuid::from_u128(1)), NodeId(Uuid::from_u128(2)));
         Identity { cluster, incarnation: 4, node, roles: Roles::BOTH }
@@ -214,7 +266,7 @@ mod tests {
 
     fn own(authority: &Authority) -> OwnCertificate {
         let key = NodeKey::generate().unwrap();
-        let certificate = authority.certify(&identity(), &key.public(), LIFE, 1_800_000_000);
+        let certificate = authority.certify(&identity(), &key.public(), LIFE, NOW_S);
         OwnCertificate::new(certificate.unwrap(), key).unwrap()
     }
 
@@ -224,7 +276,7 @@ mod tests {
         let files = IdentityFiles::open(dir.path()).unwrap();
         let cluster = identity().cluster;
         assert!(files.authority(cluster).unwrap().is_none() && files.own().unwrap().is_none());
-        let authority = Authority::create(cluster, 1_800_000_000).unwrap();
+        let authority = Authority::create(cluster, NOW_S).unwrap();
         files.save_authority(&authority).unwrap();
         let first = own(&authority);
         files.save_own(&first).unwrap();
@@ -245,10 +297,31 @@ mod tests {
     }
 
     #[test]
+    fn an_authority_that_is_out_of_date_is_signed_again_and_keeps_its_name_in_tokens() {
+        let dir = tempfile::tempdir().unwrap();
+        let (files, cluster) = (IdentityFiles::open(dir.path()).unwrap(), identity().cluster);
+        let authority = Authority::create(cluster, NOW_S).unwrap();
+        files.save_authority(&authority).unwrap();
+        let latest = || files.latest_certificate().unwrap().unwrap();
+        files.keep_authority_in_date(&authority, NOW_S).unwrap();
+        assert_eq!(latest(), *authority.certificate());
+
+        let later_s = NOW_S + 57 * 365 * 24 * 3600;
+        assert!(!ca::is_in_date(&latest(), later_s));
+        files.keep_authority_in_date(&authority, later_s).unwrap();
+        assert!(ca::is_in_date(&latest(), later_s));
+        let trust = crate::Trust::new(cluster, identity().incarnation, latest());
+        let usage = webpki::KeyUsage::server_auth();
+        assert!(crate::verify::check(&trust, &own(&authority).certificate, usage, NOW_S).is_ok());
+        let read = files.authority(cluster).unwrap().unwrap();
+        assert_eq!(read.certificate(), authority.certificate());
+    }
+
+    #[test]
     fn worker_stores_no_authority_key() {
         let dir = tempfile::tempdir().unwrap();
         let files = IdentityFiles::open(dir.path()).unwrap();
-        let authority = Authority::create(identity().cluster, 1_800_000_000).unwrap();
+        let authority = Authority::create(identity().cluster, NOW_S).unwrap();
         files.save_certificate(authority.certificate()).unwrap();
         assert_eq!(files.certificate().unwrap().as_ref(), Some(authority.certificate()));
         assert!(files.authority(identity().cluster).unwrap().is_none());
@@ -258,7 +331,7 @@ mod tests {
     fn exposed_or_damaged_keys_are_refused() {
         let dir = tempfile::tempdir().unwrap();
         let files = IdentityFiles::open(dir.path()).unwrap();
-        let authority = Authority::create(identity().cluster, 1_800_000_000).unwrap();
+        let authority = Authority::create(identity().cluster, NOW_S).unwrap();
         files.save_authority(&authority).unwrap();
         let path = files.dir.join(AUTHORITY_KEY);
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
@@ -268,7 +341,7 @@ mod tests {
         files.write(AUTHORITY_KEY, "-----BEGIN").unwrap();
         let error = files.authority(identity().cluster).unwrap_err();
         assert!(matches!(error, Error::Damaged { .. }), "{error}");
-        let other = Authority::create(identity().cluster, 1_800_000_000).unwrap();
+        let other = Authority::create(identity().cluster, NOW_S).unwrap();
         files.save_own(&own(&authority)).unwrap();
         let text = fs::read_to_string(files.dir.join(NODE_IDENTITY)).unwrap();
         let (certificate, _) = text.split_once("-----BEGIN PRIVATE").unwrap();

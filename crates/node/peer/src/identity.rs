@@ -71,6 +71,11 @@ impl CertificateInfo {
         Some(CertificateInfo { identity, serial: Serial(serial), from_s, until_s })
     }
 
+    /// Whether it has expired at this time, or is not valid yet.
+    pub fn is_out_of_date(&self, now_s: u64) -> bool {
+        !(self.from_s..=self.until_s).contains(&now_s)
+    }
+
     /// When it should be renewed: after two thirds of its lifetime, in seconds since 1970.
     pub fn renew_at_s(&self) -> u64 {
         self.from_s + self.until_s.saturating_sub(self.from_s) / 3 * 2

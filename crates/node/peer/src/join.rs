@@ -1,29 +1,21 @@
 //! Joining a cluster with a token, from the side of the new machine.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::NodeId;
-use proto::peer::door_client::DoorClient;
-use proto::peer::{ControlNodesRequest, JoinRequest, join_reply};
+use proto::peer::{JoinRequest, join_reply};
 use rustls::pki_types::CertificateDer;
-use tonic::transport::Channel;
 
 use crate::clock::Clock;
-use crate::connect::{Connector, Tls, endpoint};
 use crate::dial::{answer_within, with_deadline};
 use crate::files::{IdentityFiles, OwnCertificate};
 use crate::token::Fault;
 use crate::trust::{Refusal, Trust};
-use crate::verify::{Accept, PinnedVerifier};
-use crate::{Authority, CallError, Error, JoinToken, NodeKey, Roles, seal, verify};
+use crate::verify::Accept;
+use crate::{Authority, Error, JoinToken, NodeKey, Roles, door, seal, verify};
 
 /// The timeout for one attempt.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
-/// The same for the question where to join.
-const ASK_TIMEOUT: Duration = Duration::from_secs(10);
-/// How many of the addresses that a worker names are tried.
-const CONTROL_NODES_MAX: usize = 16;
 
 /// What a machine says about itself when it joins.
 #[derive(Clone, Debug)]
@@ -38,6 +30,8 @@ pub struct JoinInfo {
     pub address: String,
     /// The prefix in etcd under which it expects the journal; `None` for the built-in journal.
     pub etcd_prefix: Option<String>,
+    /// Where it runs [`crate::call_back::answer`] while it joins; empty if it does not.
+    pub call_back_address: String,
 }
 
 /// The result of a successful join.
@@ -51,6 +45,8 @@ pub struct Joined {
     pub authority: Option<Authority>,
     /// The control nodes and their addresses.
     pub members: Vec<(NodeId, String)>,
+    /// Why the cluster could not call this worker back; empty if it could, or was not asked to.
+    pub call_back_failure: String,
 }
 
 /// Why a join failed.
@@ -93,9 +89,10 @@ pub async fn join(
     clock: &Clock,
 ) -> Result<Joined, JoinError> {
     token.check(None, joining.roles, clock.now_s())?;
-    let why = Refusal::NotControl.to_string();
-    let mut answer = Err(JoinError::Unreachable { address: address.to_owned(), why });
-    for control_node in control_nodes(address, token, clock).await? {
+    let unreachable = |why| JoinError::Unreachable { address: address.to_owned(), why };
+    let control_nodes = door::control_nodes(address, token.into(), clock).await;
+    let mut answer = Err(unreachable(Refusal::NotControl.to_string()));
+    for control_node in control_nodes.map_err(unreachable)? {
         let key = NodeKey::from_der(&key.to_der())?;
         let next = join_at(&control_node, token, joining, key, clock).await;
         match next {
@@ -109,50 +106,6 @@ pub async fn join(
     answer
 }
 
-/// Where to join: at `address` if a control node is there, and otherwise where the worker there says.
-async fn control_nodes(
-    address: &str,
-    token: &JoinToken,
-    clock: &Clock,
-) -> Result<Vec<String>, JoinError> {
-    let (mut door, pinned) = door(address, token, Accept::AnyMember, clock)?;
-    let call = door.control_nodes(with_deadline(ControlNodesRequest {}, ASK_TIMEOUT));
-    let reply = answer_within(ASK_TIMEOUT, NodeId::default(), call).await;
-    match (pinned.found(), reply) {
-        // Control nodes of older versions do not know the call.
-        (Some((_, server)), _) if server.identity.roles.control => Ok(vec![address.to_owned()]),
-        (_, Ok(reply)) => Ok(reply.addresses.into_iter().take(CONTROL_NODES_MAX).collect()),
-        (_, Err(error)) => Err(unreachable(address, error)),
-    }
-}
-
-fn door(
-    address: &str,
-    token: &JoinToken,
-    accept: Accept,
-    clock: &Clock,
-) -> Result<(DoorClient<Channel>, Arc<PinnedVerifier>), JoinError> {
-    let (config, pinned) = verify::joiner(token, accept, clock.now_s()).map_err(|error| {
-        JoinError::Unreachable { address: address.to_owned(), why: verify::explain(&error) }
-    })?;
-    let connector = Connector {
-        transport: Tls { config, credentials: None },
-        address: Arc::new(Mutex::new(address.to_owned())),
-        backoff: Arc::default(),
-    };
-    Ok((DoorClient::new(endpoint().connect_with_connector_lazy(connector)), pinned))
-}
-
-fn unreachable(address: &str, error: CallError) -> JoinError {
-    let why = match error {
-        CallError::Refused { why, .. }
-        | CallError::NotConnected { why, .. }
-        | CallError::Unreachable { why, .. } => why,
-        CallError::NoAddress(_) => error.to_string(),
-    };
-    JoinError::Unreachable { address: address.to_owned(), why }
-}
-
 /// Asks the control node at `address` to admit this machine.
 async fn join_at(
     address: &str,
@@ -161,7 +114,9 @@ async fn join_at(
     key: NodeKey,
     clock: &Clock,
 ) -> Result<Joined, JoinError> {
-    let (mut door, pinned) = door(address, token, Accept::ControlNode, clock)?;
+    let unreachable = |why| JoinError::Unreachable { address: address.to_owned(), why };
+    let opened = door::open(address, token.into(), Accept::ControlNode, clock);
+    let (mut client, pinned) = opened.map_err(unreachable)?;
     let request = JoinRequest {
         token_id: token.id.0.to_vec(),
         secret: token.secret.as_bytes().to_vec(),
@@ -173,11 +128,11 @@ async fn join_at(
         proof: key.prove(token.cluster, joining.node)?,
         address: joining.address.clone(),
         etcd_prefix: joining.etcd_prefix.clone(),
+        call_back_address: joining.call_back_address.clone(),
     };
-    let call = door.join(with_deadline(request, JOIN_TIMEOUT));
+    let call = client.join(with_deadline(request, JOIN_TIMEOUT));
     let reply = answer_within(JOIN_TIMEOUT, joining.node, call).await;
-    let reply = reply.map_err(|error| unreachable(address, error))?;
-    let unreachable = |why| JoinError::Unreachable { address: address.to_owned(), why };
+    let reply = reply.map_err(|error| unreachable(door::reason(error)))?;
     let joined = match reply.outcome {
         Some(join_reply::Outcome::Joined(joined)) => joined,
         Some(join_reply::Outcome::Refused(why)) => {
@@ -221,7 +176,8 @@ fn check_answer(
     let members = members
         .filter_map(|member| Some((NodeId::from_bytes(&member.node_id)?, member.address)))
         .collect();
-    Ok(Joined { trust, own: OwnCertificate::new(certificate, key)?, authority, members })
+    let own = OwnCertificate::new(certificate, key)?;
+    Ok(Joined { trust, own, authority, members, call_back_failure: joined.call_back_failure })
 }
 
 impl Joined {

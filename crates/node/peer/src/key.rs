@@ -4,7 +4,8 @@ use std::fmt;
 
 use model::{ClusterId, NodeId};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm, SigningKey};
-use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use sha2::{Digest, Sha256};
 
 use crate::Error;
 
@@ -47,6 +48,11 @@ impl NodeKey {
         Ok(self.0.sign(&statement(cluster, node, &self.public()))?)
     }
 
+    /// Signs that `next` is to replace this key.
+    pub(crate) fn endorse(&self, next: &PublicKey) -> Result<Vec<u8>, Error> {
+        Ok(self.0.sign(&succession(next))?)
+    }
+
     pub(crate) fn pair(&self) -> &KeyPair {
         &self.0
     }
@@ -61,6 +67,24 @@ impl PublicKey {
     pub fn from_bytes(bytes: &[u8]) -> Option<PublicKey> {
         let bytes: [u8; PUBLIC_KEY_BYTES] = bytes.try_into().ok()?;
         (bytes[0] == 4).then_some(PublicKey(bytes))
+    }
+
+    /// The key that a certificate is for; `None` if that is of another kind.
+    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<PublicKey> {
+        let info = webpki::EndEntityCert::try_from(certificate).ok()?.subject_public_key_info();
+        let key = PublicKey::from_bytes(info.last_chunk::<PUBLIC_KEY_BYTES>()?)?;
+        (key.subject_public_key_info() == info.as_ref()).then_some(key)
+    }
+
+    /// The hash that the cluster stores.
+    pub fn hash(&self) -> [u8; 32] {
+        Sha256::digest(self.0).into()
+    }
+
+    /// Whether the matching private key has signed that `next` is to replace it.
+    pub(crate) fn has_endorsed(&self, next: &PublicKey, endorsement: &[u8]) -> bool {
+        let algorithm = webpki::ring::ECDSA_P256_SHA256;
+        algorithm.verify_signature(&self.0, &succession(next), endorsement).is_ok()
     }
 
     /// The encoded key.
@@ -90,6 +114,11 @@ impl PublicKeyData for PublicKey {
 fn statement(cluster: ClusterId, node: NodeId, key: &PublicKey) -> Vec<u8> {
     let purpose = b"windlass: this key asks for a certificate, 1\n";
     [&purpose[..], &cluster.to_bytes(), &node.to_bytes(), &key.0].concat()
+}
+
+/// The same for a key that names its successor.
+fn succession(next: &PublicKey) -> Vec<u8> {
+    [&b"windlass: this key is replaced by the following, 1\n"[..], &next.0].concat()
 }
 
 #[cfg(test)]

@@ -151,6 +151,8 @@ impl Acceptor {
                     continue;
                 }
             };
+            // A socket for both versions of IP writes the addresses of IPv4 as those of IPv6.
+            let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
             let all = self.all.clone().try_acquire_owned();
             let handshake = self.handshakes.clone().try_acquire_owned();
             let (Ok(one), Ok(handshake)) = (all, handshake) else {

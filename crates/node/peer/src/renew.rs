@@ -1,4 +1,4 @@
-//! Automatic renewal of a node's certificate, after two thirds of its lifetime.
+//! Automatic renewal of a node's certificate: after two thirds of its lifetime, and whenever it is out of date.
 //!
 //! Each renewal uses a new key. The new certificate is stored on disk before it is presented, so that a crash
 //! does not lose it.
@@ -9,25 +9,35 @@ use std::time::Duration;
 use model::NodeId;
 use proto::peer::{RenewRequest, renew_reply};
 use rustls::pki_types::CertificateDer;
+use tokio::time::Instant;
 
 use crate::ca::Authority;
+use crate::clock::check_time;
 use crate::credentials::Credentials;
 use crate::dial::{Dialer, Lane, answer_within, with_deadline};
 use crate::files::{IdentityFiles, OwnCertificate};
-use crate::service::ResponseFuture;
-use crate::{Error, NodeKey, PublicKey, verify};
+use crate::service::{Refused, ResponseFuture};
+use crate::{JoinToken, NodeKey, readmit, verify};
 
 /// The timeout of a renewal.
 const RENEW_TIMEOUT: Duration = Duration::from_secs(20);
-/// The limits of the interval between checks.
-const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(200);
-const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(600);
+/// The longest interval between checks. It is short because the clock may be set at any time.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// The limits of the interval between attempts while the certificate is valid.
+const RETRY_INTERVAL_MIN: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL_MAX: Duration = Duration::from_secs(600);
+
+/// A certificate, or why there is none.
+type Issued = Result<CertificateDer<'static>, Refused>;
 
 /// Issues certificates for new keys of this node.
 pub trait Certifier: Send + Sync + 'static {
-    /// Returns a certificate for the key, or the reason why there is none.
-    fn certify(&self, key: &NodeKey)
-    -> ResponseFuture<'_, Result<CertificateDer<'static>, String>>;
+    /// Returns a certificate for the key. `files` are those of this node.
+    fn certify<'a>(
+        &'a self,
+        key: &'a NodeKey,
+        files: &'a IdentityFiles,
+    ) -> ResponseFuture<'a, Issued>;
 }
 
 /// Renews this node's certificate for as long as it runs.
@@ -49,28 +59,34 @@ pub enum RenewalOutcome {
     Renewed,
     /// The renewal failed; it will be tried again.
     Failed(String),
+    /// The certificate is out of date, and the cluster issues no other until the operator acts.
+    Refused(String),
 }
 
 impl Renewer {
     /// Checks repeatedly and renews the certificate when necessary. Can be dropped at any time.
     pub async fn run(self) {
+        let mut next_try = Instant::now();
         loop {
-            match self.check().await {
-                RenewalOutcome::Fresh => {}
-                RenewalOutcome::Renewed => {
-                    let until_s = self.credentials.certified().until_s;
-                    tracing::info!(until_s, "the node's certificate was renewed");
+            let is_due = Instant::now() >= next_try;
+            // A node with a certificate that is out of date is cut off, so it does not wait.
+            if is_due || self.credentials.is_out_of_date() {
+                let outcome = self.check().await;
+                let until_s = self.credentials.certified().until_s;
+                match &outcome {
+                    RenewalOutcome::Renewed => {
+                        tracing::info!(until_s, "the node's certificate was renewed");
+                    }
+                    RenewalOutcome::Failed(why) | RenewalOutcome::Refused(why) if is_due => {
+                        tracing::warn!(why, until_s, "the node's certificate cannot be renewed");
+                    }
+                    _ => {}
                 }
-                RenewalOutcome::Failed(why) => {
-                    let until_s = self.credentials.certified().until_s;
-                    tracing::warn!(why, until_s, "the node's certificate cannot be renewed");
+                if is_due && outcome != RenewalOutcome::Fresh {
+                    next_try = Instant::now() + self.retry_interval();
                 }
             }
-            let certified = self.credentials.certified();
-            // There are about twenty attempts between the time when renewal is due and the end of the
-            // certificate.
-            let life = Duration::from_secs(certified.until_s.saturating_sub(certified.from_s));
-            tokio::time::sleep((life / 60).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
+            tokio::time::sleep(self.retry_interval().min(CHECK_INTERVAL_MAX)).await;
         }
     }
 
@@ -80,29 +96,41 @@ impl Renewer {
         let certified = self.credentials.certified();
         // After a restore or a recovery, certificates of the previous incarnation are no longer valid.
         let counts = certified.identity.incarnation == self.credentials.trust().incarnation;
-        if counts && now_s < certified.renew_at_s() {
+        let is_fresh = (certified.from_s..certified.renew_at_s()).contains(&now_s);
+        if counts && is_fresh && !self.credentials.is_renewal_wanted() {
             return RenewalOutcome::Fresh;
         }
-        match self.renew(now_s).await {
+        match self.renew().await {
             Ok(()) => RenewalOutcome::Renewed,
-            Err(why) => RenewalOutcome::Failed(why),
+            Err(Refused::Forbidden(why)) => RenewalOutcome::Refused(why),
+            Err(failed) => RenewalOutcome::Failed(failed.to_string()),
         }
     }
 
-    async fn renew(&self, now_s: u64) -> Result<(), String> {
-        let text = |error: Error| error.to_string();
-        let key = NodeKey::generate().map_err(text)?;
-        let certificate = self.certify.certify(&key).await?;
+    /// There are at least twenty attempts between the time when renewal is due and the end of the certificate.
+    fn retry_interval(&self) -> Duration {
+        let certified = self.credentials.certified();
+        let life = Duration::from_secs(certified.until_s.saturating_sub(certified.from_s));
+        (life / 60).clamp(RETRY_INTERVAL_MIN, RETRY_INTERVAL_MAX)
+    }
+
+    async fn renew(&self) -> Result<(), Refused> {
+        let clock = self.credentials.clock();
+        check_time(clock.now_s()).map_err(failed)?;
+        let key = self.files.next_key().map_err(failed)?;
+        let certificate = self.certify.certify(&key, &self.files).await?;
+
         let trust = self.credentials.trust();
         let usage = webpki::KeyUsage::client_auth();
-        let certified = verify::check(&trust, &certificate, usage, now_s);
-        let certified = certified.map_err(|refusal| refusal.to_string())?;
-        if certified.identity.node != self.credentials.node() {
-            return Err("the new certificate belongs to another node".to_owned());
+        let certified = verify::check(&trust, &certificate, usage, clock.now_s());
+        if certified.map_err(failed)?.identity.node != self.credentials.node() {
+            return Err(failed("the new certificate belongs to another node"));
         }
-        let own = OwnCertificate::new(certificate, key).map_err(text)?;
-        self.files.save_own(&own).map_err(text)?;
-        self.credentials.renew(&own).map_err(text)
+
+        let own = OwnCertificate::new(certificate, key).map_err(failed)?;
+        self.files.save_own(&own).map_err(failed)?;
+        self.credentials.renew(&own).map_err(failed)?;
+        self.files.remove_next_key().map_err(failed)
     }
 }
 
@@ -117,15 +145,18 @@ pub struct LocalCertifier {
 }
 
 impl Certifier for LocalCertifier {
-    fn certify(
-        &self,
-        key: &NodeKey,
-    ) -> ResponseFuture<'_, Result<CertificateDer<'static>, String>> {
-        let mut identity = self.credentials.certified().identity;
-        identity.incarnation = self.credentials.trust().incarnation;
-        let now_s = self.credentials.clock().now_s();
-        let certificate = self.authority.certify(&identity, &key.public(), self.life, now_s);
-        Box::pin(std::future::ready(certificate.map_err(|error| error.to_string())))
+    fn certify<'a>(
+        &'a self,
+        key: &'a NodeKey,
+        files: &'a IdentityFiles,
+    ) -> ResponseFuture<'a, Issued> {
+        Box::pin(async move {
+            let now_s = self.credentials.clock().now_s();
+            files.keep_authority_in_date(&self.authority, now_s).map_err(failed)?;
+            let mut identity = self.credentials.certified().identity;
+            identity.incarnation = self.credentials.trust().incarnation;
+            self.authority.certify(&identity, &key.public(), self.life, now_s).map_err(failed)
+        })
     }
 }
 
@@ -135,46 +166,69 @@ pub struct RemoteCertifier {
     pub dialer: Arc<Dialer>,
     /// The node's current identity.
     pub credentials: Arc<Credentials>,
+    /// Addresses of members, at which a node whose certificate is out of date asks first.
+    pub seeds: Vec<String>,
+    /// The join token that such a node shows.
+    pub token: Option<JoinToken>,
 }
 
 impl Certifier for RemoteCertifier {
-    fn certify(
-        &self,
-        key: &NodeKey,
-    ) -> ResponseFuture<'_, Result<CertificateDer<'static>, String>> {
-        let identity = self.credentials.certified().identity;
-        let proof = key.prove(identity.cluster, identity.node);
-        let key = key.public();
+    fn certify<'a>(
+        &'a self,
+        key: &'a NodeKey,
+        files: &'a IdentityFiles,
+    ) -> ResponseFuture<'a, Issued> {
         Box::pin(async move {
-            let proof = proof.map_err(|error| error.to_string())?;
-            let mut last = "no control node is known".to_owned();
-            for node in self.dialer.nodes() {
-                match self.request_certificate(node, &key, &proof).await {
-                    Ok(certificate) => return Ok(certificate),
-                    Err(why) => last = why,
-                }
+            match self.credentials.is_out_of_date() {
+                true => self.ask_for_readmission(key, files).await,
+                false => self.ask_for_renewal(key).await,
             }
-            Err(last)
         })
     }
 }
 
 impl RemoteCertifier {
-    async fn request_certificate(
-        &self,
-        node: NodeId,
-        key: &PublicKey,
-        proof: &[u8],
-    ) -> Result<CertificateDer<'static>, String> {
-        let client = self.dialer.client(node, Lane::Bulk);
-        let mut client = client.map_err(|error| error.to_string())?;
-        let request = RenewRequest { public_key: key.as_bytes().to_vec(), proof: proof.to_vec() };
+    async fn ask_for_renewal(&self, key: &NodeKey) -> Issued {
+        let identity = self.credentials.certified().identity;
+        let proof = key.prove(identity.cluster, identity.node).map_err(failed)?;
+        let request = RenewRequest { public_key: key.public().as_bytes().to_vec(), proof };
+        let mut answer = Err(failed("no control node is known"));
+        for node in self.dialer.nodes() {
+            answer = self.send_renewal(node, request.clone()).await;
+            if answer.is_ok() {
+                break;
+            }
+        }
+        answer
+    }
+
+    async fn send_renewal(&self, node: NodeId, request: RenewRequest) -> Issued {
+        let mut client = self.dialer.client(node, Lane::Bulk).map_err(failed)?;
         let call = client.renew(with_deadline(request, RENEW_TIMEOUT));
         let reply = answer_within(RENEW_TIMEOUT, node, call).await;
-        match reply.map_err(|error| error.to_string())?.outcome {
+        match reply.map_err(failed)?.outcome {
             Some(renew_reply::Outcome::Certificate(der)) => Ok(CertificateDer::from(der)),
-            Some(renew_reply::Outcome::Refused(why)) => Err(why),
-            None => Err("its answer cannot be read".to_owned()),
+            Some(renew_reply::Outcome::Refused(why)) => Err(failed(why)),
+            None => Err(failed("its answer cannot be read")),
         }
     }
+
+    async fn ask_for_readmission(&self, key: &NodeKey, files: &IdentityFiles) -> Issued {
+        let old = files.own().map_err(failed)?;
+        let old = old.ok_or_else(|| failed("the node's certificate is missing on disk"))?;
+        let request = readmit::request(&old, key, self.token.as_ref()).map_err(failed)?;
+        let mut answer = Err(failed("no control node is known"));
+        for address in [self.seeds.clone(), self.dialer.addresses()].concat() {
+            answer = readmit::send(&address, &request, &self.credentials).await;
+            if !matches!(answer, Err(Refused::Unavailable(_))) {
+                break;
+            }
+        }
+        answer
+    }
+}
+
+/// A failure after which the next attempt may succeed.
+fn failed(why: impl std::fmt::Display) -> Refused {
+    Refused::Unavailable(why.to_string())
 }

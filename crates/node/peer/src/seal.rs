@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn sealed_key_opens_only_for_its_node_and_secret() {
         let cluster = ClusterId(Uuid::from_u128(1));
-        let authority = Authority::create(cluster, 1_800_000_000).unwrap();
+        let authority = Authority::create(cluster, 4_000_000_000).unwrap();
         let [node, other] = [(); 2].map(|()| NodeKey::generate().unwrap().public());
         let [secret, wrong] = [(); 2].map(|()| Secret::generate().unwrap());
         let sealed = seal(&authority, &secret, &node).unwrap();

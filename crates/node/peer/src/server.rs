@@ -59,7 +59,7 @@ mod tests {
     use super::*;
     use crate::{CertificateInfo, NodeKey};
 
-    const NOW_S: u64 = 1_800_000_000;
+    const NOW_S: u64 = 4_000_000_000;
 
     fn names() -> Vec<ServerName<'static>> {
         ["alpha.example", "10.0.0.5", "fd00::5"].map(|n| ServerName::try_from(n).unwrap()).to_vec()

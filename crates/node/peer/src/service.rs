@@ -13,6 +13,7 @@ use tonic::body::Body;
 
 use model::{Items, NodeId};
 
+use crate::returning::ReturningNode;
 use crate::token::{Secret, TokenId};
 use crate::{CertificateInfo, PublicKey, Roles};
 
@@ -52,6 +53,8 @@ pub struct JoiningNode {
     pub address: String,
     /// The prefix in etcd under which it expects the journal; `None` for the built-in journal.
     pub etcd_prefix: Option<String>,
+    /// Where it can be called back while it joins; empty if it cannot.
+    pub call_back_address: String,
 }
 
 /// The calls that a node serves. By default, each of them is refused as unavailable.
@@ -196,6 +199,15 @@ pub trait Service: Send + Sync + 'static {
         key: PublicKey,
     ) -> ResponseFuture<'_, Result<CertificateDer<'static>, Refused>> {
         let _ = (from, key);
+        not_served()
+    }
+
+    /// Decides whether a node whose certificate is out of date gets a new one.
+    fn readmit(
+        &self,
+        returning: ReturningNode,
+    ) -> ResponseFuture<'_, Result<CertificateDer<'static>, Refused>> {
+        let _ = returning;
         not_served()
     }
 

@@ -73,7 +73,7 @@ pub enum Refusal {
     NotControl,
     /// It has expired.
     #[error(
-        "the certificate has expired\nhint: compare the clocks of the two machines; a node that was offline for a long time must join again"
+        "the certificate has expired\nhint: compare the clocks of the two machines; a node that was offline for a long time asks for a new one by itself"
     )]
     Expired,
     /// It is not valid yet.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::NodeId;
+use model::{ClusterId, NodeId};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ClientConfig, ResolvesClientCert, Resumption};
 use rustls::crypto::CryptoProvider;
@@ -19,6 +19,7 @@ use rustls::{
 };
 use webpki::KeyUsage;
 
+use crate::ca::fingerprint;
 use crate::credentials::Credentials;
 use crate::trust::{Refusal, Trust};
 use crate::{CertificateInfo, JoinToken};
@@ -40,13 +41,12 @@ pub(crate) fn server(credentials: &Arc<Credentials>) -> Result<Arc<ServerConfig>
     Ok(Arc::new(config))
 }
 
-/// The configuration of a client that accepts only this node as the server.
+/// The configuration of a client that accepts only the expected node as the server, or else any member.
 pub(crate) fn client(
     credentials: &Arc<Credentials>,
-    node: NodeId,
+    expected: Option<NodeId>,
 ) -> Result<Arc<ClientConfig>, rustls::Error> {
-    let verifier =
-        Arc::new(PeerVerifier { credentials: credentials.clone(), expected: Some(node) });
+    let verifier = Arc::new(PeerVerifier { credentials: credentials.clone(), expected });
     let config = ClientConfig::builder_with_provider(credentials.provider().clone())
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
@@ -74,16 +74,35 @@ pub(crate) enum Accept {
     ControlNode,
 }
 
-/// The configuration of a machine that wants to join. The server has to present the authority named in the
-/// token.
+/// The cluster that a machine without a valid certificate expects.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Pin {
+    cluster: ClusterId,
+    /// The hash of the authority's certificate.
+    authority: [u8; 32],
+}
+
+impl From<&JoinToken> for Pin {
+    fn from(token: &JoinToken) -> Pin {
+        Pin { cluster: token.cluster, authority: token.authority }
+    }
+}
+
+impl From<&Trust> for Pin {
+    fn from(trust: &Trust) -> Pin {
+        Pin { cluster: trust.cluster, authority: fingerprint(&trust.authority) }
+    }
+}
+
+/// The configuration of a machine that wants to join. The server has to present the pinned authority.
 pub(crate) fn joiner(
-    token: &JoinToken,
+    pin: Pin,
     accept: Accept,
     now_s: u64,
 ) -> Result<(Arc<ClientConfig>, Arc<PinnedVerifier>), rustls::Error> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let pinned = Arc::new(PinnedVerifier {
-        token: token.clone(),
+        pin,
         accept,
         now_s,
         provider: provider.clone(),
@@ -198,7 +217,7 @@ pub(crate) fn explain(error: &rustls::Error) -> String {
 #[derive(Debug)]
 struct PeerVerifier {
     credentials: Arc<Credentials>,
-    /// The node that is being called; `None` on the server.
+    /// The node that is being called; `None` on the server, and if any member will do.
     expected: Option<NodeId>,
 }
 
@@ -308,10 +327,10 @@ impl ResolvesClientCert for PeerVerifier {
     }
 }
 
-/// Accepts a node whose certificate was issued by the authority named in a join token.
+/// Accepts a node whose certificate was issued by the pinned authority.
 #[derive(Debug)]
 pub(crate) struct PinnedVerifier {
-    token: JoinToken,
+    pin: Pin,
     accept: Accept,
     now_s: u64,
     provider: Arc<CryptoProvider>,
@@ -329,13 +348,13 @@ impl PinnedVerifier {
         certificate: &CertificateDer<'_>,
         authority: Option<&CertificateDer<'_>>,
     ) -> Result<(), Refusal> {
-        let authority = authority.filter(|authority| self.token.names(authority));
+        let authority = authority.filter(|authority| fingerprint(authority) == self.pin.authority);
         let authority = authority.ok_or(Refusal::UnknownAuthority)?;
         is_signed(authority, certificate, KeyUsage::server_auth(), self.now_s)?;
         let certified = CertificateInfo::read(certificate).ok_or(Refusal::Unreadable)?;
         let incarnation = certified.identity.incarnation;
         let authority = authority.clone().into_owned();
-        let trust = Trust::new(self.token.cluster, incarnation, authority.clone());
+        let trust = Trust::new(self.pin.cluster, incarnation, authority.clone());
         trust.check(&certified, self.now_s)?;
         // A worker has a certificate of the same authority, but cannot admit nodes.
         if self.accept == Accept::ControlNode && !certified.identity.roles.control {

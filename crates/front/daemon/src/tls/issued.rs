@@ -46,10 +46,10 @@ impl IssuedCertificate {
             extra_names,
             life,
             clock,
-            names,
+            names: Vec::new(),
             issued_s: 0,
         };
-        let first = own.certify().map_err(|why| {
+        let first = own.certify(names).map_err(|why| {
             Failure::new(format!("cannot issue a certificate for the API: {why}"))
         })?;
         Ok((own, first))
@@ -68,18 +68,17 @@ impl IssuedCertificate {
         if is_fresh && names == self.names {
             return Ok(None);
         }
-        self.names = names;
-        self.certify().map(Some)
+        self.certify(names).map(Some)
     }
 
-    fn certify(&mut self) -> Result<Certificate, String> {
+    fn certify(&mut self, names: Vec<ServerName<'static>>) -> Result<Certificate, String> {
         let text = |error: peer::Error| chain(&error);
         let key = NodeKey::generate().map_err(text)?;
         let now_s = self.clock.now_s();
-        let made = self.authority.certify_server(&self.names, &key.public(), self.life, now_s);
+        let made = self.authority.certify_server(&names, &key.public(), self.life, now_s);
         let made = Certificate::new(vec![made.map_err(text)?], key.to_der());
         let made = made.map_err(|error| error.to_string())?;
-        self.issued_s = now_s;
+        (self.names, self.issued_s) = (names, now_s);
         Ok(made)
     }
 }
@@ -94,7 +93,7 @@ mod tests {
 
     #[test]
     fn it_is_renewed_in_time_and_after_the_clock_was_set_back() {
-        let now_s = Arc::new(AtomicU64::new(1_800_000_000));
+        let now_s = Arc::new(AtomicU64::new(4_000_000_000));
         let tells = now_s.clone();
         let clock = Clock::from_fn(move || tells.load(Ordering::SeqCst));
         let cluster = model::ClusterId(uuid::Uuid::from_u128(1));
@@ -114,8 +113,13 @@ mod tests {
         assert!(later(20 * DAY as i64 - 1).is_none());
         let second = later(1).expect("it is time");
         assert_ne!(second.own(), first.own());
-        assert!(second.check(1_800_000_000 + 49 * DAY).is_ok(), "it is valid for a full lifetime");
+        assert!(second.check(4_000_000_000 + 49 * DAY).is_ok(), "it is valid for a full lifetime");
         assert!(later(1).is_none());
         assert!(later(-2).is_some(), "it could be not yet valid");
+
+        let right_s = now_s.swap(0, Ordering::SeqCst);
+        assert!(own.refresh().is_err_and(|why| why.contains("clock")));
+        now_s.store(right_s, Ordering::SeqCst);
+        assert!(own.refresh().unwrap().is_none(), "it has kept its certificate");
     }
 }

@@ -11,8 +11,6 @@ use crate::input;
 
 /// The largest token file that is read.
 const FILE_BYTES_MAX: u64 = 4096;
-/// The default port for connections between nodes.
-const PORT: u16 = 7401;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -23,7 +21,7 @@ Examples:
 The token identifies the cluster, so nothing is sent to any other. Once the node
 has joined, `windlass up` on the same directory starts it again, with the flags
 that were given to `join` unless you override them. Another `join` also starts
-it again, but with its own flags.
+it again, but with its own flags, and looks for the cluster at its address.
 
 Other users of the machine can read the command line for as long as the node
 runs. Pass a token that admits more than this node in a file: `--token @FILE`.";
@@ -50,7 +48,7 @@ pub(crate) struct Args {
 
 pub(crate) fn execute(args: Args, verbose: u8) -> Result<u8, Failure> {
     let token = token(&args.token)?;
-    let address = address(&args.host)?;
+    let address = up::peer_args::member_address(&args.host)?;
     up::serve(
         args.up,
         verbose,
@@ -77,32 +75,4 @@ fn token(text: &str) -> Result<JoinToken, Failure> {
         exit: client::failure::exit::USAGE,
         ..Failure::from_error(&fault)
     })
-}
-
-fn address(host: &str) -> Result<String, Failure> {
-    let wrong = || {
-        Failure::usage(format!("`{host}` is not the address of a node"))
-            .hint("write a name or an address, and its port for nodes: `alpha.lan:7401`")
-    };
-    let parts = host_port::parse(host)
-        .or_else(|| host_port::split(host).map(|(name, port)| (name, Some(port))));
-    let parts = parts.filter(|_| !host.contains(char::is_whitespace));
-    let (name, port) = parts.ok_or_else(wrong)?;
-    Ok(host_port::join(name, port.unwrap_or(PORT)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_port_is_optional() {
-        let address = |host| address(host).ok();
-        assert_eq!(address("alpha").as_deref(), Some("alpha:7401"));
-        assert_eq!(address("10.0.0.5:7").as_deref(), Some("10.0.0.5:7"));
-        assert_eq!(address("fe80::1").as_deref(), Some("[fe80::1]:7401"));
-        for wrong in ["", "a b", ":7", "alpha:x"] {
-            assert_eq!(address(wrong), None, "{wrong}");
-        }
-    }
 }

@@ -91,7 +91,8 @@ impl Machine {
         self.spawn(&["up"]);
     }
 
-    fn spawn(&self, words: &[&str]) {
+    /// Starts the daemon with these words, without waiting for it.
+    pub(crate) fn spawn(&self, words: &[&str]) {
         let mut command = self.binary();
         command.args(words).args(["--name", self.name, "--api", API, "--cpus", "2"]);
         command.args(["--memory", "1GiB", "--log", "info", "--lease"]);

@@ -13,6 +13,7 @@ mod disruptions;
 mod machine;
 mod network;
 
+mod addresses;
 mod gossip;
 mod lab;
 mod nat;

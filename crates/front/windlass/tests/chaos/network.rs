@@ -128,6 +128,11 @@ impl Host {
         self.inside.within(work)
     }
 
+    /// Runs `ip` on the machine.
+    pub(crate) fn ip(&self, words: &str) {
+        self.inside.ip(words);
+    }
+
     /// Drops all that is sent to a port, or stops that. The machine's own connections to others still work.
     pub(crate) fn block_port(&self, port: u16, is_blocked: bool) {
         let chain =

@@ -1,8 +1,15 @@
 //! Node certificates, which are valid for seconds here: renewed while a node runs, and expired after a longer absence.
 
-use testkit::until;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
 
-use crate::harness::Harness;
+use peer::files::IdentityFiles;
+use peer::renew::{RemoteCertifier, RenewalOutcome, Renewer};
+use peer::{Clock, Credentials, Dialer, JoinToken, Trust};
+use testkit::{find, text, until};
+
+use crate::harness::{Harness, Node};
 
 #[test]
 pub(crate) fn certificates_are_renewed_without_affecting_tasks() {
@@ -26,35 +33,149 @@ pub(crate) fn certificates_are_renewed_without_affecting_tasks() {
     assert_eq!(starts.lines().count(), 1, "{starts}");
 }
 
-#[test]
-pub(crate) fn a_worker_with_an_expired_certificate_explains_how_to_rejoin() {
-    let harness = Harness::new();
-    let a = harness.start("a", &["up", "--peer", "127.0.0.1:0", "--certificate-life", "6s"]);
-    let mut w = harness.join("w", &a, "worker");
-    w.end();
+/// A cluster whose certificates are valid for seconds.
+fn start_first(harness: &Harness, flags: &[&str]) -> Node {
+    harness
+        .start("a", &[&["up", "--peer", "127.0.0.1:0", "--certificate-life", "6s"], flags].concat())
+}
+
+/// Ends a node, and waits until its certificate has expired.
+fn switch_off(node: &mut Node) {
+    node.end();
     let ended = std::time::Instant::now();
     until("its certificate has expired", || (ended.elapsed().as_secs() > 6).then_some(()));
-    let error = w.fails_to_start(&harness);
-    assert!(error.contains("expired") && error.contains("windlass node rm"), "{error}");
-    until("it is forgotten once it is lost", || {
+}
+
+#[test]
+pub(crate) fn a_worker_with_an_expired_certificate_returns_unless_it_is_a_copy_or_was_removed() {
+    let harness = Harness::new();
+    let a = start_first(&harness, &[]);
+    let mut w = harness.join("w", &a, "worker");
+    switch_off(&mut w);
+    let files = IdentityFiles::open(w.dir()).unwrap();
+    let copy = IdentityFiles::open(&harness.path("copy")).unwrap();
+    copy.save_certificate(&files.certificate().unwrap().unwrap()).unwrap();
+    copy.save_own(&files.own().unwrap().unwrap()).unwrap();
+
+    let id = w.ready["node_id"].clone();
+    w.replace_daemon(harness.start("w", &["up"]));
+    assert_eq!(w.ready["node_id"], id);
+    assert!(harness.ask(&a, &["run", "--on", "w", "--", "true"]).status.success());
+
+    let token = harness.token(&a, &["--roles", "worker"]);
+    let check_refused = |token: Option<&str>, expected: &str| {
+        find(|| match renew(&copy, &a, token) {
+            RenewalOutcome::Refused(why) if why.contains(expected) => Ok(()),
+            RenewalOutcome::Renewed => panic!("the copy got a certificate"),
+            other => Err(format!("{other:?}")),
+        });
+    };
+    check_refused(Some(&token), "a node with this id is connected");
+    w.end();
+    check_refused(None, "has had a newer key");
+    until("it is removed once it is lost", || {
         harness.ask(&a, &["node", "rm", "w"]).status.success().then_some(())
     });
-    std::fs::remove_dir_all(w.dir()).unwrap();
-    let again = harness.join("w", &a, "worker");
-    assert_ne!(again.ready["node_id"], w.ready["node_id"]);
+    check_refused(Some(&token), "was removed from the cluster");
+}
+
+/// Asks a control node for a certificate, as a worker with these files would.
+fn renew(files: &IdentityFiles, at: &Node, token: Option<&str>) -> RenewalOutcome {
+    let own = files.own().unwrap().unwrap();
+    let (identity, authority) = (own.certified.identity, files.certificate().unwrap().unwrap());
+    let trust = Trust::new(identity.cluster, identity.incarnation, authority);
+    let credentials = Credentials::new(trust, &own, Clock::wall()).unwrap();
+    let certify = RemoteCertifier {
+        dialer: Dialer::new(credentials.clone()),
+        credentials: credentials.clone(),
+        seeds: vec![at.ready["peer"].as_str().unwrap().to_owned()],
+        token: token.map(|token| JoinToken::parse(token).unwrap()),
+    };
+    let renewer = Renewer { credentials, files: files.clone(), certify: Arc::new(certify) };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(renewer.check())
+}
+
+#[test]
+pub(crate) fn without_a_grace_an_expired_worker_needs_a_token_and_keeps_its_data() {
+    let harness = Harness::new();
+    let a = start_first(&harness, &["--certificate-grace", "0"]);
+    let mut w = harness.join("w", &a, "worker");
+    assert!(harness.ask(&a, &["run", "--on", "w", "--", "seq", "100000"]).status.success());
+    switch_off(&mut w);
+    let error = w.fails_to_start(&harness);
+    assert!(error.contains("`--certificate-grace`") && error.contains("windlass join"), "{error}");
+
+    let id = w.ready["node_id"].clone();
+    w.replace_daemon(harness.join("w", &a, "worker"));
+    assert_eq!(w.ready["node_id"], id);
+    assert_eq!(text(&harness.ask(&a, &["logs", "--raw", "1"]).stdout).lines().count(), 100_000);
+}
+
+#[test]
+fn nodes_recover_from_wrong_clocks_without_a_restart() {
+    let harness = Harness::new();
+    let clock = SetClock::new(&harness, "@1970-01-02 00:00:00");
+    let start = |name, words: &[&str]| {
+        let mut command = clock.command(&harness);
+        command.args(words).args(["--name", name, "--api", "127.0.0.1:0", "--log", "info"]);
+        harness.start_command(command, name)
+    };
+    let a = std::thread::scope(|scope| {
+        let a = scope.spawn(|| start("a", &["up", "--peer", "127.0.0.1:0"]));
+        until("it waits", || harness.log("a").contains("the node waits until").then_some(()));
+        assert!(!harness.path("a/peer/authority.crt").exists());
+        clock.set("+365d");
+        a.join().unwrap()
+    });
+    let token = harness.token(&a, &["--roles", "worker"]);
+    let w = start("w", &["join", a.ready["peer"].as_str().unwrap(), "--token", &token]);
+
+    clock.set("+0");
+    for node in [&a, &w] {
+        let files = IdentityFiles::open(node.dir()).unwrap();
+        until(&format!("the certificate of {} is valid", node.name), || {
+            let certified = files.own().unwrap()?.certified;
+            (!certified.is_out_of_date(system::now_s())).then_some(())
+        });
+    }
+    assert!(harness.ask(&a, &["run", "--on", "w", "--", "true"]).status.success());
+}
+
+/// A clock for nodes, which can be set while they run.
+struct SetClock(PathBuf);
+
+impl SetClock {
+    fn new(harness: &Harness, time: &str) -> SetClock {
+        testkit::needs::programs(&["faketime"]);
+        let clock = SetClock(harness.path("clock"));
+        clock.set(time);
+        clock
+    }
+
+    fn set(&self, time: &str) {
+        system::durable::write(&self.0, time.as_bytes()).unwrap();
+    }
+
+    /// The binary. `faketime` loads its library, which reads the file if the variable with the time is unset.
+    fn command(&self, harness: &Harness) -> Command {
+        let wrapper =
+            ["faketime", "-m", "--exclude-monotonic", "-f", "+0", "env", "-u", "FAKETIME"];
+        let mut command = testkit::wrap(&wrapper, &harness.windlass());
+        command.env("FAKETIME_TIMESTAMP_FILE", &self.0).env("FAKETIME_CACHE_DURATION", "1");
+        command
+    }
 }
 
 #[test]
 pub(crate) fn a_control_node_with_an_expired_certificate_rejoins_by_join() {
     let harness = Harness::new();
-    let a = harness.start("a", &["up", "--peer", "127.0.0.1:0", "--certificate-life", "6s"]);
+    let a = start_first(&harness, &[]);
     let token = harness.token(&a, &["--roles", "control"]);
     let peer = a.ready["peer"].as_str().unwrap();
     let words = ["join", peer, "--token", &token, "--peer", "127.0.0.1:0"];
     let mut b = harness.start("b", &words);
-    b.end();
-    let ended = std::time::Instant::now();
-    until("its certificate has expired", || (ended.elapsed().as_secs() > 6).then_some(()));
+    switch_off(&mut b);
     let again = harness.start("b", &words);
     assert_eq!(again.ready["node_id"], b.ready["node_id"]);
     assert!(harness.ask(&again, &["run", "--", "true"]).status.success());

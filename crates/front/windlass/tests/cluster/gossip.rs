@@ -60,6 +60,38 @@ pub(crate) fn the_cluster_finds_itself_after_every_control_node_has_moved() {
 }
 
 #[test]
+fn one_seed_is_enough_after_all_addresses_have_changed() {
+    let harness = Harness::new();
+    let mut controls = harness.three();
+    let token = harness.token(&controls[0], &["--roles", "worker", "--uses", "2"]);
+    let mut workers = ["by-join", "by-seed"]
+        .map(|name| harness.start(name, &["join", peer(&controls[0]), "--token", &token]));
+    controls.iter_mut().chain(&mut workers).for_each(|node| node.stop());
+
+    let seed = peer(&controls[0]).replace("127.0.0.1", "127.0.0.3");
+    let control = ["up", "--peer", "127.0.0.2:0", "--seed", &seed];
+    let words: [&[&str]; 5] = [
+        &["up", "--peer", &seed],
+        &control,
+        &control,
+        &["join", &seed, "--token", &token],
+        &["up", "--seed", &seed],
+    ];
+    std::thread::scope(|scope| {
+        let harness = &harness;
+        for (node, words) in controls.iter_mut().chain(&mut workers).zip(words) {
+            scope.spawn(move || node.replace_daemon(harness.start(node.name, words)));
+        }
+    });
+    for node in controls.iter().chain(&workers) {
+        find(|| {
+            let ran = harness.ask(&controls[1], &["run", "--on", node.name, "--", "true"]);
+            ran.status.success().then_some(()).ok_or(text(&ran.stderr))
+        });
+    }
+}
+
+#[test]
 fn without_a_leader_the_members_are_shown_as_they_were_heard() {
     let harness = Harness::new();
     let [mut leader, mut other, left] = harness.three();

@@ -2,13 +2,14 @@
 //!
 //! ```text
 //!  rounds          calls one member each second, and stores the addresses of those that listen
+//!  search          looks for a lost cluster at the addresses that the operator has given
 //!  worker_service  what a worker that listens answers
 //! ```
 //!
-//! It must never touch a lease, and changes nothing but the address of a known control node, after
-//! that node has answered there.
+//! It must never touch a lease, and changes the contacts only on the word of a control node.
 
 mod rounds;
+pub mod search;
 mod worker_service;
 
 pub use rounds::Rounds;

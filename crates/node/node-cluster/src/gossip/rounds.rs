@@ -104,7 +104,7 @@ impl Rounds {
 }
 
 /// Exchanges records with a member. Returns it if it could not be reached.
-async fn exchange(
+pub(super) async fn exchange(
     this_node: Arc<NodeIdentity>,
     (lane, dialer): (Lane, Arc<Dialer>),
     call: Call,

@@ -8,12 +8,11 @@ use std::time::Duration;
 use model::{Cause, NodeId, Refused, Roles};
 use peer::service::{JoiningNode, Refused as ServiceRefusal};
 use peer::token::{Admission, AdmissionRequest, StoredToken, TokenId};
-use peer::{CertificateDer, Identity, JoinToken, PublicKey, journal_number};
+use peer::{Identity, JoinToken, call_back, journal_number};
 use proto::peer::Joined;
 use proto::record::command::Kind;
 use proto::record::{self};
 use query::View;
-use sha2::{Digest, Sha256};
 use state_machine::Answer;
 
 use crate::commit::{Committer, unexpected};
@@ -41,6 +40,7 @@ pub struct Joins<'a> {
     pub this_node: &'a NodeIdentity,
     pub peer_listener: &'a PeerListener,
     pub certificate_life: Duration,
+    pub certificate_grace: Duration,
     pub store: Option<&'a dyn JournalStore>,
 }
 
@@ -108,6 +108,12 @@ impl Joins<'_> {
             check_newcomer(prefix.as_deref(), newcomer.etcd_prefix.as_deref())
                 .map_err(ServiceRefusal::Forbidden)?;
         }
+        let call_back_failure = call_back_failure(&newcomer).await.unwrap_or_default();
+        if newcomer.roles.control && !call_back_failure.is_empty() {
+            return Err(ServiceRefusal::Forbidden(call_back_failure));
+        }
+        // Before the commit, so that a node which cannot issue certificates does not use up the token.
+        let joined = Joined { call_back_failure, ..self.certify(&view, &newcomer, now_s)? };
         let JoiningNode { token, node, ref name, roles, ref key, ref address, .. } = newcomer;
         let member = record::Member {
             node_id: node.to_bytes(),
@@ -119,23 +125,20 @@ impl Joins<'_> {
         };
         let admit = record::AdmitNode {
             token_id: token.0.to_vec(),
-            key_hash: Sha256::digest(key.as_bytes()).to_vec(),
+            key_hash: key.hash().to_vec(),
             member: Some(member),
         };
         match self.committer.commit(Kind::AdmitNode(admit)).await {
-            Ok(Answer::Admitted) => {}
-            Ok(other) => return Err(ServiceRefusal::Unavailable(unexpected(other).to_string())),
+            Ok(Answer::Admitted) => Ok(joined),
+            Ok(other) => Err(ServiceRefusal::Unavailable(unexpected(other).to_string())),
             Err(Refused::Unavailable(why)) => {
-                return Err(ServiceRefusal::Unavailable(format!("{TEMPORARILY_UNAVAILABLE}{why}")));
+                Err(ServiceRefusal::Unavailable(format!("{TEMPORARILY_UNAVAILABLE}{why}")))
             }
-            Err(Refused::OutcomeUnknown) => {
-                return Err(ServiceRefusal::Unavailable(format!(
-                    "{TEMPORARILY_UNAVAILABLE}the leader has changed"
-                )));
-            }
-            Err(refused) => return Err(ServiceRefusal::Forbidden(refused.to_string())),
+            Err(Refused::OutcomeUnknown) => Err(ServiceRefusal::Unavailable(format!(
+                "{TEMPORARILY_UNAVAILABLE}the leader has changed"
+            ))),
+            Err(refused) => Err(ServiceRefusal::Forbidden(refused.to_string())),
         }
-        self.certify(&view, &newcomer, now_s)
     }
 
     fn certify(
@@ -169,25 +172,18 @@ impl Joins<'_> {
             incarnation: incarnation.into(),
             sealed_key: sealed_key.map_err(|error| failed(&error))?,
             members: members.collect(),
+            call_back_failure: String::new(),
         })
     }
+}
 
-    /// Renews the certificate of a member with the same roles.
-    pub(crate) fn renew_certificate(
-        &self,
-        known: Identity,
-        key: &PublicKey,
-    ) -> Result<CertificateDer<'static>, ServiceRefusal> {
-        let this_node = self.this_node;
-        let authority = this_node.authority.as_ref();
-        let authority = authority.ok_or_else(|| {
-            ServiceRefusal::Unavailable("this node cannot issue certificates".to_owned())
-        })?;
-        let identity = Identity { incarnation: this_node.incarnation(), ..known };
-        let now_s = this_node.credentials.clock().now_s();
-        let made = authority.certify(&identity, key, self.certificate_life, now_s);
-        made.map_err(|error| ServiceRefusal::Unavailable(error.to_string()))
-    }
+/// Why this node cannot call the newcomer, if that has asked to be called.
+async fn call_back_failure(newcomer: &JoiningNode) -> Option<String> {
+    let address = Some(&newcomer.call_back_address).filter(|address| !address.is_empty())?;
+    let why = call_back::check(address, newcomer.node).await.err()?;
+    Some(format!(
+        "the cluster cannot call this node back at `{address}`: {why}\nhint: open that port in the firewall, name a reachable address with `--advertise HOST:PORT`, or join with `--roles worker` and without `--peer`"
+    ))
 }
 
 /// Checks early what the state machine checks again when the command is committed.
@@ -225,7 +221,7 @@ fn as_record(stored: &StoredToken) -> record::JoinToken {
     }
 }
 
-fn as_stored(id: TokenId, token: &state_machine::JoinToken) -> StoredToken {
+pub(super) fn as_stored(id: TokenId, token: &state_machine::JoinToken) -> StoredToken {
     StoredToken {
         id,
         secret_hash: token.secret_hash,

@@ -29,9 +29,9 @@ pub struct Announcement {
     pub roles: Roles,
     /// Identifies the node's current journal; `None` if it has none.
     pub journal_life: Option<u64>,
-    /// The peer address, which changes when the listener opens.
+    /// The peer address, which changes when the listener opens and when the machine moves.
     pub address: watch::Receiver<String>,
-    pub api_address: String,
+    pub api_address: watch::Receiver<String>,
 }
 
 impl Announcement {
@@ -40,7 +40,7 @@ impl Announcement {
             name: self.name.clone(),
             roles: self.roles,
             address: self.address.borrow().clone(),
-            api_address: self.api_address.clone(),
+            api_address: self.api_address.borrow().clone(),
             journal_life: self.journal_life,
             joined_ms: 0,
             drain: None,
@@ -126,6 +126,8 @@ impl Announcement {
             let changed = tokio::select! {
                 changed = views.changed(), if same => changed,
                 changed = self.address.changed() => changed,
+                // An address that cannot change has no sender.
+                Ok(()) = self.api_address.changed() => Ok(()),
                 () = std::future::ready(()), if !same => Ok(()),
             };
             if changed.is_err() {

@@ -4,6 +4,7 @@
 //! ```text
 //!  service          answers peers: journal messages, sessions, requests, certificates
 //!  admit            admits nodes that have a join token
+//!  renew            renews the certificates of workers, also those that are out of date
 //!  member_watcher   applies changes of the committed members
 //!  announce         announces this node to the cluster
 //!  voters           manages the voters, on the leader
@@ -19,6 +20,7 @@ pub mod admit;
 pub mod announce;
 pub mod candidates;
 pub mod member_watcher;
+mod renew;
 pub mod service;
 pub mod status;
 mod store_survival;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use journal::Consensus;
 use model::{Items, NodeId, Refused, SupervisorId, level};
+use peer::returning::ReturningNode;
 use peer::service::{JoiningNode, Refused as ServiceRefusal, ResponseFuture};
 use peer::{CertificateDer, CertificateInfo, Identity, PublicKey, Service, journal_number};
 use prost::Message;
@@ -55,6 +56,8 @@ pub struct PeerService {
     pub peer_listener: Arc<PeerListener>,
     /// Validity of the certificates that this node issues.
     pub certificate_life: Duration,
+    /// For how long after its expiry a worker's certificate is replaced without a join token.
+    pub certificate_grace: Duration,
     pub hook_failure: HookFailure,
     pub clock: Clock,
     pub disk: Arc<Disk>,
@@ -79,6 +82,7 @@ impl PeerService {
             this_node: &self.this_node,
             peer_listener: &self.peer_listener,
             certificate_life: self.certificate_life,
+            certificate_grace: self.certificate_grace,
             store: self.leader.store.as_deref(),
         }
     }
@@ -133,7 +137,7 @@ impl PeerService {
             request::Kind::Keys(_) if control => {
                 Ok(response::Kind::Keys(self.sessions.secrets.text().into_bytes()))
             }
-            request::Kind::Contacts(asked) => Ok(self.contacts(asked.removed)),
+            request::Kind::Contacts(asked) => Ok(self.contacts(from.node, asked.removed)),
             request::Kind::Placed(placed) => {
                 let supervisor = SupervisorId::from_bytes(&placed.supervisor_id);
                 let supervisor = supervisor.ok_or_else(|| invalid("no supervisor has this id"))?;
@@ -167,12 +171,14 @@ impl PeerService {
     }
 
     /// The control nodes, and on request the removed nodes.
-    fn contacts(&self, with_removed: bool) -> response::Kind {
+    fn contacts(&self, caller: NodeId, with_removed: bool) -> response::Kind {
         let (members, view) = (self.this_node.contacts.listed(), self.state.applied_view());
         let removed = view.state.members().revoked().filter(|_| with_removed);
         let removed =
             removed.map(|(node, until_ms)| Removed { node_id: node.to_bytes(), until_ms });
-        response::Kind::Contacts(ContactList { members, removed: removed.collect() })
+        let lacks_key = view.state.level() >= level::MEMBER_KEYS
+            && view.state.members().get(caller).is_some_and(|member| member.key_hash.is_none());
+        response::Kind::Contacts(ContactList { members, removed: removed.collect(), lacks_key })
     }
 
     fn health(&self) -> Health {
@@ -369,14 +375,17 @@ impl Service for PeerService {
     ) -> ResponseFuture<'_, Result<CertificateDer<'static>, ServiceRefusal>> {
         Box::pin(async move {
             self.require_started()?;
-            let view = self.state.view().await;
-            let view = view.map_err(|refused| ServiceRefusal::Unavailable(refused.to_string()))?;
-            if view.state.members().get(from.identity.node).is_none() {
-                return Err(ServiceRefusal::Forbidden(
-                    "the node is not a member of the cluster".to_owned(),
-                ));
-            }
-            self.joins().renew_certificate(from.identity, &key)
+            self.joins().renew(from.identity, &key).await
+        })
+    }
+
+    fn readmit(
+        &self,
+        returning: ReturningNode,
+    ) -> ResponseFuture<'_, Result<CertificateDer<'static>, ServiceRefusal>> {
+        Box::pin(async move {
+            self.require_started()?;
+            self.joins().readmit(returning).await
         })
     }
 

@@ -147,7 +147,7 @@ pub struct Cluster<'a> {
 impl Cluster<'_> {
     /// The certificate of the cluster's authority.
     pub fn authority_certificate(&self) -> AuthorityCertificate {
-        let certificate = self.this_node.credentials.trust().authority;
+        let certificate = self.this_node.authority_for_clients();
         AuthorityCertificate {
             certificate: certificate_pem(&certificate),
             sha256: fingerprint_text(&certificate),

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use journal::Leadership;
 use model::NodeId;
-use peer::renew;
 use proto::peer::{Keys, request, response};
 use query::View;
 use tokio::sync::{mpsc, watch};
 
+use super::api_address::ApiAddress;
 use super::background::spawn_threads;
 #[cfg(feature = "noop-workers")]
 use super::noop_workers;
@@ -37,6 +37,7 @@ use node_base::secrets::Secrets;
 use node_base::stopping::StopReason;
 use node_base::stopping::stop;
 use node_base::traces;
+use node_cluster::address::follow_task_host;
 use node_cluster::files::Needs;
 use node_cluster::identity::NodeIdentity;
 use node_cluster::leader::{LeaderLocation, ask_node};
@@ -44,6 +45,7 @@ use node_cluster::leader_hook::LeaderHook;
 use node_cluster::peers::announce::Announcement;
 use node_cluster::peers::member_watcher::MemberWatcher;
 use node_cluster::peers::voters::VoterManager;
+use node_cluster::renewal::renewer;
 use node_cluster::session::ControlEndpoints;
 use node_services::Handle;
 use node_services::parts::Parts;
@@ -99,7 +101,9 @@ pub(super) async fn start(
     let publisher = spawn_threads(background, &parts)?;
     parts.peers.peer_listener.serve(parts.peers.clone());
     let removal_watch = spawn_removal_watch(&this_node, parts.stopped.clone());
-    let view = join_group(&config, data_dir, &parts, socket).await?;
+    let api = ApiAddress::follow(&config, &this_node).await;
+    let announcement = || announcement(&config, &parts, &api);
+    let view = join_group(&config, data_dir, &parts, announcement(), socket).await?;
     super::sealing_key::choose(&this_node, &parts.stores.secrets).await;
 
     parts.metrics.work.start_counting();
@@ -117,10 +121,11 @@ pub(super) async fn start(
         &parts.peers.sessions,
         &parts.stores.outputs.remote,
     );
+    let host = follow_task_host(&config.cluster_config, &this_node.contacts).await;
     let worker_part = this_node.roles.worker.then(|| {
         let links = Links {
-            authority: peer::files::certificate_pem(&this_node.credentials.trust().authority),
-            contact: None,
+            authority: peer::files::certificate_pem(&this_node.authority_for_clients()),
+            host,
             endpoints: ControlEndpoints::Local(parts.peers.sessions.clone()),
             assignments: AssignmentSource::Local { state: handle.state().clone(), node: info.node },
             output: parts.stores.outputs.local.store.clone(),
@@ -143,10 +148,11 @@ pub(super) async fn start(
     spawn_files_upkeep(&parts);
     spawn_repair(&parts, publish);
     spawn_until_stopped(&parts, crate::pools::run(parts.clone()));
-    spawn_cluster(&config, data_dir, &parts, this_node.clone());
+    spawn_cluster(&config, data_dir, &parts, announcement());
+    spawn_leader_hook(&config, &parts, &api);
     spawn_rescue(&parts, &handle, data_dir);
     spawn_access(&parts, handle.clone());
-    spawn_alerts_and_watches(&config, &parts, &handle);
+    spawn_alerts_and_watches(&config, &parts, &handle, &api);
     let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
@@ -159,8 +165,13 @@ pub(super) async fn start(
     Ok((Control { handle, parts, traced, forwarder, publisher, removal_watch }, supervisor_pid))
 }
 
-fn spawn_alerts_and_watches(config: &Config, parts: &Arc<Parts>, handle: &Handle) {
-    let alerts = Alerts::new(parts, handle.clone(), config.url());
+fn spawn_alerts_and_watches(
+    config: &Config,
+    parts: &Arc<Parts>,
+    handle: &Handle,
+    api: &ApiAddress,
+) {
+    let alerts = Alerts::new(parts, handle.clone(), config.url(&api.best.borrow()));
     spawn_until_stopped(parts, alerts.run(parts.journal.leadership()));
     spawn_until_stopped(parts, troubles::run(parts.clone(), handle.clone(), config.lease_ms));
     spawn_until_stopped(parts, Watches::new(parts, handle.clone()).run(parts.journal.leadership()));
@@ -190,6 +201,7 @@ async fn join_group(
     config: &Config,
     data_dir: &DataDir,
     parts: &Parts,
+    announcement: Announcement,
     mut socket: Option<TcpListener>,
 ) -> Result<Arc<View>, StartError> {
     let this_node = &parts.this_node;
@@ -203,7 +215,6 @@ async fn join_group(
     let _ = parts.stores.outputs.processors.set(logs.clone());
     let (state, sessions) = (parts.peers.state.clone(), parts.peers.sessions.clone());
     tokio::spawn(processors::Processors { state, sessions, logs }.run(parts.journal.leadership()));
-    let announcement = announcement(config, parts);
     let (leader, views) = (parts.leader.clone(), parts.views.clone());
     tokio::spawn(announcement.find_leader(this_node.clone(), leader, views));
     // Other nodes that missed the new incarnation could form a majority of the old cluster and
@@ -307,12 +318,12 @@ fn spawn_repair(parts: &Parts, publish: mpsc::WeakSender<Publish>) {
     spawn_until_stopped(parts, parts.peers.copies.repair.clone().run(copy_history));
 }
 
-fn spawn_leader_hook(config: &Config, parts: &Parts) {
+fn spawn_leader_hook(config: &Config, parts: &Parts, api: &ApiAddress) {
     let Some(on_leader) = config.on_leader.clone() else { return };
     let hook = LeaderHook {
         config: on_leader,
         name: config.name.clone(),
-        api_address: config.best_api_address().to_owned(),
+        api_address: api.best.clone(),
         peer_address: parts.peers.peer_listener.address(),
         leader: parts.leader.clone(),
         state: parts.peers.state.clone(),
@@ -334,7 +345,8 @@ fn spawn_until_stopped(parts: &Parts, task: impl Future<Output = ()> + Send + 's
 }
 
 /// Starts the tasks for this node's part in the cluster. Each ends with the views or the journal.
-fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: Arc<NodeIdentity>) {
+fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, announcement: Announcement) {
+    let this_node = &parts.this_node;
     let follower = MemberWatcher {
         this_node: this_node.clone(),
         peer_listener: parts.peers.peer_listener.clone(),
@@ -343,8 +355,6 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: 
         has_others: this_node.identity.joined,
     };
     tokio::spawn(follower.run());
-    spawn_leader_hook(config, parts);
-    let announcement = announcement(config, parts);
     tokio::spawn(announcement.run(parts.peers.committer.clone(), parts.views.clone()));
     if let Some(journal) = parts.peers.consensus.clone() {
         let voters = VoterManager {
@@ -356,27 +366,17 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: 
         };
         tokio::spawn(voters.run());
     }
-    if let Some(authority) = this_node.authority.clone() {
-        let life = config.cluster_config.certificate_life;
-        let certify =
-            renew::LocalCertifier { authority, credentials: this_node.credentials.clone(), life };
-        let renewer = renew::Renewer {
-            credentials: this_node.credentials.clone(),
-            files: this_node.files.clone(),
-            certify: Arc::new(certify),
-        };
-        tokio::spawn(renewer.run());
-    }
+    tokio::spawn(renewer(this_node, &config.cluster_config).run());
 }
 
-fn announcement(config: &Config, parts: &Parts) -> Announcement {
+fn announcement(config: &Config, parts: &Parts, api: &ApiAddress) -> Announcement {
     Announcement {
         node: parts.this_node.node(),
         name: config.name.clone(),
         roles: parts.this_node.roles,
         journal_life: Some(parts.journal.member().life),
         address: parts.peers.peer_listener.address(),
-        api_address: config.api_address.clone(),
+        api_address: api.announced.clone(),
     }
 }
 

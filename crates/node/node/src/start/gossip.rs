@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use node_base::stopping::StopReason;
-use node_cluster::gossip::Rounds;
+use node_cluster::gossip::{Rounds, search};
 use node_cluster::identity::NodeIdentity;
 use node_cluster::peer_listener::PeerListener;
 use node_services::parts::Parts;
@@ -20,7 +20,7 @@ pub(super) fn spawn_on_control_node(parts: &Parts, data_dir: &Path) {
     spawn(parts.this_node.clone(), data_dir, listener, no_session, parts.stopped.subscribe());
 }
 
-/// Starts the rounds, which end when the node stops.
+/// Starts the rounds and the search at the seeds, which end when the node stops.
 pub(super) fn spawn(
     this_node: Arc<NodeIdentity>,
     data_dir: &Path,
@@ -29,10 +29,12 @@ pub(super) fn spawn(
     mut stopped: watch::Receiver<Option<StopReason>>,
 ) -> JoinHandle<()> {
     let (data_dir, address) = (data_dir.to_owned(), listener.address());
+    let search = search::run(this_node.clone(), session.clone());
     let rounds = Rounds { this_node, data_dir: data_dir.clone(), address, session };
     tokio::spawn(async move {
+        let rounds = rounds.run(|| load::watch(data_dir));
         tokio::select! {
-            () = rounds.run(|| load::watch(data_dir)) => {}
+            _ = futures::future::join(rounds, search) => {}
             _ = stopped.wait_for(Option::is_some) => {}
         }
     })

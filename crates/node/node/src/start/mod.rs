@@ -4,6 +4,7 @@
 //! asks control nodes. Both run tasks in the same way.
 
 mod alone;
+mod api_address;
 mod background;
 mod contacts;
 mod control;
@@ -18,6 +19,7 @@ pub mod simulated;
 mod worker;
 mod worker_part;
 
+use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -33,8 +35,9 @@ use node_base::error::StartError;
 use node_base::info::Info;
 use node_base::stopping::StopReason;
 use node_base::{memory, traces};
+use node_cluster::gossip::search;
 use node_cluster::identity::NodeIdentity;
-use node_cluster::peer_listener;
+use node_cluster::{peer_listener, renewal};
 use node_services::Handle;
 
 /// A running node. Stop it with [`Node::close`].
@@ -72,6 +75,10 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     let data_dir = DataDir::open(&config.data_dir)?;
     node_base::twin::check_none(&data_dir.path).await?;
     recovery::check_finished(&data_dir.path)?;
+    // Any other node can do its work with the certificate that it has.
+    if data_dir.identity()?.is_none() || config.local_api.certificate.is_some() {
+        renewal::wait_for_clock().await;
+    }
     open_journal::choose(&mut config, &data_dir).await?;
     // A node has to send its address when it joins, and its peers know the former one.
     let joins = config.cluster_config.join.is_some();
@@ -82,9 +89,7 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
         true => Some(peer_listener::bind_early(&data_dir.path, &mut config.cluster_config)?),
         false => None,
     };
-    let set_aside = || recovery::set_journal_aside(&data_dir.path);
-    let this_node = NodeIdentity::open(&data_dir, &config.name, &config.cluster_config, set_aside);
-    let this_node = Arc::new(this_node.await?);
+    let this_node = open_identity(&config, &data_dir, socket.as_ref()).await?;
     if config.on_leader.is_some() && !this_node.roles.control {
         tracing::warn!("`--on-leader` has no effect: a node that is only a worker never leads");
     }
@@ -105,6 +110,26 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
         }
     };
     Ok(Node { part, supervisor_pid, _data_dir: data_dir })
+}
+
+/// Finds out who this node is, and gives it a valid certificate.
+async fn open_identity(
+    config: &Config,
+    data_dir: &DataDir,
+    socket: Option<&TcpListener>,
+) -> Result<Arc<NodeIdentity>, StartError> {
+    let is_new = data_dir.identity()?.is_none();
+    let cluster_config = &config.cluster_config;
+    let set_aside = || recovery::set_journal_aside(&data_dir.path);
+    let this_node = NodeIdentity::open(data_dir, &config.name, cluster_config, socket, set_aside);
+    let this_node = Arc::new(this_node.await?);
+
+    renewal::at_start(&this_node, cluster_config).await?;
+    if is_new {
+        // A control node may advertise an address in another network than the one that this node has joined by.
+        search::once(&this_node).await;
+    }
+    Ok(this_node)
 }
 
 /// Whether peers have to connect to this node. A worker-only node listens only on request.

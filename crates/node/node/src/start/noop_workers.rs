@@ -54,7 +54,8 @@ pub(super) fn join(config: &Config, data_dir: &Path, life: u32) {
         for number in 1..=count {
             let name = format!("noop-{host}-{number}");
             let dir = DataDir::open(&dirs.join(&name))?;
-            let this_node = Arc::new(NodeIdentity::open(&dir, &name, &cluster, || Ok(())).await?);
+            let this_node =
+                Arc::new(NodeIdentity::open(&dir, &name, &cluster, None, || Ok(())).await?);
             let (at, session) = watch::channel(None);
             let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
             let endpoints = ControlEndpoints::Remote { dialer, contacts, local: None, at };
@@ -62,7 +63,7 @@ pub(super) fn join(config: &Config, data_dir: &Path, life: u32) {
             tokio::spawn(refresh_contacts(
                 this_node.clone(),
                 name.clone(),
-                String::new(),
+                address.clone(),
                 session.clone(),
             ));
             let rounds = Rounds { this_node, data_dir: dir.path.clone(), address, session };

@@ -87,7 +87,8 @@ pub(super) fn build_parts(
     let pace = Arc::new(Pace::default());
     let state = StateReader::new(leader.clone(), views.clone(), pace.clone());
     let credentials = this_node.credentials.clone();
-    let peer_listener = PeerListener::new(data_dir, config.cluster_config.clone(), credentials);
+    let (cluster_config, contacts) = (config.cluster_config.clone(), this_node.contacts.clone());
+    let peer_listener = PeerListener::new(data_dir, cluster_config, credentials, contacts);
     let peers = PeerService {
         callers,
         this_node: this_node.clone(),
@@ -101,6 +102,7 @@ pub(super) fn build_parts(
         files: stores.files.clone(),
         peer_listener: Arc::new(peer_listener),
         certificate_life: config.cluster_config.certificate_life,
+        certificate_grace: config.cluster_config.certificate_grace,
         hook_failure: Default::default(),
         clock: clock.clone(),
         disk: stores.disk.clone(),

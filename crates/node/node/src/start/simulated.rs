@@ -77,7 +77,7 @@ pub struct Running {
 impl Prepared {
     /// Creates the node's identity and credentials.
     pub fn new(setup: Setup) -> Result<Prepared, StartError> {
-        let now_s = (setup.clock)().unix_ms / 1000;
+        let now_s = (setup.clock)().unix_ms.max(system::CLOCK_MS_MIN) / 1000;
         let (node, cluster) = (setup.node, setup.cluster);
         let roles = Roles { control: true, worker: false };
         let certificate = Certificate { cluster, incarnation: 1, node, roles };
@@ -193,8 +193,10 @@ fn config(setup: &Setup) -> Config {
             peer_address_given: false,
             advertise: None,
             join: None,
+            seeds: Vec::new(),
             voter_timeout: Duration::MAX,
             certificate_life: LIFE,
+            certificate_grace: Duration::ZERO,
         },
         on_leader: None,
         api_address: String::new(),

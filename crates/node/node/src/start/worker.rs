@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use model::{Attempt, NodeId};
 use output_reader::{LiveOutput, LocalOutput};
-use peer::renew;
 use segments::Store;
 use tokio::sync::watch;
 
@@ -25,12 +24,14 @@ use crate::recovery;
 use crate::upkeep::prune_output;
 use node_base::data_dir::DataDir;
 use node_base::error::StartError;
+use node_cluster::address::follow_task_host;
 use node_cluster::api_proxy::ApiProxy;
 use node_cluster::files::Files;
 use node_cluster::gossip::WorkerService;
 use node_cluster::identity::NodeIdentity;
 use node_cluster::leader::ask_placed_attempts;
 use node_cluster::peer_listener::PeerListener;
+use node_cluster::renewal::renewer;
 use node_cluster::session::ControlEndpoints;
 use node_services::WorkerHandle;
 use node_worker::exec::LocalExecs;
@@ -65,7 +66,7 @@ pub(super) async fn start(
 ) -> Result<(Worker, watch::Receiver<u32>), StartError> {
     recovery::begin_incarnation(&data_dir.path, this_node.incarnation()).await?;
     let peer_listener = listen(&config, data_dir, &this_node, socket).await?;
-    let address = peer_listener.address().borrow().clone();
+    let address = peer_listener.address();
     let info = config.info(&data_dir.path, &this_node);
     let running = Arc::new(AtomicU64::new(0));
     let (down, down_rx) = watch::channel(false);
@@ -82,8 +83,8 @@ pub(super) async fn start(
     let endpoints =
         ControlEndpoints::Remote { dialer: dialer.clone(), contacts: contacts.clone(), local, at };
     let links = Links {
-        authority: peer::files::certificate_pem(&this_node.credentials.trust().authority),
-        contact: contacts.all().into_iter().next().map(|(_, address)| address),
+        authority: peer::files::certificate_pem(&this_node.authority_for_clients()),
+        host: follow_task_host(&config.cluster_config, &contacts).await,
         endpoints,
         execs: LocalExecs::new(info.node, dialer.clone(), None),
         assignments: AssignmentSource::Remote { dialer, contacts },
@@ -106,7 +107,7 @@ pub(super) async fn start(
         removal_watch,
         session_client,
         gossip::spawn(this_node.clone(), &data_dir.path, &peer_listener, session, stopped.clone()),
-        tokio::spawn(renewer(&this_node).run()),
+        tokio::spawn(renewer(&this_node, &config.cluster_config).run()),
         tokio::spawn(files.upkeep(None)),
         tokio::spawn(refresh),
         tokio::spawn(prune(output, this_node.clone(), config.storage.output_bytes)),
@@ -136,7 +137,8 @@ async fn listen(
     socket: Option<TcpListener>,
 ) -> Result<PeerListener, StartError> {
     let (config, credentials) = (&config.cluster_config, this_node.credentials.clone());
-    let listener = PeerListener::new(&data_dir.path, config.clone(), credentials);
+    let contacts = this_node.contacts.clone();
+    let listener = PeerListener::new(&data_dir.path, config.clone(), credentials, contacts);
     if socket.is_some() {
         listener.serve(Arc::new(WorkerService(this_node.clone())));
         let opened = listener.open(socket).await;
@@ -148,18 +150,6 @@ async fn listen(
 fn api_proxy(this_node: &NodeIdentity, session: watch::Receiver<Option<NodeId>>) -> ApiProxy {
     let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
     ApiProxy { dialer, contacts, session, last: Mutex::default() }
-}
-
-fn renewer(this_node: &NodeIdentity) -> renew::Renewer {
-    let certify = renew::RemoteCertifier {
-        dialer: this_node.dialer.clone(),
-        credentials: this_node.credentials.clone(),
-    };
-    renew::Renewer {
-        credentials: this_node.credentials.clone(),
-        files: this_node.files.clone(),
-        certify: Arc::new(certify),
-    }
 }
 
 /// Removes output that exceeds the limits, while a control node can tell what still runs here.

@@ -30,8 +30,8 @@ const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct Links {
     /// The certificate of the cluster's authority, as PEM.
     pub(super) authority: String,
-    /// The address of a control node on another machine, if there is one.
-    pub(super) contact: Option<String>,
+    /// The host at which other machines reach the tasks.
+    pub(super) host: watch::Receiver<String>,
     pub(super) endpoints: ControlEndpoints,
     pub(super) assignments: AssignmentSource,
     pub(super) output: Arc<Store>,
@@ -83,7 +83,7 @@ pub(super) fn start(
 ) -> WorkerPart {
     let Links {
         authority,
-        contact,
+        host,
         endpoints,
         assignments,
         output,
@@ -106,7 +106,7 @@ pub(super) fn start(
         labels: config.labels.clone(),
         version: config.version.clone(),
         children_env: children_env(config, &authority),
-        host: node_cluster::task_host(&config.cluster_config, contact.as_deref()),
+        host: host.borrow().clone(),
     };
     let connector = SupervisorConnector::new(
         config.exe.clone(),

@@ -73,7 +73,7 @@ impl Contacts for Known {
 }
 
 fn credentials(authority: &Authority, number: u8) -> Arc<Credentials> {
-    let now_s = 1_800_000_000;
+    let now_s = 4_000_000_000;
     let (cluster, incarnation) = (authority.cluster(), 1);
     let identity = Identity { cluster, incarnation, node: node(number), roles: Roles::BOTH };
     let key = NodeKey::generate().unwrap();
@@ -93,7 +93,7 @@ struct Pair {
 
 impl Pair {
     async fn new() -> Pair {
-        let authority = Authority::create(ClusterId(Uuid::from_u128(7)), 1_800_000_000).unwrap();
+        let authority = Authority::create(ClusterId(Uuid::from_u128(7)), 4_000_000_000).unwrap();
         let leader = Control::new(None);
         let desk = StubPeerService {
             sources: leader.sources.clone(),

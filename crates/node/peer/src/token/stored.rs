@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use model::{ClusterId, NodeId};
 use rustls::pki_types::CertificateDer;
-use sha2::{Digest, Sha256};
 
 use super::{JoinToken, Secret, TokenId, equal};
 use crate::ca::fingerprint;
+use crate::clock::check_time;
 use crate::random::random;
 use crate::{Error, PublicKey, Roles};
 
@@ -110,6 +110,7 @@ impl StoredToken {
         uses_max: u32,
         now_s: u64,
     ) -> Result<(JoinToken, StoredToken), Error> {
+        check_time(now_s)?;
         if life > LIFE_MAX || life.as_secs() == 0 {
             return Err(Error::Unfit {
                 why: "the lifetime of a join token must be between a second and 7 days",
@@ -135,18 +136,10 @@ impl StoredToken {
         is_member: bool,
         now_s: u64,
     ) -> Result<Admission, Refused> {
-        if !equal(&requested.secret.hash(), &self.secret_hash) {
-            return Err(Refused::Unknown);
-        }
-        if now_s > self.expires_s {
-            return Err(Refused::Expired);
-        }
-        if !requested.roles.within(self.roles) {
-            return Err(Refused::Roles { allowed: self.roles, requested: requested.roles });
-        }
+        self.check(requested, now_s)?;
         let node = requested.node;
         // The same node with the same key repeats its request, which no other node could do.
-        if self.used_by.contains(&(node, hash(&requested.key))) {
+        if self.used_by.contains(&(node, requested.key.hash())) {
             return Ok(Admission::Again);
         }
         if is_member || self.used_by.iter().any(|(used, _)| *used == node) {
@@ -158,14 +151,33 @@ impl StoredToken {
         Ok(Admission::First)
     }
 
+    /// Decides whether a member that has proved its identity may get a new certificate with this token.
+    pub fn readmit(&self, requested: &AdmissionRequest<'_>, now_s: u64) -> Result<(), Refused> {
+        self.check(requested, now_s)?;
+        let is_repeated = self.used_by.contains(&(requested.node, requested.key.hash()));
+        if !is_repeated && self.used_by.len() >= self.uses_max as usize {
+            return Err(Refused::UsedUp { uses_max: self.uses_max });
+        }
+        Ok(())
+    }
+
     /// Records that the node was admitted.
     pub fn add_use(&mut self, node: NodeId, key: &PublicKey) {
-        self.used_by.push((node, hash(key)));
+        self.used_by.push((node, key.hash()));
     }
-}
 
-fn hash(key: &PublicKey) -> [u8; 32] {
-    Sha256::digest(key.as_bytes()).into()
+    fn check(&self, requested: &AdmissionRequest<'_>, now_s: u64) -> Result<(), Refused> {
+        if !equal(&requested.secret.hash(), &self.secret_hash) {
+            return Err(Refused::Unknown);
+        }
+        if now_s > self.expires_s {
+            return Err(Refused::Expired);
+        }
+        if !requested.roles.within(self.roles) {
+            return Err(Refused::Roles { allowed: self.roles, requested: requested.roles });
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]

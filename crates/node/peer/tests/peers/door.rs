@@ -31,6 +31,7 @@ fn joining(number: u128, roles: Roles) -> JoinInfo {
         roles,
         address: String::new(),
         etcd_prefix: None,
+        call_back_address: String::new(),
     }
 }
 
@@ -218,5 +219,21 @@ impl rustls::client::danger::ServerCertVerifier for Anybody {
 
     fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
         vec![rustls::SignatureScheme::ECDSA_NISTP256_SHA256]
+    }
+}
+
+#[tokio::test]
+async fn a_call_back_succeeds_only_at_the_machine_that_joins() {
+    let socket = crate::support::socket("127.0.0.1:0");
+    let address = socket.local_addr().unwrap().to_string();
+    let checks = async {
+        let own = peer::call_back::check(&address, node(2)).await;
+        (own, peer::call_back::check(&address, node(3)).await)
+    };
+    tokio::select! {
+        ended = peer::call_back::answer(&socket, node(2)) => panic!("{ended:?}"),
+        checked = checks => {
+            assert_eq!(checked, (Ok(()), Err("something else listens there".to_owned())));
+        }
     }
 }

@@ -80,6 +80,7 @@ async fn cannot_impersonate_a_node() {
         roles: Roles::BOTH,
         address: String::new(),
         etcd_prefix: None,
+        call_back_address: String::new(),
     };
     let key = NodeKey::generate().unwrap();
     let error = join(&address, &token, &joining, key, &world.clock()).await.unwrap_err();

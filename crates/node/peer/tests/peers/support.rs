@@ -12,6 +12,7 @@ use journal::Consensus;
 use journal::raft::Raft;
 use model::{ClusterId, NodeId};
 use peer::files::{IdentityFiles, OwnCertificate};
+use peer::returning::ReturningNode;
 use peer::service::{JoiningNode, Refused, ResponseFuture};
 use peer::token::StoredToken;
 use peer::{
@@ -27,7 +28,7 @@ use uuid::Uuid;
 
 /// Long enough for a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-pub(crate) const START_S: u64 = 1_800_000_000;
+pub(crate) const START_S: u64 = 4_000_000_000;
 
 /// A cluster with a clock that the test controls.
 pub(crate) struct World {
@@ -216,7 +217,8 @@ impl TestService {
         let incarnation = u32::from(own.incarnation);
         let member = proto::peer::Member { node_id: own.node.to_bytes(), address: "a:1".into() };
         let certificate = certificate.to_vec();
-        Ok(Joined { certificate, incarnation, sealed_key, members: vec![member] })
+        let members = vec![member];
+        Ok(Joined { certificate, incarnation, sealed_key, members, ..Joined::default() })
     }
 }
 
@@ -234,6 +236,17 @@ impl Service for TestService {
             }
             let number = journal_number(from.identity.node);
             Ok(self.journal()?.receive(number, message).await)
+        })
+    }
+
+    fn readmit(
+        &self,
+        returning: ReturningNode,
+    ) -> ResponseFuture<'_, Result<CertificateDer<'static>, Refused>> {
+        Box::pin(async move {
+            let certified = returning.certified(&self.credentials.trust());
+            let certified = certified.map_err(|refusal| Refused::Forbidden(refusal.to_string()))?;
+            Ok(self.certify(&certified.identity, &returning.key))
         })
     }
 

@@ -241,7 +241,12 @@ async fn certificates_are_renewed_locally_and_remotely() {
         credentials: server.credentials.clone(),
         life: ca::LIFE,
     };
-    let by_peers = RemoteCertifier { dialer: by_peers, credentials: worker.clone() };
+    let by_peers = RemoteCertifier {
+        dialer: by_peers,
+        credentials: worker.clone(),
+        seeds: Vec::new(),
+        token: None,
+    };
     let [(_one, one), (_other, other)] = [(); 2].map(|()| files());
     let renewers = [
         Renewer { credentials: server.credentials.clone(), files: one, certify: Arc::new(by_self) },
@@ -277,6 +282,48 @@ async fn certificates_are_renewed_locally_and_remotely() {
 }
 
 #[tokio::test]
+async fn certificates_follow_the_clock_wherever_it_jumps() {
+    const YEAR_S: u64 = 365 * 24 * 3600;
+    let world = World::new();
+    let server = world.node(1, Roles::BOTH);
+    let (authority, credentials) = (world.authority.clone(), server.credentials.clone());
+    let certify = LocalCertifier { authority, credentials: credentials.clone(), life: ca::LIFE };
+    let (_dir, of_control) = files();
+    let control = Renewer { credentials, files: of_control, certify: Arc::new(certify) };
+
+    let own = world.own(&world.identity(2, Roles::WORKER), ca::LIFE);
+    let (_dir, of_worker) = files();
+    of_worker.save_own(&own).unwrap();
+    let credentials = peer::Credentials::new(world.trust(), &own, world.clock()).unwrap();
+    let (dialer, seeds) = (Dialer::new(credentials.clone()), vec![server.address.clone()]);
+    let certify = RemoteCertifier { dialer, credentials: credentials.clone(), seeds, token: None };
+    let worker = Renewer { credentials, files: of_worker, certify: Arc::new(certify) };
+
+    let right_s = world.now_s();
+    for now_s in [right_s + YEAR_S, right_s] {
+        world.now_s.store(now_s, Ordering::SeqCst);
+        for renewer in [&control, &worker] {
+            assert_eq!(renewer.check().await, RenewalOutcome::Renewed);
+            assert!(!renewer.credentials.is_out_of_date());
+        }
+    }
+
+    world.now_s.store(0, Ordering::SeqCst);
+    let kept = control.credentials.certified();
+    let outcome = control.check().await;
+    assert!(
+        matches!(&outcome, RenewalOutcome::Failed(why) if why.contains("clock")),
+        "{outcome:?}"
+    );
+    assert_eq!(control.credentials.certified(), kept);
+
+    world.now_s.store(right_s, Ordering::SeqCst);
+    control.credentials.request_renewal();
+    assert_eq!(control.check().await, RenewalOutcome::Renewed);
+    assert_eq!(control.check().await, RenewalOutcome::Fresh);
+}
+
+#[tokio::test]
 async fn changed_incarnation_triggers_renewal() {
     let world = World::new();
     let credentials = world.credentials(1, Roles::BOTH);
@@ -297,7 +344,12 @@ async fn failed_renewal_keeps_the_certificate() {
     let before = worker.certified();
     let dialer = Dialer::new(worker.clone());
     let (_dir, files) = files();
-    let certify = Arc::new(RemoteCertifier { dialer, credentials: worker.clone() });
+    let certify = Arc::new(RemoteCertifier {
+        dialer,
+        credentials: worker.clone(),
+        seeds: Vec::new(),
+        token: None,
+    });
     let renewer = Renewer { credentials: worker.clone(), files, certify };
     world.now_s.fetch_add(ca::LIFE.as_secs() * 3 / 4, Ordering::SeqCst);
     assert_eq!(

@@ -1,0 +1,196 @@
+//! Renews the certificates of workers, also those that have expired or are not valid yet.
+//!
+//! The new key is committed before the certificate is sent, so that only the latest key of a node can bring it back.
+//! A node that was removed, or that is connected, is never readmitted.
+
+use std::time::Duration;
+
+use model::text::duration_ms;
+use model::{NodeId, Refused, level};
+use peer::returning::ReturningNode;
+use peer::service::Refused as ServiceRefusal;
+use peer::token::AdmissionRequest;
+use peer::{CertificateDer, Identity, PublicKey, Refusal};
+use proto::record::SetMemberKey;
+use proto::record::command::Kind;
+use proto::record::set_member_key::AfterExpiry;
+use query::View;
+
+use super::admit::{Joins, as_stored};
+
+const REMOVED: &str = "the node was removed from the cluster\nhint: to join as a new node, use `windlass join` with a new token and an empty data directory";
+const CONNECTED: &str = "a node with this id is connected\nhint: if this data directory is a copy, join as a new node: `windlass join` with a new token and an empty data directory";
+const TOKEN_HINT: &str = "hint: `windlass cluster token --roles worker` on a control node prints a token; `windlass join HOST --token TOKEN` with this data directory then keeps the node and its data";
+
+impl Joins<'_> {
+    /// Renews the certificate of a member that has presented a valid one.
+    pub(crate) async fn renew(
+        &self,
+        known: Identity,
+        key: &PublicKey,
+    ) -> Result<CertificateDer<'static>, ServiceRefusal> {
+        let view = self.state.view().await.map_err(unavailable)?;
+        if view.state.members().get(known.node).is_none() {
+            return Err(forbidden("the node is not a member of the cluster"));
+        }
+        let certificate = self.certify_member(known, key)?;
+        if view.state.level() >= level::MEMBER_KEYS {
+            self.commit_key(known.node, key, None).await?;
+        }
+        Ok(certificate)
+    }
+
+    /// Renews the certificate of a worker that cannot connect with its own.
+    pub(crate) async fn readmit(
+        &self,
+        returning: ReturningNode,
+    ) -> Result<CertificateDer<'static>, ServiceRefusal> {
+        let credentials = &self.this_node.credentials;
+        let old = returning.certified(&credentials.trust()).map_err(|refusal| match refusal {
+            Refusal::Revoked { .. } => forbidden(REMOVED),
+            other => forbidden(other),
+        })?;
+        let identity = old.identity;
+        if identity.roles.control {
+            return Err(forbidden(
+                "a control node renews its certificate itself, with the authority's key\nhint: copy `peer/authority.*` from the data directory of another control node",
+            ));
+        }
+
+        let view = self.state.view().await.map_err(unavailable)?;
+        let member = view.state.members().get(identity.node).ok_or_else(|| forbidden(REMOVED))?;
+        if view.connections.contains_key(&identity.node) {
+            return Err(forbidden(CONNECTED));
+        }
+        let certificate = self.certify_member(identity, &returning.key)?;
+        self.committer.require_level(level::MEMBER_KEYS).await.map_err(unavailable)?;
+
+        let now_s = credentials.clock().now_s();
+        let claim = Claim {
+            recorded_key: member.key_hash,
+            keys: [returning.old_key.hash(), returning.key.hash()],
+            expired_s: now_s.saturating_sub(old.until_s),
+        };
+        let after_expiry = match claim.why_token_is_needed(self.certificate_grace) {
+            Some(why) => Some(use_token(&view, identity, &returning, now_s, &why)?),
+            None => member.key_hash.map(|hash| AfterExpiry::OldKeyHash(hash.to_vec())),
+        };
+        self.commit_key(identity.node, &returning.key, after_expiry).await?;
+        Ok(certificate)
+    }
+
+    fn certify_member(
+        &self,
+        known: Identity,
+        key: &PublicKey,
+    ) -> Result<CertificateDer<'static>, ServiceRefusal> {
+        let this_node = self.this_node;
+        let authority = this_node.authority.as_ref();
+        let authority =
+            authority.ok_or_else(|| unavailable("this node cannot issue certificates"))?;
+        let identity = Identity { incarnation: this_node.incarnation(), ..known };
+        let now_s = this_node.credentials.clock().now_s();
+        authority.certify(&identity, key, self.certificate_life, now_s).map_err(unavailable)
+    }
+
+    async fn commit_key(
+        &self,
+        node: NodeId,
+        key: &PublicKey,
+        after_expiry: Option<AfterExpiry>,
+    ) -> Result<(), ServiceRefusal> {
+        let (node_id, key_hash) = (node.to_bytes(), key.hash().to_vec());
+        let set = SetMemberKey { node_id, key_hash, after_expiry };
+        match self.committer.commit(Kind::SetMemberKey(set)).await {
+            Ok(_) => Ok(()),
+            Err(Refused::Invalid(why)) => Err(forbidden(why)),
+            Err(other) => Err(unavailable(other)),
+        }
+    }
+}
+
+/// What speaks for a member that asks to be readmitted.
+struct Claim {
+    recorded_key: Option<[u8; 32]>,
+    /// The keys that it holds: that of its certificate, and the next one, which is recorded if an answer was lost.
+    keys: [[u8; 32]; 2],
+    /// How long ago its certificate has expired; 0 if it has not, as when it comes from the future.
+    expired_s: u64,
+}
+
+impl Claim {
+    fn why_token_is_needed(&self, grace: Duration) -> Option<String> {
+        if self.expired_s > grace.as_secs() {
+            let ago = duration_ms(self.expired_s.saturating_mul(1000));
+            return Some(format!(
+                "it expired {ago} ago, which is more than `--certificate-grace` allows"
+            ));
+        }
+        match self.recorded_key {
+            Some(recorded) if self.keys.contains(&recorded) => None,
+            Some(_) => Some("the node has had a newer key since".to_owned()),
+            None if self.expired_s == 0 => None,
+            None => Some("it was issued by a version that did not record its key".to_owned()),
+        }
+    }
+}
+
+/// Checks the join token of a member that needs one for this reason.
+fn use_token(
+    view: &View,
+    identity: Identity,
+    returning: &ReturningNode,
+    now_s: u64,
+    why: &str,
+) -> Result<AfterExpiry, ServiceRefusal> {
+    let Some((id, secret)) = &returning.token else {
+        return Err(forbidden(format!("{why}\n{TOKEN_HINT}")));
+    };
+    let (node, roles, key) = (identity.node, identity.roles, returning.key);
+    let asked = AdmissionRequest { secret, node, roles, key };
+    let admitted = match view.state.members().join_token(id.0) {
+        Some(token) => as_stored(*id, token).readmit(&asked, now_s),
+        None => Err(peer::token::Refused::Unknown),
+    };
+    admitted.map_err(|refused| forbidden(format!("{why}, and {refused}")))?;
+    Ok(AfterExpiry::TokenId(id.0.to_vec()))
+}
+
+fn forbidden(why: impl std::fmt::Display) -> ServiceRefusal {
+    ServiceRefusal::Forbidden(why.to_string())
+}
+
+fn unavailable(why: impl std::fmt::Display) -> ServiceRefusal {
+    ServiceRefusal::Unavailable(why.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use peer::ca::GRACE;
+
+    use super::*;
+
+    fn needs_token(recorded_key: Option<u8>, expired_s: u64, grace: Duration) -> bool {
+        let recorded_key = recorded_key.map(|key| [key; 32]);
+        let claim = Claim { recorded_key, keys: [[1; 32], [2; 32]], expired_s };
+        claim.why_token_is_needed(grace).is_some()
+    }
+
+    #[test]
+    fn the_latest_key_is_enough_for_a_year_unless_that_is_forbidden() {
+        let year_s = 365 * 24 * 3600;
+        assert!(!needs_token(Some(1), year_s, GRACE));
+        assert!(!needs_token(Some(2), year_s, GRACE), "the last answer was lost");
+        assert!(needs_token(Some(1), year_s + 1, GRACE));
+        assert!(needs_token(Some(1), 1, Duration::ZERO));
+        assert!(needs_token(Some(3), 1, GRACE));
+        assert!(needs_token(None, 1, GRACE));
+    }
+
+    #[test]
+    fn a_certificate_from_the_future_needs_no_token_unless_it_was_replaced() {
+        assert!(!needs_token(Some(1), 0, Duration::ZERO));
+        assert!(!needs_token(None, 0, Duration::ZERO));
+        assert!(needs_token(Some(3), 0, GRACE));
+    }
+}
