@@ -19,6 +19,8 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// The node's name, for display.
     pub name: String,
+    /// The name is the host name, and gives way to the one that the node had at its first start.
+    pub is_named_after_host: bool,
     /// The node's labels.
     pub labels: Vec<(String, String)>,
     /// Resources for tasks; 0 means all that the machine allows.

@@ -64,3 +64,22 @@ pub(crate) fn a_moved_data_directory_gets_tasks_after_its_old_lease() {
     assert!(begun.elapsed() > LEASE + MARGIN, "after {:?}", begun.elapsed());
     assert_eq!(std::fs::read_to_string(&machine).unwrap(), here);
 }
+
+#[test]
+fn a_node_keeps_its_name_when_its_host_gets_another() {
+    testkit::needs::root();
+    let harness = Harness::new();
+    let names_on = |host| {
+        let wrapper = ["unshare", "--uts", "sh", "-c", "hostname $0 && exec \"$@\"", host];
+        let mut command = testkit::wrap(&wrapper, &harness.windlass());
+        command.args(["up", "--api", "127.0.0.1:0"]);
+        let mut node = harness.start_command(command, "a");
+        let name = harness.json(&node, &["node", "ls"]).unwrap()["nodes"][0]["name"].clone();
+        node.stop();
+        (name, node)
+    };
+    let (before, mut node) = names_on("first");
+    let (after, again) = names_on("second");
+    node.replace_daemon(again);
+    assert_eq!([before, after], ["first", "first"]);
+}

@@ -9,6 +9,7 @@ mod background;
 mod contacts;
 mod control;
 mod gossip;
+mod name;
 #[cfg(feature = "noop-workers")]
 mod noop_workers;
 mod open_journal;
@@ -89,7 +90,7 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
         true => Some(peer_listener::bind_early(&data_dir.path, &mut config.cluster_config)?),
         false => None,
     };
-    let this_node = open_identity(&config, &data_dir, socket.as_ref()).await?;
+    let this_node = open_identity(&mut config, &data_dir, socket.as_ref()).await?;
     if config.on_leader.is_some() && !this_node.roles.control {
         tracing::warn!("`--on-leader` has no effect: a node that is only a worker never leads");
     }
@@ -112,17 +113,27 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     Ok(Node { part, supervisor_pid, _data_dir: data_dir })
 }
 
-/// Finds out who this node is, and gives it a valid certificate.
+/// Finds out who this node is, and gives it its name and a valid certificate.
 async fn open_identity(
-    config: &Config,
+    config: &mut Config,
     data_dir: &DataDir,
     socket: Option<&TcpListener>,
 ) -> Result<Arc<NodeIdentity>, StartError> {
     let is_new = data_dir.identity()?.is_none();
+    if config.is_named_after_host
+        && !is_new
+        && let Some(name) = name::stored(&data_dir.path)
+    {
+        config.name = name;
+    }
+
     let cluster_config = &config.cluster_config;
     let set_aside = || recovery::set_journal_aside(&data_dir.path);
     let this_node = NodeIdentity::open(data_dir, &config.name, cluster_config, socket, set_aside);
     let this_node = Arc::new(this_node.await?);
+    if config.is_named_after_host {
+        name::store(&data_dir.path, &config.name);
+    }
 
     renewal::at_start(&this_node, cluster_config).await?;
     if is_new {

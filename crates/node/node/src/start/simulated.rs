@@ -198,6 +198,7 @@ fn config(setup: &Setup) -> Config {
             certificate_life: LIFE,
             certificate_grace: Duration::ZERO,
         },
+        is_named_after_host: false,
         on_leader: None,
         api_address: String::new(),
         traced: None,

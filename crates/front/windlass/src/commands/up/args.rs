@@ -63,7 +63,7 @@ pub(crate) struct Args {
     pub(super) peer: PeerArgs,
     #[command(flatten)]
     journal: JournalArgs,
-    /// Name of the node (default: the host name)
+    /// Name of the node (default: the first host name)
     #[arg(long, value_name = "NAME", value_parser = node_name)]
     name: Option<String>,
     /// Add a label to the node (can be repeated)
@@ -242,6 +242,7 @@ impl Args {
             criu: runtimes.criu,
             data_dir,
             name: self.name.clone().unwrap_or_else(machine_name),
+            is_named_after_host: self.name.is_none(),
             labels,
             capacity,
             counted: self.counted(),
