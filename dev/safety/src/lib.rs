@@ -57,6 +57,8 @@ pub struct Summary {
     pub crashes: u64,
     /// How often a node was lost.
     pub lost: u64,
+    /// How often a node was registered from another machine than before.
+    pub takeovers: u64,
     /// How often elements were placed on a processor.
     pub on_processors: u64,
     /// How often the cluster was restored from a snapshot.

@@ -69,9 +69,9 @@ fn run(arguments: &Arguments) -> bool {
     }
     let seeds = arguments.last - arguments.first + 1;
     let Summary { trace, steps, entries, runs, elements, processes, crashes, lost, .. } = total;
-    let Summary { restores, recoveries, ticks, shared, .. } = total;
+    let Summary { takeovers, restores, recoveries, ticks, shared, .. } = total;
     println!(
-        "{seeds} seeds, {failed} failed: {steps} steps, {entries} entries, {runs} runs, {elements} elements, {processes} processes, {crashes} crashes, {lost} nodes lost, {restores} restores, {recoveries} recoveries, {ticks:?}, {shared:?}; trace {trace:016x}"
+        "{seeds} seeds, {failed} failed: {steps} steps, {entries} entries, {runs} runs, {elements} elements, {processes} processes, {crashes} crashes, {lost} nodes lost, {takeovers} takeovers, {restores} restores, {recoveries} recoveries, {ticks:?}, {shared:?}; trace {trace:016x}"
     );
     failed == 0
 }
@@ -88,6 +88,7 @@ fn add(a: Summary, b: Summary) -> Summary {
         processes: a.processes + b.processes,
         crashes: a.crashes + b.crashes,
         lost: a.lost + b.lost,
+        takeovers: a.takeovers + b.takeovers,
         on_processors: a.on_processors + b.on_processors,
         restores: a.restores + b.restores,
         recoveries: a.recoveries + b.recoveries,

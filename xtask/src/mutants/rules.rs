@@ -113,6 +113,12 @@ pub(super) const RULES: &[Rule] = &[
         to: "state.timers.take_due(context.now_ms.saturating_sub(2_000), kept_until_ms)",
     },
     Rule {
+        name: "clone admitted within the lease",
+        file: "crates/core/reactor/src/control/sessions/admission.rs",
+        from: "return Some(Reason::Lease);",
+        to: "return None;",
+    },
+    Rule {
         name: "withdrawn tasks are stopped instead",
         file: "crates/core/reactor/src/worker/mod.rs",
         from: "effects.push(to_supervisor(to_supervisor::Kind::Withdraw(withdraw)));",

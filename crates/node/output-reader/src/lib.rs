@@ -53,7 +53,7 @@ pub use peer_client::{Contacts, PeerClient};
 pub use processors::ProcessorLogs;
 #[cfg(test)]
 pub(crate) use reader::{OutputReader, ReadError};
-pub use remote::RemoteOutput;
+pub use remote::{RemoteOutput, Takeover};
 use request::{EndedAttempt, LISTED_MAX, OutputIndex, ReadRequest};
 pub use serve::OutputServer;
 pub use sources::OutputSources;

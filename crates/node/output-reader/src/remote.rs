@@ -58,6 +58,21 @@ pub struct NodeSession {
     session: u64,
 }
 
+/// Lets a session replace the older one of its node.
+#[derive(Debug)]
+pub struct Takeover {
+    remote: Arc<RemoteOutput>,
+    node: NodeId,
+    session: Session,
+}
+
+impl Takeover {
+    /// From now on the node's output is read through the newer session.
+    pub fn complete(self) {
+        self.remote.insert(self.node, self.session);
+    }
+}
+
 impl RemoteOutput {
     /// Starts without nodes.
     pub fn new() -> Arc<RemoteOutput> {
@@ -74,6 +89,20 @@ impl RemoteOutput {
         self.open(node, Some(messages))
     }
 
+    /// The same, but an older session stays in use until the takeover, if there is one. The newer
+    /// one may come from a clone of the node, which does not have its output.
+    pub fn opened_beside(
+        self: &Arc<RemoteOutput>,
+        node: NodeId,
+        messages: mpsc::UnboundedSender<ToWorker>,
+    ) -> (NodeSession, Option<Takeover>) {
+        if !self.lock().nodes.contains_key(&node) {
+            return (self.opened(node, messages), None);
+        }
+        let (handle, session) = self.new_session(node, Some(messages));
+        (handle, Some(Takeover { remote: self.clone(), node, session }))
+    }
+
     /// Registers a node of this process that never has output.
     pub fn silent(self: &Arc<RemoteOutput>, node: NodeId) -> NodeSession {
         self.open(node, None)
@@ -84,15 +113,27 @@ impl RemoteOutput {
         node: NodeId,
         messages: Option<mpsc::UnboundedSender<ToWorker>>,
     ) -> NodeSession {
+        let (handle, session) = self.new_session(node, messages);
+        self.insert(node, session);
+        handle
+    }
+
+    fn new_session(
+        self: &Arc<RemoteOutput>,
+        node: NodeId,
+        messages: Option<mpsc::UnboundedSender<ToWorker>>,
+    ) -> (NodeSession, Session) {
         let mut inner = self.lock();
         inner.last_session += 1;
-        let session = inner.last_session;
-        let new = Session { number: session, messages, reads: BTreeMap::new() };
-        let old = inner.nodes.insert(node, new);
-        drop(inner);
+        let number = inner.last_session;
+        let session = Session { number, messages, reads: BTreeMap::new() };
+        (NodeSession { remote: self.clone(), node, session: number }, session)
+    }
+
+    fn insert(&self, node: NodeId, session: Session) {
+        let old = self.lock().nodes.insert(node, session);
         interrupt_readers(old);
         self.changes.send_modify(|count| *count += 1);
-        NodeSession { remote: self.clone(), node, session }
     }
 
     /// Starts to read from a node. `None` if it has no session here.

@@ -14,6 +14,9 @@ impl World {
         }
         let node = self.rng.below(self.nodes.len() as u64) as usize;
         let host = self.rng.below(self.hosts.len() as u64) as usize;
+        if self.profile.clones && self.rng.chance(300) {
+            self.clone_machine(node);
+        }
         if self.profile.splits {
             if self.rng.chance(900) {
                 self.split();
@@ -91,7 +94,7 @@ impl World {
         for pid in self.processes.on_node(node) {
             self.processes.remove(pid, None);
         }
-        if self.rng.chance(100) {
+        if self.rng.chance(100) && !self.is_cloned(node) {
             let removal = self.removal(node, true);
             self.request(removal);
         }

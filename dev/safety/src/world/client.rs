@@ -231,7 +231,7 @@ impl World {
     fn wind_down(&mut self) {
         self.check_timers();
         self.wind_down_jobs();
-        let nodes = self.nodes.iter().filter(|node| !node.is_processor);
+        let nodes = self.originals().filter(|node| !node.is_processor);
         let nodes: Vec<_> = nodes.map(|node| node.capacity).collect();
         for run in self.oracle.need_cancel(&nodes) {
             let asked = |request: &ClientRequest| matches!(request, ClientRequest::Cancel { run: r, task: None, ordinals: None } if *r == run);

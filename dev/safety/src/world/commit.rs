@@ -106,7 +106,12 @@ impl World {
             let old = old.or_else(|| self.oracle.state.node(id).map(|node| node.supervisor));
             let Some(old) = old.filter(|old| *old != new) else { continue };
             registers.entry(id).or_insert(new);
-            let lives = self.nodes.iter().find(|node| node.id == id).map(|node| &node.supervisors);
+            let machine = self.machine_of(id, new);
+            if machine != self.machine_of(id, old) {
+                self.takeovers += 1;
+                continue;
+            }
+            let lives = machine.map(|machine| &self.nodes[machine].supervisors);
             let at = |id| lives.and_then(|lives| lives.iter().position(|life| *life == id));
             if made_by == entry.leader && at(new) < at(old) {
                 self.broken(format!("supervisor {new} is registered after {old}, which is newer"));
@@ -298,9 +303,9 @@ impl World {
         }
         let fair = match outcome.ending {
             Ending::Gone => {
-                let at = self.nodes.iter().find(|at| at.id == *node);
                 let was_known = registers.get(node).is_some_and(|supervisor| {
-                    at.is_some_and(|at| at.knew_end(*supervisor, *attempt))
+                    let machine = self.machine_of(*node, *supervisor);
+                    machine.is_some_and(|at| self.nodes[at].knew_end(*supervisor, *attempt))
                 });
                 // A member that has succeeded is still needed, in case its gang has to run again.
                 let has_waited =

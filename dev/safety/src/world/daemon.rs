@@ -41,7 +41,7 @@ impl World {
         let life = at.daemons;
         let config = worker::Config {
             node: at.id,
-            name: format!("n{node}"),
+            name: at.name.clone(),
             capacity: at.capacity,
             counted: Counted::default(),
             tasks_max: at.is_processor.then_some(at.capacity.cpu_milli / 1000),
@@ -114,6 +114,7 @@ impl World {
                 let at_us = self.nodes[node].world_us(at_ms);
                 self.at(at_us, Event::Node(NodeEvent::Timer { node, life, number }));
             }
+            Effect::NotAdmitted(reason) => self.not_admitted(node, reason),
             Effect::LeaveSession => {
                 let Some(session) = daemon.session.take() else { return };
                 note!(self, "node {node}: leaves session {session}");

@@ -8,6 +8,7 @@ mod check;
 mod client;
 mod clock;
 mod clock_skew;
+mod clones;
 mod commit;
 mod control;
 mod daemon;
@@ -96,6 +97,8 @@ struct World {
     compared: BTreeMap<u64, String>,
     /// The number of lost nodes.
     lost: u64,
+    /// How often a node was registered from another machine than before.
+    takeovers: u64,
     /// The number of placements on processors.
     on_processors: u64,
     /// The first violated invariant.
@@ -164,6 +167,7 @@ impl World {
             crashes: 0,
             compared: BTreeMap::new(),
             lost: 0,
+            takeovers: 0,
             on_processors: 0,
             broken: None,
         }
@@ -257,6 +261,7 @@ impl World {
             processes: self.processes.started(),
             crashes: self.crashes,
             lost: self.lost,
+            takeovers: self.takeovers,
             on_processors: self.on_processors,
             restores: self.incarnations.restores,
             recoveries: self.incarnations.recoveries,

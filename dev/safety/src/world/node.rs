@@ -15,6 +15,7 @@ use crate::rng::Rng;
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) id: NodeId,
+    pub(super) name: String,
     pub(super) capacity: Resources,
     pub(super) is_processor: bool,
     /// The rate of its clock, in millionths.
@@ -54,6 +55,7 @@ impl Node {
         let memory_bytes = rng.within(1, 4) << 30;
         Node {
             id: NodeId::from_bytes(&[at as u8 + 1; 16]).expect("16 bytes are an id"),
+            name: format!("n{at}"),
             capacity: Resources { cpu_milli: rng.within(1, 4) * 1000, memory_bytes },
             is_processor: profile.processors && at % 2 == 1,
             rate: draw_rate(profile, rng),
@@ -126,9 +128,10 @@ impl World {
         }
     }
 
-    /// Whether the supervisor of this node holds no attempt any more.
+    /// Whether the supervisor of this node holds no attempt any more, or none that counts.
     pub(super) fn is_quiet(&self, node: usize) -> bool {
         let at = &self.nodes[node];
-        at.daemon.is_some() && at.supervisor.as_ref().is_some_and(Supervisor::is_empty)
+        let is_empty = at.supervisor.as_ref().is_some_and(Supervisor::is_empty);
+        (at.daemon.is_some() && is_empty) || self.is_replaced(node)
     }
 }

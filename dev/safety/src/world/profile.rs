@@ -63,6 +63,8 @@ pub(super) struct Profile {
     pub(super) processors: bool,
     /// There are several owners with weights and quotas, preemption and gangs.
     pub(super) sharing: bool,
+    /// Machines are cloned with their data directories.
+    pub(super) clones: bool,
 }
 
 impl Profile {
@@ -97,6 +99,11 @@ impl Profile {
         let has_others =
             profile.upgrades || profile.schedules || profile.graphs || profile.processors;
         profile.sharing = !has_others && copy.chance(500);
+        // A clone is admitted only where leases expire.
+        let loses_nodes = profile.isolates_nodes || profile.splits;
+        profile.clones = !profile.processors
+            && !profile.forgets
+            && copy.chance(if loses_nodes { 600 } else { 100 });
         profile
     }
 
@@ -149,6 +156,7 @@ impl Profile {
             graphs: false,
             processors: false,
             sharing: false,
+            clones: false,
         }
     }
 }

@@ -64,7 +64,7 @@ impl World {
             }
             _ => {}
         }
-        let cpu_milli: u64 = self.nodes.iter().map(|node| node.capacity.cpu_milli).sum();
+        let cpu_milli: u64 = self.originals().map(|node| node.capacity.cpu_milli).sum();
         let seats = cpu_milli / SMALL_CPU_MILLI;
         if self.oracle.state.waiting() < seats {
             self.submit_simple("", SMALL_CPU_MILLI, seats as u32, SMALL_RUNS_US);

@@ -99,6 +99,10 @@ impl World {
                     hello.held.len()
                 );
                 let id = SupervisorId::from_bytes(&hello.supervisor_id).unwrap_or_default();
+                if !self.nodes[node].is_processor {
+                    let predecessors = self.nodes[node].predecessors();
+                    self.worker(node, life, worker::Event::Predecessors(predecessors));
+                }
                 worker::Event::SupervisorUp { hello, recovered: self.recover(node, id) }
             }
             kind => {

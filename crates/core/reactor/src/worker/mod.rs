@@ -6,6 +6,7 @@
 
 mod config;
 mod due;
+mod hello;
 mod lease;
 mod offer;
 mod report;
@@ -14,13 +15,13 @@ mod start;
 use std::collections::BTreeSet;
 
 pub use config::Config;
-use lease::{Lease, LeaseRequest};
+use lease::Lease;
 use model::{Attempt, Element, Load, Resources, RunId};
 use offer::OfferTimer;
-use proto::job::{Crowding, Enforcement, EngineEnforcement, ImagePull, Label, Unstored};
+use proto::job::{Crowding, EngineEnforcement, ImagePull, Unstored};
 use proto::session::{
-    Assignment, Condition, Hello, SupervisorLost, ToControl, ToWorker, Welcome, to_control,
-    to_worker,
+    Assignment, Predecessors, SupervisorLost, ToControl, ToWorker, Welcome, not_admitted,
+    to_control, to_worker,
 };
 use proto::supervisor::{
     self, Forget, FromSupervisor, Shutdown, ToSupervisor, from_supervisor, to_supervisor,
@@ -48,6 +49,8 @@ pub enum Event {
     },
     /// Whether the next supervisor to connect is of an older version, and is replaced once it is idle.
     Outdated(bool),
+    /// Which supervisors of the node have run on this machine, for all later hellos.
+    Predecessors(Predecessors),
     /// The supervisor sent a message.
     FromSupervisor(FromSupervisor),
     /// The supervisor is gone.
@@ -81,6 +84,8 @@ pub enum Effect {
     Timer(u64),
     /// Leave the session and try another control node, because this one does not answer.
     LeaveSession,
+    /// Tell the operator that the node is registered from another machine.
+    NotAdmitted(not_admitted::Reason),
 }
 
 /// The worker part.
@@ -90,6 +95,8 @@ pub struct Worker {
     /// The hello of the supervisor, while it is running.
     supervisor: Option<supervisor::Hello>,
     is_outdated: bool,
+    /// `None` while they are not known.
+    predecessors: Option<Predecessors>,
     /// The attempts that the supervisor holds: waiting, running, or ended but not forgotten.
     held: BTreeSet<Attempt>,
     /// The ends of a former supervisor's attempts, until they are committed.
@@ -125,6 +132,7 @@ impl Worker {
             config,
             supervisor: None,
             is_outdated: false,
+            predecessors: None,
             held: BTreeSet::new(),
             recovered: Vec::new(),
             session_open: false,
@@ -199,6 +207,7 @@ impl Worker {
             }
             Event::FromSupervisor(message) => self.on_supervisor_message(now, message, effects),
             Event::Outdated(is_outdated) => self.is_outdated = is_outdated,
+            Event::Predecessors(predecessors) => self.predecessors = Some(predecessors),
             Event::SupervisorLost => self.supervisor_lost(effects),
             Event::Measured(load) => {
                 self.load = Some(load);
@@ -241,78 +250,6 @@ impl Worker {
         self.epoch = None;
         self.offers.deregistered();
         self.outbox.session_closed();
-    }
-
-    /// Sends a hello if both the session and the supervisor are there.
-    fn hello(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
-            return;
-        };
-        let config = &self.config;
-        self.last_hello += 1;
-        let hello = Hello {
-            node_id: config.node.to_bytes(),
-            name: config.name.clone(),
-            host: config.host.clone(),
-            capacity: Some(proto::resources(config.capacity, &config.counted)),
-            labels: (config.labels.iter())
-                .map(|(key, value)| Label { key: key.clone(), value: value.clone() })
-                .collect(),
-            version: config.version.clone(),
-            containment: supervisor.containment.clone(),
-            supervisor_id: supervisor.supervisor_id.clone(),
-            seen_epoch: supervisor.seen_epoch,
-            seen_seq: supervisor.seen_seq,
-            recovered: report::within_limit(&self.recovered),
-            degraded: self.degraded(&supervisor.degraded),
-            held: self.held.iter().map(|held| (*held).into()).collect(),
-            number: self.last_hello,
-            lease_ms: self.lease.claim_ms(),
-            offers: true,
-            leaving: self.leaving,
-            tasks_max: config.tasks_max,
-            task_level: proto::task_level(supervisor.level),
-            next_task_level: u32::from(self.is_outdated)
-                * proto::task_level(proto::SUPERVISOR_LEVEL),
-            enforcement: (supervisor.enforcement.clone())
-                .map(|own| Enforcement { engine: self.engine.clone(), ..own }),
-            load: self.load.map(Into::into),
-            pulls: self.pulls.clone(),
-            unstored: self.unstored.clone(),
-            crowding: self.crowding(),
-            forwarding: self.forwarding.clone(),
-        };
-        self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
-        self.epoch = None;
-        self.offers.deregistered();
-        self.lease.deregistered();
-        self.outbox.session_closed();
-        effects.push(to_control(to_control::Kind::Hello(hello)));
-    }
-
-    fn degraded(&self, of_supervisor: &str) -> String {
-        Vec::from_iter([of_supervisor, &self.unhealthy].into_iter().filter(|why| !why.is_empty()))
-            .join("; ")
-    }
-
-    /// A node that is unhealthy takes no task, which leaders of any version understand.
-    fn crowding(&self) -> Option<Crowding> {
-        let unhealthy = Crowding { tasks_max: 0, why: self.unhealthy.clone() };
-        Some(unhealthy).filter(|it| !it.why.is_empty()).or_else(|| self.crowding.clone())
-    }
-
-    /// Reports the condition of the node, which decides whether it is given work.
-    fn condition(&self, effects: &mut Vec<Effect>) {
-        let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
-            return; // It is part of the next hello.
-        };
-        let (degraded, load) = (self.degraded(&supervisor.degraded), self.load.map(Into::into));
-        let (pulls, engine) = (self.pulls.clone(), self.engine.clone());
-        let (leaving, forwarding) = (self.leaving, self.forwarding.clone());
-        let (unstored, crowding) = (self.unstored.clone(), self.crowding());
-        let condition =
-            Condition { degraded, leaving, load, pulls, engine, unstored, crowding, forwarding };
-        effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 
     fn on_welcome(&mut self, now: Now, welcome: Welcome, effects: &mut Vec<Effect>) {
@@ -369,12 +306,16 @@ impl Worker {
                 }
             }
             Some(to_worker::Kind::RequestHello(request)) if self.supervisor.is_some() => {
+                self.last_hello = self.last_hello.max(request.number_above);
                 match self.lease.require(request.lease_ms, now.steady_ms) {
                     Some(lease_update) => {
                         effects.push(to_supervisor(to_supervisor::Kind::Lease(lease_update)))
                     }
                     None => self.hello(now, effects),
                 }
+            }
+            Some(to_worker::Kind::NotAdmitted(refusal)) => {
+                effects.push(Effect::NotAdmitted(refusal.reason()));
             }
             // These are handled by the node.
             Some(

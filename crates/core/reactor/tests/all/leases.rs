@@ -145,7 +145,10 @@ fn a_node_is_registered_once_its_supervisor_keeps_to_the_lease() {
         world.hello(number, claimed_ms);
         assert_eq!(
             world.sent.pop(),
-            Some(to_worker::Kind::RequestHello(RequestHello { lease_ms: LEASE_MS }))
+            Some(to_worker::Kind::RequestHello(RequestHello {
+                lease_ms: LEASE_MS,
+                number_above: 0
+            }))
         );
         assert!(world.state().nodes().is_empty());
     }
@@ -165,7 +168,7 @@ fn the_node_of_the_only_voter_needs_no_lease() {
     world.handle(control::Event::SoleVoter(None));
     assert_eq!(
         world.sent.pop(),
-        Some(to_worker::Kind::RequestHello(RequestHello { lease_ms: LEASE_MS }))
+        Some(to_worker::Kind::RequestHello(RequestHello { lease_ms: LEASE_MS, number_above: 0 }))
     );
 }
 
@@ -394,7 +397,10 @@ impl Node {
     /// One that is registered with a lease in term 3.
     fn leased() -> Node {
         let mut node = Node::new();
-        node.receive(to_worker::Kind::RequestHello(RequestHello { lease_ms: LEASE_MS }));
+        node.receive(to_worker::Kind::RequestHello(RequestHello {
+            lease_ms: LEASE_MS,
+            number_above: 0,
+        }));
         let update = node.lease_updates.pop().expect("the supervisor gets the lease");
         node.echo(update);
         node.welcome(2, 3);
@@ -414,6 +420,7 @@ impl Node {
                 }
                 worker::Effect::ToControl(message) => self.sent.extend(message.kind),
                 worker::Effect::LeaveSession => self.has_left = true,
+                worker::Effect::NotAdmitted(reason) => panic!("{reason:?}"),
                 worker::Effect::Timer(_) => {}
             }
         }
@@ -461,7 +468,10 @@ fn a_lease_is_claimed_after_the_supervisor_has_confirmed_it() {
         node.sent.iter().filter_map(claim).collect()
     };
     assert_eq!(claims(&node), [0]);
-    node.receive(to_worker::Kind::RequestHello(RequestHello { lease_ms: LEASE_MS }));
+    node.receive(to_worker::Kind::RequestHello(RequestHello {
+        lease_ms: LEASE_MS,
+        number_above: 0,
+    }));
     assert_eq!(claims(&node), [0], "the supervisor has not answered");
     let lease_updates = node.lease_updates.pop().expect("it is told");
     assert_eq!((lease_updates.lease_ms, lease_updates.deadline_ms), (LEASE_MS, 1_000 + LEASE_MS));

@@ -54,7 +54,7 @@ impl World {
                         self.hellos.push(hello);
                     }
                 }
-                Effect::Timer(_) | Effect::LeaveSession => {}
+                Effect::Timer(_) | Effect::LeaveSession | Effect::NotAdmitted(_) => {}
             }
         }
     }

@@ -7,6 +7,7 @@ mod beside_slurm;
 mod certificates;
 mod checkpoints;
 mod clocks;
+mod clones;
 mod drain_and_remove;
 mod ecs;
 mod etcd;

@@ -62,7 +62,7 @@ pub(crate) fn a_moved_data_directory_gets_tasks_after_its_old_lease() {
     w.restart(&harness);
     until("it takes work", || epoch().filter(|epoch| *epoch > before));
     assert!(begun.elapsed() > LEASE + MARGIN, "after {:?}", begun.elapsed());
-    assert_eq!(std::fs::read_to_string(&machine).unwrap(), here);
+    assert_eq!(std::fs::read_to_string(&machine).unwrap().lines().next(), here.lines().next());
 }
 
 #[test]

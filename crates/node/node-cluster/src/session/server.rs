@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use journal::Leadership;
 use model::{NodeId, Refused};
-use output_reader::{Inbound, TailReplicator};
+use output_reader::{Inbound, TailReplicator, Takeover};
 use peer::service::Refused as ServiceRefusal;
 use proto::session::{OpenExec, ToControl, ToWorker, to_control, to_worker};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -62,7 +62,7 @@ pub struct SessionServer {
     pub tails: Arc<TailReplicator>,
     /// Ids of sessions are increasing.
     pub last_session: AtomicU64,
-    /// The latest session of each node, while this one leads.
+    /// The session that each node was last welcomed in, while this one leads.
     pub workers: Mutex<HashMap<NodeId, mpsc::WeakUnboundedSender<ToWorker>>>,
     /// The clients that wait here for a command inside of a task.
     pub tickets: Arc<Tickets>,
@@ -86,7 +86,8 @@ impl SessionServer {
             return None;
         }
         let (messages, from_control) = mpsc::unbounded_channel();
-        let (session, opened) = self.open(node, messages);
+        self.route_execs(node, messages.downgrade());
+        let (session, opened) = self.open(messages);
         self.local_sessions.send(opened).ok()?;
         let (_in_use, dropped) = oneshot::channel();
         let ended = async move {
@@ -103,11 +104,7 @@ impl SessionServer {
 
     /// The id of a new session, and the input that announces it to the control part. Messages arrive
     /// at `worker` with their secrets and items.
-    fn open(&self, node: NodeId, worker: mpsc::UnboundedSender<ToWorker>) -> (u64, Input) {
-        self.workers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(node, worker.downgrade());
+    fn open(&self, worker: mpsc::UnboundedSender<ToWorker>) -> (u64, Input) {
         let session = self.last_session.fetch_add(1, Ordering::Relaxed) + 1;
         let secrets = self.secrets.clone();
         let mut attacher = ItemAttacher::start(self.lists.clone(), worker);
@@ -117,6 +114,10 @@ impl SessionServer {
             attacher.send(message);
         });
         (session, Input::SessionOpened { session, send })
+    }
+
+    fn route_execs(&self, node: NodeId, session: mpsc::WeakUnboundedSender<ToWorker>) {
+        self.workers.lock().unwrap_or_else(PoisonError::into_inner).insert(node, session);
     }
 
     /// Asks a node for a command inside of one of its attempts.
@@ -177,12 +178,15 @@ impl SessionServer {
         let deposed = self.deposed().ok_or_else(|| unavailable("this node is not the leader"))?;
         let (messages, inbox) = mpsc::unbounded_channel();
         let (mut outbox, answers) = (Outbox::new(&self.window, inbox), Notify::new());
-        let (session, opened) = self.open(node, messages.clone());
+        let (session, opened) = self.open(messages.clone());
+        let for_execs = messages.downgrade();
         let stops = || unavailable("the node stops");
         tracing::debug!(%node, session, "a worker's session begins");
-        // If a node reconnects, its new session is used even if the old one has not ended yet.
+        // A new session replaces one that has not ended yet only once it is welcomed: it may be a clone's.
         let has_output = !self.outputs.remote.is_silent(node);
-        let output = has_output.then(|| self.outputs.remote.opened(node, messages));
+        let opened_output = has_output.then(|| self.outputs.remote.opened_beside(node, messages));
+        let (output, takeover) = opened_output.unzip();
+        let mut takeover = takeover.flatten();
         self.control.send(opened).await.map_err(|_| stops())?;
         let _open = OpenSession { session, control: self.control.clone() };
         let up = async {
@@ -204,6 +208,10 @@ impl SessionServer {
             while let Some(message) = outbox.next(&answers).await {
                 if outbox.waiting() > WAITING_MAX {
                     return Err(unavailable("the worker is too slow"));
+                }
+                if matches!(message.kind, Some(to_worker::Kind::Welcome(_))) {
+                    self.route_execs(node, for_execs.clone());
+                    takeover.take().into_iter().for_each(Takeover::complete);
                 }
                 if !send(&to_worker, message).await? {
                     return Ok(());

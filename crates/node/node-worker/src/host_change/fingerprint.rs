@@ -80,6 +80,12 @@ pub(super) fn may_differ(previous: &str, current: &str) -> bool {
         || IDENTIFIERS.into_iter().chain(WEAK_IDENTIFIERS).any(|name| is_same(name) == Some(false))
 }
 
+/// Whether nothing but the boot id tells two machines apart, however little is known of them.
+pub(super) fn looks_alike(previous: &str, current: &str) -> bool {
+    let mut names = IDENTIFIERS.into_iter().chain(WEAK_IDENTIFIERS);
+    names.all(|name| identifier(previous, name) == identifier(current, name))
+}
+
 fn identifier<'a>(fingerprint: &'a str, name: &str) -> Option<&'a str> {
     let mut lines = fingerprint.lines().filter_map(|line| line.split_once(' '));
     lines.find(|(found, value)| *found == name && !value.is_empty()).map(|(_, value)| value)

@@ -55,6 +55,8 @@ pub struct Task<C> {
     /// When the reactor's timer fires. It belongs to the reactor and outlives the supervisor's
     /// connection: the reactor sets it once, and would wait forever if it were dropped.
     timer: Option<Instant>,
+    /// Why the node has to give up, because another machine is running as it.
+    turned_away: Option<String>,
 }
 
 /// What the task tells its node, and is told by it.
@@ -100,6 +102,8 @@ enum ConnectionEnd<C> {
     Idle(C),
     /// The control part is gone: the node stops, and the tasks continue.
     NodeStops,
+    /// Another machine is running as this node.
+    TurnedAway(String),
 }
 
 impl<C: Connector> Task<C> {
@@ -118,10 +122,11 @@ impl<C: Connector> Task<C> {
             local,
             clock: Clock::default(),
             timer: None,
+            turned_away: None,
         }
     }
 
-    /// Runs until the node is shut down or stops. An error says why no supervisor can be used.
+    /// Runs until the node is shut down or stops. An error says why it cannot run tasks.
     pub async fn run(mut self) -> Result<(), String> {
         if let Some(images) = self.local.as_ref().map(|local| local.staging.images.clone()) {
             images.first_look().await;
@@ -133,6 +138,7 @@ impl<C: Connector> Task<C> {
             }
             match self.serve(connection).await {
                 ConnectionEnd::NodeStops => return Ok(()),
+                ConnectionEnd::TurnedAway(why) => return Err(why),
                 ConnectionEnd::Lost if *self.signals.down.borrow() => return Ok(()),
                 ConnectionEnd::Idle(connection) => {
                     self.step(Event::SupervisorLost, &mut Vec::new());
@@ -171,6 +177,9 @@ impl<C: Connector> Task<C> {
             hello = local.host_change.filter_hello(hello);
             local.record_contact();
             let engine = local.staging.images.enforcement().borrow().clone();
+            if let Some(predecessors) = local.host_change.add_supervisor(&hello.supervisor_id) {
+                self.step(Event::Predecessors(predecessors), &mut Vec::new());
+            }
             self.step(Event::EngineEnforces(engine), &mut Vec::new());
         }
         let mut out = Vec::new();
@@ -188,6 +197,9 @@ impl<C: Connector> Task<C> {
         loop {
             if !out.is_empty() && connection.send(std::mem::take(&mut out)).await.is_err() {
                 return ConnectionEnd::Lost;
+            }
+            if let Some(why) = self.turned_away.take() {
+                return ConnectionEnd::TurnedAway(why);
             }
             let is_down = *self.signals.down.borrow();
             self.signals.running.store(self.worker.running() as u64, Ordering::Relaxed);
@@ -236,8 +248,7 @@ impl<C: Connector> Task<C> {
                     Event::Timer
                 }
                 () = tokio::time::sleep_until(release_at.unwrap_or(wake)), if release_at.is_some() => {
-                    let local = self.local.as_mut();
-                    let released = local.and_then(|local| local.host_change.release());
+                    let released = self.local.as_mut().and_then(|local| local.host_change.release());
                     let Some(lease) = released else { continue };
                     from_supervisor(from_supervisor::Kind::Lease(lease))
                 }
@@ -306,12 +317,19 @@ impl<C: Connector> Task<C> {
                 }
                 Effect::Timer(at_ms) => self.timer = Some(self.clock.at(at_ms)),
                 Effect::LeaveSession => self.session.leave(),
+                Effect::NotAdmitted(reason) => {
+                    if let Some(local) = &mut self.local {
+                        self.turned_away = local.host_change.not_admitted(reason).err();
+                    }
+                }
             }
         }
         let registered = self.worker.is_registered();
         if registered && let Some(local) = &mut self.local {
-            local.host_change.confirm_registered();
             local.staging.registered();
+            if let Some(predecessors) = local.host_change.confirm_registered() {
+                self.step(Event::Predecessors(predecessors), out);
+            }
         }
         if registered != *self.signals.registered.borrow() {
             self.signals.registered.send_replace(registered);

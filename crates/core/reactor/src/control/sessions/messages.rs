@@ -19,7 +19,7 @@ pub(super) fn send(session: SessionId, kind: to_worker::Kind) -> Effect {
 }
 
 pub(super) fn request_hello(session: SessionId, lease_ms: u64) -> Effect {
-    send(session, to_worker::Kind::RequestHello(RequestHello { lease_ms }))
+    send(session, to_worker::Kind::RequestHello(RequestHello { lease_ms, number_above: 0 }))
 }
 
 /// Sends assignments, in as few messages as their size allows.

@@ -5,6 +5,7 @@
 //!        ──> assignments not seen yet, stops in progress ──> further events as they are committed
 //! ```
 
+mod admission;
 mod availability;
 mod catch_up;
 mod connections;
@@ -18,13 +19,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{Attempt, Capabilities, Counted, Ending, NodeId, NotStarted, Outcome, level};
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, LeaseAck, ReportAck, ToControl, Welcome, to_control, to_worker};
-use state_machine::{Answer, State};
+use state_machine::{Answer, Refusal, State};
 
 use super::batch::{Batcher, Origin};
 use super::effect::{Connections, Effect, SessionId};
 use super::end_rate::EndRate;
 use super::leases::Heartbeat;
 use crate::Now;
+use admission::Applicant;
 use availability::AvailabilityCache;
 use messages::{assign, assignments, record_report, request_hello, send, stop, withdraw};
 use renewal::Renewal;
@@ -47,6 +49,8 @@ pub(super) struct Sessions {
     /// The latest session of each node, which may be closed. Messages of older sessions are
     /// ignored, because their supervisor may be gone.
     by_node: BTreeMap<NodeId, SessionId>,
+    /// The sessions of machines whose node is registered from another machine.
+    applicants: BTreeMap<SessionId, Applicant>,
     /// The current connections, and those last returned by `changed_connections`.
     connections: Connections,
     published: Connections,
@@ -95,7 +99,8 @@ impl Session {
     fn register(&self, id: SessionId, lease_ms: u64, context: &mut Context<'_>) {
         let Some(batcher) = &mut context.batcher else { return };
         let hello = &self.hello;
-        if lease_ms > 0 && (hello.lease_ms == 0 || hello.lease_ms > lease_ms) {
+        let is_admitted = admission::obstacle(context.state, self.node, hello).is_none();
+        if !is_admitted || admission::lacks_lease(hello, lease_ms) {
             context.effects.push(request_hello(id, lease_ms));
             return;
         }
@@ -124,6 +129,7 @@ impl Sessions {
             sole_voter,
             by_id: BTreeMap::new(),
             by_node: BTreeMap::new(),
+            applicants: BTreeMap::new(),
             connections: Connections::new(),
             published: Connections::new(),
             availability_cache: AvailabilityCache::default(),
@@ -169,6 +175,7 @@ impl Sessions {
         let welcome = self.by_id.get(&id).is_some_and(|session| session.epoch.is_some());
         if welcome {
             effects.push(send(id, to_worker::Kind::LeaseAck(LeaseAck { number, term })));
+            self.turn_away_applicants(heartbeat, effects);
         }
         welcome
     }
@@ -229,6 +236,9 @@ impl Sessions {
         if self.by_node.get(&node).is_some_and(|latest| *latest > id)
             || self.by_id.get(&id).is_some_and(|session| session.hello.number >= hello.number)
         {
+            return;
+        }
+        if self.refuses((id, node), &hello, now.steady_ms, context) {
             return;
         }
         if let Some(old) = self.by_node.insert(node, id).filter(|old| *old != id) {
@@ -300,6 +310,11 @@ impl Sessions {
     }
 
     pub(super) fn close(&mut self, id: SessionId) {
+        self.applicants.remove(&id);
+        self.forget_session(id);
+    }
+
+    fn forget_session(&mut self, id: SessionId) {
         if let Some(session) = self.by_id.remove(&id) {
             self.availability_cache.mark_changed(session.node);
             self.connections.remove(&session.node);
@@ -314,6 +329,9 @@ impl Sessions {
         term: u64,
         context: &mut Context<'_>,
     ) -> Option<(NodeId, u64)> {
+        if let Answer::Refused(Refusal::StaleHello { last, .. }) = answer {
+            self.request_higher_hello(id, *last, context);
+        }
         let Answer::Registered { epoch } = *answer else { return None };
         let Context { state, batcher, effects } = context;
         let is_current =
@@ -403,6 +421,9 @@ impl Sessions {
                 }
                 state_machine::Event::TimeoutSet { run } => {
                     self.send_timeouts(state, *run, effects)
+                }
+                state_machine::Event::NodeLost { node, .. } => {
+                    self.invite_applicants(*node, effects)
                 }
                 // A node that is still running will register again, as a new one.
                 state_machine::Event::NodeRemoved { node, .. } => self.lose_node(*node, effects),

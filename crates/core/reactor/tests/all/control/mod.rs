@@ -11,6 +11,7 @@ use reactor::control::{Config, Control, Effect, Event, LeaderId, SessionId, Unav
 use reactor::placement::Plan;
 use state_machine::{Answer, State};
 
+mod admission;
 mod graphs;
 mod renewal;
 mod ticks;

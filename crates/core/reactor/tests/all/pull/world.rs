@@ -210,6 +210,7 @@ impl World {
                     let delay_us = (at_ms * 1000).saturating_sub(self.now_us);
                     self.after(delay_us, Event::Worker(node, worker::Event::Timer));
                 }
+                worker::Effect::NotAdmitted(reason) => panic!("no node is cloned: {reason:?}"),
                 worker::Effect::LeaveSession => panic!("the leader always answers"),
             }
         }

@@ -1,0 +1,82 @@
+//! What a worker says about itself: in the hello, and later in its condition.
+
+use proto::job::{Crowding, Enforcement, Label};
+use proto::session::{Condition, Hello};
+
+use super::lease::LeaseRequest;
+use super::{Effect, Now, Worker, report, to_control};
+
+impl Worker {
+    /// Sends a hello if both the session and the supervisor are there.
+    pub(super) fn hello(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
+            return;
+        };
+        let config = &self.config;
+        self.last_hello += 1;
+        let hello = Hello {
+            node_id: config.node.to_bytes(),
+            name: config.name.clone(),
+            host: config.host.clone(),
+            capacity: Some(proto::resources(config.capacity, &config.counted)),
+            labels: (config.labels.iter())
+                .map(|(key, value)| Label { key: key.clone(), value: value.clone() })
+                .collect(),
+            version: config.version.clone(),
+            containment: supervisor.containment.clone(),
+            supervisor_id: supervisor.supervisor_id.clone(),
+            seen_epoch: supervisor.seen_epoch,
+            seen_seq: supervisor.seen_seq,
+            recovered: report::within_limit(&self.recovered),
+            degraded: self.degraded(&supervisor.degraded),
+            held: self.held.iter().map(|held| (*held).into()).collect(),
+            number: self.last_hello,
+            lease_ms: self.lease.claim_ms(),
+            offers: true,
+            leaving: self.leaving,
+            tasks_max: config.tasks_max,
+            task_level: proto::task_level(supervisor.level),
+            next_task_level: u32::from(self.is_outdated)
+                * proto::task_level(proto::SUPERVISOR_LEVEL),
+            enforcement: (supervisor.enforcement.clone())
+                .map(|own| Enforcement { engine: self.engine.clone(), ..own }),
+            load: self.load.map(Into::into),
+            pulls: self.pulls.clone(),
+            unstored: self.unstored.clone(),
+            crowding: self.crowding(),
+            predecessors: self.predecessors.clone(),
+            forwarding: self.forwarding.clone(),
+        };
+        self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
+        self.epoch = None;
+        self.offers.deregistered();
+        self.lease.deregistered();
+        self.outbox.session_closed();
+        effects.push(to_control(to_control::Kind::Hello(hello)));
+    }
+
+    fn degraded(&self, of_supervisor: &str) -> String {
+        Vec::from_iter([of_supervisor, &self.unhealthy].into_iter().filter(|why| !why.is_empty()))
+            .join("; ")
+    }
+
+    /// A node that is unhealthy takes no task, which leaders of any version understand.
+    fn crowding(&self) -> Option<Crowding> {
+        let unhealthy = Crowding { tasks_max: 0, why: self.unhealthy.clone() };
+        Some(unhealthy).filter(|it| !it.why.is_empty()).or_else(|| self.crowding.clone())
+    }
+
+    /// Reports the condition of the node, which decides whether it is given work.
+    pub(super) fn condition(&self, effects: &mut Vec<Effect>) {
+        let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
+            return; // It is part of the next hello.
+        };
+        let (degraded, load) = (self.degraded(&supervisor.degraded), self.load.map(Into::into));
+        let (pulls, engine) = (self.pulls.clone(), self.engine.clone());
+        let (leaving, forwarding) = (self.leaving, self.forwarding.clone());
+        let (unstored, crowding) = (self.unstored.clone(), self.crowding());
+        let condition =
+            Condition { degraded, leaving, load, pulls, engine, unstored, crowding, forwarding };
+        effects.push(to_control(to_control::Kind::Condition(condition)));
+    }
+}
