@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::files::{below, clear};
 use crate::tools::run_program;
-use crate::{package, site, workspace};
+use crate::{package, site, tools, workspace};
 
 /// Builds everything into `target/release-files`, and prints the checksums.
 pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
@@ -37,6 +37,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let wanted = format!("windlass {} ({})", workspace::VERSION, commit.trim());
     ensure!(said.trim() == wanted, "the binary calls itself `{}`, not `{wanted}`", said.trim());
 
+    tools::install(&["ip", "mkfs.ext4", "target/debian-12"])?;
     let mut tests = workspace::cargo();
     tests.args(["test", "--locked", "--package", "xtask", "--test", "package", "--"]);
     let tried = tests.arg("--test-threads=1").env("WINDLASS_PACKAGES", &out).status();

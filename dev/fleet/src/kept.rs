@@ -21,7 +21,7 @@ pub(crate) fn hand_over(fleet: &Fleet) {
 }
 
 /// Runs a command for the fleet in whose directory this program is.
-pub(crate) fn run(args: &[String]) -> Result<()> {
+pub fn run(args: &[String]) -> Result<()> {
     let program = std::env::current_exe().context("finding this program")?;
     let site = Site::at(program.parent().context("finding its directory")?.to_owned());
     ensure!(site.path("machines").is_dir(), "no fleet is here: run `cargo xtask fleet --keep`");

@@ -5,7 +5,6 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod booted;
 mod engine;
 mod machine;
 mod quick_start;
