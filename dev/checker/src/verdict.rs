@@ -27,8 +27,6 @@ pub struct Incidents {
     pub freezes: Vec<Freeze>,
     /// The names of the machines that were replaced, in order. Only the end of their output is left.
     pub replaced: Vec<&'static str>,
-    /// Earlier names of machines, each with the present one. A node of 0.2.0 takes it, also for its old attempts.
-    pub renamed: BTreeMap<String, String>,
 }
 
 /// Compares runs with the task log.
@@ -198,11 +196,8 @@ impl<'a, N: Node> Verdict<'a, N> {
             let attempt = attempts.iter().find(is_same);
             let attempt = attempt.unwrap_or_else(|| panic!("unknown attempt {line:?}: {details}"));
             assert_eq!(attempt["fence"], line.fence, "{details}");
-            let later_name = self.incidents.renamed.get(&line.node);
-            let mut names = later_name.into_iter().chain([&line.node]);
-            let has_name = names.any(|name| attempt["node"] == **name);
             // A node that was removed has no name any more.
-            assert!(has_name || self.was_replaced(line), "{details}");
+            assert!(attempt["node"] == *line.node || self.was_replaced(line), "{details}");
         }
         let Some(last) = attempts.last() else {
             assert!(state == "canceled" && lines.is_empty(), "{details}");

@@ -29,6 +29,7 @@ pub(crate) fn until_ready(fleet: &Fleet, machine: &Machine) {
         if node["state"] != "ready" {
             return Err(format!("{} is not ready: {node:#}", machine.name));
         }
+        assert_eq!(node["name"], machine.name, "a node keeps the name of its first start");
         machine.try_run("systemctl is-active windlass")
     });
 }

@@ -95,8 +95,7 @@ impl Work<'_> {
     fn judge(self, schedules: Schedules, rng: &mut Rng) {
         let machines = &self.fleet.machines;
         let ledger = schedules.end(&machines[0], &self.fleet.site.clock().skipped_ms());
-        let renamed = machines.iter().flat_map(Machine::renames).collect();
-        let incidents = Incidents { renamed, ..Incidents::default() };
+        let incidents = Incidents::default();
         let verdict = Verdict::once_all_ended(machines, self.task_log, &incidents);
         println!("{}", verdict.check(&self.clients.accepted.into_inner().unwrap(), rng));
 

@@ -1,6 +1,6 @@
 //! A running worker is cloned with its disks, and the clone is switched on beside it.
 //!
-//! The clone has to give up with an error, and the original has to keep its tasks.
+//! The clone has to give up with an error that says how to join, and the original has to keep its tasks.
 
 use checker::Node as _;
 use testkit::Rng;
@@ -28,10 +28,11 @@ fn inject(fleet: &Fleet, original: &Machine, _: &mut Rng) {
     clone.boot();
 
     // Until the lease of the original could have expired, the clone may be that machine after a move.
-    polling::within(Machine::LEASE * 4, || {
+    let log = polling::within(Machine::LEASE * 4, || {
         let log = clone.run("journalctl --boot --unit windlass --output cat");
         let has_given_up = log.contains("Failed with result 'exit-code'");
-        has_given_up.then_some(()).ok_or(format!("the clone has not given up:\n{log}"))
+        if has_given_up { Ok(log) } else { Err(format!("the clone has not given up:\n{log}")) }
     });
+    assert!(log.contains("windlass join"), "the clone does not say what to do:\n{log}");
     clone.destroy();
 }

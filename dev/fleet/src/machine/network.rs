@@ -49,19 +49,12 @@ impl Machine {
 
     /// Changes its host name, now and for later boots. The old one is no longer resolved.
     pub(crate) fn set_host_name(&self, host_name: &str) {
-        self.run("hostname >> /etc/earlier-host-names");
         self.run(&format!("echo {host_name} > /etc/hostname; hostname {host_name}"));
         self.publish_name();
     }
 
     pub(crate) fn host_name(&self) -> String {
         fs::read_to_string(self.path("upper/etc/hostname")).unwrap().trim().to_owned()
-    }
-
-    /// Its earlier host names, each with the present one.
-    pub(crate) fn renames(&self) -> Vec<(String, String)> {
-        let earlier = fs::read_to_string(self.path("upper/etc/earlier-host-names"));
-        earlier.unwrap_or_default().lines().map(|old| (old.to_owned(), self.host_name())).collect()
     }
 
     /// Writes its line of `/etc/hosts`. Of two machines with one host name, the older one comes first.
