@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use testkit::find_within;
+use testkit::{find_within, until};
 
 use crate::node::Node;
-use crate::witness::{Line, parse_ms, task};
+use crate::witness::{self, Line, parse_ms, task};
 
 /// The name of each job and of its task, the seconds between its ticks and of a run, and its overlap.
 const JOBS: [(&str, u64, f64, &str); 2] = [("quick", 2, 0.0, "allow"), ("slow", 3, 4.0, "skip")];
@@ -18,6 +18,7 @@ const JOBS: [(&str, u64, f64, &str); 2] = [("quick", 2, 0.0, "allow"), ("slow", 
 /// Schedules that tick from this time on.
 pub struct Schedules {
     from_ms: u64,
+    ground: PathBuf,
 }
 
 /// For each job and tick, the entries of the ledger that stand for it.
@@ -39,12 +40,17 @@ impl Schedules {
             // Earlier schedules of the same cluster have left it paused.
             node.succeed(&["schedule", "resume", name]);
         }
-        Schedules { from_ms: node.now_ms() }
+        Schedules { from_ms: node.now_ms(), ground: ground.to_owned() }
     }
 
     /// Waits until all ticks up to now are decided, and pauses the schedules. Ticks in the times that a test has
     /// jumped over are left out.
     pub fn end(self, node: &impl Node, skipped_ms: &[Range<u64>]) -> Ledger {
+        // Only then has a tick been skipped, which the check wants to see.
+        until("a slow run has ended", || {
+            witness::read(&self.ground).iter().any(|line| line.task == "slow" && !line.is_start)
+        });
+
         let (until_ms, mut ledger) = (node.now_ms(), BTreeMap::new());
         for (name, every_s, ..) in JOBS {
             let every_ms = every_s * 1_000;

@@ -18,7 +18,7 @@ use crate::{install, kept, plan, probe, round};
 pub fn run(args: &[String]) -> Result<()> {
     let options = &Options::parse(args)?;
     let lifetime = if options.keeps { Lifetime::Kept } else { Lifetime::Program };
-    let (site, mut first_process) = Site::open(&options.system, lifetime);
+    let (site, mut process) = Site::open(&options.system, lifetime);
     let fleet = Fleet::at(site);
 
     let has_passed = catch_unwind(AssertUnwindSafe(|| install_and_test(&fleet, options))).is_ok();
@@ -30,7 +30,7 @@ pub fn run(args: &[String]) -> Result<()> {
         kept::hand_over(&fleet);
     } else {
         fleet.site.close();
-        first_process.wait()?;
+        process.wait()?;
     }
     ensure!(has_passed, "the fleet has failed; its logs are in `{}`", options.logs.display());
     Ok(())

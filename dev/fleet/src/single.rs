@@ -12,7 +12,7 @@ use crate::site::{Lifetime, Site};
 /// A machine with Debian 12, on which nothing is installed yet. It is deleted on drop.
 pub struct SingleMachine {
     machine: Machine,
-    first_process: Child,
+    process: Child,
 }
 
 impl SingleMachine {
@@ -21,9 +21,9 @@ impl SingleMachine {
     pub fn new() -> SingleMachine {
         needs::root();
         needs::programs(&["ip", "mkfs.ext4"]);
-        let (site, first_process) = Site::open(&needs::fetched("debian-12"), Lifetime::Program);
+        let (site, process) = Site::open(&needs::fetched("debian-12"), Lifetime::Program);
         let machine = Machine { name: "alpha", is_control: true, site };
-        let single = SingleMachine { machine, first_process };
+        let single = SingleMachine { machine, process };
         single.machine.create();
         single.boot();
         single
@@ -62,6 +62,6 @@ impl SingleMachine {
 impl Drop for SingleMachine {
     fn drop(&mut self) {
         self.machine.site.close();
-        let _ = self.first_process.wait();
+        let _ = self.process.wait();
     }
 }

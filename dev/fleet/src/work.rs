@@ -97,6 +97,7 @@ impl Work<'_> {
         let ledger = schedules.end(&machines[0], &self.fleet.site.clock().skipped_ms());
         let incidents = Incidents::default();
         let verdict = Verdict::once_all_ended(machines, self.task_log, &incidents);
+        verdict.assert_no_node_lost();
         println!("{}", verdict.check(&self.clients.accepted.into_inner().unwrap(), rng));
 
         let seen = witness::read(self.task_log.path());

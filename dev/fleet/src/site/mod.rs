@@ -32,14 +32,14 @@ pub(crate) struct Site {
 /// How long a site stays open if nobody closes it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Lifetime {
-    /// Until the pipe to its first process is dropped, at the latest with this program.
+    /// Until the pipe to its process is dropped, at the latest with this program.
     Program,
     /// Beyond the end of this program.
     Kept,
 }
 
 impl Site {
-    /// Opens a new site whose machines are made from the files in `system`. Also returns its first process.
+    /// Opens a new site whose machines are made from the files in `system`. Also returns the process that holds it.
     pub(crate) fn open(system: &Path, lifetime: Lifetime) -> (Site, Child) {
         // `/tmp` may be in memory, and each machine has its own.
         let dir = tempfile::Builder::new().prefix("windlass-fleet-").tempdir_in("/var/tmp");
@@ -51,17 +51,18 @@ impl Site {
         clock::build_library(&site.path("clock.so"));
 
         let mut command = shell::command("setsid");
-        command.args(["unshare", "--pid", "--fork", "--mount-proc", "--net"]);
-        command.args(["bash", "-c", include_str!("open.sh")]);
+        command.args(["bash", "-c", include_str!("lifetime.sh"), "site", include_str!("open.sh")]);
+        command.env("DIR", &site.dir).env("ALL_CGROUPS", site.cgroup("*"));
         command.env("CGROUP", site.cgroup("site")).env("GATEWAY", GATEWAY.to_string());
         command.env("LIFETIME", format!("{lifetime:?}"));
         // A reader of this program's output would wait for the end of a site that is kept.
         command.stderr(File::create(site.path("console")).unwrap());
-        let mut first = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let said = BufReader::new(first.stdout.take().unwrap()).lines().next();
-        let errors = fs::read_to_string(site.path("console")).unwrap();
+        let console = File::open(site.path("console")).unwrap();
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let said = BufReader::new(process.stdout.take().unwrap()).lines().next();
+        let errors = std::io::read_to_string(console).unwrap();
         assert!(said.is_some(), "the site cannot be opened: {errors}");
-        (site, first)
+        (site, process)
     }
 
     /// The site in this directory.
@@ -110,20 +111,15 @@ impl Site {
 
     /// Kills all machines, and deletes their files.
     pub(crate) fn close(&self) {
-        let own = self.cgroup("site");
-        if own.exists() {
-            fs::write(own.join("cgroup.kill"), "1").unwrap();
+        let cgroup = self.cgroup("site");
+        if !cgroup.exists() {
+            // The host has been rebooted, so nobody else cleans up.
+            return fs::remove_dir_all(&self.dir).unwrap();
         }
-
-        // A cgroup remains busy until its last process is completely gone.
-        let all = self.cgroup("*");
-        let remove = format!("for top in {}; do {REMOVE_CGROUP}; done", all.display());
-        testkit::find(|| shell::run(shell::command("bash").args(["-ec", &remove])));
-        fs::remove_dir_all(&self.dir).unwrap();
+        fs::write(cgroup.join("cgroup.kill"), "1").unwrap();
+        testkit::until("the files of the fleet are deleted", || !self.dir.exists());
     }
 }
-
-const REMOVE_CGROUP: &str = "[ ! -e $top ] || find $top -depth -type d -exec rmdir {} +";
 
 /// The id of the process in a cgroup that is the first of its own namespace.
 pub(crate) fn first_process_in(cgroup: &Path) -> Option<String> {
