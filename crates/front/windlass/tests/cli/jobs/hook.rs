@@ -11,19 +11,19 @@ use serde_json::Value;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A server for webhooks. Each request waits until the test chooses its status.
-pub(super) struct Hook {
-    pub(super) url: String,
-    pub(super) requests: Receiver<Request>,
+pub(crate) struct Hook {
+    pub(crate) url: String,
+    pub(crate) requests: Receiver<Request>,
 }
 
-pub(super) struct Request {
+pub(crate) struct Request {
     pub(super) headers: BTreeMap<String, String>,
-    pub(super) body: Value,
-    pub(super) status: Sender<u16>,
+    pub(crate) body: Value,
+    pub(crate) status: Sender<u16>,
 }
 
 impl Hook {
-    pub(super) fn new() -> Hook {
+    pub(crate) fn new() -> Hook {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/hook", listener.local_addr().unwrap());
         let (sender, requests) = channel();

@@ -3,7 +3,7 @@
 mod alerts;
 pub(crate) mod days;
 mod files;
-mod hook;
+pub(crate) mod hook;
 mod import;
 mod locks;
 mod pipelines;

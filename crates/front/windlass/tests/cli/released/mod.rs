@@ -2,6 +2,7 @@
 //! reported.
 
 mod level_11;
+mod level_12;
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
