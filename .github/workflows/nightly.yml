@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [tests, simulations, chaos, upgrades, mutants, release]
+        part: [tests, simulations, chaos, fleet, upgrades, mutants, release]
         runner: [ubuntu-24.04]
         include:
           - { part: simulations, runner: ubuntu-24.04-arm }
