@@ -187,7 +187,7 @@ mod tests {
     use super::*;
     use crate::NodeKey;
 
-    const NOW_S: u64 = 1000;
+    const NOW_S: u64 = 4_000_000_000;
 
     fn make(roles: Roles, uses_max: u32) -> (JoinToken, StoredToken) {
         let authority = CertificateDer::from(vec![1, 2, 3]);
