@@ -17,7 +17,7 @@ use crate::lock;
 
 /// Free space that a new node needs: two journal segments and some room to work.
 const FREE_BYTES_MIN: u64 = 192 << 20;
-const IDENTITY: &str = "node.json";
+pub(crate) const IDENTITY: &str = "node.json";
 const LIFE: &str = "life";
 /// These contain data of jobs, and their files are created with the umask. The data directory
 /// itself may have existed before with wider permissions.

@@ -11,9 +11,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use history::{Error, History, Purge, Purged, RunFilter};
-use system::now_ms;
 use tokio::sync::{oneshot, watch};
 
+use crate::age_clock::AgeClock;
 use crate::memory;
 use crate::metrics::Metrics;
 
@@ -78,7 +78,11 @@ impl FlushTimer {
 
 impl HistoryWriter {
     /// Creates the handle, and the state that the thread runs with.
-    pub fn new(history: Arc<History>, metrics: Arc<Metrics>) -> (HistoryWriter, WriterThread) {
+    pub fn new(
+        history: Arc<History>,
+        metrics: Arc<Metrics>,
+        age_clock: Arc<AgeClock>,
+    ) -> (HistoryWriter, WriterThread) {
         let (requests, inbox) = sync_channel(REQUESTS_MAX);
         let (write_error_tx, write_error) = watch::channel(None);
         let flush_timer = Arc::new(Mutex::new(FlushTimer::default()));
@@ -87,6 +91,7 @@ impl HistoryWriter {
             inbox,
             flush_timer: flush_timer.clone(),
             metrics,
+            age_clock,
             write_error: write_error_tx,
             purges: VecDeque::new(),
             postponed: Vec::new(),
@@ -145,6 +150,7 @@ pub struct WriterThread {
     inbox: Receiver<Request>,
     flush_timer: Arc<Mutex<FlushTimer>>,
     metrics: Arc<Metrics>,
+    age_clock: Arc<AgeClock>,
     write_error: watch::Sender<Option<String>>,
     purges: VecDeque<(Purge, Option<oneshot::Sender<Purged>>)>,
     /// Purges that failed because the disk was full. They are repeated after the next successful
@@ -215,7 +221,7 @@ impl WriterThread {
     fn maintain(&mut self) -> Result<(), Error> {
         let had_more = self.tend_more;
         self.tend_more = false;
-        match self.history.maintain(now_ms()) {
+        match self.history.maintain(self.age_clock.now_ms()) {
             Ok(more) => self.tend_more = more,
             Err(error) => self.handle_write_error(error)?,
         }
@@ -322,8 +328,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let history = History::open(dir.path(), history::Settings::default()).unwrap();
         let history = Arc::new(history);
-        let (history_writer, writer) =
-            HistoryWriter::new(history.clone(), Arc::new(Metrics::new()));
+        let (history_writer, writer) = HistoryWriter::new(
+            history.clone(),
+            Arc::new(Metrics::new()),
+            AgeClock::open(dir.path()),
+        );
         let thread = std::thread::spawn(|| writer.run());
         check(&history, &history_writer);
         history_writer.stop();
@@ -345,8 +354,11 @@ mod tests {
     fn purges_beyond_the_limit_are_refused() {
         let dir = tempfile::tempdir().unwrap();
         let history = History::open(dir.path(), history::Settings::default()).unwrap();
-        let (history_writer, writer) =
-            HistoryWriter::new(Arc::new(history), Arc::new(Metrics::new()));
+        let (history_writer, writer) = HistoryWriter::new(
+            Arc::new(history),
+            Arc::new(Metrics::new()),
+            AgeClock::open(dir.path()),
+        );
         // These are queued before the thread starts, so that all are pending at once.
         let ask = |_| history_writer.count(RunFilter::default()).unwrap();
         let answers: Vec<_> = (0..PURGES_MAX + 3).map(ask).collect();

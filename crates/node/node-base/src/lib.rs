@@ -7,6 +7,7 @@
     reason = "`node` wires the parts field by field; their types say what they are"
 )]
 
+pub mod age_clock;
 pub mod clock;
 pub mod data_dir;
 pub mod disk;

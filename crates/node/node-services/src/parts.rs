@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use journal::Group;
+use node_base::age_clock::AgeClock;
 use node_base::disk::Disk;
 use node_base::history_writer::HistoryWriter;
 use node_base::metrics::Metrics;
@@ -57,6 +58,7 @@ pub struct Parts {
 /// What a control node keeps on its disk besides the journal.
 pub struct Stores {
     pub disk: Arc<Disk>,
+    pub age_clock: Arc<AgeClock>,
     pub history: HistoryReader,
     pub history_writer: HistoryWriter,
     pub lists: Arc<ItemLists>,

@@ -20,6 +20,7 @@ use system::blocking::blocking;
 use tokio::sync::{mpsc, watch};
 
 use crate::config::StorageConfig;
+use node_base::age_clock::AgeClock;
 use node_base::disk::Disk;
 use node_base::metrics::Metrics;
 use node_cluster::control_input::Input;
@@ -95,6 +96,7 @@ pub(crate) struct Task {
     pub(crate) storage: StorageConfig,
     pub(crate) node: NodeId,
     pub(crate) disk: Arc<Disk>,
+    pub(crate) age_clock: Arc<AgeClock>,
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) output: Arc<Store>,
     pub(crate) tails: Arc<Tails>,
@@ -184,7 +186,11 @@ impl Task {
     /// Removes tails of other nodes' output that exceed the limits.
     async fn prune_tails(&self) {
         let (tails, bytes_max) = (self.tails.clone(), self.storage.output_bytes / TAILS_FRACTION);
-        let pruned = blocking(move || tails.prune(bytes_max, OUTPUT_AGE_MAX));
+        let age_clock = self.age_clock.clone();
+        let pruned = blocking(move || {
+            age_clock.save();
+            tails.prune(bytes_max, OUTPUT_AGE_MAX + age_clock.doubt())
+        });
         if let Ok(Err(error)) = pruned.await {
             tracing::warn!(%error, "old tails of output could not be removed");
         }
@@ -199,8 +205,9 @@ impl Task {
         let live: BTreeSet<Attempt> = assigned(&view.state, self.node).collect();
         let bytes_max = self.storage.output_bytes;
         let (output, history) = (self.output.clone(), self.history.clone());
+        let age_clock = self.age_clock.clone();
         let pruned = blocking(move || {
-            prune_output(&output, bytes_max, &|attempt| live.contains(&attempt))?;
+            prune_output(&output, bytes_max, &age_clock, &|attempt| live.contains(&attempt))?;
             let is_gone = |attempt: Attempt| {
                 let run = attempt.element.run;
                 let has_ended = run <= view.state.last_run() && !view.state.runs().contains(run);
@@ -219,11 +226,6 @@ impl Task {
     }
 }
 
-/// Output from before this time has expired, in Unix microseconds.
-fn oldest_us() -> u64 {
-    system::now_us().saturating_sub(OUTPUT_AGE_MAX.as_micros() as u64)
-}
-
 fn write(state: &State, to: &mut dyn std::io::Write, bytes: &AtomicU64) -> std::io::Result<()> {
     for piece in snapshot::encode(state) {
         bytes.fetch_add(piece.len() as u64, Ordering::Relaxed);
@@ -236,9 +238,11 @@ fn write(state: &State, to: &mut dyn std::io::Write, bytes: &AtomicU64) -> std::
 pub(crate) fn prune_output(
     output: &Store,
     bytes_max: u64,
+    age_clock: &AgeClock,
     is_live: &dyn Fn(Attempt) -> bool,
 ) -> io::Result<()> {
-    let limits = Limits { bytes_max, oldest_us: oldest_us() };
+    let oldest = Duration::from_millis(age_clock.now_ms()).saturating_sub(OUTPUT_AGE_MAX);
+    let limits = Limits { bytes_max, oldest_us: oldest.as_micros() as u64 };
     for _ in 0..PRUNES_MAX {
         if !output.prune(&limits, is_live)?.more {
             break;

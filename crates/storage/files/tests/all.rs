@@ -247,12 +247,12 @@ fn the_oldest_chunks_make_room_but_never_those_in_use() {
     }
     assert!(matches!(put("d"), Err(Error::NoSpace(_))), "it is not known yet what is needed");
     store.touch(&files::hash(b"a"));
-    store.prune(SystemTime::now()).unwrap();
+    store.prune(SystemTime::now(), Duration::ZERO).unwrap();
     put("d").unwrap();
     assert_eq!([has("a"), has("b"), has("d")], [true, false, true]);
     put("e").unwrap();
     assert!(put("f").unwrap_err().to_string().contains("--files-disk"));
-    store.prune(SystemTime::now() + 8 * DAY).unwrap();
+    store.prune(SystemTime::now() + 8 * DAY, Duration::ZERO).unwrap();
     assert_eq!((store.bytes(), has("a")), (0, false));
 }
 
@@ -309,18 +309,40 @@ fn a_copy_expires_with_its_original_and_what_had_to_go_is_not_wanted_back() {
         written.needed = Some(now - DAY * days);
         store.commit(vec![written]).unwrap();
     };
-    store.prune(now).unwrap();
+    store.prune(now, Duration::ZERO).unwrap();
     assert!(store.wants(&held("a", 5), now) && !store.wants(&held("a", 8), now));
     copy("a", 5);
     copy("b", 3);
     assert!(!store.wants(&held("a", 5), now), "it is there");
-    store.prune(now + 3 * DAY).unwrap();
+    store.prune(now + 3 * DAY, Duration::ZERO).unwrap();
     assert!(!store.has(&held("a", 5).hash) && store.has(&held("b", 3).hash));
     copy("c", 2);
     copy("d", 0);
     assert!(!store.has(&held("b", 3).hash), "it made room");
     assert!(!store.wants(&held("b", 3), now));
     assert!(store.wants(&held("b", 1), now), "it was needed there since");
+}
+
+#[test]
+fn a_wrong_clock_neither_expires_content_nor_lets_it_escape_the_limit() {
+    let (stored, now) = (dir(&[]), SystemTime::now());
+    let store = store(&stored, 2 * 4096);
+    let put = |text: &str, needed| {
+        let mut incoming = store.begin().unwrap();
+        store.append(&mut incoming, text.as_bytes()).unwrap();
+        let mut written = incoming.end();
+        written.needed = Some(needed);
+        store.commit(vec![written]).unwrap();
+    };
+    let has = |text: &str| store.has(&files::hash(text.as_bytes()));
+
+    put("now", now);
+    store.prune(now + 365 * DAY, 365 * DAY).unwrap();
+    assert!(has("now"));
+
+    put("ahead", now + 365 * DAY);
+    put("new", now);
+    assert_eq!(["now", "ahead", "new"].map(has), [true, false, true]);
 }
 
 /// Gives a file or a directory a mode, and a time with nanoseconds.

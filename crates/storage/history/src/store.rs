@@ -203,6 +203,8 @@ impl History {
     /// time in Unix milliseconds.
     pub fn maintain(&self, now_ms: u64) -> Result<bool, Error> {
         self.catalog.read().parts.iter().for_each(|part| part.forget_neighbors());
+        self.audit.set_time(now_ms);
+        self.ledger.set_time(now_ms);
         let more = self.maintenance().step(&self.catalog, &self.needed, now_ms);
         more.map_err(failed(&self.catalog.dir))
     }

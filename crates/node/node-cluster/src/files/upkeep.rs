@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 use files::{Error, Hash, Store};
 use history::{History, Lookup, RunFilter};
 use model::{Items, RunId};
+use node_base::age_clock::AgeClock;
 use state_machine::State;
 
 use super::{Files, ItemLists, Nowhere, on_thread};
@@ -30,12 +31,12 @@ pub struct Needs {
 impl Files {
     /// Runs for ever. A control node also fetches what is needed and missing here. A node
     /// that only works has no `needs`, and can fetch everything again.
-    pub async fn upkeep(self: Arc<Self>, needs: Option<Needs>) {
+    pub async fn upkeep(self: Arc<Self>, needs: Option<Needs>, age_clock: Arc<AgeClock>) {
         let mut next_ended = Instant::now();
         loop {
-            let files = self.clone();
+            let (files, age_clock) = (self.clone(), age_clock.clone());
             let pruned = match &needs {
-                None => on_thread(move || files.store.prune(SystemTime::now())).await,
+                None => on_thread(move || prune(&files.store, &age_clock)).await,
                 // Only a state that the leader has confirmed names everything that is needed.
                 Some(needs) => match needs.state.view().await {
                     Ok(view) if !needs.history.is_copy_pending() => {
@@ -43,7 +44,7 @@ impl Files {
                         if with_ended {
                             next_ended = Instant::now() + ENDED_INTERVAL;
                         }
-                        needs.keep(files, view.state.clone(), with_ended).await
+                        needs.keep(files, view.state.clone(), with_ended, age_clock).await
                     }
                     _ => {
                         tokio::time::sleep(RETRY_INTERVAL).await;
@@ -59,9 +60,19 @@ impl Files {
     }
 }
 
+fn prune(store: &files::Store, age_clock: &AgeClock) -> Result<(), Error> {
+    store.prune(SystemTime::now(), age_clock.doubt())
+}
+
 impl Needs {
     /// Touches all that is needed before it removes or fetches anything, which may need room.
-    async fn keep(&self, files: Arc<Files>, state: State, with_ended: bool) -> Result<(), Error> {
+    async fn keep(
+        &self,
+        files: Arc<Files>,
+        state: State,
+        with_ended: bool,
+        age_clock: Arc<AgeClock>,
+    ) -> Result<(), Error> {
         let (history, lists) = (self.history.clone(), self.lists.local.clone());
         let missing_lists = on_thread(move || {
             let (mut trees, mut missing_lists) = (state.trees(), state.uploads());
@@ -73,8 +84,8 @@ impl Needs {
                     _ = lists.store.touch(&list.blob_sha256)
                 });
             }
-            files.store.prune(SystemTime::now())?;
-            lists.store.prune(SystemTime::now())?;
+            prune(&files.store, &age_clock)?;
+            prune(&lists.store, &age_clock)?;
             let fetch = |failure, id| files.fetch(id).err().or(failure);
             if let Some(error) = trees.into_iter().fold(None, fetch) {
                 tracing::warn!(%error, "files that jobs need could not be fetched");

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use model::{Actor, Cause, Refused};
+use node_base::age_clock::AgeClock;
 use node_base::random::random_bytes;
 use oidc::{CodeFlow, Identity, Tokens};
 use proto::api::{BeginLoginResponse, FinishLoginResponse};
@@ -142,13 +143,18 @@ impl Access<'_> {
 
     /// Renews logins, and ends those that are over. This never returns, and only the leader runs it: a provider may
     /// end a login whose refresh token is used twice.
-    pub async fn renew_logins(&self) {
+    pub async fn renew_logins(&self, age_clock: &AgeClock) {
         let mut retry_at_ms = BTreeMap::new();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             retry_at_ms.retain(|_, at_ms| *at_ms > now_ms());
+            let trusted_ms = age_clock.now_ms();
             let is_due = |login: &&std::sync::Arc<Login>| {
-                login.renew_ms <= now_ms() && !retry_at_ms.contains_key(&login.id)
+                // One that is over only by a clock that has just jumped is refused, but kept.
+                let ends_ms =
+                    if login.refresh_token.is_some() { login.ends_ms } else { login.renew_ms };
+                let is_in_doubt = trusted_ms < ends_ms && ends_ms <= now_ms();
+                login.renew_ms <= now_ms() && !is_in_doubt && !retry_at_ms.contains_key(&login.id)
             };
             let due: Vec<_> = self
                 .state

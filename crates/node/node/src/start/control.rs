@@ -178,12 +178,12 @@ fn spawn_alerts_and_watches(
 }
 
 fn spawn_access(parts: &Parts, handle: Handle) {
-    let leadership = parts.journal.leadership();
+    let (leadership, age_clock) = (parts.journal.leadership(), parts.stores.age_clock.clone());
     spawn_until_stopped(parts, async move {
         let access = handle.access();
         tokio::join!(
             access.watch_authors(),
-            journal::while_leading(leadership, || access.renew_logins())
+            journal::while_leading(leadership, || access.renew_logins(&age_clock))
         );
     });
 }
@@ -283,6 +283,7 @@ pub(super) fn spawn_upkeep(config: &Config, parts: &Parts, node: NodeId) {
         storage: config.storage.clone(),
         node,
         disk: parts.stores.disk.clone(),
+        age_clock: parts.stores.age_clock.clone(),
         journal: parts.journal.clone(),
         output: parts.stores.outputs.local.store.clone(),
         tails: parts.stores.outputs.tails.clone(),
@@ -305,7 +306,10 @@ fn spawn_files_upkeep(parts: &Parts) {
         history: parts.stores.history.unlimited(),
         lists: parts.stores.lists.clone(),
     };
-    spawn_until_stopped(parts, parts.stores.files.clone().upkeep(Some(needs)));
+    spawn_until_stopped(
+        parts,
+        parts.stores.files.clone().upkeep(Some(needs), parts.stores.age_clock.clone()),
+    );
     let (lists, control) = (parts.stores.lists.clone(), parts.inputs.clone());
     spawn_until_stopped(parts, async move { lists.fetch_awaited(control).await });
 }

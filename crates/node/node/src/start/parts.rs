@@ -9,6 +9,7 @@ use files::lists::Lists;
 use history::{History, Settings};
 use journal::{Group, Subscription};
 use model::{NodeId, level};
+use node_base::age_clock::AgeClock;
 use node_base::clock::Clock;
 use node_base::disk::Disk;
 use node_base::error::StartError;
@@ -154,14 +155,17 @@ fn open_stores(
     leader: &LeaderClient,
     metrics: &Arc<Metrics>,
 ) -> Result<(Stores, WriterThread), StartError> {
+    let age_clock = AgeClock::open(data_dir);
     let history = Arc::new(open_history(config, data_dir)?);
-    let (history_writer, history_thread) = HistoryWriter::new(history.clone(), metrics.clone());
+    let (history_writer, history_thread) =
+        HistoryWriter::new(history.clone(), metrics.clone(), age_clock.clone());
     let journal = leader.journal.clone();
     let patience = config.etcd.as_ref().map_or(Duration::ZERO, EtcdSettings::time_to_miss_a_node);
     let holders =
         Holders::new(this_node.contacts.clone(), move || journal.copies_needed(), patience);
     let lists = ItemLists::new(open_lists(data_dir)?, holders.clone(), this_node.dialer.clone());
     let stores = Stores {
+        age_clock,
         disk: Arc::new(Disk::new(data_dir.to_owned())),
         history: HistoryReader::new(history),
         history_writer,

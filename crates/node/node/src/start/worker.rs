@@ -22,6 +22,7 @@ use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::config::Config;
 use crate::recovery;
 use crate::upkeep::prune_output;
+use node_base::age_clock::AgeClock;
 use node_base::data_dir::DataDir;
 use node_base::error::StartError;
 use node_cluster::address::follow_task_host;
@@ -103,14 +104,15 @@ pub(super) async fn start(
     spawn_shutdown(down_rx, None, closed, None);
     let refresh =
         refresh_contacts(this_node.clone(), config.name.clone(), address, session.clone());
+    let age_clock = AgeClock::open(&data_dir.path);
     let mut tasks = vec![
         removal_watch,
         session_client,
         gossip::spawn(this_node.clone(), &data_dir.path, &peer_listener, session, stopped.clone()),
         tokio::spawn(renewer(&this_node, &config.cluster_config).run()),
-        tokio::spawn(files.upkeep(None)),
+        tokio::spawn(files.upkeep(None, age_clock.clone())),
         tokio::spawn(refresh),
-        tokio::spawn(prune(output, this_node.clone(), config.storage.output_bytes)),
+        tokio::spawn(prune(output, this_node.clone(), config.storage.output_bytes, age_clock)),
     ];
     if let Some(limit) = config.exit_when_alone {
         let ending =
@@ -153,18 +155,23 @@ fn api_proxy(this_node: &NodeIdentity, session: watch::Receiver<Option<NodeId>>)
 }
 
 /// Removes output that exceeds the limits, while a control node can tell what still runs here.
-async fn prune(output: Arc<Store>, this_node: Arc<NodeIdentity>, bytes_max: u64) {
+async fn prune(
+    output: Arc<Store>,
+    this_node: Arc<NodeIdentity>,
+    bytes_max: u64,
+    age_clock: Arc<AgeClock>,
+) {
     loop {
         tokio::time::sleep(PRUNE_EVERY).await;
         // Mostly nothing is beyond the limits, and thousands of workers should not ask for that.
-        if !prune_except(&output, bytes_max, None).await {
+        if !prune_except(&output, bytes_max, &age_clock, None).await {
             continue;
         }
         // No supervisor has this id, so the answer includes all assigned attempts.
         let nobody = vec![0; 16];
         let live = ask_placed_attempts(&this_node.dialer, &this_node.contacts, nobody).await;
         if live.is_some() {
-            prune_except(&output, bytes_max, live).await;
+            prune_except(&output, bytes_max, &age_clock, live).await;
         }
     }
 }
@@ -173,16 +180,18 @@ async fn prune(output: Arc<Store>, this_node: Arc<NodeIdentity>, bytes_max: u64)
 async fn prune_except(
     output: &Arc<Store>,
     bytes_max: u64,
+    age_clock: &Arc<AgeClock>,
     live: Option<BTreeSet<Attempt>>,
 ) -> bool {
-    let output = output.clone();
+    let (output, age_clock) = (output.clone(), age_clock.clone());
     let prune = move || {
+        age_clock.save();
         let has_mattered = Cell::new(false);
         let is_live = |attempt| {
             has_mattered.set(true);
             live.as_ref().is_none_or(|live| live.contains(&attempt))
         };
-        if let Err(error) = prune_output(&output, bytes_max, &is_live) {
+        if let Err(error) = prune_output(&output, bytes_max, &age_clock, &is_live) {
             tracing::warn!(%error, "old output could not be removed");
         }
         has_mattered.get()

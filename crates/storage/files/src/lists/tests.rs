@@ -125,11 +125,11 @@ fn unused_lists_are_removed_after_a_week() {
         file.set_modified(SystemTime::now() - by).unwrap();
     };
     set_back(idle, UNUSED_AGE_MAX - Duration::from_secs(60));
-    lists.store.prune(SystemTime::now()).unwrap();
+    lists.store.prune(SystemTime::now(), Duration::ZERO).unwrap();
     assert_eq!(files(dir.path()), 2);
     set_back(idle, UNUSED_AGE_MAX + Duration::from_secs(60));
     set_back(live, UNUSED_AGE_MAX + Duration::from_secs(60));
     lists.count(live).unwrap();
-    lists.store.prune(SystemTime::now()).unwrap();
+    lists.store.prune(SystemTime::now(), Duration::ZERO).unwrap();
     assert!(lists.count(live).is_ok() && matches!(lists.count(idle), Err(Fault::Missing)));
 }

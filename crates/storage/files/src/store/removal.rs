@@ -19,10 +19,12 @@ pub(super) struct Removal {
 }
 
 impl Store {
-    /// Removes what was not needed for too long, and more if the store is too large.
-    pub fn prune(&self, now: SystemTime) -> Result<(), Error> {
+    /// Removes what was not needed for too long, and more if the store is too large. `doubt` is
+    /// how much later than the real time `now` may be.
+    pub fn prune(&self, now: SystemTime, doubt: Duration) -> Result<(), Error> {
         self.removal.was_pruned.store(true, Relaxed);
-        self.remove_oldest(now, self.bytes().saturating_sub(self.limits.bytes_max))
+        let keep = self.limits.keep.saturating_add(doubt);
+        self.remove_oldest(now, keep, self.bytes().saturating_sub(self.limits.bytes_max))
     }
 
     /// Whether content that was last needed so long ago would stay here.
@@ -49,7 +51,11 @@ impl Store {
         }
         if self.removal.was_pruned.load(Relaxed) {
             // More than is needed now, because each time all files are listed.
-            self.remove_oldest(SystemTime::now(), of_limit.max(of_disk) + bytes_max / 20)?;
+            self.remove_oldest(
+                SystemTime::now(),
+                Duration::MAX,
+                of_limit.max(of_disk) + bytes_max / 20,
+            )?;
         }
         match lacking() {
             (0, 0) => Ok(()),
@@ -60,13 +66,18 @@ impl Store {
         }
     }
 
-    /// Removes what has expired, and the oldest content until `bytes` are gone.
-    fn remove_oldest(&self, now: SystemTime, bytes: u64) -> Result<(), Error> {
+    /// Removes what was not needed for `keep`, and the oldest content until `bytes` are gone.
+    fn remove_oldest(&self, now: SystemTime, keep: Duration, bytes: u64) -> Result<(), Error> {
         let mut newest = self.removal.newest.lock().unwrap_or_else(PoisonError::into_inner);
         let unused = |path: &Path| {
             let meta = fs::metadata(path).ok()?;
-            let age = now.duration_since(meta.modified().ok()?).ok()?;
-            (age > Store::IN_USE).then_some((age, meta.len()))
+            match now.duration_since(meta.modified().ok()?) {
+                Ok(age) => (age > Store::IN_USE).then_some((age, meta.len())),
+                // What a clock that was ahead has dated must not escape the limit of size.
+                Err(ahead) => {
+                    (ahead.duration() > Store::IN_USE).then_some((Store::IN_USE, meta.len()))
+                }
+            }
         };
         let all = fs::read_dir(&self.path).map_err(|error| self.failed("read", error))?;
         let paths =
@@ -75,7 +86,7 @@ impl Store {
         by_age.sort_unstable();
         let target = self.bytes().saturating_sub(bytes);
         for (listed, path) in by_age.iter().rev() {
-            if *listed <= self.limits.keep && self.bytes() <= target {
+            if *listed <= keep && self.bytes() <= target {
                 break;
             }
             // It may have been needed since it was listed.

@@ -91,6 +91,8 @@ struct Inner<T> {
     written: u64,
     unwritten: Vec<Entry<T>>,
     unwritten_bytes: usize,
+    /// The age of files counts up to this time at most, even if records are dated later.
+    latest_ms: u64,
 }
 
 impl<T: Record> Log<T> {
@@ -114,6 +116,7 @@ impl<T: Record> Log<T> {
             written: 0,
             unwritten: Vec::new(),
             unwritten_bytes: 0,
+            latest_ms: u64::MAX,
         };
         for (nth, first) in inner.files.iter().rev().enumerate() {
             let bytes = fs::read(dir.join(file_name::<T>(*first)))?;
@@ -200,12 +203,18 @@ impl<T: Record> Log<T> {
         inner.length = length;
         inner.written = inner.unwritten.last().map_or(inner.written, |entry| entry.at.0);
         let now_ms = inner.unwritten.last().map_or(0, |entry| entry.record.time_ms());
+        let now_ms = now_ms.min(inner.latest_ms);
         inner.unwritten.clear();
         inner.unwritten_bytes = 0;
         if is_new {
             self.remove_old_files(&mut inner, now_ms);
         }
         Ok(())
+    }
+
+    /// Tells the time, so that a record from a clock that is ahead does not make all others old.
+    pub(crate) fn set_time(&self, now_ms: u64) {
+        self.lock().latest_ms = now_ms;
     }
 
     /// Removes the oldest files while the log is too large or they are too old.
