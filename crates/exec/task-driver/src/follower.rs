@@ -54,7 +54,9 @@ pub(super) struct Follower {
     /// Through this the executor has it killed.
     pub(super) stop: watch::Sender<Option<StopCause>>,
     knowledge: Knowledge,
+    /// When it began to follow the job, by the wall clock and by the monotonic one.
     begun_us: u64,
+    begun: Instant,
     stopped: Option<StopCause>,
     /// The service has accepted the kill that `stopped` calls for.
     is_killed: bool,
@@ -86,6 +88,7 @@ impl Follower {
             stop: watch::Sender::new(None),
             knowledge,
             begun_us: 0,
+            begun: Instant::now(),
             stopped: None,
             is_killed: false,
             missing: None,
@@ -98,7 +101,7 @@ impl Follower {
     pub(super) async fn run(mut self, driver: Arc<dyn Driver>, news: mpsc::UnboundedSender<News>) {
         let (attempt, mut stop) = (self.attempt, self.stop.subscribe());
         let (mut changed, mut is_silent) = (Instant::now(), false);
-        self.begun_us = now_us();
+        (self.begun_us, self.begun) = (now_us(), Instant::now());
         loop {
             let before = (self.knowledge, self.is_killed);
             let timeout = self.is_overdue().then_some(StopCause::Timeout);
@@ -147,7 +150,12 @@ impl Follower {
             Knowledge::Started(at_us) => (at_us, self.job.timeout_ms),
             _ => (self.begun_us, self.job.start_timeout_ms),
         };
-        limit_ms > 0 && now_us().saturating_sub(since_us) / 1000 >= limit_ms
+        limit_ms > 0 && self.steady_now_us().saturating_sub(since_us) / 1000 >= limit_ms
+    }
+
+    /// The wall clock without the jumps since it began, which must not end the job.
+    fn steady_now_us(&self) -> u64 {
+        self.begun_us + self.begun.elapsed().as_micros() as u64
     }
 
     /// Sends what is due and looks at the job; returns its outcome once it has one.
@@ -175,7 +183,7 @@ impl Follower {
             (Status::NotFound(said), _) => return self.not_found(driver, said).await.map(Some),
             (Status::Stopped(end), _) => return self.ended(driver, *end).await.map(Some),
             (_, started @ Knowledge::Started(_)) => started,
-            (Status::Running, _) => Knowledge::Started(now_us()),
+            (Status::Running, _) => Knowledge::Started(self.steady_now_us()),
             (Status::Queued, _) => Knowledge::Exists,
         };
         self.missing = None;
