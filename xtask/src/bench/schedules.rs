@@ -118,23 +118,23 @@ fn lateness(harness: &Harness) -> Result<Vec<Row>> {
     Ok(vec![row.target(target, harness.verdict(late <= LATE_SECONDS_MAX))])
 }
 
-/// The schedules are registered under a clock that is set back. The node then starts with the right one.
+/// The schedules are registered under the right clock. The node then starts with one that is set forward.
 fn outage(harness: &Harness) -> Result<Vec<Row>> {
-    let script = harness.directory.join("in-the-past");
+    let script = harness.directory.join("in-the-future");
     let binary = harness.programs.windlass.display();
-    let line = format!("exec faketime --exclude-monotonic -f -{WEEKEND_HOURS}h '{binary}' \"$@\"");
+    let line = format!("exec faketime --exclude-monotonic -f +{WEEKEND_HOURS}h '{binary}' \"$@\"");
     fs::write(&script, format!("#!/bin/sh\n{line}\n")).context("writing a script")?;
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).context("writing a script")?;
-    let past = Programs { windlass: script, ..harness.programs.clone() };
-    let mut node = Node::start(&past, &harness.directory.join("outage"), &[])
-        .context("this needs `faketime`")?;
+    let future = Programs { windlass: script, ..harness.programs.clone() };
+    let mut node = Node::start(&harness.programs, &harness.directory.join("outage"), &[])?;
     let count = harness.scaled(DUE);
     sleep_until_second(60, 1.0);
     let last = register(harness, &node, count, &json!("* * * * *"))?;
     node.stop()?;
 
     let begun = Instant::now();
-    let node = harness.node("outage", &[])?;
+    let node = Node::start(&future, &harness.directory.join("outage"), &[])
+        .context("this needs `faketime`")?;
     let ready = begun.elapsed().as_secs_f64();
     wait_for_run(&node, &last, count)?;
     let seconds = begun.elapsed().as_secs_f64();

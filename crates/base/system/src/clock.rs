@@ -24,6 +24,21 @@ pub fn now_us() -> u64 {
     since_epoch().as_micros() as u64
 }
 
+/// Whether a time service keeps the clock right.
+///
+/// The kernel's estimate of the error is at its maximum of 16 s unless such a service lowers it, and
+/// returns there when the clock is set. systemd decides in the same way. The flag `STA_UNSYNC` says
+/// less, since chrony may leave it set.
+pub fn is_clock_synchronized() -> bool {
+    const ERROR_US_MAX: libc::c_long = 16_000_000;
+
+    // SAFETY: `timex` consists of integers, for which zero is a valid value.
+    let mut state: libc::timex = unsafe { std::mem::zeroed() };
+    // SAFETY: `state` is valid for reads and writes. Its `modes` are zero, so nothing is set.
+    let result = unsafe { libc::adjtimex(&raw mut state) };
+    result >= 0 && state.maxerror < ERROR_US_MAX
+}
+
 /// Zero if the clock is set to before 1970.
 fn since_epoch() -> Duration {
     UNIX_EPOCH.elapsed().unwrap_or_default()

@@ -10,4 +10,4 @@ pub mod limits;
 pub mod private_file;
 pub mod process;
 
-pub use clock::{CLOCK_MS_MIN, now_ms, now_s, now_us};
+pub use clock::{CLOCK_MS_MIN, is_clock_synchronized, now_ms, now_s, now_us};

@@ -9,7 +9,7 @@
 //! Decisions for the whole cluster go through the journal, and take effect here only once the
 //! journal delivers them.
 
-pub mod clock_skew;
+pub mod clocks;
 pub mod control;
 pub mod placement;
 pub mod pools;

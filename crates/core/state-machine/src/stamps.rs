@@ -3,10 +3,25 @@
 use model::level;
 use proto::record::Header;
 
-use crate::cluster_time::TimeFault;
+use crate::cluster_time::{ClusterTime, TimeFault};
 use crate::state::State;
 
 impl State {
+    /// What is known about the cluster's time.
+    pub fn cluster_time(&self) -> &ClusterTime {
+        &self.cluster_time
+    }
+
+    /// When the next timer fires, Unix milliseconds.
+    pub fn next_timer_ms(&self) -> Option<u64> {
+        self.timers.next_timer_ms(self.cluster_time.keeps_expired_until_ms)
+    }
+
+    /// Whether what has expired is kept, because the time may be wrong.
+    pub(crate) fn keeps_expired(&self) -> bool {
+        self.time_ms < self.cluster_time.keeps_expired_until_ms
+    }
+
     /// Takes the time of a batch.
     pub(crate) fn advance_time(&mut self, header: &Header) {
         let Some(clock) = header.clock.filter(|_| header.level >= level::CLOCKS) else {

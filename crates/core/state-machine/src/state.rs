@@ -145,21 +145,6 @@ impl State {
         self.time_ms
     }
 
-    /// What is known about the cluster's time.
-    pub fn cluster_time(&self) -> &ClusterTime {
-        &self.cluster_time
-    }
-
-    /// When the next timer fires, Unix milliseconds.
-    pub fn next_timer_ms(&self) -> Option<u64> {
-        self.timers.next_timer_ms(self.cluster_time.keeps_expired_until_ms)
-    }
-
-    /// Whether what has expired is kept, because the time may be wrong.
-    pub(crate) fn keeps_expired(&self) -> bool {
-        self.time_ms < self.cluster_time.keeps_expired_until_ms
-    }
-
     /// The id of the latest run; 0 if there has been none.
     pub fn last_run(&self) -> RunId {
         self.last_run

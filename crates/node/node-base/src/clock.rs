@@ -26,6 +26,11 @@ impl Clock {
         Now { unix_ms: system::now_ms(), steady_ms: since_boot().as_millis() as u64 }
     }
 
+    /// Whether a time service keeps the wall clock right. None does in a simulation.
+    pub fn is_synchronized(&self) -> bool {
+        self.0.is_none() && system::is_clock_synchronized()
+    }
+
     /// Converts a time of the steady clock to an [`Instant`].
     pub fn at(&self, steady_ms: u64) -> Instant {
         let steady = Duration::from_millis(steady_ms);

@@ -1,10 +1,8 @@
 //! Watches the clocks and disks of the voters, on each control node.
 //!
-//! The leader sets the cluster's time, so a node whose clock is wrong must not lead. This has to be
-//! known before a node sets any time, because a timestamp cannot be taken back. The result of the
-//! last check therefore holds until the clock is changed. A new check at each election would be
-//! less reliable: the leader that has just failed is often the third clock, and with two clocks
-//! nobody can tell which one is wrong.
+//! The leader sets the cluster's time, so a node whose [clock is wrong](super::clock_check) must not
+//! lead. This has to be known before a node sets any time, so the result of the last check holds
+//! until the clock is changed.
 //!
 //! A node whose disk is nearly full does not lead either if another voter has space, because a
 //! leader without space places nothing. Nor does one that the others [cannot call](super::callers).
@@ -22,13 +20,15 @@ use journal::{Leadership, Membership};
 use model::{NodeId, level};
 use peer::journal_number;
 use proto::peer::{HealthRequest, request, response};
+use query::View;
 use reactor::Now;
-use reactor::clock_skew::{is_wrong, median_offset_ms, was_set};
+use reactor::clocks::voters::{Standing, VoterClock, was_set};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::callers::Callers;
+use super::clock_check::{self, ClockCheck};
 use super::contacts::Contacts;
 use super::leader::{LeaderClient, ask_node};
 use node_base::clock::Clock;
@@ -38,6 +38,8 @@ use node_base::disk::Disk;
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long another node may take to answer. A slower answer says little about its clock.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+/// The same for a new leader that has not compared its clock with any other yet.
+const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the result of a check is valid.
 const REPORT_VALID_FOR: Duration = Duration::from_secs(15);
 /// How long a node that should not lead abstains from elections: until after its next check.
@@ -48,11 +50,10 @@ const STAND_DOWN_FOR: Duration = Duration::from_secs(7);
 pub struct HealthReport {
     /// When the check started, by this node's clocks; `None` before the first check.
     at: Option<Now>,
-    /// How far each voter's clock is ahead of the median, in milliseconds. Empty if too few voters
-    /// answered.
-    pub(crate) ahead_ms: BTreeMap<NodeId, i64>,
-    /// This node's clock is wrong.
-    is_wrong: bool,
+    /// What the comparison of the clocks has shown.
+    pub clocks: ClockCheck,
+    /// No other voter has answered since this node started, and it has not been elected.
+    needs_comparison: bool,
     /// The voters whose disks are nearly full, according to their last answers.
     pub full: BTreeSet<NodeId>,
     /// The voters with free disk space do not form a majority.
@@ -73,15 +74,12 @@ impl HealthReport {
         let valid_for_ms = REPORT_VALID_FOR.as_millis() as u64;
         let is_recent = |at: Now| now.steady_ms.saturating_sub(at.steady_ms) < valid_for_ms;
         let is_valid = self.at.is_some_and(|at| is_recent(at) && !was_set(at, now));
-        is_valid.then_some(!self.is_wrong)
+        (is_valid && !self.needs_comparison).then_some(!self.clocks.is_wrong)
     }
 
-    /// Whether this node's clock is wrong, given how far it is ahead of the median. Without a
-    /// median the last result holds, and a clock that was changed since counts as wrong, unless it
-    /// `agrees` with another one.
-    fn is_wrong_now(&self, now: Now, own_ms: Option<i64>, agrees: bool) -> bool {
-        let was_set = || self.at.is_some_and(|at| was_set(at, now));
-        own_ms.map_or_else(|| !agrees && (self.is_wrong || was_set()), is_wrong)
+    /// What the earlier checks say about this node's clock.
+    pub(crate) fn standing(&self, now: Now) -> Standing {
+        self.clocks.standing(self.at.is_some_and(|at| was_set(at, now)))
     }
 }
 
@@ -90,8 +88,8 @@ impl HealthReport {
 struct Answers {
     /// The highest supported record format level, by the node's number in the journal's group.
     levels: BTreeMap<u64, u32>,
-    /// How far each clock is ahead of this node's, in milliseconds.
-    ahead_ms: BTreeMap<NodeId, i64>,
+    /// The clocks of the other voters, as they were when the check started.
+    clocks: BTreeMap<NodeId, VoterClock>,
     full: BTreeSet<NodeId>,
     /// What each other voter says about those that cannot call it.
     unheard: BTreeMap<NodeId, Option<u32>>,
@@ -106,6 +104,7 @@ pub struct HealthMonitor {
     pub clock: Clock,
     pub disk: Arc<Disk>,
     pub callers: Arc<Callers>,
+    pub views: watch::Receiver<Arc<View>>,
     pub report: watch::Sender<HealthReport>,
 }
 
@@ -115,6 +114,7 @@ impl HealthMonitor {
         let mut leadership = self.journal.leadership();
         let mut ticks = tokio::time::interval(CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut had_leader = true;
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
@@ -132,62 +132,100 @@ impl HealthMonitor {
             if let Leadership::Dead(_) = *leadership.borrow() {
                 return;
             }
-            self.check().await;
+            let has_leader = self.leader.now().is_some();
+            if !self.check().await {
+                self.stand_down(had_leader || has_leader).await;
+            }
+            had_leader = has_leader;
         }
     }
 
-    async fn check(&self) {
+    /// Checks the voters and publishes the report. Returns whether this node may lead.
+    async fn check(&self) -> bool {
         let at = self.clock.now();
+        let before = self.report.borrow().clone();
+        let standing = before.standing(at);
         let membership = self.journal.membership().borrow().clone();
         let members: Vec<(u64, bool)> =
             membership.members.iter().map(|role| (role.member.node, role.voter)).collect();
-        let voters: Vec<u64> =
-            members.iter().filter(|(_, votes)| *votes).map(|(number, _)| *number).collect();
-        let answers = self.ask_members(&members).await;
-        let is_voter = |node: &NodeId| voters.contains(&journal_number(*node));
-        let ahead_ms = ahead_of_median(&answers.ahead_ms, is_voter);
-        let before = self.report.borrow().clone();
-        let was_wrong = before.is_wrong;
-        let known_level = known_by_all(&members, &answers.levels).unwrap_or(before.known_level);
-        let own = ahead_ms.get(&self.node).copied();
-        let agrees = voters.len() < 2 || agrees(&answers.ahead_ms, self.node);
-        let is_wrong = before.is_wrong_now(at, own, agrees);
-        if is_wrong && !was_wrong {
-            tracing::error!(
-                ahead_ms = own,
-                "this machine's clock differs from the clocks of the other voters, so this node cannot be the leader; set the clock"
-            );
-        } else if was_wrong && !is_wrong {
-            tracing::info!("this machine's clock is right again");
-        }
+        let is_voter = |node: &NodeId| members.contains(&(journal_number(*node), true));
+        let has_other_voters = membership.voters().count() > 1;
+
+        let is_unchecked = has_other_voters && standing == Standing::Unknown;
+        let is_elected = is_unchecked && self.has_majority().await;
+        let timeout = if is_elected { FIRST_ANSWER_TIMEOUT } else { ANSWER_TIMEOUT };
+        let answers = self.ask_members(&members, at, timeout).await;
+
+        let own = VoterClock {
+            unix_ms: at.unix_ms,
+            is_synchronized: self.clock.is_synchronized(),
+            standing,
+        };
+        let clocks = if has_other_voters {
+            let last_stamp_ms = self.views.borrow().state.time_ms();
+            clock_check::compare(
+                (self.node, own),
+                is_voter(&self.node),
+                &answers.clocks,
+                last_stamp_ms,
+            )
+        } else {
+            ClockCheck::of_sole_voter(own)
+        };
+        clocks.log_change(&before.clocks, self.node);
+
         // A voter that did not answer in time keeps its last result.
-        let silent = before.full.into_iter().filter(|node| !answers.ahead_ms.contains_key(node));
+        let has_answered = |node: &NodeId| *node == self.node || answers.clocks.contains_key(node);
+        let silent = before.full.into_iter().filter(|node| !has_answered(node));
         let full: BTreeSet<NodeId> =
-            answers.full.into_iter().chain(silent).filter(is_voter).collect();
-        let has_room = |node: &NodeId| is_voter(node) && !full.contains(node);
-        let others_have_room =
-            answers.ahead_ms.keys().any(|node| *node != self.node && has_room(node));
-        let is_unfit = is_wrong || full.contains(&self.node) && others_have_room;
+            answers.full.iter().copied().chain(silent).filter(is_voter).collect();
+        let can_lead = |node: &NodeId| !full.contains(node) && !clocks.is_off(*node);
+        let is_unfit =
+            clocks.is_wrong || full.contains(&self.node) && answers.clocks.keys().any(can_lead);
         let is_out_of_reach = self.is_out_of_reach(&membership, &answers.unheard, is_unfit);
-        let full_members: BTreeSet<u64> = full.iter().map(|node| journal_number(*node)).collect();
+
         // With the journal in etcd any one node can go on, and each checks its own disk.
-        let is_full = self.leader.store.is_none()
-            && !membership.is_majority(|member| !full_members.contains(&member.node));
+        let needs_majority = self.leader.store.is_none();
+        let full_members: BTreeSet<u64> = full.iter().map(|node| journal_number(*node)).collect();
         self.report.send_replace(HealthReport {
             at: Some(at),
-            ahead_ms,
-            is_wrong,
+            clocks,
+            needs_comparison: needs_majority
+                && is_unchecked
+                && answers.clocks.is_empty()
+                && !is_elected,
+            is_full: needs_majority
+                && !membership.is_majority(|member| !full_members.contains(&member.node)),
             full,
-            is_full,
-            known_level,
+            known_level: known_by_all(&members, &answers.levels).unwrap_or(before.known_level),
         });
-        if is_unfit || is_out_of_reach {
+        !is_unfit && !is_out_of_reach
+    }
+
+    /// Leaves the leadership to the others, as long as they find a leader. If they do not, this
+    /// node may have entries that they lack. It then takes part in an election, which passes those
+    /// on, and resigns at the check that follows it.
+    async fn stand_down(&self, is_led: bool) {
+        let leads = self.leads();
+        if leads || is_led || self.leader.store.is_some() {
             self.journal.defer_elections(STAND_DOWN_FOR);
-            let leads = matches!(*self.journal.leadership().borrow(), Leadership::Leader(_));
-            if leads {
-                self.journal.resign().await;
-            }
         }
+        if leads {
+            self.journal.resign().await;
+        }
+    }
+
+    /// Whether this node leads and a majority has just confirmed that, so that other voters are up.
+    async fn has_majority(&self) -> bool {
+        self.leads()
+            && matches!(
+                tokio::time::timeout(FIRST_ANSWER_TIMEOUT, self.journal.barrier()).await,
+                Ok(Ok(_))
+            )
+    }
+
+    fn leads(&self) -> bool {
+        matches!(*self.journal.leadership().borrow(), Leadership::Leader(_))
     }
 
     /// Whether another node should lead because voters cannot call this one.
@@ -205,8 +243,7 @@ impl HealthMonitor {
         };
         let votes = membership.voters().any(|role| role.member.node == own);
         let unheard = self.callers.note_check(answers, votes && can_commit && !is_unfit);
-        let leads = matches!(*self.journal.leadership().borrow(), Leadership::Leader(_));
-        if leads && !unheard.is_empty() {
+        if self.leads() && !unheard.is_empty() {
             let nodes: Vec<String> = unheard.iter().map(|node| self.contacts.name(*node)).collect();
             tracing::error!(
                 nodes = nodes.join(", "),
@@ -216,7 +253,7 @@ impl HealthMonitor {
         !unheard.is_empty()
     }
 
-    async fn ask_members(&self, members: &[(u64, bool)]) -> Answers {
+    async fn ask_members(&self, members: &[(u64, bool)], at: Now, timeout: Duration) -> Answers {
         let mut calls = JoinSet::new();
         for (node, _) in self.contacts.all() {
             let number = journal_number(node);
@@ -226,27 +263,30 @@ impl HealthMonitor {
                 calls.spawn(async move {
                     let begun = Instant::now();
                     let request = request::Kind::Health(HealthRequest {});
-                    let answer =
-                        tokio::time::timeout(ANSWER_TIMEOUT, ask_node(&dialer, node, request));
+                    let answer = tokio::time::timeout(timeout, ask_node(&dialer, node, request));
                     let Ok(Ok(response::Kind::Health(theirs))) = answer.await else {
                         return None;
                     };
                     // Assume that the peer read its clock halfway through the call.
-                    let ours =
-                        clock.now().unix_ms as i64 - (begun.elapsed().as_millis() / 2) as i64;
-                    let ahead_ms = (theirs.unix_ms as i64).saturating_sub(ours);
-                    Some((node, votes, ahead_ms, theirs))
+                    let read_ms = clock
+                        .now()
+                        .steady_ms
+                        .saturating_sub((begun.elapsed().as_millis() / 2) as u64);
+                    let unix_ms =
+                        theirs.unix_ms.saturating_sub(read_ms.saturating_sub(at.steady_ms));
+                    Some((node, votes, unix_ms, theirs))
                 });
             }
         }
         let mut answers = Answers::default();
         answers.levels.insert(journal_number(self.node), level::HIGHEST);
-        answers.add(self.node, 0, self.disk.is_low());
+        answers.full.extend(self.disk.is_low().then_some(self.node));
         while let Some(answer) = calls.join_next().await {
-            if let Ok(Some((node, votes, ahead_ms, theirs))) = answer {
+            if let Ok(Some((node, votes, unix_ms, theirs))) = answer {
                 answers.levels.insert(journal_number(node), theirs.level.max(level::FIRST));
                 if votes {
-                    answers.add(node, ahead_ms, theirs.disk_is_low);
+                    answers.clocks.insert(node, clock_check::of_peer(&theirs, unix_ms));
+                    answers.full.extend(theirs.disk_is_low.then_some(node));
                     answers.unheard.insert(node, theirs.unheard);
                 }
             }
@@ -255,36 +295,10 @@ impl HealthMonitor {
     }
 }
 
-impl Answers {
-    fn add(&mut self, node: NodeId, ahead_ms: i64, disk_is_low: bool) {
-        self.ahead_ms.insert(node, ahead_ms);
-        if disk_is_low {
-            self.full.insert(node);
-        }
-    }
-}
-
 /// The highest level that all members support; `None` if one of them did not answer.
 fn known_by_all(members: &[(u64, bool)], levels: &BTreeMap<u64, u32>) -> Option<u32> {
     let known = members.iter().map(|(number, _)| levels.get(number).copied());
     known.collect::<Option<Vec<u32>>>()?.into_iter().min()
-}
-
-/// Converts the offsets to offsets from the voters' median. Empty if there are too few voters.
-fn ahead_of_median(
-    ahead_ms: &BTreeMap<NodeId, i64>,
-    is_voter: impl Fn(&NodeId) -> bool,
-) -> BTreeMap<NodeId, i64> {
-    let of_voters = ahead_ms.iter().filter(|(node, _)| is_voter(node));
-    let of_voters: Vec<i64> = of_voters.map(|(_, ahead_ms)| *ahead_ms).collect();
-    let Some(median) = median_offset_ms(&of_voters) else { return BTreeMap::new() };
-    let of_median = |(node, ahead_ms): (&NodeId, &i64)| (*node, ahead_ms.saturating_sub(median));
-    ahead_ms.iter().map(of_median).collect()
-}
-
-/// Whether another clock roughly agrees with this node's.
-fn agrees(ahead_ms: &BTreeMap<NodeId, i64>, node: NodeId) -> bool {
-    ahead_ms.iter().any(|(other, ahead_ms)| *other != node && !is_wrong(*ahead_ms))
 }
 
 #[cfg(test)]
@@ -306,19 +320,11 @@ mod tests {
         assert_eq!(report.may_set_cluster_time(now(14_000, 0)), Some(true));
         assert_eq!(report.may_set_cluster_time(now(16_000, 0)), None);
         assert_eq!(report.may_set_cluster_time(now(1_000, HOUR_MS)), None);
-        let wrong = HealthReport { is_wrong: true, ..report };
+        let unchecked = HealthReport { needs_comparison: true, ..report.clone() };
+        assert_eq!(unchecked.may_set_cluster_time(now(1_000, 0)), None);
+        let mut wrong = report;
+        wrong.clocks.is_wrong = true;
         assert_eq!(wrong.may_set_cluster_time(now(1_000, 0)), Some(false));
-    }
-
-    #[test]
-    fn of_two_clocks_the_one_that_was_set_counts_as_wrong_until_they_agree() {
-        let report = HealthReport::of(now(0, 0));
-        assert!(!report.is_wrong_now(now(5_000, 0), None, false));
-        assert!(report.is_wrong_now(now(5_000, HOUR_MS), None, false));
-        assert!(!report.is_wrong_now(now(5_000, HOUR_MS), None, true), "the clocks agree");
-        assert!(!report.is_wrong_now(now(5_000, HOUR_MS), Some(20), false), "the median decides");
-        let wrong = HealthReport { is_wrong: true, ..report };
-        assert!(wrong.is_wrong_now(now(5_000, 0), None, false));
     }
 
     #[test]

@@ -42,6 +42,7 @@
 pub mod address;
 pub mod api_proxy;
 pub mod callers;
+pub mod clock_check;
 pub mod commit;
 mod config;
 mod connections;

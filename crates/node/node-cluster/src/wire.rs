@@ -25,6 +25,7 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
         }
         Answer::Reached { count } => Sent::Reached(count),
         Answer::Held(held) => Sent::Held(held),
+        Answer::TimeShifted { by_ms } => Sent::TimeShifted(by_ms),
         Answer::Released { was_held: true } => simple(Simple::Released),
         Answer::Released { was_held: false } => simple(Simple::WasNotHeld),
         Answer::PrioritySet => simple(Simple::PrioritySet),
@@ -56,7 +57,6 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
         | Answer::Woken
         | Answer::Recovering { .. }
         | Answer::Recovered
-        | Answer::TimeShifted { .. }
         | Answer::TurnedAway { .. }
         | Answer::Refused(_) => return None,
     };
@@ -87,6 +87,7 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
         }
         Sent::Reached(count) => Answer::Reached { count },
         Sent::Held(held) => Answer::Held(held),
+        Sent::TimeShifted(by_ms) => Answer::TimeShifted { by_ms },
         Sent::TokenCreated(expires_ms) => Answer::TokenCreated { expires_ms },
         Sent::NodeRemoved(returned) => Answer::NodeRemoved { returned },
         Sent::JobsApplied(JobsApplied { jobs }) => {
@@ -180,6 +181,7 @@ mod tests {
             Answer::Released { was_held: false },
             Answer::PrioritySet,
             Answer::TokenCreated { expires_ms: 7 },
+            Answer::TimeShifted { by_ms: -8 },
             Answer::TokenRevoked,
             Answer::Noted,
             Answer::JoinTokenCreated,

@@ -41,7 +41,7 @@ pub use peer::JoinToken;
 pub use peer::ca::{GRACE as CERTIFICATE_GRACE, LIFE as CERTIFICATE_LIFE};
 pub use peer::token::LIFE as JOIN_TOKEN_LIFE;
 /// Whether a clock that differs from the median by this many milliseconds counts as wrong.
-pub use reactor::clock_skew::is_wrong as clock_is_wrong;
+pub use reactor::clocks::voters::is_wrong as clock_is_wrong;
 /// After how many milliseconds of silence a voter is replaced by another node.
 pub use reactor::voters::REPLACE_VOTER_AFTER_MS as VOTER_AWAY_MS;
 #[doc(hidden)]

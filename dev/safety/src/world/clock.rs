@@ -3,7 +3,8 @@
 //! Virtual time is the monotonic clock. The wall clock differs from it by whatever it was set to.
 //! During a suspend both advance while nothing else happens. Stamps follow the monotonic clock
 //! within an eighth, whatever the wall clock does. They may jump only by the rest of a correction
-//! that is below a step, or when the control part restarts. Every jump is recorded here.
+//! that is below a step, when the control part restarts, or by a committed shift. Every jump is
+//! recorded here.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +15,7 @@ use super::{MS, SECOND, World, note};
 
 const MINUTE: u64 = 60 * SECOND;
 pub(super) const HOUR_MS: i64 = 3_600_000;
+const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
 /// The most that a stamp jumps when it has nearly reached the wall clock, in milliseconds.
 const STEP_MS: u64 = 2_000;
 /// The most suspends in one world, so that idempotency keys do not expire.
@@ -35,6 +37,8 @@ pub(super) struct Clock {
     /// How many changes of the wall clock in this life have not led to a jump of the stamps yet.
     steps_left: u32,
     last: Option<Stamps>,
+    /// The number of shifts that the last stamp includes.
+    shifts: u32,
     /// The sum of all jumps of the stamps.
     leaps_ms: u64,
     sealed: BTreeMap<(LeaderId, u64), Moment>,
@@ -130,6 +134,15 @@ impl Clock {
         }
     }
 
+    /// Starts again from a stamp that includes another number of shifts than the last one. That of
+    /// a shift itself may lag behind the wall clock, and step up to it.
+    fn note_shifts(&mut self, shifts: u32, stamp_ms: u64, at_us: u64) {
+        if std::mem::replace(&mut self.shifts, shifts) != shifts {
+            self.last = Some(Stamps { low_ms: stamp_ms, high_ms: stamp_ms, at_us });
+            self.steps_left += 1;
+        }
+    }
+
     /// Records the stamp of a sealed batch. Returns a description if it violates the limits.
     fn seal(&mut self, batch: (LeaderId, u64), stamp_ms: u64, at_us: u64) -> Option<String> {
         if self.sealed.contains_key(&batch) {
@@ -205,6 +218,10 @@ impl World {
         if self.hosts.len() > 1 {
             return self.seal_of_many((leader, number), stamp_ms);
         }
+        if self.clock.sealed(leader, number).is_none() {
+            let shifts = header.and_then(|header| header.clock).map_or(0, |clock| clock.shifts);
+            self.clock.note_shifts(shifts, stamp_ms, self.now_us);
+        }
         if let Some(what) = self.clock.seal((leader, number), stamp_ms, self.now_us) {
             self.broken(format!("batch {number} of {leader:?}: {what}"));
         }
@@ -219,6 +236,11 @@ impl World {
         match self.hosts.len() {
             1 => {
                 self.clock.begin_life(self.lives, wall_ms, self.now_us);
+                self.clock.note_shifts(
+                    self.oracle.state.cluster_time().shifts,
+                    stamp_ms,
+                    self.now_us,
+                );
                 let broken = self.clock.seal((leader, number), stamp_ms, self.now_us);
                 broken.into_iter().for_each(|what| self.broken(what));
             }
@@ -240,14 +262,16 @@ impl World {
         }
     }
 
-    /// Sets the wall clock of the control part off by seconds or an hour.
+    /// Sets the wall clock of the control part off by seconds, an hour or a year, or corrects it.
     pub(super) fn jump_clock(&mut self) {
         if self.hosts.len() > 1 {
             return self.jump_clock_of_many();
         }
-        let skew_ms = match self.rng.below(4) {
-            0 => self.hosts[0].skew_ms + HOUR_MS,
-            1 => self.hosts[0].skew_ms - HOUR_MS,
+        let skew_ms = match self.rng.below(16) {
+            0..4 => self.hosts[0].skew_ms + HOUR_MS,
+            4..8 => self.hosts[0].skew_ms - HOUR_MS,
+            8 => YEAR_MS,
+            9 => -YEAR_MS,
             _ => self.rng.below(20_000) as i64 - 10_000,
         };
         self.hosts[0].skew_ms = skew_ms;

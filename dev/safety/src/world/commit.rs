@@ -7,7 +7,7 @@ use model::{
 };
 use model::{Outcome, SupervisorId, TaskState};
 use proto::record::{Batch, Rerun, command::Kind};
-use state_machine::{Answer, AttemptEnded, Event};
+use state_machine::{Action, Answer, AttemptEnded, Event};
 
 use super::clock::Moment;
 use super::journal::Entry;
@@ -43,10 +43,22 @@ impl World {
         let Some(now) = self.clock.sealed(made_by, header.number) else {
             return self.broken(format!("entry {index}: no control part has made its batch"));
         };
-        let now = now.stamped(self.oracle.state.time_ms());
+        let mut shifts_ms = applied.answers.iter().filter_map(|answer| match answer {
+            Answer::TimeShifted { by_ms } => Some(*by_ms),
+            _ => None,
+        });
+        let shifted_ms: i64 = shifts_ms.clone().sum();
+        let mut now = now.stamped(self.oracle.state.time_ms().saturating_add_signed(-shifted_ms));
         self.check_time(now);
         let reruns = reruns(&batch, &applied.answers);
         for event in &applied.events {
+            if matches!(event, state_machine::Event::Changed(change) if change.action == Action::ResetTime)
+            {
+                let by_ms = shifts_ms.next().unwrap_or_default();
+                note!(self, "the time is shifted by {by_ms} ms");
+                self.oracle.shift(by_ms);
+                now = now.stamped(now.stamp_ms.saturating_add_signed(by_ms));
+            }
             self.apply_event(event, &applied.events, &registers, &reruns, now);
         }
         self.check_sharing(&batch, &applied.events);

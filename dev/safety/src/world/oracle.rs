@@ -81,6 +81,21 @@ impl Run {
 }
 
 impl Oracle {
+    /// Moves what counts from an instant with the cluster's time.
+    pub(super) fn shift(&mut self, by_ms: i64) {
+        let shift =
+            |moment: &mut Moment| moment.stamp_ms = moment.stamp_ms.saturating_add_signed(by_ms);
+        self.runs.values_mut().for_each(|run| shift(&mut run.submitted));
+        self.tries
+            .values_mut()
+            .filter_map(|tries| tries.waits.as_mut())
+            .for_each(|(since, _)| shift(since));
+        let deadlines = std::mem::take(&mut self.deadlines).into_iter();
+        self.deadlines = deadlines
+            .map(|(at_ms, run, task, all)| (at_ms.saturating_add_signed(by_ms), run, task, all))
+            .collect();
+    }
+
     pub(super) fn runs(&self) -> u64 {
         self.runs.len() as u64
     }

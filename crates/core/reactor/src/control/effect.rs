@@ -71,6 +71,8 @@ pub enum Event {
     SoleVoter(Option<NodeId>),
     /// Every control node can apply batches of this level.
     KnownLevel(u32),
+    /// Whether a time service, or a majority of the voters, agrees with this node's wall clock.
+    ClockConfirmed(bool),
     /// A session was closed.
     SessionClosed(SessionId),
     /// The result of [`Effect::Plan`].

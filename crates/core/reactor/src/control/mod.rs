@@ -6,7 +6,6 @@
 //! applied everything that earlier leaders committed.
 
 mod batch;
-mod cluster_clock;
 mod effect;
 mod end_rate;
 mod inline_placement;
@@ -14,26 +13,25 @@ mod leases;
 mod planning;
 mod sessions;
 mod ticker;
+mod time;
+mod timekeeper;
 
-use model::{ClusterId, NodeId};
+use model::{ClusterId, NodeId, level};
 use proto::record::{self, Batch, Header, command::Kind};
 use proto::session::to_control::Kind as ToControlKind;
 use state_machine::{Answer, Refusal, State};
 
 use crate::Now;
+use crate::clocks::WallClock;
 use crate::placement::PlacementInput;
 use batch::{Batcher, Origin, unavailable};
-use cluster_clock::ClusterClock;
 pub use effect::{
     Connection, Connections, Effect, Event, LeaderId, RequestId, SessionId, Unavailable,
 };
 use leases::Leases;
 use sessions::{Context, Sessions};
 use ticker::Ticker;
-
-/// The longest timer, in milliseconds. During a suspend the monotonic clock goes on but a sleep
-/// does not, so this limits how late an expired timer is noticed.
-const TIMER_MS_MAX: u64 = 10_000;
+use timekeeper::Timekeeper;
 
 /// The settings of a control part.
 #[derive(Clone, Copy, Debug)]
@@ -80,7 +78,8 @@ pub struct Control {
     closing: bool,
     /// Placement is paused.
     placement_paused: bool,
-    cluster_clock: ClusterClock,
+    wall_clock: WallClock,
+    timekeeper: Timekeeper,
     /// The highest level of batches that every control node can apply, as far as known.
     known_level: u32,
     /// The time of the current timer, on the monotonic clock.
@@ -109,10 +108,16 @@ impl Control {
             placement: PlacementInput::default(),
             closing: false,
             placement_paused: false,
-            cluster_clock: ClusterClock::default(),
+            wall_clock: WallClock::default(),
+            timekeeper: Timekeeper::new(0),
             known_level: 0,
             timer_at_ms: None,
         }
+    }
+
+    /// Takes a wall clock before this time for certainly wrong, Unix milliseconds.
+    pub fn with_clock_ms_min(self, clock_ms_min: u64) -> Control {
+        Control { timekeeper: Timekeeper::new(clock_ms_min), ..self }
     }
 
     /// The state after the last applied entry.
@@ -128,6 +133,7 @@ impl Control {
 
     /// Handles one event and returns the effects to perform.
     pub fn handle(&mut self, now: Now, event: Event) -> Vec<Effect> {
+        let now = self.believed_time(now, &event);
         let mut effects = Vec::new();
         match event {
             Event::Leadership(leader) => self.leadership(now, leader, &mut effects),
@@ -168,6 +174,7 @@ impl Control {
                 self.register_sessions(&mut effects);
             }
             Event::KnownLevel(level) => self.known_level = level,
+            Event::ClockConfirmed(is_confirmed) => self.timekeeper.is_confirmed = is_confirmed,
             Event::SessionClosed(session) => self.sessions.close(session),
             Event::Planned(plan) => self.planned(plan),
             Event::Timer => self.timer_at_ms = None,
@@ -223,9 +230,7 @@ impl Control {
         if self.leader.is_some() && self.leader == self.last_entry_leader && !self.caught_up {
             self.caught_up = true;
             if std::mem::take(&mut self.has_followed) {
-                // The wall clock was checked at the election. Earlier stamps of this node say
-                // nothing about it.
-                self.cluster_clock = ClusterClock::since(self.elected_at);
+                self.timekeeper.begin(self.elected_at, &self.state);
             }
             self.leases.begin(now.steady_ms);
             self.ticker.begin(now);
@@ -249,7 +254,13 @@ impl Control {
         if self.leader.is_none() {
             return effects.extend(unavailable([Origin::Request(id)], Unavailable::NotLeader));
         }
-        if let Err(origin) = self.batcher.push(Origin::Request(id), ticker::stamped(command, now)) {
+        let command = match self.with_time(command, now) {
+            Ok(command) => command,
+            Err(refusal) => {
+                return effects.push(Effect::Answer { id, answer: Ok(Answer::Refused(refusal)) });
+            }
+        };
+        if let Err(origin) = self.batcher.push(Origin::Request(id), command) {
             effects.extend(unavailable([origin], Unavailable::Overloaded));
         }
     }
@@ -271,7 +282,11 @@ impl Control {
                 Err(error) => return effects.push(Effect::Stop(error)),
             };
             let (was_recovering, level) = (self.state.is_recovering(), self.state.level());
+            let shifts = self.state.cluster_time().shifts;
             let applied = self.state.apply(index, leader, &batch);
+            if self.state.cluster_time().shifts != shifts {
+                self.plan_again_ms = None; // The next plan asks again, by the new time.
+            }
             if self.state.is_recovering() && !was_recovering && self.caught_up {
                 // Earlier leaders acknowledged only heartbeats that arrived before this entry.
                 self.leases.begin(now.steady_ms);
@@ -384,57 +399,13 @@ impl Control {
         }
     }
 
-    /// Commits what has become due: lost nodes, ticks, and the current time if a timer of the state
-    /// waits for it and no other batch would bring it.
-    fn advance_time(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let stamp_ms = self.cluster_clock.stamp(now, self.state.time_ms());
-        if self.leader.is_none() || !self.caught_up {
-            return;
-        }
-        for lost in self.leases.expire(&self.state, now.steady_ms, &mut self.batcher) {
-            self.sessions.lose_node(lost, effects);
-        }
-        let lease_ms = self.config.lease_ms;
-        self.leases.end_recovery(&self.state, lease_ms, now.steady_ms, &mut self.batcher);
-        let is_sole_voter = self.sessions.has_sole_voter();
-        self.ticker.propose(&self.state, now, is_sole_voter, &mut self.batcher);
-        self.take_back_parked(now, stamp_ms, effects);
-        self.needs_plan |= self.sessions.renew_supervisors(now, &self.state);
-        if !self.batcher.is_idle() {
-            return; // This is called again when the batch is delivered.
-        }
-        let look_ms = self.leases.due_ms().into_iter().chain(ticker::wake_ms(&self.state, now));
-        let look_ms = look_ms.chain(self.sessions.renewal_look_ms());
-        self.plan_again_ms.take_if(|at_ms| *at_ms <= self.state.time_ms());
-        let next_timer_ms = self.state.next_timer_ms();
-        let next_timer_ms = next_timer_ms.into_iter().chain(self.plan_again_ms).min();
-        let is_due = next_timer_ms.is_some_and(|next_timer_ms| next_timer_ms <= stamp_ms);
-        // Jobs can use the features of a new level once a batch of that level is committed.
-        let is_upgraded = self.state.cluster().is_some() && self.level() > self.state.level();
-        if is_due || is_upgraded {
-            let _ = self.batcher.push(Origin::Internal, Kind::AdvanceTime(Default::default()));
-        }
-        if !self.batcher.is_idle() {
-            return;
-        }
-        let next_timer_ms =
-            next_timer_ms.map(|next_timer_ms| self.cluster_clock.steady_at(next_timer_ms));
-        let Some(at_ms) = next_timer_ms.into_iter().chain(look_ms).chain(self.parked_look_ms).min()
-        else {
-            return;
-        };
-        let at_ms = at_ms.min(now.steady_ms + TIMER_MS_MAX);
-        if self.timer_at_ms.is_none_or(|asked| asked > at_ms) {
-            self.timer_at_ms = Some(at_ms);
-            effects.push(Effect::Timer(at_ms));
-        }
-    }
-
     /// Proposes the open batch if none is in flight.
     fn flush(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Some(leader) = self.leader.filter(|_| self.caught_up) else { return };
         let incarnation = self.state.cluster().map_or(0, |cluster| cluster.incarnation);
-        let (level, time_ms) = (self.level(), self.cluster_clock.stamp(now, self.state.time_ms()));
+        let (level, time_ms) = (self.level(), self.timekeeper.stamp(now, &self.state));
+        let clock =
+            (level >= level::CLOCKS).then(|| self.timekeeper.report(now, time_ms, &self.state));
         let may = self.may_place() && self.planning.is_none() && !self.batcher.has_plan();
         let (state, sessions, rest) = (&self.state, &mut self.sessions, &mut self.placement);
         let inline_placement = |batch: &Batch| {
@@ -455,7 +426,7 @@ impl Control {
             incarnation: incarnation.into(),
             time_ms,
             number: 0,
-            clock: None,
+            clock,
         };
         if let Some(number) = self.batcher.seal(header, inline_placement)
             && let Some((record, commands)) = self.batcher.in_flight(number)

@@ -1,16 +1,17 @@
 //! Proposes the ticks of schedules when they are due.
 //!
-//! Ticks follow the wall clock, and not the cluster's time, which takes hours to catch up with a
-//! clock that was corrected. Everything that matters is in the state: a new leader goes on from
+//! Ticks follow the wall clock, and not the cluster's time, which does not go back with a clock that
+//! was corrected. Everything that matters is in the state: a new leader goes on from
 //! there, and the state machine ignores ticks that it has seen before.
 
 use model::{JobId, level};
-use proto::record::{self, RecordTicks, ScheduleTicks, command::Kind};
+use proto::record::{self, RecordTicks, RewindSchedules, ScheduleTicks, command::Kind};
 use state_machine::{RegisteredJob, State};
 use timetable::{Due, DueTick, Leadership, Progress, Timetable, Zones};
 
 use super::batch::Batcher;
 use crate::Now;
+use crate::clocks::voters::SKEW_MS_MAX;
 
 /// A command takes no further schedule once it has this many schedules and ticks together, or once
 /// this many bytes of definitions were read for it. Other commands get their turn in between.
@@ -18,6 +19,9 @@ const ENTRIES_MAX: usize = 4_096;
 const BYTES_MAX: usize = 4 << 20;
 /// The wall clock is read again after this many milliseconds, in case it has been set.
 const SLEEP_MS_MAX: u64 = 1_000;
+/// Schedules are rewound if they are further ahead of the wall clock than this, in milliseconds. The
+/// clocks of two leaders may differ by that much.
+const REWIND_MS_MIN: u64 = 2 * SKEW_MS_MAX;
 /// When a schedule is tried again whose zone this version does not know, in milliseconds.
 const RETRY_MS: u64 = 60_000;
 
@@ -43,8 +47,13 @@ impl Ticker {
         batcher: &mut Batcher,
     ) {
         let now_ms = now.unix_ms;
-        if !batcher.takes_ticks() || state.jobs().next_due_ms().is_none_or(|due_ms| due_ms > now_ms)
-        {
+        if !batcher.takes_ticks() {
+            return;
+        }
+        if state.cluster_time().ticked_until_ms > now_ms.saturating_add(REWIND_MS_MIN) {
+            return batcher.push_ticks(Kind::RewindSchedules(RewindSchedules { to_ms: now_ms }));
+        }
+        if state.jobs().next_due_ms().is_none_or(|due_ms| due_ms > now_ms) {
             return;
         }
         // The clock may have been set back since the election.

@@ -18,6 +18,7 @@ use proto::record::command::Kind;
 use state_machine::{Node, Pool, State};
 
 use crate::Now;
+use crate::clocks::ClusterClock;
 use crate::control::Connections;
 use crate::placement::{self, NodeAvailability, PlacementInput, Supply};
 use watch::Watch;
@@ -65,6 +66,8 @@ pub enum Reply {
 #[derive(Debug)]
 pub struct Scaler {
     since_ms: u64,
+    /// Timeouts and pauses count by the cluster's time, so that a jump of the clock ends no machine.
+    clock: ClusterClock,
     watches: BTreeMap<String, Watch>,
 }
 
@@ -131,7 +134,7 @@ pub fn supplies(
 impl Scaler {
     /// For a node that leads from now on.
     pub fn new(now: Now) -> Scaler {
-        Scaler { since_ms: now.steady_ms, watches: BTreeMap::new() }
+        Scaler { since_ms: now.steady_ms, clock: ClusterClock::default(), watches: BTreeMap::new() }
     }
 
     /// The next steps, each with its pool. The state has to include the commands of the last ones.
@@ -141,6 +144,7 @@ impl Scaler {
         connections: &Connections,
         now: Now,
     ) -> Vec<(Arc<proto::job::Pool>, Step)> {
+        let now = Now { unix_ms: self.clock.stamp(now, state), ..now };
         let facts = Facts { state, connections, now };
         let is_same = |pool: &Pool, watch: &Watch| pool.spec.provider == watch.provider;
         self.watches

@@ -129,13 +129,13 @@ fn live_through(times: [&str; 3]) -> [Vec<String>; 2] {
 #[test]
 fn a_day_of_23_hours_has_23_hourly_ticks_and_one_nightly() {
     let [hourly, nightly] =
-        live_through(["2026-03-28T23:00:00Z", "2026-03-29T01:00:00Z", "2026-03-29T21:00:00Z"]);
-    assert_eq!((hourly.len(), nightly), (23, vec!["2026-03-29T01:00:00Z".to_owned()]));
+        live_through(["2037-03-28T23:00:00Z", "2037-03-29T01:00:00Z", "2037-03-29T21:00:00Z"]);
+    assert_eq!((hourly.len(), nightly), (23, vec!["2037-03-29T01:00:00Z".to_owned()]));
 }
 
 #[test]
 fn a_day_of_25_hours_has_25_hourly_ticks_and_one_nightly() {
     let [hourly, nightly] =
-        live_through(["2026-10-24T22:00:00Z", "2026-10-25T01:00:00Z", "2026-10-25T22:00:00Z"]);
-    assert_eq!((hourly.len(), nightly), (25, vec!["2026-10-25T00:30:00Z".to_owned()]));
+        live_through(["2037-10-24T22:00:00Z", "2037-10-25T01:00:00Z", "2037-10-25T22:00:00Z"]);
+    assert_eq!((hourly.len(), nightly), (25, vec!["2037-10-25T00:30:00Z".to_owned()]));
 }

@@ -28,9 +28,11 @@ use tonic::body::Body;
 use super::admit::Joins;
 use crate::api_proxy::ApiHandler;
 use crate::callers::Callers;
+use crate::clock_check;
 use crate::commit::Committer;
 use crate::copies::CopyServer;
 use crate::files::Files;
+use crate::health::HealthReport;
 use crate::identity::NodeIdentity;
 use crate::leader::{LeaderClient, LeaderLocation};
 use crate::leader_hook::HookFailure;
@@ -60,6 +62,7 @@ pub struct PeerService {
     pub certificate_grace: Duration,
     pub hook_failure: HookFailure,
     pub clock: Clock,
+    pub health: tokio::sync::watch::Receiver<HealthReport>,
     pub disk: Arc<Disk>,
     pub callers: Arc<Callers>,
     pub marks: Arc<Marks>,
@@ -183,9 +186,12 @@ impl PeerService {
 
     fn health(&self) -> Health {
         let is_drained = self.state.applied_view().state.drain(self.this_node.node()).is_some();
+        let now = self.clock.now();
         Health {
+            is_clock_synchronized: self.clock.is_synchronized(),
+            was_clock_right: clock_check::was_clock_right(self.health.borrow().standing(now)),
             unheard: self.callers.unheard().filter(|_| !is_drained),
-            unix_ms: self.clock.now().unix_ms,
+            unix_ms: now.unix_ms,
             disk_is_low: self.disk.is_low(),
             level: level::HIGHEST,
             hook_failure: self.hook_failure.borrow().clone(),

@@ -198,7 +198,7 @@ impl Cluster<'_> {
             _ => 0,
         };
         let membership = self.leader.journal.membership().borrow().clone();
-        let clocks = self.health.borrow().ahead_ms.clone();
+        let clocks = self.health.borrow().clocks.ahead_ms.clone();
         let members = view.state.members().iter().map(|(node, member)| {
             let mut roles = membership.members.iter();
             let role = roles.find(|role| role.member.node == journal_number(node));

@@ -124,8 +124,8 @@ impl Alerts {
                 // An earlier leader has delivered it.
                 return receiver(&webhook);
             }
-            let is_last =
-                webhook.test > 0 || now_ms() > webhook.raised_ms.saturating_add(AGE_MS_MAX);
+            let now_ms = self.views.borrow().state.cluster_time().time_at(now_ms());
+            let is_last = webhook.test > 0 || now_ms > webhook.raised_ms.saturating_add(AGE_MS_MAX);
             let posted = self.send(&webhook, &cause).await;
             self.handle.metrics().schedules.count_request(posted.is_ok());
             match posted {

@@ -98,7 +98,7 @@ impl Task {
     ) -> Task {
         let Channels { inputs, local_sessions, own_inputs, publish, planner, health } = channels;
         Task {
-            control: Control::new(config),
+            control: Control::new(config).with_clock_ms_min(system::CLOCK_MS_MIN),
             follow,
             leadership: journal.leadership(),
             journal,
@@ -169,6 +169,8 @@ impl Task {
             }
             changed = self.health.changed() => {
                 changed.map_err(|_| self.end_reason())?;
+                let is_confirmed = self.health.borrow().clocks.is_confirmed;
+                self.handle(Event::ClockConfirmed(is_confirmed)).await?;
                 match self.pending_leadership {
                     Some(_) => self.leadership_event(),
                     None => Event::KnownLevel(self.health.borrow_and_update().known_level),

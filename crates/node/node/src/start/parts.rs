@@ -83,7 +83,8 @@ pub(super) fn build_parts(
     let (views_tx, views) = watch::channel(Arc::new(View::default()));
     journal.track_applied(applied_index(views.clone()));
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
-    let (health, callers) = spawn_health_monitor(&this_node, &leader, &clock, &stores.disk);
+    let (health, callers) =
+        spawn_health_monitor(&this_node, &leader, &clock, &stores.disk, views.clone());
     let (sessions, local_sessions) = session_server(&this_node, &leader, &inputs, &stores);
     let pace = Arc::new(Pace::default());
     let state = StateReader::new(leader.clone(), views.clone(), pace.clone());
@@ -106,6 +107,7 @@ pub(super) fn build_parts(
         certificate_grace: config.cluster_config.certificate_grace,
         hook_failure: Default::default(),
         clock: clock.clone(),
+        health: health.clone(),
         disk: stores.disk.clone(),
         is_started: Default::default(),
         api_handler: Default::default(),
@@ -236,6 +238,7 @@ fn spawn_health_monitor(
     leader: &LeaderClient,
     clock: &Clock,
     disk: &Arc<Disk>,
+    views: watch::Receiver<Arc<View>>,
 ) -> (watch::Receiver<HealthReport>, Arc<Callers>) {
     let callers = Arc::new(Callers::default());
     let (report, health) = watch::channel(HealthReport::default());
@@ -247,6 +250,7 @@ fn spawn_health_monitor(
         clock: clock.clone(),
         disk: disk.clone(),
         callers: callers.clone(),
+        views,
         report,
     };
     tokio::spawn(monitor.run());

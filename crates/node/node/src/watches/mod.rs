@@ -18,7 +18,6 @@ use node_services::{Handle, LogsRequest, Streams};
 use proto::record::Look;
 use proto::record::change_triggers::Kind;
 use query::View;
-use system::now_ms;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -52,18 +51,21 @@ impl Watches {
         let (mut views, mut busy, mut looks) =
             (self.views.clone(), BTreeSet::new(), JoinSet::new());
         loop {
-            let (all, mut next_ms) = (views.borrow_and_update().state.triggers().clone(), None);
+            let view = views.borrow_and_update().clone();
+            let (all, mut next_ms) = (view.state.triggers().clone(), None);
+            let now_ms = view.state.cluster_time().time_at(system::now_ms());
+            drop(view);
             for (id, triggers) in &all {
                 let due_ms = if triggers.watch.run > 0 { Some(0) } else { triggers.next_look_ms() };
                 match due_ms.filter(|_| !busy.contains(id)) {
-                    Some(due_ms) if due_ms <= now_ms() => {
+                    Some(due_ms) if due_ms <= now_ms => {
                         busy.insert(id.clone());
                         looks.spawn(self.clone().look(id.clone()));
                     }
                     later => next_ms = next_ms.into_iter().chain(later).min(),
                 }
             }
-            let wait = Duration::from_millis(next_ms.unwrap_or(0).saturating_sub(now_ms()));
+            let wait = Duration::from_millis(next_ms.unwrap_or(0).saturating_sub(now_ms));
             let changed = async {
                 sleep(PAUSE).await;
                 views.changed().await

@@ -9,7 +9,7 @@ use model::definition::{CatchUpPolicy, Overlap};
 use model::{JobDefinition, JobId, ScheduleId, ScheduleSpec, TickOutcome, Trigger};
 use proto::record::{DueTick, ScheduleTicks, command::Kind};
 use reactor::control::LeaderId;
-use state_machine::Answer;
+use state_machine::{Answer, State};
 
 use super::grid::Grid;
 
@@ -34,8 +34,12 @@ pub(super) struct Schedule {
     spec: ScheduleSpec,
     version: u64,
     pub(super) first_applied_ms: u64,
+    /// Where its interval counts from.
+    anchor_ms: u64,
     /// All ticks up to here have become due.
     until_ms: u64,
+    /// It had got this far before the clock went back, so ticks up to here may have had their turn.
+    rewound_from_ms: u64,
     /// Its ticks up to here may have run in a former incarnation.
     unknown_until_ms: u64,
     /// The leader that has last looked at its present ticks.
@@ -59,6 +63,8 @@ pub(super) struct Owed {
     /// The command that has made them due.
     pub(super) command: u64,
     pub(super) was_paused: bool,
+    /// They were due before the clock went back, and are left out if they had their turn then.
+    pub(super) may_be_spent: bool,
 }
 
 /// Who has made a batch, and when.
@@ -76,7 +82,7 @@ pub(super) type Policies = Vec<(ScheduleId, Overlap)>;
 
 impl Schedule {
     fn grid(&self) -> Grid {
-        Grid::new(&self.spec.timing, self.first_applied_ms)
+        Grid::new(&self.spec.timing, self.anchor_ms)
     }
 
     /// The first tick that has not become due.
@@ -116,6 +122,7 @@ impl Schedule {
             first_applied_ms: self.first_applied_ms,
             command: 0,
             was_paused: self.was_paused,
+            may_be_spent: false,
         }
     }
 
@@ -186,6 +193,38 @@ impl Due {
         Vec::new()
     }
 
+    /// Takes over where schedules go on after the clock has gone back. That is not computed here:
+    /// the ledger checks that no tick runs twice, and the tests of the reactor that none is lost.
+    pub(super) fn follow_rewinds(&mut self, state: &State, has_rewound: bool) {
+        for (id, schedule) in &mut self.schedules {
+            let job = state.jobs().get(&id.job);
+            let Some(stored) = job.and_then(|job| Some(&job.schedules[job.position(&id.name)?]))
+            else {
+                continue;
+            };
+            if has_rewound {
+                schedule.rewound_from_ms = schedule.rewound_from_ms.max(schedule.until_ms);
+                schedule.unknown_until_ms = stored.unknown_until_ms;
+                schedule.anchor_ms = stored.first_applied_ms;
+            }
+            if stored.until_ms <= schedule.rewound_from_ms && stored.until_ms != schedule.until_ms {
+                (schedule.until_ms, schedule.leader) = (stored.until_ms, None);
+            }
+
+            let Some(owed) = self.owed.get_mut(id) else { continue };
+            let mut waiting: Vec<u64> =
+                stored.waiting.iter().map(|pending| pending.tick.at_ms).collect();
+            owed.retain_mut(|owed| {
+                let position =
+                    waiting.iter().position(|at_ms| *at_ms == owed.first_ms && !owed.is_backfill());
+                let waits = position.map(|position| waiting.remove(position)).is_some();
+                !std::mem::take(&mut owed.may_be_spent) || waits
+            });
+        }
+        // What is left of such ticks belongs to schedules that were removed in the same batch.
+        self.owed.values_mut().for_each(|owed| owed.retain(|owed| !owed.may_be_spent));
+    }
+
     /// A schedule whose next tick is not after this instant.
     pub(super) fn overdue(&self, now_ms: u64) -> Option<&ScheduleId> {
         self.schedules.iter().find(|(_, of)| of.next_ms() <= now_ms).map(|(id, _)| id)
@@ -220,7 +259,9 @@ impl Due {
                 spec: spec.clone(),
                 version,
                 first_applied_ms: now_ms,
+                anchor_ms: now_ms,
                 until_ms: now_ms,
+                rewound_from_ms: 0,
                 unknown_until_ms: 0,
                 leader: None,
                 was_paused: false,
@@ -255,7 +296,18 @@ impl Due {
             false => schedule.take_timely(now_ms, author),
         };
         (schedule.leader, schedule.was_paused) = (Some(author.leader), false);
-        self.owe(id, unknown.into_iter().chain(owed));
+        let rewound_from_ms = schedule.rewound_from_ms;
+        let mark = |owed: Owed| Owed {
+            may_be_spent: owed.missed.is_none() && owed.first_ms <= rewound_from_ms,
+            ..owed
+        };
+        let singles = |owed: Owed| match owed.missed {
+            Some(_) => vec![owed],
+            None => {
+                owed.ticks().map(|at_ms| Owed { first_ms: at_ms, last_ms: at_ms, ..owed }).collect()
+            }
+        };
+        self.owe(id, unknown.into_iter().chain(owed).flat_map(singles).map(mark));
     }
 
     fn request(&mut self, job: &str, name: &str, ticks: &[DueTick], trigger: &'static [Trigger]) {

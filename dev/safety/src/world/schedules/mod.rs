@@ -1,7 +1,7 @@
 //! Registered jobs with schedules, and locks.
 //!
-//! Whoever leads and whatever the clocks show, each tick is in the ledger exactly once, none runs
-//! twice, none is lost inside its window, and runs that must not overlap never do. The expected
+//! Whoever leads and whatever the clocks show, each tick is in the ledger once each time that the
+//! clock passes it, none runs twice, none is lost inside its window, and runs that must not overlap never do. The expected
 //! ticks are computed here, and must never be taken from the code that is tested.
 
 mod clients;
@@ -14,7 +14,7 @@ mod triggers;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{RunId, ScheduleId, TickOutcome, TickRecord, Trigger};
-use proto::record::Batch;
+use proto::record::{Batch, Command, command::Kind};
 use reactor::control::LeaderId;
 use state_machine::{Applied, Event};
 
@@ -82,6 +82,11 @@ impl World {
                 self.broken(format!("run {run} is for tick {tick_ms:?}, but not in the ledger"));
             }
         }
+        let is_rewind = |command: &Command| matches!(command.kind, Some(Kind::RewindSchedules(_)));
+        self.oracle
+            .ledger
+            .due
+            .follow_rewinds(&self.oracle.state, batch.commands.iter().any(is_rewind));
         if let Some(what) = self.oracle.ledger.hole(&self.oracle.state) {
             self.broken(what);
         }

@@ -12,6 +12,7 @@ use reactor::placement::Plan;
 use state_machine::{Answer, State};
 
 mod admission;
+mod clocks;
 mod graphs;
 mod renewal;
 mod ticks;

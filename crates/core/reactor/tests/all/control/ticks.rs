@@ -35,7 +35,7 @@ impl World {
         self.commit();
     }
 
-    fn elect(&mut self, leader: LeaderId) {
+    pub(super) fn elect(&mut self, leader: LeaderId) {
         self.handle(Event::Leadership(Some(leader)));
         self.deliver(leader, Bytes::new());
         while let Some((_, record)) = self.proposed.pop() {
@@ -100,7 +100,8 @@ fn a_job_is_removed_only_after_its_ticks_are_recorded() {
     let mut world = World::with_job(&nightly());
     world.pass(10_000);
     let (_, first_tick) = world.proposed[0].clone();
-    world.now.unix_ms += 10_000;
+    world.now =
+        Now { unix_ms: world.now.unix_ms + 10_000, steady_ms: world.now.steady_ms + 10_000 };
     let remove = record::RemoveJob { job: "nightly".into(), ..Default::default() };
     world.handle(Event::Request { id: 2, command: Kind::RemoveJob(remove) });
     // The leader proposes both ticks, which the state machine ignores since it has seen the first.
@@ -133,12 +134,10 @@ fn a_clock_that_is_set_back_repeats_no_tick() {
     world.pass(10_000);
     world.commit();
     world.now.unix_ms -= 60_000;
-    for _ in 0..69 {
+    for _ in 0..70 {
         world.pass(1_000);
-        assert!(world.proposed.is_empty());
+        world.commit();
     }
-    world.pass(1_000);
-    world.commit();
     assert_eq!(world.ticks(), [(10, Trigger::Schedule), (20, Trigger::Schedule)]);
 }
 
