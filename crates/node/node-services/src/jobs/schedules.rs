@@ -176,14 +176,15 @@ impl Schedules<'_> {
         let mut done = BTreeSet::from_iter(schedule.backfill.iter().map(|one| one.tick.at_ms));
         let read = |history: &History| {
             let (mut missed, mut before) = (BTreeMap::new(), None);
-            // A backfill comes after the tick that it makes up for, so it is seen first.
             loop {
                 let page = ledger_page(&view, history, &filter, before, 1_000);
                 for (_, entry) in
                     page.records.iter().filter(|(_, it)| it.trigger != Trigger::Manual)
                 {
-                    if entry.outcome == TickOutcome::Ran && entry.trigger == Trigger::Backfill {
+                    // A backfill makes up for a missed tick, and so does a clock that passes it twice.
+                    if entry.outcome == TickOutcome::Ran && range.contains(&entry.tick.at_ms) {
                         done.insert(entry.tick.at_ms);
+                        missed.remove(&entry.tick.at_ms);
                     }
                     // One that is unknown after a restore may have run.
                     let is_missed =
