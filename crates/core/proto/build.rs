@@ -49,13 +49,14 @@ const FILES: [&str; 27] = [
 
 /// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
 /// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
-const AS_JSON: [(&str, &str); 17] = [
+const AS_JSON: [(&str, &str); 18] = [
     ("HoldRunsResponse", "HeldRuns"),
     ("HeldRun", "HeldRun"),
     ("ReleaseRunsResponse", "ReleasedRuns"),
     ("ReleasedRun", "ReleasedRun"),
     ("SetPriorityResponse", "PrioritySet"),
     ("SetTimeoutResponse", "TimeoutSet"),
+    ("ResetTimeResponse", "TimeReset"),
     ("MoveElementsResponse", "Moving"),
     ("ApproveResponse", "Approved"),
     ("SignalElementsResponse", "Signaled"),

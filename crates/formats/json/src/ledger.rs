@@ -17,6 +17,18 @@ pub struct Schedules {
     pub schedules: Vec<Schedule>,
     /// The `cursor` of the next page; `null` on the last page.
     pub next_cursor: Option<String>,
+    /// What is wrong with the cluster's time, and how to repair it. Left out if nothing is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_fault: Option<String>,
+}
+
+impl From<&api::ListSchedulesResponse> for Schedules {
+    fn from(page: &api::ListSchedulesResponse) -> Schedules {
+        Schedules {
+            time_fault: text(&page.time_fault),
+            ..Schedules::new(&page.schedules, &page.next_after)
+        }
+    }
 }
 
 impl Schedules {
@@ -25,6 +37,7 @@ impl Schedules {
         Schedules {
             schedules: schedules.iter().map(Schedule::from).collect(),
             next_cursor: text(next),
+            time_fault: None,
         }
     }
 }

@@ -79,8 +79,8 @@ pub use proto::api::{
     ApproveResponse as Approved, GetAuthorityResponse as ClusterAuthority, HeldRun,
     HoldRunsResponse as HeldRuns, MoveElementsResponse as Moving, OwnerShare,
     ReleaseRunsResponse as ReleasedRuns, ReleasedRun, RequeueElementsResponse as Requeued,
-    SetPriorityResponse as PrioritySet, SetTimeoutResponse as TimeoutSet,
-    SignalElementsResponse as Signaled, Usual,
+    ResetTimeResponse as TimeReset, SetPriorityResponse as PrioritySet,
+    SetTimeoutResponse as TimeoutSet, SignalElementsResponse as Signaled, Usual,
 };
 
 pub use alert::{Alert, AlertSettings, Alerts, MailServer, SetMailServer, SetReceiver, TestAlert};
@@ -110,7 +110,7 @@ pub use lock::{Lock, Locks, SetLock};
 pub use login::{
     BeginLogin, CreateTicket, FinishLogin, FinishedLogin, Link, Login, SignOn, Ticket,
 };
-pub use members::{ClusterStatus, CreateJoinToken, JoinToken, Member};
+pub use members::{ClusterStatus, CreateJoinToken, JoinToken, Member, ResetTime};
 pub use node::{
     AddNode, Drain, Draining, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed,
 };
@@ -173,6 +173,7 @@ impl RequestBody for Approve {}
 impl RequestBody for Move {}
 impl RequestBody for Backfill {}
 impl RequestBody for ChangeRequest {}
+impl RequestBody for ResetTime {}
 impl RequestBody for RotateToken {}
 impl RequestBody for RunSchedule {}
 impl RequestBody for SetLock {}

@@ -22,6 +22,9 @@ pub struct ClusterStatus {
     /// Why the last call of the command of `up --on-leader` has failed on the leader; `null` if it
     /// has not.
     pub on_leader_failure: Option<String>,
+    /// What is wrong with the cluster's time, and how to repair it. Left out if nothing is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_fault: Option<String>,
     /// The index of the last journal entry that the responding node has applied.
     pub applied: u64,
     /// Whether the set of voters is being changed.
@@ -60,8 +63,8 @@ pub struct Member {
     pub api_address: Option<String>,
     /// When it joined the cluster.
     pub joined_at: Option<String>,
-    /// How far its clock is ahead of the median of the voters' clocks, in milliseconds; `null` if
-    /// unknown. A node whose clock is off by more than 5,000 ms, in either direction, does not
+    /// How far its clock is ahead of the clock that counts among the voters, in milliseconds;
+    /// `null` if unknown. A node whose clock is off by more than 5,000 ms, in either direction, does not
     /// lead.
     pub clock_ahead_ms: Option<i64>,
     /// Whether it is drained. A drained node accepts no tasks, and hands over its vote and
@@ -80,6 +83,7 @@ impl From<&api::GetClusterResponse> for ClusterStatus {
             leader: text(&cluster.leader),
             term: cluster.term,
             on_leader_failure: text(&cluster.on_leader_failure),
+            time_fault: text(&cluster.time_fault),
             applied: cluster.applied,
             changing: cluster.changing,
             survives: cluster.survives.clone(),
@@ -107,6 +111,17 @@ impl From<&api::ClusterMember> for Member {
             heard: member.heard.as_ref().map(Heard::from),
         }
     }
+}
+
+/// A request to set the cluster's time to the leader's clock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ResetTime {
+    /// The reason, for the audit log.
+    #[schema(example = "the clock was a year ahead")]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
 }
 
 /// A request to create a join token.

@@ -45,6 +45,7 @@ fn of_runs_and_nodes() -> Vec<CommandSchema> {
         one("cancel", schema::<Cancellation>("cancel")),
         one("cluster remove", schema::<Removed>("cluster remove")),
         one("cluster snapshot check", schema::<ClusterSnapshot>("cluster snapshot check")),
+        one("cluster reset-time", schema::<crate::TimeReset>("cluster reset-time")),
         one("cluster verify", schema::<crate::Verified>("cluster verify")),
         one("config show", schema::<Settings>("config show")),
         lines("events", schema::<Event>("events")),

@@ -14,11 +14,17 @@ use crate::shape::Resources;
 pub struct Whys {
     /// Elements with the same explanation form one group. Groups that have not ended come first.
     pub groups: Vec<Why>,
+    /// What is wrong with the cluster's time, and how to repair it. Left out if nothing is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_fault: Option<String>,
 }
 
 impl From<&api::WhyResponse> for Whys {
     fn from(answer: &api::WhyResponse) -> Whys {
-        Whys { groups: answer.groups.iter().map(Why::from).collect() }
+        Whys {
+            groups: answer.groups.iter().map(Why::from).collect(),
+            time_fault: crate::format::text(&answer.time_fault),
+        }
     }
 }
 

@@ -22,6 +22,7 @@ use crate::access::Access;
 use crate::activity::Activity;
 use crate::alerts::Alerts;
 use crate::awaited::Awaited;
+use crate::cluster_time::ClusterTime;
 use crate::exec::Execs;
 use crate::files::FileService;
 use crate::hearsay::Hearsay;
@@ -170,6 +171,11 @@ impl Handle {
             committer: &self.committer,
             secrets: &self.parts.stores.secrets,
         }
+    }
+
+    /// Shows and resets the cluster's time.
+    pub fn cluster_time(&self) -> ClusterTime<'_> {
+        ClusterTime { state: &self.state, committer: &self.committer }
     }
 
     /// Sets and lists locks.

@@ -14,6 +14,7 @@ pub mod activity;
 pub mod alerts;
 mod awaited;
 pub mod changes;
+pub mod cluster_time;
 pub mod exec;
 pub mod feed;
 pub mod files;

@@ -388,6 +388,14 @@ impl Windlass for Service {
         respond(Service::verify_cluster(self, &unpack(request)?.0).await)
     }
 
+    async fn reset_time(
+        &self,
+        request: Request<ResetTimeRequest>,
+    ) -> Result<Response<ResetTimeResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::reset_time(self, &caller, request).await)
+    }
+
     async fn create_join_token(
         &self,
         request: Request<CreateJoinTokenRequest>,

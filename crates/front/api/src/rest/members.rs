@@ -1,4 +1,4 @@
-//! The cluster's members, and join tokens.
+//! The cluster's members, its time, and join tokens.
 
 use axum::Json;
 use axum::extract::State;
@@ -65,4 +65,25 @@ pub(super) async fn verify(
     caller: Caller,
 ) -> Result<Json<json::Verified>, Problem> {
     Ok(Json((&rest.service.verify_cluster(&caller).await?).into()))
+}
+
+/// Reset the cluster's time
+///
+/// Sets it to the leader's clock, after a wrong clock has taken it far ahead or left it behind.
+/// Pending timeouts and retries keep the time that they have left. Requires the role admin.
+#[utoipa::path(post, path = "/v1/cluster/reset-time", tag = "nodes", operation_id = "reset_time",
+    request_body = json::ResetTime,
+    responses((status = 200, description = "How far the time has moved", body = json::TimeReset),
+        (status = 409, description = "The leader's clock is certainly wrong, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn reset_time(
+    State(rest): State<Rest>,
+    caller: Caller,
+    body: Body<json::ResetTime>,
+) -> Result<Json<json::TimeReset>, Problem> {
+    let json::ResetTime { reason, actor } = body.validated()?;
+    let request = api::ResetTimeRequest {
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
+    Ok(Json(rest.service.reset_time(&caller, request).await?))
 }

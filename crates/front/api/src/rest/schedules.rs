@@ -26,10 +26,7 @@ pub(super) async fn list(
     let (limit, after) = (limit(page.limit)?, page.cursor.unwrap_or_default());
     let request = api::ListSchedulesRequest { schedule: String::new(), limit, after };
     let page = rest.service.list_schedules(&caller, request).await?;
-    Ok((
-        cursor::headers(&uri, &page.next_after),
-        Json(Schedules::new(&page.schedules, &page.next_after)),
-    ))
+    Ok((cursor::headers(&uri, &page.next_after), Json(Schedules::from(&page))))
 }
 
 /// Show a schedule, or all schedules of a job
@@ -42,7 +39,7 @@ pub(super) async fn get(
     Path(schedule): Path<String>,
 ) -> Result<Json<Schedules>, Problem> {
     let request = api::ListSchedulesRequest { schedule, ..Default::default() };
-    Ok(Json(Schedules::new(&rest.service.list_schedules(&caller, request).await?.schedules, "")))
+    Ok(Json(Schedules::from(&rest.service.list_schedules(&caller, request).await?)))
 }
 
 /// List the ticks of a schedule with their outcomes

@@ -47,6 +47,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let page = Page { now_ms: system::now_ms(), width, colored: color::on_stdout() };
     let groups: Vec<String> = page.groups(&answer.groups);
     out::data(groups.join("\n"))?;
+    if !answer.time_fault.is_empty() {
+        out::data(format!("\n{}\n", crate::show::table::printable(&answer.time_fault)))?;
+    }
     note_alerts(&client, &answer.groups).await;
     Ok(0)
 }

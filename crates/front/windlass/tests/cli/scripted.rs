@@ -349,6 +349,13 @@ impl Windlass for Scripted {
         unexpected_call()
     }
 
+    async fn reset_time(
+        &self,
+        _: Request<ResetTimeRequest>,
+    ) -> Result<Response<ResetTimeResponse>, Status> {
+        unexpected_call()
+    }
+
     async fn verify_cluster(
         &self,
         _: Request<VerifyClusterRequest>,

@@ -120,10 +120,15 @@ impl Harness {
 
     /// Starts the first node of a cluster with a clock that is off by `off`.
     pub(crate) fn start_first_with_clock(&self, name: &'static str, off: &str) -> Node {
+        self.start_with_clock(name, off, &["up", "--peer", "127.0.0.1:0"])
+    }
+
+    /// Starts a node with these arguments and a clock that is off by `off`.
+    pub(crate) fn start_with_clock(&self, name: &'static str, off: &str, words: &[&str]) -> Node {
         testkit::needs::programs(&["faketime"]);
         let command =
             testkit::wrap(&["faketime", "--exclude-monotonic", "-f", off], &self.windlass());
-        self.start_with(command, name, &["up", "--peer", "127.0.0.1:0"])
+        self.start_with(command, name, words)
     }
 
     /// Starts a node with these arguments and waits until it serves.

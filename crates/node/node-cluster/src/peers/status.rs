@@ -11,6 +11,7 @@ use peer::files::certificate_pem;
 use peer::journal_number;
 use query::View;
 use reactor::voters::REACHABLE_MS;
+use state_machine::TimeFault;
 use tokio::sync::watch;
 
 use crate::health::HealthReport;
@@ -41,6 +42,8 @@ pub struct ClusterStatus {
     pub changing: bool,
     /// Why the leader's last call of `--on-leader` has failed; empty if it has not.
     pub hook_failure: String,
+    /// What is wrong with the cluster's time, if anything.
+    pub time_fault: Option<TimeFault>,
     /// The members, sorted by name.
     pub members: Vec<MemberStatus>,
     /// Which control nodes lack copies of what is kept beside the journal, in a sentence each.
@@ -94,7 +97,7 @@ pub struct MemberStatus {
     pub behind: Option<u64>,
     /// How long it has not answered the leader, in milliseconds, if the leader has answered.
     pub silent_ms: Option<u64>,
-    /// How far its clock is ahead of the voters' median, in milliseconds, if known.
+    /// How far its clock is ahead of the one that counts, in milliseconds, if known.
     pub clock_ahead_ms: Option<i64>,
     /// It has lost acknowledged data, because its disk was replaced or reset.
     pub lost: bool,
@@ -237,6 +240,7 @@ impl Cluster<'_> {
                 true => failure_at_leader(self.leader, self.hook_failure).await,
                 false => String::new(),
             },
+            time_fault: view.state.cluster_time().fault(),
             applied: view.state.applied(),
             changing: membership.changes_to().is_some(),
             members,

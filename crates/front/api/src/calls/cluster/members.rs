@@ -33,6 +33,7 @@ impl Service {
             leader: status.leader.map(|leader| leader.to_string()).unwrap_or_default(),
             term: status.term,
             on_leader_failure: status.hook_failure.clone(),
+            time_fault: status.time_fault.map(|fault| fault.to_string()).unwrap_or_default(),
             applied: status.applied,
             changing: status.changing,
             survives: status.survives(),
@@ -40,6 +41,17 @@ impl Service {
             missing: status.missing.clone(),
             etcd: status.store.clone().map(etcd_to_message),
         })
+    }
+
+    pub(crate) async fn reset_time(
+        &self,
+        caller: &Caller,
+        request: ResetTimeRequest,
+    ) -> Result<ResetTimeResponse, Refused> {
+        caller.require_role(Role::Admin, "reset the cluster's time")?;
+        let cause = caller.cause(&request.actor, request.reason)?;
+        let shifted_ms = self.handle_for(caller).cluster_time().reset(cause).await?;
+        Ok(ResetTimeResponse { shifted_ms })
     }
 
     pub(crate) fn get_authority(&self, caller: &Caller) -> Result<GetAuthorityResponse, Refused> {

@@ -23,7 +23,7 @@ impl Service {
     ) -> Result<ListSchedulesResponse, Refused> {
         caller.require_role(Role::Viewer, "list schedules")?;
         let schedules = self.handle.schedules();
-        let ListSchedulesResponse { schedules, next_after } = match request.schedule.as_str() {
+        let ListSchedulesResponse { schedules, next_after, .. } = match request.schedule.as_str() {
             "" => schedules.list(after(&request.after)?, page_limit(request.limit)).await?,
             schedule => {
                 let (id, name) = JobId::parse_with_schedule(schedule).map_err(invalid)?;
@@ -40,6 +40,7 @@ impl Service {
         Ok(ListSchedulesResponse {
             schedules: schedules.into_iter().map(seen).collect(),
             next_after,
+            time_fault: self.handle.cluster_time().fault(),
         })
     }
 

@@ -46,7 +46,8 @@ impl Service {
             }
             groups.push(group);
         }
-        Ok(api::WhyResponse { groups: groups.into_iter().map(convert::why).collect() })
+        let groups = groups.into_iter().map(convert::why).collect();
+        Ok(api::WhyResponse { groups, time_fault: self.handle.cluster_time().fault() })
     }
 
     pub(crate) async fn list_elements(

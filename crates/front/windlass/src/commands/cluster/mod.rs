@@ -3,6 +3,7 @@
 mod ca;
 mod close_journal;
 mod recover;
+mod reset_time;
 mod snapshot;
 mod status;
 mod token;
@@ -33,6 +34,8 @@ enum Command {
     Snapshot(snapshot::Args),
     /// Recover from one node after a permanent loss of quorum
     Recover(recover::Args),
+    /// Set the cluster's time to the leader's clock
+    ResetTime(reset_time::Args),
     /// Close the journal that a cluster has left behind in etcd
     CloseJournal(close_journal::Args),
     /// Print the certificate of the cluster's authority
@@ -47,6 +50,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         Command::Remove(args) => rm::execute(args, target).await,
         Command::Snapshot(args) => snapshot::execute(args, target).await,
         Command::Recover(args) => recover::execute(args).await,
+        Command::ResetTime(args) => reset_time::execute(args, target).await,
         Command::CloseJournal(args) => close_journal::execute(args).await,
         Command::Ca(args) => ca::execute(args, target).await,
     }

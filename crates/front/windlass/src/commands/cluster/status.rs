@@ -90,7 +90,7 @@ fn etcd(etcd: &EtcdStatus) -> String {
     lines.collect::<String>() + "\n"
 }
 
-/// A line for each member whose clock is wrong.
+/// A line for each member whose clock is wrong, and one if the cluster's time is.
 fn wrong_clocks(cluster: &GetClusterResponse) -> String {
     let line = |member: &ClusterMember| {
         let ahead_ms = member.clock_ahead_ms.filter(|ahead_ms| node::clock_is_wrong(*ahead_ms))?;
@@ -101,7 +101,10 @@ fn wrong_clocks(cluster: &GetClusterResponse) -> String {
             "clock     {name} is {off} {way} the others and does not lead; set its clock\n"
         ))
     };
-    let lines: String = cluster.members.iter().filter_map(line).collect();
+    let mut lines: String = cluster.members.iter().filter_map(line).collect();
+    if !cluster.time_fault.is_empty() {
+        lines += &format!("time      {}\n", printable(&cluster.time_fault));
+    }
     if lines.is_empty() { lines } else { lines + "\n" }
 }
 

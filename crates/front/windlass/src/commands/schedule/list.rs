@@ -2,7 +2,7 @@
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use proto::api::{ListSchedulesRequest, ScheduleStatus};
+use proto::api::{ListSchedulesRequest, ListSchedulesResponse, ScheduleStatus};
 use proto::job::schedule::Timing;
 
 use super::history::result;
@@ -29,13 +29,16 @@ pub(super) struct Format {
 }
 
 pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
-    let schedules =
-        fetch(&Client::connect(target).await?, &args.schedule.unwrap_or_default()).await?;
+    let all =
+        fetch_all(&Client::connect(target).await?, &args.schedule.unwrap_or_default()).await?;
     if args.format.json {
-        return out::json(&json::Schedules::new(&schedules, "")).map(|()| 0);
+        return out::json(&json::Schedules::from(&all)).map(|()| 0);
     }
-    out::data(table(&schedules, system::now_ms()))?;
-    if schedules.is_empty() {
+    out::data(table(&all.schedules, system::now_ms()))?;
+    if !all.time_fault.is_empty() {
+        out::data(format!("\n{}\n", printable(&all.time_fault)))?;
+    }
+    if all.schedules.is_empty() {
         out::note(
             "there are no schedules; `windlass run --cron` and `windlass apply` register them",
         );
@@ -45,16 +48,21 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
 
 /// The schedules with this name, or all for an empty one.
 pub(super) async fn fetch(client: &Client, schedule: &str) -> Result<Vec<ScheduleStatus>, Failure> {
+    Ok(fetch_all(client, schedule).await?.schedules)
+}
+
+/// All pages as one.
+async fn fetch_all(client: &Client, schedule: &str) -> Result<ListSchedulesResponse, Failure> {
     let (mut schedules, mut after) = (Vec::new(), String::new());
     loop {
         let request = ListSchedulesRequest { schedule: schedule.to_owned(), limit: PAGE, after };
         let page = client.jobs().list_schedules(request).await;
         let page = page.map_err(|status| client.failure("list schedules", &status))?.into_inner();
         schedules.extend(page.schedules);
-        after = page.next_after;
-        if after.is_empty() {
-            return Ok(schedules);
+        if page.next_after.is_empty() {
+            return Ok(ListSchedulesResponse { schedules, ..page });
         }
+        after = page.next_after;
     }
 }
 

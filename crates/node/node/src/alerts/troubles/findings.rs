@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::job::alerts::Trouble;
-use model::text::size;
+use model::level;
+use model::text::{duration_ms, size};
 use node_cluster::peers::status::{ClusterStatus, Vote};
 use proto::record::NoteTrouble;
 use query::View;
+use reactor::clocks::voters::is_wrong;
 use reactor::control::Connection;
 
 /// The subject of what concerns no single node.
@@ -46,11 +48,14 @@ pub(super) fn findings(view: &View, status: &ClusterStatus, full: &BTreeSet<&str
         found.insert((Trouble::DiskLow, member.name.clone()), finding);
     }
     found.insert((Trouble::MajorityAtRisk, CLUSTER.to_owned()), of_voters(status));
+    if view.state.level() >= level::CLOCKS {
+        found.extend(of_clocks(status));
+    }
     let members = view.state.members().iter().map(|(_, member)| member.name.clone());
     let known: BTreeSet<_> =
         members.chain(view.state.nodes().keys().map(|id| view.node_name(*id))).collect();
     for key in view.state.alerts().troubles() {
-        if key.0 != Trouble::MajorityAtRisk && !known.contains(&key.1) {
+        if !found.contains_key(key) && !known.contains(&key.1) {
             // Whoever has removed the node knows that.
             found.insert(key.clone(), Ok(String::new()));
         }
@@ -99,6 +104,29 @@ fn of_connection(
     ]
     .into_iter()
     .chain(disk.map(|disk| (Trouble::DiskLow, disk)))
+}
+
+/// The cluster's time, and the clock of each voter that could be compared.
+fn of_clocks(status: &ClusterStatus) -> Findings {
+    let of_cluster = match status.time_fault {
+        Some(fault) => Err(fault.to_string()),
+        None => Ok("the cluster's time is right again".to_owned()),
+    };
+    let mut found = Findings::from([((Trouble::ClockWrong, CLUSTER.to_owned()), of_cluster)]);
+
+    for member in &status.members {
+        let (name, Some(ahead_ms)) = (&member.name, member.clock_ahead_ms) else { continue };
+        let off = duration_ms(ahead_ms.unsigned_abs());
+        let way = if ahead_ms > 0 { "ahead of" } else { "behind" };
+        let finding = match is_wrong(ahead_ms) {
+            true => {
+                Err(format!("the clock of node {name} is {off} {way} the leader's; check both"))
+            }
+            false => Ok(format!("the clock of node {name} is right again")),
+        };
+        found.entry((Trouble::ClockWrong, name.clone())).or_insert(finding);
+    }
+    found
 }
 
 fn of_voters(status: &ClusterStatus) -> Result<String, String> {
