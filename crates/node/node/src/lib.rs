@@ -13,6 +13,7 @@ mod etcd;
 #[doc(hidden)]
 pub mod fuzz;
 mod journal_snapshot;
+mod legacy_ticks;
 mod pools;
 mod processors;
 mod publish;

@@ -174,6 +174,7 @@ fn spawn_alerts_and_watches(
     let alerts = Alerts::new(parts, handle.clone(), config.url(&api.best.borrow()));
     spawn_until_stopped(parts, alerts.run(parts.journal.leadership()));
     spawn_until_stopped(parts, troubles::run(parts.clone(), handle.clone(), config.lease_ms));
+    spawn_until_stopped(parts, crate::legacy_ticks::run(parts.clone()));
     spawn_until_stopped(parts, Watches::new(parts, handle.clone()).run(parts.journal.leadership()));
 }
 

@@ -1,6 +1,7 @@
 //! Opens data written by released versions. Each archive next to this file contains the data of one version and what it
 //! reported.
 
+mod clock_ahead;
 mod level_11;
 mod level_12;
 
