@@ -65,6 +65,8 @@ pub enum Event {
     Forwarding(Vec<proto::job::Forwarding>),
     /// The health command has failed for this reason; empty if it has succeeded.
     Checked(String),
+    /// Other machines reach this one at this host from now on.
+    Moved(String),
     /// Which limits the container engine enforces, if there is one.
     EngineEnforces(Option<EngineEnforcement>),
     /// The time of the last [`Effect::Timer`] has come.
@@ -212,6 +214,11 @@ impl Worker {
             Event::Measured(load) => {
                 self.load = Some(load);
                 self.condition(effects);
+            }
+            Event::Moved(host) if host == self.config.host => {}
+            Event::Moved(host) => {
+                self.config.host = host;
+                self.hello(now, effects);
             }
             Event::EngineEnforces(engine) if engine == self.engine => {}
             Event::EngineEnforces(engine) => {

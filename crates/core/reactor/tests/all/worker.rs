@@ -135,3 +135,13 @@ fn ends_that_arrive_together_are_reported_together() {
     });
     assert_eq!(reported.collect::<Vec<_>>(), [3]);
 }
+
+#[test]
+fn a_new_address_of_the_machine_is_registered_once() {
+    let mut world = World::registered();
+    for _ in 0..2 {
+        world.handle(Event::Moved("10.9.0.13".to_owned()));
+    }
+    let hosts: Vec<_> = world.hellos.iter().map(|hello| hello.host.as_str()).collect();
+    assert_eq!(hosts, ["", "10.9.0.13"]);
+}

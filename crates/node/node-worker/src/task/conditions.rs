@@ -11,6 +11,7 @@ use super::local_tasks::LocalTasks;
 pub(super) struct Conditions {
     loads: Option<watch::Receiver<model::Load>>,
     health: Option<watch::Receiver<String>>,
+    host: Option<watch::Receiver<String>>,
     pulls: Option<watch::Receiver<Vec<ImagePull>>>,
     unstored: Option<watch::Receiver<Vec<Unstored>>>,
     engine: Option<watch::Receiver<Option<EngineEnforcement>>>,
@@ -30,6 +31,7 @@ impl Conditions {
         Conditions {
             loads: Some(loads),
             health: local.health.clone(),
+            host: Some(local.host.clone()),
             pulls: Some(pulls),
             unstored: Some(unstored),
             engine: Some(engine),
@@ -42,6 +44,7 @@ impl Conditions {
         tokio::select! {
             load = next_value(&mut self.loads) => Event::Measured(load),
             failure = next_value(&mut self.health) => Event::Checked(failure),
+            host = next_value(&mut self.host) => Event::Moved(host),
             pulls = next_value(&mut self.pulls) => Event::Pulling(pulls),
             all = next_value(&mut self.unstored) => Event::Storing(all),
             engine = next_value(&mut self.engine) => Event::EngineEnforces(engine),

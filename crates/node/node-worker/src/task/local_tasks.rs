@@ -35,6 +35,8 @@ pub struct LocalTasks {
     pub loads: watch::Receiver<model::Load>,
     /// Why the health command of the node fails, if it has one.
     pub health: Option<watch::Receiver<String>>,
+    /// The host at which other machines reach the tasks.
+    pub host: watch::Receiver<String>,
     pub supervisor_pid: watch::Sender<u32>,
     /// When the supervisor last sent a message, in milliseconds since boot.
     pub last_contact_ms: Arc<AtomicU64>,

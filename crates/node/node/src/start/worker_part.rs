@@ -130,6 +130,7 @@ pub(super) fn start(
         host_change: HostChangeGuard::open(&data_dir.path),
         loads: task::load::watch(data_dir.path.clone()),
         health: config.health.clone().map(task::health::watch),
+        host,
         supervisor_pid: pid_tx,
         last_contact_ms: last_contact_ms.clone(),
     };
