@@ -62,9 +62,10 @@ impl Schedules {
                 let page = node.succeed(&["schedule", "history", name, "--json", "-n", "10000"]);
                 let page: Value = serde_json::from_str(&page).unwrap();
                 assert_eq!(page["damaged"], 0);
-                let entries = page["ticks"].as_array().unwrap();
+                let (mut entries, now_ms) =
+                    (page["ticks"].as_array().unwrap().clone(), node.now_ms());
+                entries.retain(|entry| !is_missed_by_wrong_clock(entry, now_ms));
                 let of_tick = |tick: &u64| {
-                    let ms = |time: &Value| parse_ms(time.as_str().unwrap()).unwrap();
                     let has =
                         |entry: &&Value| (ms(&entry["at"])..=ms(&entry["last_at"])).contains(tick);
                     match Vec::from_iter(entries.iter().filter(has).cloned()) {
@@ -81,6 +82,15 @@ impl Schedules {
         }
         Ledger(ledger)
     }
+}
+
+/// Whether an entry records ticks as missed that have not come yet. All of its ticks have to be decided again.
+fn is_missed_by_wrong_clock(entry: &Value, now_ms: u64) -> bool {
+    entry["outcome"] == "missed" && ms(&entry["last_at"]) > now_ms
+}
+
+fn ms(time: &Value) -> u64 {
+    parse_ms(time.as_str().unwrap()).unwrap()
 }
 
 impl Ledger {
