@@ -178,7 +178,10 @@ impl Machine {
     /// A command that runs a program as root in its home directory; an error if the machine is off.
     pub(crate) fn command(&self, program: &str) -> Result<Command, String> {
         let mut command = shell::command("nsenter");
-        command.args(["--target", &self.systemd()?, "--all", "--root", "--wd"]);
+        command.args(["--target", &self.systemd()?, "--all", "--root", "--wd", "--no-fork"]);
+        // A shutdown stops all processes for a moment. `nsenter` would stop with its child, never reap it, and so keep
+        // the machine from ending. `timeout` without a limit only forks and waits.
+        command.args(["timeout", "--foreground", "0"]);
         command.args(["setpriv", "--bounding-set", WITHHELD, "env", "--chdir=/root", program]);
         Ok(command)
     }
