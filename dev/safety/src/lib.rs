@@ -109,6 +109,8 @@ pub struct Ticks {
     pub unknown: u64,
     /// Runs of deliveries and keys, which are no ticks.
     pub triggered: u64,
+    /// How often the schedules went back with the clock.
+    pub rewinds: u64,
 }
 
 /// An invariant was violated.

@@ -99,6 +99,7 @@ fn add(a: Summary, b: Summary) -> Summary {
             gangs_again: a.shared.gangs_again + b.shared.gangs_again,
         },
         ticks: Ticks {
+            rewinds: a.ticks.rewinds + b.ticks.rewinds,
             on_time: a.ticks.on_time + b.ticks.on_time,
             failed_over: a.ticks.failed_over + b.ticks.failed_over,
             caught_up: a.ticks.caught_up + b.ticks.caught_up,

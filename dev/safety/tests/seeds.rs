@@ -47,6 +47,7 @@ fn check_fixed(seeds: impl IntoIterator<Item = u64>) {
     assert!(count(|world| world.ticks.replaced) >= 10, "hardly a tick is replaced");
     assert!(count(|world| world.ticks.missed) >= 10, "hardly a tick is missed");
     assert!(count(|world| world.ticks.unknown) >= 5, "hardly a tick falls into a restore");
+    assert!(count(|world| world.ticks.rewinds) >= 2, "hardly a schedule goes back with the clock");
     assert!(count(|world| world.ticks.triggered) >= 50, "hardly a delivery or a key has a run");
 }
 

@@ -83,10 +83,9 @@ impl World {
             }
         }
         let is_rewind = |command: &Command| matches!(command.kind, Some(Kind::RewindSchedules(_)));
-        self.oracle
-            .ledger
-            .due
-            .follow_rewinds(&self.oracle.state, batch.commands.iter().any(is_rewind));
+        let has_rewound = batch.commands.iter().any(is_rewind);
+        self.schedules.ticks.rewinds += u64::from(has_rewound);
+        self.oracle.ledger.due.follow_rewinds(&self.oracle.state, has_rewound);
         if let Some(what) = self.oracle.ledger.hole(&self.oracle.state) {
             self.broken(what);
         }
