@@ -169,6 +169,8 @@ impl Schedules<'_> {
     ) -> Result<Vec<DueTick>, Refused> {
         let (view, position) = (self.state.view().await?, found.position(name)?);
         self.history.require_complete()?;
+        // Ticks that a wrong clock has recorded as missed run by themselves if they are still to come.
+        let range = *range.start()..=now_ms().min(*range.end());
         let (schedule, timetable) =
             (&found.job.schedules[position], found.timetable(position, &mut Zones::default())?);
         let filter =
