@@ -237,14 +237,17 @@ impl State {
     /// Whether the token that a version was applied with is still valid, or its author could still apply it.
     pub fn is_authorized(&self, version: &JobVersion) -> bool {
         version.token.is_empty()
-            || self.tokens.get(&version.token).is_some_and(|token| !self.is_kept_expired(token))
+            || self.valid_token(&version.token, self.time_ms).is_some()
             || (self.access.rights_by_id(&version.token))
                 .is_some_and(|rights| rights.may_author(&version.definition().job))
     }
 
-    /// Whether a token has expired, and is only kept because the time may be wrong.
-    pub(crate) fn is_kept_expired(&self, token: &Token) -> bool {
-        self.keeps_expired() && (1..=self.time_ms).contains(&token.expires_ms)
+    /// A token that is valid at the cluster's time `now_ms`, or at that of the state if that is later.
+    /// An expired one is usually deleted at once, but is kept while the time may be wrong.
+    pub fn valid_token(&self, id: &str, now_ms: u64) -> Option<&Arc<Token>> {
+        let token = self.tokens.get(id)?;
+        let has_expired = (1..=now_ms.max(self.time_ms)).contains(&token.expires_ms);
+        (!(has_expired && self.keeps_expired())).then_some(token)
     }
 
     /// The version that a job has once a definition with this digest is applied. The same

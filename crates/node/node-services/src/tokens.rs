@@ -205,7 +205,7 @@ impl Tokens<'_> {
     /// Which text of which token this is, if it is one that works.
     pub fn authenticate(&self, text: &[u8]) -> Option<TokenText> {
         let (id, view, given) = (id_of(text)?, self.state.applied_view(), Sha256::digest(text));
-        let (token, now_ms) = (view.state.tokens().get(id)?, now_ms().max(view.state.time_ms()));
+        let (token, now_ms) = (valid(&view.state, id)?, now_ms().max(view.state.time_ms()));
         let is_it = |generation: &u32| {
             token.hash_of(*generation, now_ms).is_some_and(|hash| constant_time_eq(&given, hash))
         };
@@ -217,7 +217,7 @@ impl Tokens<'_> {
     /// The token of this text; `None` if the text no longer works.
     pub fn find(&self, TokenText { id, generation }: &TokenText) -> Option<Arc<Token>> {
         let view = self.state.applied_view();
-        let token = view.state.tokens().get(id)?;
+        let token = valid(&view.state, id)?;
         token.hash_of(*generation, now_ms().max(view.state.time_ms())).map(|_| token.clone())
     }
 
@@ -310,6 +310,11 @@ pub fn check_names(owner: &str, run_as: &[String]) -> Result<(), Refused> {
         return Err(Refused::Invalid(format!("run_as: takes at most {RUN_AS_MAX} names of users")));
     }
     Ok(())
+}
+
+/// The token with this id, unless it has expired. The time of an idle state is old, so this node's clock counts too.
+fn valid<'a>(state: &'a state_machine::State, id: &str) -> Option<&'a Arc<Token>> {
+    state.valid_token(id, state.cluster_time().time_at(now_ms()))
 }
 
 fn id_of(text: &[u8]) -> Option<&str> {

@@ -43,7 +43,9 @@ pub(crate) fn create(
 
 /// Frees the name of an expired token that is only kept because the time may be wrong.
 fn delete_expired_namesake(state: &mut State, context: &mut Context, name: &str) {
-    let is_namesake = |token: &&Arc<Token>| token.name == name && state.is_kept_expired(token);
+    let is_namesake = |token: &&Arc<Token>| {
+        token.name == name && state.valid_token(&token.id, context.now_ms).is_none()
+    };
     let Some(expired) = state.tokens.iter().find(is_namesake).cloned() else { return };
     expired.timer().iter().for_each(|timer| state.timers.clear(timer));
     expire(state, context, &expired.id);

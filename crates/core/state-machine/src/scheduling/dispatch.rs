@@ -196,7 +196,8 @@ impl Outgoing<'_> {
         if self.author.token.is_empty() {
             return Ok(());
         }
-        let (token, author) = (state.tokens.get(&self.author.token), "the author of the alert");
+        let token = state.valid_token(&self.author.token, state.time_ms);
+        let author = "the author of the alert";
         let rights = state.access.rights_by_id(&self.author.token);
         let is_allowed = token.is_some_and(|token| token.allows_user(&job.run_as))
             || rights.as_ref().is_some_and(|rights| rights.may_run_as(&job.run_as));

@@ -104,6 +104,7 @@ fn a_token_that_looks_expired_after_a_leap_is_kept_for_hours() {
     let mut world = World::in_2027();
     world.create_token(0, HOUR_MS);
     world.leap(YEAR_MS);
+    assert!(world.state.valid_token("t0", 0).is_none(), "it is refused");
     world.pass(KEEP_MS - 100);
     assert_eq!(world.token_minutes("t0"), Some(0));
     world.pass(200);

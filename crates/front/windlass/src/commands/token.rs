@@ -294,6 +294,7 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
             token.run_as.join(","),
             match token.expires_ms {
                 0 => "never".to_owned(),
+                at_ms if at_ms <= now_ms => "expired".to_owned(),
                 at_ms => format!("in {}", time::ago(at_ms, now_ms)),
             },
             match token.used_ms {

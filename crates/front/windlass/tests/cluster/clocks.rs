@@ -53,11 +53,19 @@ pub(crate) fn a_leader_with_a_wrong_clock_steps_down() {
 fn one_start_with_a_clock_that_is_ahead_deletes_nothing_and_one_command_repairs_it() {
     let harness = Harness::new();
     let node = harness.start_first_with_clock("a", "+0");
-    done(&harness, &node, &["token", "create", "ci", "--role", "viewer", "--expires", "30d"]);
+    let token =
+        done(&harness, &node, &["token", "create", "ci", "--role", "viewer", "--expires", "30d"]);
+    let accepts_token = |node: &Node| {
+        let mut command = harness.windlass();
+        command.args(["-N", node.api(), "ps"]).env("WINDLASS_TOKEN", token.trim());
+        command.output().unwrap().status.success()
+    };
+    assert!(accepts_token(&node));
     done(&harness, &node, &["run", "--", "echo", "kept"]);
     done(&harness, &node, &["run", "--every", "1s", "--name", "tick", "--", "true"]);
 
     let node = reboot(&harness, node, "+365d");
+    assert!(!accepts_token(&node), "a token that looks expired is accepted");
     let first_ahead = latest_run_of_a_tick(&harness, &node);
     // Old output is looked for every ten seconds.
     until("twelve ticks have run", || {
@@ -72,9 +80,14 @@ fn one_start_with_a_clock_that_is_ahead_deletes_nothing_and_one_command_repairs_
     let ledger = harness.json(&node, &["schedule", "history", "tick"]).unwrap();
     let mut ticks = ledger["ticks"].as_array().unwrap().iter();
     let at = ticks.find(|tick| tick["outcome"] == "ran").unwrap()["at"].as_str().unwrap();
-    let missed =
-        harness.ask(&node, &["schedule", "backfill", "tick", "--missed", "--from", at, "--to", at]);
-    assert!(text(&missed.stderr).contains("no tick to backfill"), "it has run since: {missed:?}");
+    let missed = harness.ask(
+        &node,
+        &["schedule", "backfill", "tick", "--missed", "--from", at, "--to", "2100-01-01"],
+    );
+    assert!(
+        text(&missed.stderr).contains("no tick to backfill"),
+        "they have run, or are to come: {missed:?}"
+    );
 
     let later = ["run", "-d", "--not-before", "7d", "--", "true"];
     let refused = harness.ask(&node, &later);
@@ -85,7 +98,7 @@ fn one_start_with_a_clock_that_is_ahead_deletes_nothing_and_one_command_repairs_
     let run = done(&harness, &node, &later);
     assert_eq!(harness.json(&node, &["status", run.trim()]).unwrap()["run"]["state"], "queued");
     assert_eq!(done(&harness, &node, &["logs", "1"]), "kept\n");
-    assert_eq!(harness.json(&node, &["token", "ls"]).unwrap()["tokens"][0]["name"], "ci");
+    assert!(accepts_token(&node));
 }
 
 fn latest_run_of_a_tick(harness: &Harness, node: &Node) -> u64 {

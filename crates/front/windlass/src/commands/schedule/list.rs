@@ -116,7 +116,13 @@ fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
                 format!("{} is paused ({}){colon}{}", status.id, because.actor, because.reason);
             notes.push_str(&format!("{}\n", printable(&note)));
         }
-        if status.token_expires_ms > 0 {
+        if (1..=now_ms).contains(&status.token_expires_ms) {
+            let token = &status.expiring_token;
+            notes.push_str(&format!(
+                "{} does not run, since the token `{token}` has expired; `windlass token rotate {token}` renews it\n",
+                status.id
+            ));
+        } else if status.token_expires_ms > 0 {
             let (token, when) =
                 (&status.expiring_token, time::until(now_ms, status.token_expires_ms));
             notes.push_str(&format!(
