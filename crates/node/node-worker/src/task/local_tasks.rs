@@ -168,8 +168,23 @@ impl LocalTasks {
 }
 
 /// The end of an attempt that was assigned while an idle supervisor was being replaced, so that
-/// neither the old nor the new one received it.
+/// neither the old nor the new one received it. The node returns it, as in a drain.
 fn never_started(attempt: Attempt) -> AttemptEnd {
-    let outcome = Outcome::from_ending(Ending::NotStarted(NotStarted::Withdrawn));
+    let mut outcome = Outcome::from_ending(Ending::NotStarted(NotStarted::Withdrawn));
+    outcome.stopped = Some(model::StopCause::Drain);
     AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Element, RunId};
+
+    use super::*;
+
+    #[test]
+    fn an_attempt_that_no_supervisor_has_received_does_not_end_its_element() {
+        let attempt = Attempt { element: Element { run: RunId(1), task: 0, index: 0 }, number: 1 };
+        let outcome = Outcome::try_from(never_started(attempt).outcome.unwrap()).unwrap();
+        assert_eq!(outcome.state(&[]), None);
+    }
 }
