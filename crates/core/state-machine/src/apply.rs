@@ -2,7 +2,7 @@
 
 use model::job::alerts::Trouble;
 use model::{ScheduleId, level};
-use proto::record::{Batch, command::Kind};
+use proto::record::{Batch, CreateToken, SetQuota, command::Kind};
 
 use crate::answer::{Answer, Refusal};
 use crate::command::{self, alert, drain_node, pool, reject_unplaceable, sharing};
@@ -105,7 +105,13 @@ impl State {
     fn apply_command(&mut self, context: &mut Context, kind: Option<&Kind>) -> Answer {
         // A version that supports only the level of the batch does not know later commands.
         let kind = kind.filter(|kind| context.level >= level_of(kind));
-        let answer = match kind {
+        let answer = self.dispatch(context, kind);
+        scheduling::settle_all(self, context);
+        answer.unwrap_or_else(Answer::Refused)
+    }
+
+    fn dispatch(&mut self, context: &mut Context, kind: Option<&Kind>) -> Result<Answer, Refusal> {
+        match kind {
             Some(Kind::CreateCluster(new)) => command::create_cluster::apply(self, context, new),
             _ if self.cluster.is_none() => Err(Refusal::NotFounded),
             Some(Kind::RegisterNode(node)) => command::register_node::apply(self, context, node),
@@ -174,9 +180,7 @@ impl State {
             Some(Kind::RemoveMachine(remove)) => pool::remove_machine(self, context, remove),
             Some(Kind::ReportPool(report)) => pool::report(self, report),
             None => Err(Refusal::Invalid(proto::InvalidField("command"))),
-        };
-        scheduling::settle_all(self, context);
-        answer.unwrap_or_else(Answer::Refused)
+        }
     }
 }
 
@@ -195,11 +199,7 @@ fn level_of(kind: &Kind) -> u32 {
     match kind {
         Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => level::SHARING,
         Kind::SetShares(set) if set.guesses.is_some() => level::GUESSES,
-        Kind::SetQuota(set)
-            if set.quota.as_ref().is_some_and(|quota| quota.max_time_ms.is_some()) =>
-        {
-            level::MAX_TIME
-        }
+        Kind::SetQuota(set) if limits_run_time(set) => level::MAX_TIME,
         Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
         Kind::ShiftTime(_) | Kind::RewindSchedules(_) | Kind::ReopenTicks(_) => level::CLOCKS,
         Kind::NoteTrouble(note) if note.trouble.parse() == Ok(Trouble::ClockWrong) => level::CLOCKS,
@@ -207,11 +207,7 @@ fn level_of(kind: &Kind) -> u32 {
         Kind::ChangeTriggers(_) => level::TRIGGERS,
         Kind::SetTimeout(_) => level::SET_TIMEOUT,
         Kind::RotateToken(_) | Kind::ChangeAccess(_) => level::NARROWING,
-        Kind::CreateToken(create)
-            if create.token.as_ref().is_some_and(|token| token.narrowing.is_some()) =>
-        {
-            level::NARROWING
-        }
+        Kind::CreateToken(create) if is_narrowed(create) => level::NARROWING,
         Kind::BackfillSchedule(fill) if !fill.params.is_empty() => level::REPAIRS,
         Kind::NoteTrouble(_) => level::MORE_ALERTS,
         Kind::SetReceiver(set) if set.for_cluster => level::MORE_ALERTS,
@@ -266,4 +262,12 @@ fn level_of(kind: &Kind) -> u32 {
         | Kind::SetMember(_)
         | Kind::AuditEntry(_) => level::ANY,
     }
+}
+
+fn limits_run_time(set: &SetQuota) -> bool {
+    set.quota.as_ref().is_some_and(|quota| quota.max_time_ms.is_some())
+}
+
+fn is_narrowed(create: &CreateToken) -> bool {
+    create.token.as_ref().is_some_and(|token| token.narrowing.is_some())
 }

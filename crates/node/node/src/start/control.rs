@@ -123,6 +123,7 @@ pub(super) async fn start(
     );
     let host = follow_task_host(&config.cluster_config, &this_node.contacts).await;
     let worker_part = this_node.roles.worker.then(|| {
+        let tickets = Some(parts.peers.sessions.tickets.clone());
         let links = Links {
             authority: peer::files::certificate_pem(&this_node.authority_for_clients()),
             host,
@@ -131,11 +132,7 @@ pub(super) async fn start(
             output: parts.stores.outputs.local.store.clone(),
             live: parts.stores.outputs.local.live.clone(),
             files: parts.stores.files.clone(),
-            execs: LocalExecs::new(
-                info.node,
-                this_node.dialer.clone(),
-                Some(parts.peers.sessions.tickets.clone()),
-            ),
+            execs: LocalExecs::new(info.node, this_node.dialer.clone(), tickets),
             running: parts.running.clone(),
             down: closed_rx,
             stopped: parts.stopped.clone(),

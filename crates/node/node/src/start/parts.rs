@@ -83,14 +83,10 @@ pub(super) fn build_parts(
     let (views_tx, views) = watch::channel(Arc::new(View::default()));
     journal.track_applied(applied_index(views.clone()));
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
-    let (health, callers) =
-        spawn_health_monitor(&this_node, &leader, &clock, &stores.disk, views.clone());
+    let (health, callers) = spawn_health_monitor(&this_node, &leader, &clock, &stores, &views);
     let (sessions, local_sessions) = session_server(&this_node, &leader, &inputs, &stores);
     let pace = Arc::new(Pace::default());
     let state = StateReader::new(leader.clone(), views.clone(), pace.clone());
-    let credentials = this_node.credentials.clone();
-    let (cluster_config, contacts) = (config.cluster_config.clone(), this_node.contacts.clone());
-    let peer_listener = PeerListener::new(data_dir, cluster_config, credentials, contacts);
     let peers = PeerService {
         callers,
         this_node: this_node.clone(),
@@ -102,7 +98,7 @@ pub(super) fn build_parts(
         sessions: Arc::new(sessions),
         marks: Arc::default(),
         files: stores.files.clone(),
-        peer_listener: Arc::new(peer_listener),
+        peer_listener: Arc::new(peer_listener(config, data_dir, &this_node)),
         certificate_life: config.cluster_config.certificate_life,
         certificate_grace: config.cluster_config.certificate_grace,
         hook_failure: Default::default(),
@@ -148,6 +144,11 @@ pub(super) fn build_parts(
     };
     spawn_control(config, &parts, channels, clock);
     Ok((Arc::new(parts), background, traced))
+}
+
+fn peer_listener(config: &Config, data_dir: &Path, this_node: &NodeIdentity) -> PeerListener {
+    let (credentials, contacts) = (this_node.credentials.clone(), this_node.contacts.clone());
+    PeerListener::new(data_dir, config.cluster_config.clone(), credentials, contacts)
 }
 
 fn open_stores(
@@ -237,8 +238,8 @@ fn spawn_health_monitor(
     this_node: &NodeIdentity,
     leader: &LeaderClient,
     clock: &Clock,
-    disk: &Arc<Disk>,
-    views: watch::Receiver<Arc<View>>,
+    stores: &Stores,
+    views: &watch::Receiver<Arc<View>>,
 ) -> (watch::Receiver<HealthReport>, Arc<Callers>) {
     let callers = Arc::new(Callers::default());
     let (report, health) = watch::channel(HealthReport::default());
@@ -248,9 +249,9 @@ fn spawn_health_monitor(
         leader: leader.clone(),
         contacts: this_node.contacts.clone(),
         clock: clock.clone(),
-        disk: disk.clone(),
+        disk: stores.disk.clone(),
         callers: callers.clone(),
-        views,
+        views: views.clone(),
         report,
     };
     tokio::spawn(monitor.run());
