@@ -43,7 +43,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let by = duration_ms(answer.shifted_ms.unsigned_abs());
     out::line(match answer.shifted_ms {
         -999..=999 => "the cluster's time already agreed with the leader's clock".to_owned(),
-        ..0 => format!("the cluster's time went back by {by}, to the leader's clock"),
+        ..=-1_000 => format!("the cluster's time went back by {by}, to the leader's clock"),
         _ => format!("the cluster's time went forward by {by}, to the leader's clock"),
     })?;
     Ok(0)
