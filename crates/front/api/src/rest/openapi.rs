@@ -110,6 +110,7 @@ const BODY_OPTIONAL: &[&str] = &[
     "rotate_token",
     "drain_node",
     "resume_node",
+    "reset_time",
     "remove_node",
     "remove_pool",
     "start_job",
