@@ -50,7 +50,7 @@ pub struct Change {
     /// `allow`, `deny`, `remove-rule`, `set-provider`, `remove-provider`, `log-in`, `log-out`,
     /// `create-token`, `rotate-token`, `revoke-token`, `expire-token`, `down`, `register-node`, `lose-node`,
     /// `create-join-token`, `admit-node`, `drain-node`, `resume-node`, `remove-node`,
-    /// `cut-off-node`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,
+    /// `cut-off-node`, `reset-time`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,
     /// `resume-schedule`, `run-schedule`, `backfill`, `set-secret`, `remove-secret`, `set-lock`, `pause-triggers`, `resume-triggers`, `forget-keys`,
     /// `add-pool`, `remove-pool`, `start-machine`, `end-machine`,
     /// `set-receiver`, `remove-receiver`, `set-mail-server`, `remove-mail-server`, `test-alert`,
