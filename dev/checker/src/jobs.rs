@@ -86,10 +86,13 @@ impl Kind {
         match self {
             Kind::Plain => end("main", None).map(drop),
             Kind::Locked => (1..=3).try_for_each(|index| end("main", Some(index)).map(drop)),
-            Kind::Gang => match end("main", Some(0))?.1 == end("main", Some(1))?.1 {
-                true => Ok(()),
-                false => Err("its members have ended in different attempts".to_owned()),
-            },
+            Kind::Gang => {
+                if end("main", Some(0))?.1 == end("main", Some(1))?.1 {
+                    Ok(())
+                } else {
+                    Err("its members have ended in different attempts".to_owned())
+                }
+            }
             Kind::Graph => GRAPH.into_iter().try_for_each(|(name, needs)| {
                 end(name, None)?;
                 let ends =

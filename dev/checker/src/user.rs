@@ -52,9 +52,10 @@ pub(crate) fn run_random_command(controls: &[&impl Node], rng: &mut Rng, seen: &
     let whole: String = (1..=lines).map(|line| format!("{line}\n")).collect();
     let last = output.bytes.keys().next_back().copied();
     for (attempt, [stdout, stderr]) in &output.bytes {
-        let right = match Some(*attempt) == last {
-            true => *stdout == whole.as_bytes(),
-            false => whole.as_bytes().starts_with(stdout),
+        let right = if Some(*attempt) == last {
+            *stdout == whole.as_bytes()
+        } else {
+            whole.as_bytes().starts_with(stdout)
         };
         assert!(right && stderr.is_empty(), "{attempt:?}: {}", details());
     }

@@ -88,9 +88,10 @@ impl Clients {
             ..Default::default()
         }));
         // By fair share, an owner with a task that never ends is rightly behind all others.
-        let (priority, priorities): (_, &[u32]) = match is_fair || random.chance(500) {
-            true => (10, &[20, 50, 50, 50, 90]),
-            false => (50, &[50, 50, 50, 90]),
+        let (priority, priorities): (_, &[u32]) = if is_fair || random.chance(500) {
+            (10, &[20, 50, 50, 50, 90])
+        } else {
+            (50, &[50, 50, 50, 90])
         };
         let stream = (random.pick(&["ann", "dee"]), priority, random.pick(&[0, 1, 12]));
         Clients { work: BTreeMap::new(), stream, priorities, undo: Vec::new() }

@@ -154,8 +154,9 @@ fn check_goes_on(attempt: Attempt, events: &[Event]) -> Result<(), Fault> {
             Event::Stop { .. } | Event::ElementsEnded { state: TaskState::Canceled, .. }
         )
     };
-    match events.iter().any(is_next) && !events.iter().any(is_cancel) {
-        true => Ok(()),
-        false => Err(format!("a periodic checkpoint of {attempt} stops it, or its children")),
+    if events.iter().any(is_next) && !events.iter().any(is_cancel) {
+        Ok(())
+    } else {
+        Err(format!("a periodic checkpoint of {attempt} stops it, or its children"))
     }
 }

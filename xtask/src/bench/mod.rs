@@ -143,10 +143,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
 
 /// Runs the benchmarks that share a node.
 fn everyday(harness: &Harness, options: &Options) -> Result<Vec<Row>> {
-    let bare_loop = match options.wants("array") {
-        true => bare::build_contained()?,
-        false => None,
-    };
+    let bare_loop = if options.wants("array") { bare::build_contained()? } else { None };
     let mut node = harness.node("node", &[])?;
     let mut rows = Vec::new();
     for work in EVERYDAY.iter().filter(|work| options.wants(work)) {

@@ -144,9 +144,10 @@ fn copy_sources(root: &Path, copy: &Path) -> Result<()> {
         for entry in fs::read_dir(&path).with_context(|| format!("read {}", path.display()))? {
             let entry = entry?;
             let at = dir.join(entry.file_name());
-            match entry.file_type()?.is_dir() {
-                true => dirs.push(at),
-                false => copy_changed(&root.join(&at), &copy.join(&at))?,
+            if entry.file_type()?.is_dir() {
+                dirs.push(at)
+            } else {
+                copy_changed(&root.join(&at), &copy.join(&at))?
             }
         }
     }

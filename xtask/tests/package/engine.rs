@@ -91,10 +91,7 @@ impl Engine {
 }
 
 fn printed(output: Output) -> Result<String, String> {
-    match output.status.success() {
-        true => Ok(shown(&output)),
-        false => Err(shown(&output)),
-    }
+    if output.status.success() { Ok(shown(&output)) } else { Err(shown(&output)) }
 }
 
 impl Drop for Engine {

@@ -101,9 +101,10 @@ impl Calendar {
     }
 
     fn times<'a>(&'a self, pattern: &'a Pattern) -> ZonedTimes<'a> {
-        let (gap, overlap) = match pattern.is_fixed {
-            true => (DstGap::RunAfter, DstOverlap::First),
-            false => (DstGap::Skip, DstOverlap::Both),
+        let (gap, overlap) = if pattern.is_fixed {
+            (DstGap::RunAfter, DstOverlap::First)
+        } else {
+            (DstGap::Skip, DstOverlap::Both)
         };
         ZonedTimes {
             times: LocalTimes { pattern, exclusions: &self.exclusions },

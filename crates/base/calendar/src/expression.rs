@@ -104,10 +104,8 @@ fn build(text: &str, seconds: bool, choose: Choose<'_>) -> Result<(String, Patte
         return build(named(text)?, false, choose);
     }
     let fields = fields(text, seconds)?;
-    let (second, rest) = match seconds {
-        true => (Some(fields[0]), &fields[1..]),
-        false => (None, &fields[..]),
-    };
+    let (second, rest) =
+        if seconds { (Some(fields[0]), &fields[1..]) } else { (None, &fields[..]) };
     let second = second.map(|field| times(field, Field::Second, choose)).transpose()?;
     let minutes = times(rest[0], Field::Minute, choose)?;
     let hours = times(rest[1], Field::Hour, choose)?;
@@ -166,11 +164,10 @@ fn fields(text: &str, seconds: bool) -> Result<Vec<Word<'_>>, SyntaxError> {
         return Err(whole(text, format!("the expression is longer than {LENGTH_MAX} bytes"), ""));
     }
     let fields = Word::split(text);
-    let (wanted, advice) = match seconds {
-        false => (5, "write minute, hour, day of month, month and day of week: `30 2 * * *`"),
-        true => {
-            (6, "write second, minute, hour, day of month, month and day of week: `0 30 2 * * *`")
-        }
+    let (wanted, advice) = if seconds {
+        (6, "write second, minute, hour, day of month, month and day of week: `0 30 2 * * *`")
+    } else {
+        (5, "write minute, hour, day of month, month and day of week: `30 2 * * *`")
     };
     if fields.len() != wanted {
         let problem = format!("the expression has {} fields instead of {wanted}", fields.len());

@@ -92,10 +92,8 @@ fn parse_range(
         return Ok((from, to));
     }
     let (lowest, highest) = (*field.range().start(), field.range().start() + field.step_max() - 1);
-    let part = |first, last| match first == last {
-        true => format!("{first}"),
-        false => format!("{first}-{last}"),
-    };
+    let part =
+        |first, last| if first == last { format!("{first}") } else { format!("{first}-{last}") };
     let problem = format!("`{}` ends before it begins", range.text);
     let advice = format!("write `{},{}`", part(from, highest), part(lowest, to));
     Err(range.error(field, problem, advice))

@@ -188,9 +188,10 @@ impl<'a> Composer<'a> {
                 Some((_, take_item)) => (syntax::position(span), self.long_list(take_item)?),
                 None => self.value(event, span, depth)?,
             };
-            match is_merge {
-                true => add_merged(value, position, &mut merged)?,
-                false => own.push((key_position, key, position, value)),
+            if is_merge {
+                add_merged(value, position, &mut merged)?
+            } else {
+                own.push((key_position, key, position, value))
             }
         }
     }

@@ -48,9 +48,10 @@ pub(crate) fn escape_json(text: &str) -> Cow<'_, str> {
 
 /// In JSON, a comment with `//` would become a part of the next key.
 pub(crate) fn check_key(source: &str, position: Position) -> Result<(), Fault> {
-    match source.starts_with("// ") {
-        true => Err(Fault::at(position, "a comment begins with `#`, not `//`")),
-        false => Ok(()),
+    if source.starts_with("// ") {
+        Err(Fault::at(position, "a comment begins with `#`, not `//`"))
+    } else {
+        Ok(())
     }
 }
 

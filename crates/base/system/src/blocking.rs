@@ -8,18 +8,12 @@ use tokio::task::JoinHandle;
 
 /// Starts blocking work. Dropping the handle does not cancel it.
 pub fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    match is_alone() {
-        true => tokio::spawn(async move { work() }),
-        false => tokio::task::spawn_blocking(work),
-    }
+    if is_alone() { tokio::spawn(async move { work() }) } else { tokio::task::spawn_blocking(work) }
 }
 
 /// Does blocking work on this thread while other tasks continue on others.
 pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
-    match is_alone() {
-        true => work(),
-        false => tokio::task::block_in_place(work),
-    }
+    if is_alone() { work() } else { tokio::task::block_in_place(work) }
 }
 
 /// Whether the runtime has a single thread.

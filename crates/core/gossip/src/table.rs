@@ -153,9 +153,10 @@ impl Table {
 
     /// The latest news from a member, which may be this node.
     pub fn news_of(&self, node: NodeId, now_ms: u64) -> Option<News> {
-        match node == self.own.node {
-            true => Some(self.own_news(now_ms)),
-            false => self.others.get(&node)?.news(now_ms),
+        if node == self.own.node {
+            Some(self.own_news(now_ms))
+        } else {
+            self.others.get(&node)?.news(now_ms)
         }
     }
 
@@ -215,9 +216,10 @@ impl Table {
 
     fn insert(&mut self, entry: Entry) {
         let node = entry.record.node;
-        match entry.record.listens() {
-            true => self.listening.insert(node),
-            false => self.listening.remove(&node),
+        if entry.record.listens() {
+            self.listening.insert(node)
+        } else {
+            self.listening.remove(&node)
         };
         self.others.insert(node, entry);
     }

@@ -121,17 +121,18 @@ fn run_limit(state: &mut State, context: &mut Context, id: RunId) {
     let Some(graph) = &mut run.graph else { return };
     let is_finally = graph.finally_ms.is_some();
     graph.has_timed_out |= !is_finally && !is_canceled;
-    let (why, waiting, failure) = match is_finally {
-        false => (
-            "the time limit of the run has passed",
-            TaskState::TimedOut,
-            (124, "timed_out: the time limit of the run has passed"),
-        ),
-        true => (
+    let (why, waiting, failure) = if is_finally {
+        (
             "the time limit of `finally` has passed",
             TaskState::Failed,
             (125, "failed: it did not start within the time limit of `finally`"),
-        ),
+        )
+    } else {
+        (
+            "the time limit of the run has passed",
+            TaskState::TimedOut,
+            (124, "timed_out: the time limit of the run has passed"),
+        )
     };
     run.abandon_children("the time limit of its parent has passed", is_finally);
     context.unsettled.insert(id);

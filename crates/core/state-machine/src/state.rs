@@ -391,9 +391,10 @@ impl State {
             return;
         };
         graph.children.set(key, child);
-        match graph.children.live().is_empty() {
-            true => self.graphs.parents.remove(&parent),
-            false => self.graphs.parents.insert(parent),
+        if graph.children.live().is_empty() {
+            self.graphs.parents.remove(&parent)
+        } else {
+            self.graphs.parents.insert(parent)
         };
     }
 

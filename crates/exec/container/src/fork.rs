@@ -37,9 +37,10 @@ fn wait_with(pid: i32, flags: i32) -> Option<(i32, Ending)> {
     let mut status = 0;
     // SAFETY: the call writes to `status`.
     let pid = unsafe { libc::waitpid(pid, &mut status, flags) };
-    let ending = match libc::WIFSIGNALED(status) {
-        true => Ending::Signaled { signal: libc::WTERMSIG(status) },
-        false => Ending::Exited { code: libc::WEXITSTATUS(status) },
+    let ending = if libc::WIFSIGNALED(status) {
+        Ending::Signaled { signal: libc::WTERMSIG(status) }
+    } else {
+        Ending::Exited { code: libc::WEXITSTATUS(status) }
     };
     (pid > 0).then_some((pid, ending))
 }

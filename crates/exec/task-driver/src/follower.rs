@@ -208,9 +208,10 @@ impl Follower {
             missing.killed = Some(Instant::now());
             self.is_given_up |= self.stopped.is_none();
         }
-        match missing.killed.is_some_and(|killed| killed.elapsed() >= AFTER_KILL) {
-            true => Ok(self.outcome(self.never_found())),
-            false => Err(Error::Unknown(said)),
+        if missing.killed.is_some_and(|killed| killed.elapsed() >= AFTER_KILL) {
+            Ok(self.outcome(self.never_found()))
+        } else {
+            Err(Error::Unknown(said))
         }
     }
 

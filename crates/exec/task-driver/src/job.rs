@@ -66,9 +66,12 @@ impl Job {
         }
         let index = attempt.element.index.to_string();
         let replace = spec.process.unwrap_or_default().replace;
-        let fill = |word: String| match replace.is_empty() {
-            true => word,
-            false => word.replace(&replace, item.as_ref().unwrap_or(&index)),
+        let fill = |word: String| {
+            if replace.is_empty() {
+                word
+            } else {
+                word.replace(&replace, item.as_ref().unwrap_or(&index))
+            }
         };
         let command = spec.command.into_iter().map(fill).collect();
         let own = [

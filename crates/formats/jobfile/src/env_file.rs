@@ -41,13 +41,12 @@ fn parse(text: &str) -> Result<Map<String, Value>, (usize, &'static str)> {
     let (mut variables, mut rest) = (Map::new(), text.trim_start());
     while !rest.is_empty() {
         let line = |problem| (text[..text.len() - rest.len()].split('\n').count(), problem);
-        let after = match rest.starts_with('#') {
-            true => first_line(rest).1,
-            false => {
-                let (name, value, after) = assignment(rest).map_err(line)?;
-                variables.insert(name.to_owned(), value.into());
-                after
-            }
+        let after = if rest.starts_with('#') {
+            first_line(rest).1
+        } else {
+            let (name, value, after) = assignment(rest).map_err(line)?;
+            variables.insert(name.to_owned(), value.into());
+            after
         };
         rest = after.trim_start();
     }

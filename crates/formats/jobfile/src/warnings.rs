@@ -18,14 +18,13 @@ pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
         let timetable = Timetable::new(schedule, &job.name, now_ms, &mut zones).ok()?;
         let has_passed = matches!(schedule.timing, Timing::At(ms) if ms <= now_ms);
         (!has_passed && timetable.ticks(now_ms).next().is_none()).then(|| {
-            match schedule.exclude.is_empty() {
-                true => {
-                    Fault::new(&format!("schedule[{at}]"), "never runs: it has no further tick")
-                }
-                false => Fault::new(
+            if schedule.exclude.is_empty() {
+                Fault::new(&format!("schedule[{at}]"), "never runs: it has no further tick")
+            } else {
+                Fault::new(
                     &format!("schedule[{at}].exclude"),
                     "excludes every tick, so the schedule never runs",
-                ),
+                )
             }
         })
     });

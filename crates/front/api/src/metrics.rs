@@ -102,9 +102,10 @@ impl RequestMetrics {
             |name| headers.get(name).and_then(|value: &http::HeaderValue| value.to_str().ok());
         let kind = text(CONTENT_TYPE.as_str()).unwrap_or_default();
         let grpc = kind.starts_with("application/grpc");
-        let status = match grpc {
-            true => text("grpc-status").unwrap_or("0").to_owned(),
-            false => answer.status().as_u16().to_string(),
+        let status = if grpc {
+            text("grpc-status").unwrap_or("0").to_owned()
+        } else {
+            answer.status().as_u16().to_string()
         };
         let unknown = grpc && status == UNIMPLEMENTED;
         let route = route.filter(|_| !unknown).unwrap_or_else(|| "other".to_owned());
@@ -143,9 +144,10 @@ pub(crate) async fn measure(
     next: Next,
 ) -> Response {
     let path = request.uri().path();
-    let route = match GRPC.iter().any(|prefix| path.starts_with(prefix)) {
-        true => Some(path.to_owned()),
-        false => request.extensions().get::<MatchedPath>().map(|path| path.as_str().to_owned()),
+    let route = if GRPC.iter().any(|prefix| path.starts_with(prefix)) {
+        Some(path.to_owned())
+    } else {
+        request.extensions().get::<MatchedPath>().map(|path| path.as_str().to_owned())
     };
     let (method, begun) = (request.method().clone(), Instant::now());
     // If the client disconnects, this future is dropped and the gauge is decremented.

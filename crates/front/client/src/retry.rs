@@ -98,12 +98,11 @@ impl Retry {
         }
         if self.delays.peek() == DELAY_NOTICE {
             let seconds = GIVE_UP_AFTER.as_secs();
-            let why = match is_disconnected(status) {
-                true => format!("no node answers at {}", client.addr),
-                false => {
-                    let why = status.message().lines().next().unwrap_or_default();
-                    format!("cannot {what} yet: {why}")
-                }
+            let why = if is_disconnected(status) {
+                format!("no node answers at {}", client.addr)
+            } else {
+                let why = status.message().lines().next().unwrap_or_default();
+                format!("cannot {what} yet: {why}")
             };
             client.note(&format!("{why}; trying for {seconds} s"));
         }

@@ -47,12 +47,13 @@ impl ApiListener {
             },
             bound => bound,
         };
-        let listener = listener.map_err(|error| match taken(&error) {
-            true => Failure::new(format!("cannot listen at {api}: another program uses this address")).hint(
+        let listener = listener.map_err(|error| if taken(&error) {
+            Failure::new(format!("cannot listen at {api}: another program uses this address")).hint(
                 "stop it (if it is a node: `windlass down`), or use any free port: `--api 127.0.0.1:0`",
-            ),
-            false => Failure::new(format!("cannot listen at {api}: {error}"))
-                .hint("choose another address with `--api ADDR`"),
+            )
+        } else {
+            Failure::new(format!("cannot listen at {api}: {error}"))
+                .hint("choose another address with `--api ADDR`")
         })?;
         let addr = listener.local_addr().map_err(|error| Failure::new(error.to_string()))?;
         // Publish the token early, so that clients calling during the start wait instead of lacking a token.

@@ -45,16 +45,13 @@ pub fn start(verbose: u8, directives: Option<&str>, as_json: bool) -> Result<Log
     let queue = queue.map_err(|error| Failure::new(format!("cannot start the log: {error}")))?;
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(queue.clone());
     let discreet = filter_fn(|metadata| !may_log_secrets(metadata));
-    match as_json {
-        false => {
-            let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-            lines.with_ansi(colour).finish().with(discreet).init();
-        }
-        true => {
-            let lines = lines.json().flatten_event(true);
-            let lines = lines.with_current_span(false).with_span_list(false);
-            lines.finish().with(discreet).init();
-        }
+    if as_json {
+        let lines = lines.json().flatten_event(true);
+        let lines = lines.with_current_span(false).with_span_list(false);
+        lines.finish().with(discreet).init();
+    } else {
+        let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+        lines.with_ansi(colour).finish().with(discreet).init();
     }
     Ok(Log(queue))
 }

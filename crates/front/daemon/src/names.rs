@@ -22,9 +22,10 @@ pub(crate) fn names(
     let mut names = extra_names.to_vec();
     // The host name may not be a valid DNS name.
     names.extend(ServerName::try_from(machine_name()));
-    match listen_ip.is_unspecified() {
-        true => names.extend(all_addresses(listen_ip.is_ipv6())),
-        false => names.push(ServerName::IpAddress(listen_ip.into())),
+    if listen_ip.is_unspecified() {
+        names.extend(all_addresses(listen_ip.is_ipv6()))
+    } else {
+        names.push(ServerName::IpAddress(listen_ip.into()))
     }
     let mut seen = std::collections::BTreeSet::new();
     names.retain(|name| seen.insert(name.to_str().into_owned()));

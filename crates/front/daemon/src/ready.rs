@@ -36,10 +36,7 @@ pub fn address(data_dir: &Path) -> Result<String, Failure> {
 
 /// The address for clients on the same machine.
 pub fn local_address(api: SocketAddr) -> String {
-    match api.ip().is_unspecified() {
-        true => format!("127.0.0.1:{}", api.port()),
-        false => api.to_string(),
-    }
+    if api.ip().is_unspecified() { format!("127.0.0.1:{}", api.port()) } else { api.to_string() }
 }
 
 /// What is announced about a node.

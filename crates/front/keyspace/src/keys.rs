@@ -113,9 +113,10 @@ impl Edit<'_> {
         for old in self.keys.take(content, ordinals.clone()) {
             self.write(content, next..old.ordinals.start, None);
             next = old.ordinals.end;
-            match old.content == *content {
-                true => self.keys.insert(old),
-                false => self.write(content, old.ordinals.clone(), Some(old)),
+            if old.content == *content {
+                self.keys.insert(old)
+            } else {
+                self.write(content, old.ordinals.clone(), Some(old))
             }
         }
         self.write(content, next..ordinals.end, None);

@@ -50,9 +50,10 @@ pub(crate) fn answer(keys: &Keys, request: &RangeRequest) -> Result<RangeRespons
                 SortTarget::Key | SortTarget::Value => 0,
             });
             let keys = spans.into_iter().flat_map(each_of);
-            match is_descending {
-                true => collect(keys.rev().take(limit), request.keys_only),
-                false => collect(keys.take(limit), request.keys_only),
+            if is_descending {
+                collect(keys.rev().take(limit), request.keys_only)
+            } else {
+                collect(keys.take(limit), request.keys_only)
             }
         }
     };

@@ -64,10 +64,10 @@ impl Shared {
         }
         let local = self.local();
         // What a revision has never changes, so nobody needs to confirm it.
-        let revisions = match request.serializable || (1..=local.newest).contains(&request.revision)
-        {
-            true => local,
-            false => self.confirmed().await?,
+        let revisions = if request.serializable || (1..=local.newest).contains(&request.revision) {
+            local
+        } else {
+            self.confirmed().await?
         };
         let shared = self.clone();
         self.compute(move || {

@@ -35,13 +35,12 @@ pub(crate) fn sacctmgr(words: &[OsString]) -> Result<u8, Failure> {
 
 pub(crate) fn sshare(words: &[OsString]) -> Result<u8, Failure> {
     let Sshare { format, .. } = parse("sshare", words)?;
-    match format.is_some_and(|fields| {
+    if format.is_some_and(|fields| {
         fields.split('%').next().is_some_and(|field| field.eq_ignore_ascii_case("account"))
     }) {
-        true => Ok(0),
-        false => {
-            Err(Failure::new("only `--format Account` is supported: Windlass has no accounts")
-                .hint("`windlass share` shows whose turn it is"))
-        }
+        Ok(0)
+    } else {
+        Err(Failure::new("only `--format Account` is supported: Windlass has no accounts")
+            .hint("`windlass share` shows whose turn it is"))
     }
 }

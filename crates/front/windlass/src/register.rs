@@ -145,9 +145,10 @@ impl Registration {
 
 /// Prints what was applied.
 pub(crate) fn print(applied: &[AppliedJob], json: bool) -> Result<(), Failure> {
-    match json {
-        true => out::json(&json::AppliedJobs::new(applied, jobfile::diff))?,
-        false => applied.iter().try_for_each(|job| out::line(line(job, system::now_ms())))?,
+    if json {
+        out::json(&json::AppliedJobs::new(applied, jobfile::diff))?
+    } else {
+        applied.iter().try_for_each(|job| out::line(line(job, system::now_ms())))?
     }
     warn(applied);
     Ok(())

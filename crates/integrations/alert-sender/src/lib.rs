@@ -76,9 +76,10 @@ pub enum Error {
 pub async fn post(request: Request) -> Result<(), Error> {
     let mut client = http_client::Client::new(TIMEOUT, 0);
     client.resolves_here = true;
-    client.forbids = match request.allow_loopback {
-        true => |address| address::refusal(address, true),
-        false => |address| address::refusal(address, false),
+    client.forbids = if request.allow_loopback {
+        |address| address::refusal(address, true)
+    } else {
+        |address| address::refusal(address, false)
     };
     let is_for_chat = request.body.is_for_chat;
     let invalid = || Error::Permanent("its URL or one of its headers is not valid".to_owned());

@@ -116,9 +116,10 @@ fn definition(
 
 fn run(settings: &Settings, id: &str, overrides: Value) -> Value {
     let (ecs, name) = (&settings.ecs, settings.name(id));
-    let provider = match ecs.launch_type == FARGATE_SPOT {
-        true => Some("FARGATE_SPOT"),
-        false => Some(ecs.capacity_provider.as_str()).filter(|name| !name.is_empty()),
+    let provider = if ecs.launch_type == FARGATE_SPOT {
+        Some("FARGATE_SPOT")
+    } else {
+        Some(ecs.capacity_provider.as_str()).filter(|name| !name.is_empty())
     };
     let network = json!({ "awsvpcConfiguration": without_empty(json!({
         "subnets": ecs.subnets,

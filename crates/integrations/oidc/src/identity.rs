@@ -128,11 +128,12 @@ impl Provider {
         )
         .allow_any_alg()
         .set_other_audience_verifier_fn(|_| true);
-        let check_nonce = |found: Option<&Nonce>| match nonce
-            .is_none_or(|nonce| found.is_some_and(|found| found.secret() == nonce))
-        {
-            true => Ok(()),
-            false => Err("it is for another login".to_owned()),
+        let check_nonce = |found: Option<&Nonce>| {
+            if nonce.is_none_or(|nonce| found.is_some_and(|found| found.secret() == nonce)) {
+                Ok(())
+            } else {
+                Err("it is for another login".to_owned())
+            }
         };
         let claims = token.claims(&verifier, check_nonce)?;
         if claims.authorized_party().map_or(claims.audiences().len() > 1, |party| *party != id) {

@@ -64,9 +64,10 @@ impl LogCollector {
             });
         }
         let kind = head.headers.get(header::CONTENT_TYPE);
-        let detail = match kind.is_some_and(|is| is.as_bytes().starts_with(b"text/plain")) {
-            true => self.detail(String::from_utf8_lossy(&body).trim()),
-            false => self.detail(&Status::decode(&body[..]).unwrap_or_default().message),
+        let detail = if kind.is_some_and(|is| is.as_bytes().starts_with(b"text/plain")) {
+            self.detail(String::from_utf8_lossy(&body).trim())
+        } else {
+            self.detail(&Status::decode(&body[..]).unwrap_or_default().message)
         };
         let why = format!("the receiver answers {}{detail}", head.status);
         if matches!(head.status, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) {
@@ -80,9 +81,10 @@ impl LogCollector {
     fn detail(&self, message: &str) -> String {
         let secrets = self.headers.values().filter(|value| value.is_sensitive());
         let mut secrets = secrets.filter_map(|value| value.to_str().ok()?.rsplit(' ').next());
-        match message.is_empty() || secrets.any(|secret| message.contains(secret)) {
-            true => String::new(),
-            false => format!(": {}", &message[..message.floor_char_boundary(300)]),
+        if message.is_empty() || secrets.any(|secret| message.contains(secret)) {
+            String::new()
+        } else {
+            format!(": {}", &message[..message.floor_char_boundary(300)])
         }
     }
 }

@@ -55,9 +55,10 @@ impl Lines {
                 lines.push(std::mem::replace(&mut line, next));
             }
             position += piece.len() as u64;
-            match text.len() < piece.len() {
-                true => lines.push(line),
-                false => begun = Some(line),
+            if text.len() < piece.len() {
+                lines.push(line)
+            } else {
+                begun = Some(line);
             }
         }
         self.0.extend(begun.map(|line| ((attempt, stream), line)));

@@ -100,12 +100,13 @@ impl Disk {
         if low != self.is_low_logged.swap(low, Ordering::Relaxed) {
             let (free, reserve) = (model::text::size(free), model::text::size(reserve));
             let dir = self.path();
-            match low {
-                true => tracing::warn!(
+            if low {
+                tracing::warn!(
                     %dir, free, reserve,
                     "the disk is nearly full: new jobs are refused until some space is freed; accepted jobs continue"
-                ),
-                false => tracing::info!(%dir, free, "there is space on the disk again"),
+                )
+            } else {
+                tracing::info!(%dir, free, "there is space on the disk again")
             }
         }
         free < reserve / 2

@@ -139,9 +139,10 @@ impl Secrets {
 
     /// Stores the cluster's keys in a data directory that has none yet.
     pub fn keep(dir: &Path, text: &str) -> io::Result<()> {
-        match dir.join(FILE).exists() {
-            true => Ok(()),
-            false => durable::write(&dir.join(FILE), text.as_bytes()),
+        if dir.join(FILE).exists() {
+            Ok(())
+        } else {
+            durable::write(&dir.join(FILE), text.as_bytes())
         }
     }
 

@@ -281,9 +281,10 @@ async fn joining(
 ) -> JoinInfo {
     let node = known.map_or_else(|| NodeId(Uuid::new_v4()), |identity| identity.node());
     let roles = config.roles.unwrap_or(join.token.roles);
-    let address = match roles.control {
-        true => address::when_joining(config, &join.address).await,
-        false => String::new(),
+    let address = if roles.control {
+        address::when_joining(config, &join.address).await
+    } else {
+        String::new()
     };
     let (name, etcd_prefix) = (name.to_owned(), join.etcd_prefix.clone());
     JoinInfo { node, name, roles, address, etcd_prefix, call_back_address: String::new() }

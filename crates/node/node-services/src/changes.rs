@@ -70,17 +70,12 @@ impl ChangeStream {
             // Read this before history: entries added later have a higher index.
             let latest = *self.updates.borrow_and_update();
             if self.resume_index >= latest.index {
-                return match latest.is_closed {
-                    true => Err(Refused::stopping()),
-                    false => Ok(None),
-                };
+                return if latest.is_closed { Err(Refused::stopping()) } else { Ok(None) };
             }
             let found = self.read_history(CHANGES_MAX).await?;
             // No further audit entries: skip the other entries up to the latest one as well.
-            self.resume_index = match found.index > self.resume_index {
-                true => found.index,
-                false => latest.index,
-            };
+            self.resume_index =
+                if found.index > self.resume_index { found.index } else { latest.index };
             if !found.records.is_empty() || found.damaged > 0 {
                 let history::RecordsAfter { records: changes, damaged, .. } = found;
                 return Ok(Some(ChangeBatch { index: self.resume_index, changes, damaged }));

@@ -284,13 +284,10 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
     } else if force {
         return None;
     } else if worker.lease_ms > 0 && !worker.is_lost {
-        let hint = match may_be_cut_off(view, *id) {
-            true => {
-                "try again when the node is marked as lost; `--force` disconnects it and waits until then"
-            }
-            false => {
-                "try again when the node is marked as lost; if you are sure that its machine is off, `--force` removes it now"
-            }
+        let hint = if may_be_cut_off(view, *id) {
+            "try again when the node is marked as lost; `--force` disconnects it and waits until then"
+        } else {
+            "try again when the node is marked as lost; if you are sure that its machine is off, `--force` removes it now"
         };
         let lease = model::text::duration_ms(worker.lease_ms);
         (format!("its lease of {lease} has not expired"), hint.to_owned())

@@ -58,16 +58,17 @@ impl RunControl<'_> {
             from: self.committer.source(),
             force,
         };
-        let commands: Vec<record::Cancel> = match resolved.whole {
-            true => vec![cancel(None, vec![])],
-            false => (resolved.tasks.iter())
+        let commands: Vec<record::Cancel> = if resolved.whole {
+            vec![cancel(None, vec![])]
+        } else {
+            (resolved.tasks.iter())
                 .map(|(task, ordinals)| {
                     // A task with `each` may get its elements before this is committed.
                     let is_all = resolved.indices.is_none()
                         && resolved.spec.tasks[*task as usize].graph.each.is_some();
                     cancel(Some(*task), if is_all { Vec::new() } else { proto::ranges(ordinals) })
                 })
-                .collect(),
+                .collect()
         };
         for command in commands {
             match self.committer.commit(Kind::Cancel(command)).await {

@@ -83,12 +83,12 @@ impl Config {
         let (mut gpus, counted) = gpus::offered(self.counted.clone(), self.device_dir.as_deref());
         gpus.are_closed = self.closes_gpus;
         let has_gpus = counted.get(model::gpus::NAME) > 0;
-        let obstacle = match rustix::process::geteuid().is_root() {
-            false => Some("the node does not run as root"),
-            true => gpus
-                .devices
+        let obstacle = if rustix::process::geteuid().is_root() {
+            gpus.devices
                 .is_empty()
-                .then_some("the GPUs are declared with `--resource`, not detected"),
+                .then_some("the GPUs are declared with `--resource`, not detected")
+        } else {
+            Some("the node does not run as root")
         };
         if let Some(obstacle) = obstacle.filter(|_| self.closes_gpus && has_gpus) {
             tracing::warn!(

@@ -254,9 +254,10 @@ impl Publisher {
             Publish::Applied { events, state, commit } => {
                 let index = state.applied();
                 // The facts of replayed entries are already on disk, unless they were damaged.
-                let facts = match self.history.is_missing(index) {
-                    true => facts(&events, state.time_ms(), state.level()),
-                    false => Vec::new(),
+                let facts = if self.history.is_missing(index) {
+                    facts(&events, state.time_ms(), state.level())
+                } else {
+                    Vec::new()
                 };
                 batch.entries.push((index, facts));
                 batch.events.push((index, events::describe(&events, &state)));

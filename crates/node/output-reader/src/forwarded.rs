@@ -43,9 +43,10 @@ impl Forwarded {
         let mut wanted: BTreeMap<Attempt, Option<EndedAttempt>> =
             attempts.iter().map(|attempt| (*attempt, None)).collect();
         for ended in request.ended.iter().filter(|ended| attempts.contains(&ended.attempt)) {
-            match is_complete(ended, request) {
-                true => wanted.remove(&ended.attempt),
-                false => wanted.insert(ended.attempt, Some(ended.clone())),
+            if is_complete(ended, request) {
+                wanted.remove(&ended.attempt)
+            } else {
+                wanted.insert(ended.attempt, Some(ended.clone()))
             };
         }
         let mut failure = None;

@@ -92,9 +92,10 @@ impl Sieve {
     /// What is left of a chunk. A part of a line always is.
     pub(crate) fn pass(&mut self, stream: Stream, data: &[u8]) -> Vec<u8> {
         let to = after_last_line(data);
-        let from = match self.at_start.remove(&stream) {
-            true => 0,
-            false => data.iter().position(|byte| *byte == b'\n').map_or(0, |at| at + 1),
+        let from = if self.at_start.remove(&stream) {
+            0
+        } else {
+            data.iter().position(|byte| *byte == b'\n').map_or(0, |at| at + 1)
         };
         self.at_start.extend(data.ends_with(b"\n").then_some(stream));
         let mut kept = data[..from].to_vec();

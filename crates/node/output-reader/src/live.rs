@@ -92,16 +92,13 @@ impl LiveOutput {
     fn add(&self, attempt: Attempt, output: Output, lost: bool) {
         let mut inner = lock(&self.inner);
         let all = inner.attempts.entry(attempt).or_default();
-        let added = match output.all {
-            true => {
-                let added = without_known(&output.extents, all);
-                *all = output.extents;
-                added
-            }
-            false => {
-                output.extents.iter().for_each(|extent| append(all, *extent));
-                output.extents
-            }
+        let added = if output.all {
+            let added = without_known(&output.extents, all);
+            *all = output.extents;
+            added
+        } else {
+            output.extents.iter().for_each(|extent| append(all, *extent));
+            output.extents
         };
         let Some(followers) = inner.followers.get_mut(&attempt.element.run) else { return };
         followers.retain(|follower| {

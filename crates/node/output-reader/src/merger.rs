@@ -152,9 +152,10 @@ impl OutputMerger {
                 .enumerate()
                 .filter_map(|(at, source)| Some((source.buffered.front()?.chunk.time_us, at)));
             let Some((_, at)) = heads.min() else {
-                return match std::mem::replace(&mut self.caught_up_reported, true) {
-                    true => Poll::Pending,
-                    false => Poll::Ready(Step::CaughtUp),
+                return if std::mem::replace(&mut self.caught_up_reported, true) {
+                    Poll::Pending
+                } else {
+                    Poll::Ready(Step::CaughtUp)
                 };
             };
             if let Some(positioned) = self.sources[at].buffered.pop_front()

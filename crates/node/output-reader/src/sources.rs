@@ -46,9 +46,10 @@ impl OutputSources {
         if let Some(logs) = self.processors.get().filter(|logs| logs.has(node)) {
             return Some(processors::read(logs.clone(), node, request.clone()));
         }
-        match node == self.own {
-            true => Some(self.local.read(request.clone())),
-            false => self.remote.read(node, request),
+        if node == self.own {
+            Some(self.local.read(request.clone()))
+        } else {
+            self.remote.read(node, request)
         }
     }
 

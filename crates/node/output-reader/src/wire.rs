@@ -192,9 +192,8 @@ pub(crate) fn piece(run: RunId, output: Output) -> (Option<Piece>, Option<Result
             (attempt.element.run == run).then(|| positioned(attempt, message)).flatten()
         })
         .collect();
-    let end = output.end.map(|end| match end.why.is_empty() {
-        true => Ok(()),
-        false => Err(ReadError { why: end.why, retry: end.retry }),
+    let end = output.end.map(|end| {
+        if end.why.is_empty() { Ok(()) } else { Err(ReadError { why: end.why, retry: end.retry }) }
     });
     let piece = Piece { chunks, caught_up: output.caught_up };
     (Some(piece).filter(|piece| !piece.chunks.is_empty() || piece.caught_up), end)

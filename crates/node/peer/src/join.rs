@@ -165,12 +165,11 @@ fn check_answer(
     if certified.identity.node != joining.node || certified.identity.roles != joining.roles {
         return Err(unfit("the certificate was issued for another node, or for other roles"));
     }
-    let authority = match joining.roles.control {
-        true => {
-            let key = key.public();
-            Some(seal::open(&joined.sealed_key, &token.secret, &key, token.cluster, authority)?)
-        }
-        false => None,
+    let authority = if joining.roles.control {
+        let key = key.public();
+        Some(seal::open(&joined.sealed_key, &token.secret, &key, token.cluster, authority)?)
+    } else {
+        None
     };
     let members = joined.members.into_iter();
     let members = members

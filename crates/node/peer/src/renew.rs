@@ -179,9 +179,10 @@ impl Certifier for RemoteCertifier {
         files: &'a IdentityFiles,
     ) -> ResponseFuture<'a, Issued> {
         Box::pin(async move {
-            match self.credentials.is_out_of_date() {
-                true => self.ask_for_readmission(key, files).await,
-                false => self.ask_for_renewal(key).await,
+            if self.credentials.is_out_of_date() {
+                self.ask_for_readmission(key, files).await
+            } else {
+                self.ask_for_renewal(key).await
             }
         })
     }

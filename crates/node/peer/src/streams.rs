@@ -98,10 +98,11 @@ fn check(message: &ToControl, node: NodeId) -> Result<(), Status> {
         Some(to_control::Kind::Condition(condition)) => condition.degraded.len(),
         _ => 0,
     };
-    match text <= NODE_INFO_BYTES_MAX {
-        true => Ok(()),
-        false => Err(Status::invalid_argument(format!(
+    if text <= NODE_INFO_BYTES_MAX {
+        Ok(())
+    } else {
+        Err(Status::invalid_argument(format!(
             "the description of the node has {text} bytes, which exceeds the limit of {NODE_INFO_BYTES_MAX}\nhint: give it fewer labels"
-        ))),
+        )))
     }
 }

@@ -56,9 +56,12 @@ impl ElementFilter {
     }
 
     fn may_match(&self, run: &RunSummary) -> bool {
-        let is_wanted = |state: &TaskState| match PLACED.contains(state) {
-            true => PLACED.iter().any(|placed| self.states.contains(placed)),
-            false => self.states.contains(state),
+        let is_wanted = |state: &TaskState| {
+            if PLACED.contains(state) {
+                PLACED.iter().any(|placed| self.states.contains(placed))
+            } else {
+                self.states.contains(state)
+            }
         };
         run.counts.iter().any(|count| count.state.parse().is_ok_and(|state| is_wanted(&state)))
     }
@@ -76,9 +79,10 @@ pub fn find_elements(
         filter.states.retain(|state| !matches!(state, TaskState::Waiting | TaskState::Queued));
     }
     let cursor = cursor.unwrap_or(Cursor { run: RunId::MAX, after: None });
-    match filter.states.iter().all(|state| PLACED.contains(state)) {
-        true => on_nodes(view, history, &filter, cursor, limit),
-        false => in_runs(view, history, &filter, cursor, limit),
+    if filter.states.iter().all(|state| PLACED.contains(state)) {
+        on_nodes(view, history, &filter, cursor, limit)
+    } else {
+        in_runs(view, history, &filter, cursor, limit)
     }
 }
 

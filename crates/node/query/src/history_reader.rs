@@ -44,18 +44,20 @@ impl HistoryReader {
         read: impl FnOnce(&History) -> T,
     ) -> T {
         let selected: u64 = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
-        match selected <= IN_PLACE_ELEMENTS_MAX && self.history.is_in_memory(resolved.run) {
-            true => read(&self.history),
-            false => self.read(read).await,
+        if selected <= IN_PLACE_ELEMENTS_MAX && self.history.is_in_memory(resolved.run) {
+            read(&self.history)
+        } else {
+            self.read(read).await
         }
     }
 
     /// Resolves a selector.
     pub async fn resolve(&self, view: &View, id: &str) -> Result<Resolved, Refused> {
         let in_memory = |run| view.state.runs().contains(run) || self.history.is_in_memory(run);
-        match run_number(view, id).is_some_and(in_memory) {
-            true => resolve(view, &self.history, id),
-            false => self.read(|history| resolve(view, history, id)).await,
+        if run_number(view, id).is_some_and(in_memory) {
+            resolve(view, &self.history, id)
+        } else {
+            self.read(|history| resolve(view, history, id)).await
         }
     }
 

@@ -161,9 +161,10 @@ fn no_run(view: &View, history: &History, run: RunId) -> Refused {
         return Refused::NotFound(Missing::Run, format!("there is no run {run}\nhint: {hint}"));
     }
     let is_restored = view.state.cluster().is_some_and(|cluster| cluster.incarnation > 1);
-    let gap = match may_have_existed && is_restored {
-        true => ", or its history was left behind when the cluster was restored or recovered",
-        false => "",
+    let gap = if may_have_existed && is_restored {
+        ", or its history was left behind when the cluster was restored or recovered"
+    } else {
+        ""
     };
     Refused::NotFound(Missing::Run, format!("there is no run {run}{gap}"))
 }

@@ -112,9 +112,12 @@ pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
         || code_without_attempt(element.state),
         |outcome| outcome.failure_code(element.state),
     );
-    let waited = || match element.attempts.is_empty() {
-        true => "before it started".to_owned(),
-        false => "before its next attempt".to_owned(),
+    let waited = || {
+        if element.attempts.is_empty() {
+            "before it started".to_owned()
+        } else {
+            "before its next attempt".to_owned()
+        }
     };
     let decided = element.because.as_ref().filter(|because| because.actor == Actor::Graph);
     let description = last

@@ -67,8 +67,9 @@ fn git(dir: &Path, args: &[&str]) -> Result<Vec<u8>, String> {
     VARIABLES.iter().for_each(|name| _ = git.env_remove(name));
     let output = git.output().map_err(|error| format!("it cannot be started: {error}"))?;
     let said = String::from_utf8_lossy(&output.stderr);
-    match output.status.success() {
-        true => Ok(output.stdout),
-        false => Err(said.lines().next().unwrap_or("it has failed").replace(char::is_control, "?")),
+    if output.status.success() {
+        Ok(output.stdout)
+    } else {
+        Err(said.lines().next().unwrap_or("it has failed").replace(char::is_control, "?"))
     }
 }

@@ -16,9 +16,10 @@ pub struct LeftOut {
 
 impl LeftOut {
     pub(crate) fn add(&mut self, why: &Error) {
-        match self.named.len() < NAMED_MAX {
-            true => self.named.push(why.to_string()),
-            false => self.more += 1,
+        if self.named.len() < NAMED_MAX {
+            self.named.push(why.to_string())
+        } else {
+            self.more += 1;
         }
     }
 }

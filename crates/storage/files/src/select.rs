@@ -114,9 +114,10 @@ impl Scope {
             return Ok(scope);
         };
         for dir in top.ancestors().skip(1).collect::<Vec<_>>().into_iter().rev() {
-            match dir.starts_with(root) {
-                true => scope = scope.enter(dir, scope.git_ignores(dir, true))?,
-                false => scope.read_own(dir)?,
+            if dir.starts_with(root) {
+                scope = scope.enter(dir, scope.git_ignores(dir, true))?;
+            } else {
+                scope.read_own(dir)?
             }
         }
         Ok(scope)

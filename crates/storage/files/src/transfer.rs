@@ -23,9 +23,10 @@ pub fn push(
         sink.put(batch.iter().map(|(hash, size)| read(hash, *size)).collect::<Result<_, _>>()?)
     })?;
     let bytes = lacking.iter().map(|(_, size)| *size as u64).sum();
-    match lacks(sink, lacking)?.is_empty() {
-        true => Ok(bytes),
-        false => Err(Error::Invalid("a file has changed while it was read".to_owned())),
+    if lacks(sink, lacking)?.is_empty() {
+        Ok(bytes)
+    } else {
+        Err(Error::Invalid("a file has changed while it was read".to_owned()))
     }
 }
 

@@ -331,8 +331,9 @@ pub(crate) fn check(path: &[u8], entry: &Entry) -> Result<(), Error> {
     let steps = || names(target).filter(|name| !matches!(*name, b"" | b"."));
     let ups = steps().take_while(|name| *name == b"..").count();
     let stays = ups < names(path).count() && steps().skip(ups).all(is_name);
-    match stays && (1..=PATH_BYTES_MAX).contains(&target.len()) {
-        true => Ok(()),
-        false => Err(Error::invalid(path, "is a link that leads out of the directory")),
+    if stays && (1..=PATH_BYTES_MAX).contains(&target.len()) {
+        Ok(())
+    } else {
+        Err(Error::invalid(path, "is a link that leads out of the directory"))
     }
 }

@@ -78,10 +78,8 @@ impl History {
     /// An incomplete history is not given to others. Adopting another one ends this.
     pub fn set_incomplete(&self, is_incomplete: bool) -> Result<(), Error> {
         let (dir, path) = (&self.catalog.dir, self.catalog.dir.join(INCOMPLETE));
-        let changed = match is_incomplete {
-            true => File::create(&path).map(drop),
-            false => fs::remove_file(&path),
-        };
+        let changed =
+            if is_incomplete { File::create(&path).map(drop) } else { fs::remove_file(&path) };
         changed.and_then(|()| File::open(dir)?.sync_all()).map_err(failed(&path))
     }
 

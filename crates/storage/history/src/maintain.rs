@@ -158,10 +158,7 @@ impl Maintenance {
         let parts = catalog.read().parts.clone();
         let alive: u64 = parts.iter().map(|part| part.bytes - part.dead_bytes()).sum();
         let limit = self.settings.disk_bytes_max;
-        match catalog.disk_bytes() > limit {
-            true => alive > limit / 100 * BELOW_LIMIT_PERCENT,
-            false => false,
-        }
+        if catalog.disk_bytes() > limit { alive > limit / 100 * BELOW_LIMIT_PERCENT } else { false }
     }
 
     fn delete_oldest(&mut self, catalog: &Catalog) -> io::Result<bool> {

@@ -69,11 +69,10 @@ impl History {
         let matching = heads.len();
         self.needed.remove_from(&mut heads);
         purge.purged.kept += (matching - heads.len()) as u64;
-        purge.purged.bytes += match purge.dry {
-            true => parts.iter().flat_map(|part| heads.iter().map(|h| part.bytes_of_run(h))).sum(),
-            false => {
-                maintenance.delete_runs(&self.catalog, &heads).map_err(failed(&self.catalog.dir))?
-            }
+        purge.purged.bytes += if purge.dry {
+            parts.iter().flat_map(|part| heads.iter().map(|h| part.bytes_of_run(h))).sum()
+        } else {
+            maintenance.delete_runs(&self.catalog, &heads).map_err(failed(&self.catalog.dir))?
         };
         purge.purged.runs += heads.len() as u64;
         purge.purged.elements += heads.iter().map(|head| head.profile.elements).sum::<u64>();

@@ -66,10 +66,7 @@ struct HeapKey(u64, u32, u64);
 impl HeapKey {
     fn new(key: Key, backward: bool) -> HeapKey {
         let low = u64::from(key.ordinal) << 32 | u64::from(key.number);
-        match backward {
-            true => HeapKey(key.run, key.task, low),
-            false => HeapKey(!key.run, !key.task, !low),
-        }
+        if backward { HeapKey(key.run, key.task, low) } else { HeapKey(!key.run, !key.task, !low) }
     }
 }
 

@@ -66,9 +66,8 @@ pub(crate) fn parse(text: &str) -> Result<Address, String> {
 }
 
 fn endpoint(text: &str) -> Result<String, String> {
-    let is_host = |host: &str| match text.starts_with('[') {
-        true => host.parse::<Ipv6Addr>().is_ok(),
-        false => is_name(host),
+    let is_host = |host: &str| {
+        if text.starts_with('[') { host.parse::<Ipv6Addr>().is_ok() } else { is_name(host) }
     };
     match host_port::parse(text) {
         Some((host, port)) if is_host(host) && port != Some(0) => {

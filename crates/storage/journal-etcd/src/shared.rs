@@ -120,9 +120,10 @@ impl Shared {
 
     /// Ends this node's term, or forgets that of another.
     pub(crate) fn forget_leader(&self) {
-        self.set_leadership(match self.is_voter() {
-            true => Leadership::Candidate,
-            false => Leadership::Follower { leader: None },
+        self.set_leadership(if self.is_voter() {
+            Leadership::Candidate
+        } else {
+            Leadership::Follower { leader: None }
         });
     }
 

@@ -112,9 +112,10 @@ async fn attempt(
         bytes += record.len();
         entries.push(CommittedEntry { index, leader: entry.leader, record });
     }
-    Ok(match entries.is_empty() {
-        true => Attempt::Missing(snapshots),
-        false => Attempt::Loaded(LoadResult::Entries(entries)),
+    Ok(if entries.is_empty() {
+        Attempt::Missing(snapshots)
+    } else {
+        Attempt::Loaded(LoadResult::Entries(entries))
     })
 }
 

@@ -139,9 +139,10 @@ impl Shared {
         self.alive()?;
         let log = self.log();
         let (newest, committed) = (log.newest(), log.last());
-        match newest < requested && requested <= committed {
-            true => Ok(()),
-            false => Err(JournalError::CompactionOutside { requested, newest, committed }),
+        if newest < requested && requested <= committed {
+            Ok(())
+        } else {
+            Err(JournalError::CompactionOutside { requested, newest, committed })
         }
     }
 }

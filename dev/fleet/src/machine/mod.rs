@@ -116,9 +116,8 @@ impl Machine {
     /// Shuts it down as an operator does, and waits until it is off.
     pub(crate) fn shut_down(&self) {
         self.ask_systemd_to("poweroff");
-        polling::within(BOOT_TIMEOUT, || match self.is_on() {
-            true => Err(format!("{} is on", self.name)),
-            false => Ok(()),
+        polling::within(BOOT_TIMEOUT, || {
+            if self.is_on() { Err(format!("{} is on", self.name)) } else { Ok(()) }
         });
     }
 

@@ -66,9 +66,10 @@ impl Checks {
         let usage = query::sharing::usage(&cluster.view, &cluster.history, 0..now_ms, by, now_ms);
         let told: f64 = usage.rows.iter().map(|row| row.cpu_hours_reserved * 3_600.0).sum();
         let counted = self.reserved.1 as f64 / 1_000.0;
-        match (told - counted).abs() < 0.01 {
-            true => Ok(()),
-            false => Err(format!("usage has {told:.2} CPU seconds, and {counted} were reserved")),
+        if (told - counted).abs() < 0.01 {
+            Ok(())
+        } else {
+            Err(format!("usage has {told:.2} CPU seconds, and {counted} were reserved"))
         }
     }
 }
@@ -94,11 +95,12 @@ pub(crate) fn gets_more_memory(cluster: &Cluster, run: &Run, at: &Assigned) -> R
     let could = nodes.any(|node| nothing.count_on(node, &need) > 0)
         && nothing.has_memory_in_quota(state, &need);
     let is_retried = state.run(at.run).is_some_and(|run| run.tasks[0].queued.contains(at.ordinal));
-    match could == is_retried {
-        true => Ok(()),
-        false => Err(format!(
+    if could == is_retried {
+        Ok(())
+    } else {
+        Err(format!(
             "run {} is out of memory; more could be had: {could}, it is retried: {is_retried}",
             at.run
-        )),
+        ))
     }
 }

@@ -83,12 +83,11 @@ pub(super) fn check(
     let lacks_room = has(ReasonCode::NoRoom) || has(ReasonCode::Gang);
     // Without the quota or the lock, the tasks that are ahead claim more.
     let is_behind = (has(ReasonCode::Quota) || has(ReasonCode::Locked)) && has(ReasonCode::Behind);
-    match (moves || lacks_room || is_behind) && starts(cluster, state, |run| run == need.run) {
-        true => Ok(()),
-        false => {
-            let texts: Vec<&str> = reasons.iter().map(|reason| reason.text.as_str()).collect();
-            Err(format!("run {} does not start without what `why` names: {texts:?}", need.run))
-        }
+    if (moves || lacks_room || is_behind) && starts(cluster, state, |run| run == need.run) {
+        Ok(())
+    } else {
+        let texts: Vec<&str> = reasons.iter().map(|reason| reason.text.as_str()).collect();
+        Err(format!("run {} does not start without what `why` names: {texts:?}", need.run))
     }
 }
 

@@ -118,9 +118,10 @@ impl World {
                 self.perhaps_take_snapshot(life, &state);
             }
             Effect::Plan { state, placement_input } => {
-                let plan = match self.hostile && self.rng.chance(100) {
-                    true => self.bad_plan(&state, &placement_input),
-                    false => self.plan(host, &state, &placement_input),
+                let plan = if self.hostile && self.rng.chance(100) {
+                    self.bad_plan(&state, &placement_input)
+                } else {
+                    self.plan(host, &state, &placement_input)
                 };
                 let delay = self.rng.skewed(50, self.profile.plan_us);
                 self.after(delay, Event::Control(ControlEvent::Planned { life, plan }));

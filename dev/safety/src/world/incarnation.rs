@@ -93,10 +93,7 @@ impl World {
         for host in 0..self.hosts.len() {
             self.crash_control(host, 0);
         }
-        match recovers {
-            true => self.recover_cluster(host, delivered),
-            false => self.restore_cluster(host),
-        }
+        if recovers { self.recover_cluster(host, delivered) } else { self.restore_cluster(host) }
     }
 
     /// Recovers from the journal of one host. Entries that only others had are lost.

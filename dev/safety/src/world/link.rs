@@ -129,9 +129,12 @@ impl World {
             8..18 => 2,
             _ => 1,
         };
-        let mut arrival = || match self.rng.chance(200) {
-            true => self.now_us + self.rng.below(4 * SECOND),
-            false => self.now_us + self.rng.skewed(10, self.profile.link_us),
+        let mut arrival = || {
+            if self.rng.chance(200) {
+                self.now_us + self.rng.below(4 * SECOND)
+            } else {
+                self.now_us + self.rng.skewed(10, self.profile.link_us)
+            }
         };
         (0..copies).map(|_| arrival()).collect()
     }

@@ -44,9 +44,10 @@ pub(super) struct Node {
 /// allows.
 fn draw_rate(profile: &Profile, rng: &mut Rng) -> u64 {
     let slowest = profile.lease_ms * 1_000_000 / (profile.lease_ms + LEASE_MARGIN_MS);
-    match rng.chance(125) {
-        true => rng.within(slowest + 10_000, slowest + 20_000),
-        false => rng.within(980_000, 1_020_000),
+    if rng.chance(125) {
+        rng.within(slowest + 10_000, slowest + 20_000)
+    } else {
+        rng.within(980_000, 1_020_000)
     }
 }
 

@@ -40,9 +40,10 @@ pub(super) fn violation(state: &State, input: &PlacementInput, plan: &Plan) -> O
                 ));
             }
             let wants = spec.resources.times(count(pick));
-            let fits = match pick.prefetched {
-                true => spec.placement.allows_prefetch(),
-                false => spec.placement.limit(node.capacity).has_room(*used, wants),
+            let fits = if pick.prefetched {
+                spec.placement.allows_prefetch()
+            } else {
+                spec.placement.limit(node.capacity).has_room(*used, wants)
             };
             if !fits {
                 return Some(format!("node {id} has no room for {pick:?}"));

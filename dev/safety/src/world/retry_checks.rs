@@ -207,9 +207,10 @@ impl Oracle {
                 let element = Element { run: run_id, task, index: array.index(ordinal) };
                 !self.placed.contains_key(&element)
             };
-            let outlives = match all {
-                true => of.waiting() > 0 || of.live.values().any(|live| live.stop.is_none()),
-                false => of.queued.iter().chain(of.delayed.iter()).any(fresh),
+            let outlives = if all {
+                of.waiting() > 0 || of.live.values().any(|live| live.stop.is_none())
+            } else {
+                of.queued.iter().chain(of.delayed.iter()).any(fresh)
             };
             if outlives {
                 let what = format!("run {run_id}, task {task} outlives its deadline {at_ms}");

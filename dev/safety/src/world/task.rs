@@ -229,14 +229,16 @@ fn draw_retries(rng: &mut Rng, profile: &Profile, task: &mut TaskSpec) {
     task.losses_max = choose(rng, &[0, 1, 2, 5, 5, 5]) as u32;
     if rng.chance(250) {
         let most = rng.below(4) as u32;
-        task.max_failed = Some(match rng.chance(500) {
-            true => MaxFailed::Count(most),
-            false => MaxFailed::Percent(most * 20),
+        task.max_failed = Some(if rng.chance(500) {
+            MaxFailed::Count(most)
+        } else {
+            MaxFailed::Percent(most * 20)
         });
     }
-    let (pending, total) = match profile.slow {
-        true => ((30_000, 300_000), (60_000, 600_000)),
-        false => ((50, 3_000), (200, 10_000)),
+    let (pending, total) = if profile.slow {
+        ((30_000, 300_000), (60_000, 600_000))
+    } else {
+        ((50, 3_000), (200, 10_000))
     };
     if rng.chance(150) {
         task.pending_timeout_ms = rng.within(pending.0, pending.1);

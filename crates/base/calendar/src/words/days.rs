@@ -27,9 +27,10 @@ pub(super) fn describe(days: &Days, after_list: bool) -> String {
     let months = months(days.months);
     let is_every_date = days.of_month == Days::ALL.of_month;
     let is_every_weekday = days.of_week == Days::ALL.of_week;
-    let is_every_day = match days.needs_both {
-        true => is_every_date && is_every_weekday,
-        false => is_every_date || is_every_weekday,
+    let is_every_day = if days.needs_both {
+        is_every_date && is_every_weekday
+    } else {
+        is_every_date || is_every_weekday
     };
     let of_month = || format!(" {}", of_month(&days.of_month, &months));
     let of_week = || of_week(&days.of_week, &months);

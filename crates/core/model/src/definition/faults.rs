@@ -256,15 +256,14 @@ impl Faults {
             };
             for Fault { field, problem } in faults.iter().filter(|fault| !of_sample.contains(fault))
             {
-                match field.starts_with("params") {
-                    true => {
-                        self.check(!is_given(field), &format!("schedule[{at}].{field}"), problem)
-                    }
-                    false => self.check(
+                if field.starts_with("params") {
+                    self.check(!is_given(field), &format!("schedule[{at}].{field}"), problem)
+                } else {
+                    self.check(
                         false,
                         &format!("schedule[{at}].params"),
                         &format!("{field}: {problem}"),
-                    ),
+                    )
                 }
             }
         }

@@ -117,9 +117,10 @@ pub(super) fn resolve(
 /// What is wrong with a name that is none of these.
 pub(super) fn unknown(params: &[ParamSpec]) -> String {
     let names: Vec<&str> = params.iter().map(|param| param.name.as_str()).collect();
-    match names.is_empty() {
-        true => "is not a parameter: the job has none".to_owned(),
-        false => format!("is not a parameter: the job has `{}`", names.join("`, `")),
+    if names.is_empty() {
+        "is not a parameter: the job has none".to_owned()
+    } else {
+        format!("is not a parameter: the job has `{}`", names.join("`, `"))
     }
 }
 

@@ -166,11 +166,12 @@ pub(super) fn fill_job(job: &mut JobSpec, values: &Values<'_>) -> Result<(), Vec
         let reads_results = task.graph.reads_results();
         let texts = task.command.iter_mut().chain(task.env.iter_mut().map(|(_, value)| value));
         for text in texts.chain([&mut task.cwd]).filter(|text| text.contains("${")) {
-            *text = match reads_results {
-                false => fill(text, values),
-                true => fill_around_tasks(text, values).ok_or_else(|| {
+            *text = if reads_results {
+                fill_around_tasks(text, values).ok_or_else(|| {
                     fault("params", "a value that ends with `$` cannot stand before `${tasks.…}`")
-                })?,
+                })?
+            } else {
+                fill(text, values)
             };
             added += text.len();
             if added > crate::job::limits::JOB_BYTES_MAX {

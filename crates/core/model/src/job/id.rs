@@ -72,9 +72,10 @@ impl FromStr for JobId {
 
     fn from_str(text: &str) -> Result<JobId, InvalidId> {
         let (namespace, name) = text.split_once('/').unwrap_or((DEFAULT, text));
-        match is_name(namespace) && is_name(name) {
-            true => Ok(JobId::new(namespace, name)),
-            false => Err(InvalidId(text.to_owned())),
+        if is_name(namespace) && is_name(name) {
+            Ok(JobId::new(namespace, name))
+        } else {
+            Err(InvalidId(text.to_owned()))
         }
     }
 }

@@ -397,9 +397,10 @@ impl TaskSpec {
                 has_files: self.process.stdin.is_some()
                     || self.has_own_files()
                     || self.checkpoint.is_some(),
-                enforced: match self.limits.is_required {
-                    true => self.limits.controllers(),
-                    false => Controllers::default(),
+                enforced: if self.limits.is_required {
+                    self.limits.controllers()
+                } else {
+                    Controllers::default()
                 },
                 is_enforced_by_engine: self.limits.is_required && !self.container.image.is_empty(),
             })

@@ -50,9 +50,10 @@ impl TryFrom<job::Process> for ProcessOptions {
             Ok(Ulimit { resource, soft: limit(ulimit.soft), hard: limit(ulimit.hard) })
         };
         let raw_word = |word: job::RawWord| RawWord { position: word.position, bytes: word.word };
-        let stdin = match process.stdin.is_empty() {
-            true => None,
-            false => Some(process.stdin.try_into().map_err(|_| InvalidField("process.stdin"))?),
+        let stdin = if process.stdin.is_empty() {
+            None
+        } else {
+            Some(process.stdin.try_into().map_err(|_| InvalidField("process.stdin"))?)
         };
         Ok(ProcessOptions {
             stdin,

@@ -18,11 +18,10 @@ impl TryFrom<job::Array> for Indices {
 
     fn try_from(array: job::Array) -> Result<Self, InvalidField> {
         let job::Array { first, last, step, parallel_max, indices } = array;
-        match indices.is_empty() {
-            true => Ok(ArraySpec { first, last, step, parallel_max }.into()),
-            false => {
-                Indices::parse_with(&indices, parallel_max).ok_or(InvalidField("array.indices"))
-            }
+        if indices.is_empty() {
+            Ok(ArraySpec { first, last, step, parallel_max }.into())
+        } else {
+            Indices::parse_with(&indices, parallel_max).ok_or(InvalidField("array.indices"))
         }
     }
 }

@@ -101,9 +101,10 @@ impl Batcher {
     /// a full batch they queue like any other command, or a large one might never get its turn.
     pub(super) fn push_ticks(&mut self, command: Kind) {
         self.has_ticks = true;
-        match self.was_full {
-            true => _ = self.push(Origin::Ticks, command),
-            false => self.push_first(Origin::Ticks, command),
+        if self.was_full {
+            _ = self.push(Origin::Ticks, command);
+        } else {
+            self.push_first(Origin::Ticks, command)
         }
     }
 

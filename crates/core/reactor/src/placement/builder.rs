@@ -140,9 +140,10 @@ impl<'a> PlanBuilder<'a> {
     fn note_displaced(&mut self) {
         for queued in std::mem::take(&mut self.deferred) {
             let request = self.picks.next_request(queued);
-            match self.picks.has_room(&request) {
-                true => self.deferred.push(queued),
-                false => self.waiting.add_passed(&mut self.picks, &self.loans, queued),
+            if self.picks.has_room(&request) {
+                self.deferred.push(queued)
+            } else {
+                self.waiting.add_passed(&mut self.picks, &self.loans, queued)
             }
         }
     }

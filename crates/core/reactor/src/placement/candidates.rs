@@ -181,9 +181,10 @@ impl<'a> Candidates<'a> {
 
     /// The nodes where more may be prefetched, the one with the smallest load first.
     pub(super) fn ranked(&self, request: &Request<'_>) -> impl Iterator<Item = Slot> {
-        let ranked = match self.is_urgent {
-            true => &self.nodes.by_urgent_prefetched,
-            false => &self.nodes.by_prefetched,
+        let ranked = if self.is_urgent {
+            &self.nodes.by_urgent_prefetched
+        } else {
+            &self.nodes.by_prefetched
         };
         // `pull` prefetches nothing while other nodes have free resources for everything that
         // waits.
@@ -202,12 +203,13 @@ impl<'a> Candidates<'a> {
     /// How many of the requested elements fit on the node.
     pub(super) fn allocatable(&self, slot: Slot, request: &Request<'_>) -> u64 {
         let candidate = &self.nodes.candidates[slot];
-        match request.may_use(candidate) {
-            true => match candidate.room().fit(&request.demand, request.count) {
+        if request.may_use(candidate) {
+            match candidate.room().fit(&request.demand, request.count) {
                 Ok(count) => self.holds.allow(slot, candidate, request, count),
                 Err(_) => 0,
-            },
-            false => 0,
+            }
+        } else {
+            0
         }
     }
 
@@ -254,10 +256,10 @@ impl<'a> Candidates<'a> {
         self.holds.allocate(slot, &self.nodes.candidates[slot], request, count);
         let leaving = self.starting(request);
         let planned = self.planned.entry(self.nodes.candidates[slot].id).or_default();
-        match gpus.is_empty() {
-            true => planned.push((leaving, count)),
-            false => planned
-                .extend(gpus.into_iter().map(|gpus| (Leaving { gpus, ..leaving.clone() }, 1))),
+        if gpus.is_empty() {
+            planned.push((leaving, count))
+        } else {
+            planned.extend(gpus.into_iter().map(|gpus| (Leaving { gpus, ..leaving.clone() }, 1)))
         }
     }
 

@@ -58,13 +58,12 @@ impl Gate {
             || ends_by_ms < self.latest_ms || at_ms.saturating_add(lasts.guess_ms) < self.until_ms;
         // The parent may be waiting for it, and would then never give its own room back.
         let is_awaited = || lasts.parent.is_some_and(|parent| self.waits_for.contains(&parent));
-        match self.is_firm {
-            true => ends_by_ms <= self.until_ms && !lasts.may_lend,
-            false => {
-                ends_by_ms <= self.until_ms
-                    || self.takes_guesses(at_ms) && is_guessed_in_time()
-                    || is_awaited()
-            }
+        if self.is_firm {
+            ends_by_ms <= self.until_ms && !lasts.may_lend
+        } else {
+            ends_by_ms <= self.until_ms
+                || self.takes_guesses(at_ms) && is_guessed_in_time()
+                || is_awaited()
         }
     }
 

@@ -181,13 +181,13 @@ impl Watch {
     fn problem(&self, pool: &Pool, facts: Facts<'_>) -> String {
         let calls = self.tracked.values().map(|tracked| &tracked.calls);
         let error = [&self.lists].into_iter().chain(calls).find_map(|calls| calls.error.clone());
-        let stray =
-            self.strays(pool).next().map(|Listed { id, .. }| match is_ours(pool, id, facts) {
-                true => {
-                    format!("the cluster does not know the machine {id}, which is stopped first")
-                }
-                false => format!("the machine {id} belongs to a later incarnation of this cluster"),
-            });
+        let stray = self.strays(pool).next().map(|Listed { id, .. }| {
+            if is_ours(pool, id, facts) {
+                format!("the cluster does not know the machine {id}, which is stopped first")
+            } else {
+                format!("the machine {id} belongs to a later incarnation of this cluster")
+            }
+        });
         error.or(stray).or_else(|| Some(self.refusal.as_ref()?.0.clone())).unwrap_or_default()
     }
 }

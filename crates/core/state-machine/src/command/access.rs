@@ -156,9 +156,10 @@ fn is_foreign(token: &Token) -> bool {
 
 /// Refuses a new token that would get the runs and secrets of a person without running as her.
 pub(crate) fn check_owner(state: &State, token: &Token) -> Result<(), Refusal> {
-    match is_foreign(token) && state.access.people().any(|person| person.owner == token.owner) {
-        true => Err(Refusal::OwnerIsPerson { owner: token.owner.clone() }),
-        false => Ok(()),
+    if is_foreign(token) && state.access.people().any(|person| person.owner == token.owner) {
+        Err(Refusal::OwnerIsPerson { owner: token.owner.clone() })
+    } else {
+        Ok(())
     }
 }
 

@@ -55,9 +55,10 @@ pub(crate) fn note_trouble(
 ) -> Result<Answer, Refusal> {
     let trouble: Trouble = note.trouble.parse().map_err(|()| proto::InvalidField("trouble"))?;
     let (alerts, key) = (&mut state.alerts, (trouble, note.subject.clone()));
-    let is_news = match note.is_over {
-        true => alerts.troubles.remove(&key).is_some(),
-        false => !alerts.for_cluster.is_empty() && alerts.troubles.insert(key).is_none(),
+    let is_news = if note.is_over {
+        alerts.troubles.remove(&key).is_some()
+    } else {
+        !alerts.for_cluster.is_empty() && alerts.troubles.insert(key).is_none()
     };
     if !is_news || note.summary.is_empty() {
         return Ok(Answer::Done);

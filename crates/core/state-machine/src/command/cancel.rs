@@ -51,11 +51,12 @@ fn cancel_tasks(
     let (mut ended, mut stopping, mut already_ended) = (0, 0, 0);
     for task in tasks {
         let count = spec.tasks[task as usize].indices().count();
-        let wanted = match cancel.ordinals.is_empty() {
-            true => spec.tasks[task as usize].ordinals(None),
-            false => proto::element_ranges(&cancel.ordinals)
+        let wanted = if cancel.ordinals.is_empty() {
+            spec.tasks[task as usize].ordinals(None)
+        } else {
+            proto::element_ranges(&cancel.ordinals)
                 .map(|range| *range.start()..=(*range.end()).min(count - 1))
-                .collect(),
+                .collect()
         };
         let (ended_now, stopping_now) =
             termination::cancel_elements(state, context, (id, task), &wanted, because);

@@ -39,9 +39,10 @@ pub(crate) fn drain(
     if !drain.resent {
         context.events.push(Event::NodeDraining { node });
     }
-    match at_once {
-        true => drain::stop(state, context, node),
-        false => drain::begin(state, context, node, ask),
+    if at_once {
+        drain::stop(state, context, node)
+    } else {
+        drain::begin(state, context, node, ask)
     }
     if !drain.resent {
         drain::report_if_drained(state, context, node);

@@ -96,9 +96,10 @@ fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal
 /// Ticks that are not recorded before their schedule is removed or gets other times never are.
 fn require_ticks_recorded(job: &RegisteredJob, until_ms: Option<u64>) -> Result<(), Refusal> {
     let next_ms = job.schedules.iter().filter_map(|schedule| schedule.next_ms).min();
-    match next_ms.zip(until_ms).is_some_and(|(next_ms, until_ms)| next_ms <= until_ms) {
-        true => Err(Refusal::TicksDue),
-        false => Ok(()),
+    if next_ms.zip(until_ms).is_some_and(|(next_ms, until_ms)| next_ms <= until_ms) {
+        Err(Refusal::TicksDue)
+    } else {
+        Ok(())
     }
 }
 
@@ -191,9 +192,10 @@ fn continue_as(
     if !earlier.has_same_ticks(spec) {
         let schedule = Arc::make_mut(&mut schedule);
         let until_ms = schedule.until_ms.max(now_ms);
-        match level >= model::level::CLOCKS {
-            true => schedule.set_progress(until_ms, schedule.spent()),
-            false => schedule.until_ms = until_ms,
+        if level >= model::level::CLOCKS {
+            schedule.set_progress(until_ms, schedule.spent())
+        } else {
+            schedule.until_ms = until_ms;
         }
         (schedule.next_ms, schedule.local_s) = (Some(0), 0);
     }

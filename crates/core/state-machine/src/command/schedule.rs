@@ -122,9 +122,8 @@ pub(crate) fn pause(
     let because = pause.because.clone().unwrap_or_default();
     let cause = Cause::from(because.clone());
     for position in positions {
-        Scheduler::with(state, context, &id, position, |scheduler| match pause.resume {
-            true => scheduler.resume(&cause),
-            false => scheduler.pause(cause.clone()),
+        Scheduler::with(state, context, &id, position, |scheduler| {
+            if pause.resume { scheduler.resume(&cause) } else { scheduler.pause(cause.clone()) }
         });
     }
     let action = if pause.resume { Action::ResumeSchedule } else { Action::PauseSchedule };
@@ -140,9 +139,8 @@ pub(crate) fn run(
     let (id, position, on) = find(state, &run.job, &run.schedule, &run.owner)?;
     let tick = pending(proto::required(run.tick.as_ref(), "tick")?, Trigger::Manual);
     require_author(state, &id)?;
-    let decided = Scheduler::with(state, context, &id, position, |scheduler| match run.force {
-        true => Some(scheduler.start(tick)),
-        false => scheduler.admit(tick),
+    let decided = Scheduler::with(state, context, &id, position, |scheduler| {
+        if run.force { Some(scheduler.start(tick)) } else { scheduler.admit(tick) }
     });
     let because = run.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::RunSchedule, on, &because, run.from.as_ref()));
@@ -208,8 +206,9 @@ fn find(
 }
 
 fn require_author(state: &State, id: &JobId) -> Result<(), Refusal> {
-    match state.jobs.get(id).is_some_and(|job| state.is_authorized(job.current())) {
-        true => Ok(()),
-        false => Err(Refusal::AuthorRevoked { job: id.clone() }),
+    if state.jobs.get(id).is_some_and(|job| state.is_authorized(job.current())) {
+        Ok(())
+    } else {
+        Err(Refusal::AuthorRevoked { job: id.clone() })
     }
 }

@@ -51,12 +51,11 @@ pub(super) fn verdict(
             };
         }
         let retries = Retries { base_ms, max_ms, ..Retries::default() };
-        return match losses < spec.losses_max {
-            true => {
-                let delay_ms = retries.delay_ms(attempt, losses + 1);
-                Verdict::Retry { failures, losses: losses + 1, delay_ms }
-            }
-            false => Verdict::Final(TaskState::Dead),
+        return if losses < spec.losses_max {
+            let delay_ms = retries.delay_ms(attempt, losses + 1);
+            Verdict::Retry { failures, losses: losses + 1, delay_ms }
+        } else {
+            Verdict::Final(TaskState::Dead)
         };
     }
     // A supervisor that does not know about drains reports them as cancels.
@@ -75,12 +74,11 @@ pub(super) fn verdict(
             && goes_on
             && failures < spec.retries.attempts
             && spec.retries.applies_to(outcome);
-        return match retry {
-            true => {
-                let delay_ms = spec.retries.delay_ms(attempt, failures + 1);
-                Verdict::Retry { failures: failures + 1, losses, delay_ms }
-            }
-            false => Verdict::Final(state),
+        return if retry {
+            let delay_ms = spec.retries.delay_ms(attempt, failures + 1);
+            Verdict::Retry { failures: failures + 1, losses, delay_ms }
+        } else {
+            Verdict::Final(state)
         };
     }
     // The attempt has written a checkpoint, or was lost: its end was not observed, or its node was shut down or drained.

@@ -125,9 +125,10 @@ fn blame(
     let rule = run.spec.tasks[task as usize].graph.rule;
     let element = RangeSet::from_iter([ordinal]);
     let ends = parents.iter().filter_map(|parent| {
-        let end = match parent.is_element_wise {
-            true => element_ends(run, task, parent.task, &element).first()?.0,
-            false => run.end_of(parent.task)?,
+        let end = if parent.is_element_wise {
+            element_ends(run, task, parent.task, &element).first()?.0
+        } else {
+            run.end_of(parent.task)?
         };
         Some((parent, end))
     });

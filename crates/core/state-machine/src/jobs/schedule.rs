@@ -135,18 +135,20 @@ impl Schedule {
 
     /// When its ticks have had their turn.
     pub(crate) fn spent(&self) -> Spent {
-        match self.spent.is_empty() {
-            true => Spent(vec![self.all_ticks()]),
-            false => Spent(self.spent.iter().copied().collect()),
+        if self.spent.is_empty() {
+            Spent(vec![self.all_ticks()])
+        } else {
+            Spent(self.spent.iter().copied().collect())
         }
     }
 
     /// Sets how far its ticks are recorded, and which of them have had their turn.
     pub(crate) fn set_progress(&mut self, until_ms: u64, spent: Spent) {
         self.until_ms = until_ms;
-        self.spent = match spent.0 == [self.all_ticks()] {
-            true => Sparse::default(),
-            false => spent.0.into_iter().collect(),
+        self.spent = if spent.0 == [self.all_ticks()] {
+            Sparse::default()
+        } else {
+            spent.0.into_iter().collect()
         };
     }
 

@@ -49,9 +49,10 @@ impl Webhooks {
 
     /// Whether this one may wait too.
     pub(crate) fn has_room(&self, webhook: &Webhook) -> bool {
-        let most = match webhook.schedule.is_empty() {
-            true => Webhooks::PER_RECEIVER_MAX,
-            false => Webhooks::PER_JOB_MAX,
+        let most = if webhook.schedule.is_empty() {
+            Webhooks::PER_RECEIVER_MAX
+        } else {
+            Webhooks::PER_JOB_MAX
         };
         self.len() < Webhooks::MAX && self.by_group.get(&group(webhook)).is_none_or(|n| *n < most)
     }
@@ -83,8 +84,9 @@ impl Webhooks {
 /// Those of one group share a limit. Anybody can give a run any name, so runs do not count for the
 /// job of that name.
 fn group(webhook: &Webhook) -> String {
-    match webhook.schedule.is_empty() {
-        true => format!("{}\n{}", webhook.owner, webhook.url),
-        false => webhook.job.clone(),
+    if webhook.schedule.is_empty() {
+        format!("{}\n{}", webhook.owner, webhook.url)
+    } else {
+        webhook.job.clone()
     }
 }

@@ -71,9 +71,10 @@ impl TaskProgress {
     }
 
     pub(crate) fn set(&mut self, ordinal: u32, progress: Progress) {
-        match progress == Progress::default() {
-            true => self.remove(ordinal..=ordinal),
-            false => _ = self.0.get_or_insert_default().insert(ordinal, progress),
+        if progress == Progress::default() {
+            self.remove(ordinal..=ordinal)
+        } else {
+            _ = self.0.get_or_insert_default().insert(ordinal, progress);
         }
     }
 

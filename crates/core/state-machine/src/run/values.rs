@@ -43,9 +43,10 @@ impl Run {
                 ));
             }
         }
-        match spec.cwd.is_empty() || spec.cwd.starts_with('/') || spec.files.has_directory {
-            true => Ok(spec),
-            false => Err(never("a reference gives it a `cwd` that is not an absolute path")),
+        if spec.cwd.is_empty() || spec.cwd.starts_with('/') || spec.files.has_directory {
+            Ok(spec)
+        } else {
+            Err(never("a reference gives it a `cwd` that is not an absolute path"))
         }
     }
 
@@ -111,10 +112,11 @@ impl Run {
         let (of, spec) = (&self.tasks[source as usize], &self.spec.tasks[source as usize]);
         let result = |ordinal| Some(&**of.results.as_ref()?.results.get(&ordinal)?);
         let is_paired = self.is_paired(task, source);
-        let state = match is_paired {
-            true => (of.results.iter().flat_map(|results| results.ends()))
-                .find_map(|(state, ordinals)| ordinals.contains(ordinal).then_some(state)),
-            false => of.has_ended().then(|| TaskState::overall(of.ended.keys().copied())),
+        let state = if is_paired {
+            (of.results.iter().flat_map(|results| results.ends()))
+                .find_map(|(state, ordinals)| ordinals.contains(ordinal).then_some(state))
+        } else {
+            of.has_ended().then(|| TaskState::overall(of.ended.keys().copied()))
         };
         let state = state.ok_or(NoValue::Pending)?;
         let Part::Result(path) = part else { return Ok(state.to_string()) };

@@ -18,9 +18,10 @@ impl Scheduler<'_> {
         summary: String,
     ) {
         self.schedule.is_alerting = kind != AlertKind::Recovered;
-        self.schedule.alerted_tick_ms = match self.schedule.is_alerting && self.has_level_alerts() {
-            true => self.schedule.alerted_tick_ms.max(tick_ms),
-            false => 0,
+        self.schedule.alerted_tick_ms = if self.schedule.is_alerting && self.has_level_alerts() {
+            self.schedule.alerted_tick_ms.max(tick_ms)
+        } else {
+            0
         };
         let alert = RaisedAlert { schedule: self.id.clone(), kind, tick_ms, run, summary };
         self.context.events.push(Event::Alert(Box::new(alert.clone())));

@@ -27,9 +27,10 @@ impl Scheduler<'_> {
             (_, Overlap::Allow | Overlap::Replace | Overlap::Terminate) => false,
             (trigger, _) => trigger == Trigger::Failover && !has_backlog,
         };
-        match runs_in_turn {
-            true => self.wait(pending, Schedule::WAITING_MAX, TickOutcome::Max),
-            false => self.admit(pending),
+        if runs_in_turn {
+            self.wait(pending, Schedule::WAITING_MAX, TickOutcome::Max)
+        } else {
+            self.admit(pending)
         };
     }
 

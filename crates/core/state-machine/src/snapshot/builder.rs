@@ -336,9 +336,10 @@ impl StateBuilder {
 
     fn new_run(&self, id: u64) -> Result<RunId, String> {
         let id = RunId(id);
-        match id <= self.state.last_run && !self.state.runs.contains(id) {
-            true => Ok(id),
-            false => Err(format!("run {id} occurs twice, or its number is above the last one")),
+        if id <= self.state.last_run && !self.state.runs.contains(id) {
+            Ok(id)
+        } else {
+            Err(format!("run {id} occurs twice, or its number is above the last one"))
         }
     }
 }

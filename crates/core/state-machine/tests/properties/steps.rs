@@ -435,9 +435,10 @@ pub(crate) fn set_priority(state: &State, run: u8, priority: u8) -> Kind {
 
 pub(crate) fn cancel(state: &State, run: u8, first: u8, last: u8) -> Kind {
     let run = some_run(state, run);
-    let ordinals = match first <= last {
-        true => vec![record::Range { first: first.into(), last: last.into() }],
-        false => vec![],
+    let ordinals = if first <= last {
+        vec![record::Range { first: first.into(), last: last.into() }]
+    } else {
+        vec![]
     };
     Kind::Cancel(record::Cancel { run, task: None, ordinals, ..Default::default() })
 }

@@ -99,9 +99,10 @@ impl Criu<'_> {
         let log = images.join(LOG);
         let errors = dump::errors_in(&log);
         let _ = fs::remove_file(log);
-        match status.success() {
-            true => Ok(()),
-            false => Err(errors.unwrap_or_else(|| format!("CRIU has ended with {status}"))),
+        if status.success() {
+            Ok(())
+        } else {
+            Err(errors.unwrap_or_else(|| format!("CRIU has ended with {status}")))
         }
     }
 }

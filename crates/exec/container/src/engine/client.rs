@@ -138,10 +138,12 @@ pub(super) fn shorten(message: &str) -> String {
 
 /// A text as one part of a path or of a query.
 pub(super) fn escape(text: &str) -> String {
-    let escaped =
-        text.bytes().map(|byte| match byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
-            true => char::from(byte).to_string(),
-            false => format!("%{byte:02X}"),
-        });
+    let escaped = text.bytes().map(|byte| {
+        if byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    });
     escaped.collect()
 }

@@ -93,9 +93,8 @@ impl Engine {
             PullError::Transient(format!("it has made no progress for {time}"))
         };
         let (mut changed, mut patience) = (Instant::now(), stall);
-        let failed = |error: Error, since: Instant, patience| match since.elapsed() >= patience {
-            true => stalled(patience),
-            false => PullError::from(error),
+        let failed = |error: Error, since: Instant, patience| {
+            if since.elapsed() >= patience { stalled(patience) } else { PullError::from(error) }
         };
         let opened = self.with_timeout(stall).open(&request, &header, &Value::Null);
         let mut body = opened.map_err(|error| failed(error, changed, stall))?;

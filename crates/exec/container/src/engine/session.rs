@@ -117,9 +117,10 @@ fn create(task: &Task, engine: &Engine) -> Result<(String, Controllers), NotStar
         )
     })?;
     let (name, traits) = (request::name(task), task.traits());
-    let (request, body) = match libpod::is_needed(&traits.podman_version, &body) {
-        true => (libpod::CREATE.to_owned(), libpod::translate(&name, &body)),
-        false => (format!("POST /containers/create?name={name}"), body),
+    let (request, body) = if libpod::is_needed(&traits.podman_version, &body) {
+        (libpod::CREATE.to_owned(), libpod::translate(&name, &body))
+    } else {
+        (format!("POST /containers/create?name={name}"), body)
     };
     let created = match engine.call(&request, &body) {
         // A cluster that was restored uses the numbers of runs again.

@@ -97,11 +97,10 @@ impl AttemptCgroup {
     pub(super) fn thaw(&mut self) -> io::Result<()> {
         self.frozen = false;
         // Nested ones first: while this cgroup is frozen, no process can freeze them again.
-        let inside = match self.freezes {
-            true => nested_cgroups::for_each(self.dir.as_fd(), |dir| {
-                cgroupfs::write(dir, STATE, "THAWED")
-            }),
-            false => Ok(()),
+        let inside = if self.freezes {
+            nested_cgroups::for_each(self.dir.as_fd(), |dir| cgroupfs::write(dir, STATE, "THAWED"))
+        } else {
+            Ok(())
         };
         self.set_state("THAWED").and(inside)
     }

@@ -13,9 +13,10 @@ use rustix::process::Signal;
 
 pub(super) fn new(attempt: &Description, wanted: &ExecCommand) -> io::Result<Command> {
     let mut words = wanted.words.iter().map(|word| OsStr::from_bytes(word));
-    let mut command = match attempt.has_shim {
-        true => Command::new("/proc/self/exe"),
-        false => Command::new(words.next().unwrap_or_default()),
+    let mut command = if attempt.has_shim {
+        Command::new("/proc/self/exe")
+    } else {
+        Command::new(words.next().unwrap_or_default())
     };
     command.args(attempt.has_shim.then_some(container::ENTER)).args(words).env_clear();
     command.envs(variables(attempt));

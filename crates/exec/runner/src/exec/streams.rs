@@ -70,9 +70,10 @@ impl Streams {
             let has_ended = ready.pop() == Some(true);
             // What was written just before the end may have been missed by that look.
             if has_ended && !ready.contains(&true) {
-                match rest == REST_BYTES_MAX {
-                    true => rest -= 1,
-                    false => break,
+                if rest == REST_BYTES_MAX {
+                    rest -= 1;
+                } else {
+                    break;
                 }
             }
             for at in (0..ready.len()).rev().filter(|at| ready[*at]) {

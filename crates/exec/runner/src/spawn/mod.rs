@@ -221,9 +221,10 @@ impl Spawner {
             envp: self.pointers.envp.as_ptr(),
             ..self.context(stdout, stderr, entry, limiting)
         };
-        let pid = match template.has_prologue {
-            true => self.fork(&context, entry, template, &start.pid)?,
-            false => self.clone(&context, entry, &start.pid)?,
+        let pid = if template.has_prologue {
+            self.fork(&context, entry, template, &start.pid)?
+        } else {
+            self.clone(&context, entry, &start.pid)?
         };
         let (stdout, stderr) = streams.into_read_ends();
         Ok(Spawned { pid, stdout, stderr })

@@ -29,9 +29,10 @@ impl EndBatch {
         }
         self.count += 1;
         let rest_us = waiting.saturating_mul(now - self.since) / self.count;
-        let is_due = match now < self.expects_more_until {
-            true => waiting < WAITING_FOR_MORE_MIN,
-            false => waiting < WAITING_MIN || (self.count >= waiting && rest_us < ROUND_TRIP_US),
+        let is_due = if now < self.expects_more_until {
+            waiting < WAITING_FOR_MORE_MIN
+        } else {
+            waiting < WAITING_MIN || (self.count >= waiting && rest_us < ROUND_TRIP_US)
         };
         if is_due {
             self.written(now);

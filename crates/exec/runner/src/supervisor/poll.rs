@@ -166,10 +166,8 @@ impl Poll {
         if std::mem::replace(&mut self.watches_children, watches_children) == watches_children {
             return Ok(());
         }
-        let flags = match watches_children {
-            true => epoll::EventFlags::IN,
-            false => epoll::EventFlags::empty(),
-        };
+        let flags =
+            if watches_children { epoll::EventFlags::IN } else { epoll::EventFlags::empty() };
         self.modify(&self.children, Token::Children, flags)
     }
 

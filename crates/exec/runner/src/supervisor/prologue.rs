@@ -29,9 +29,10 @@ pub(super) fn order(
             .array
             .clone()
             .filter(|_| slurm.as_ref().is_some_and(|job| job.numbers_elements)),
-        script_dir: match slurm.as_ref().is_some_and(|job| !job.script.is_empty()) {
-            true => script_dirs.dir(is_other.then_some(user)).to_string_lossy().into_owned(),
-            false => String::new(),
+        script_dir: if slurm.as_ref().is_some_and(|job| !job.script.is_empty()) {
+            script_dirs.dir(is_other.then_some(user)).to_string_lossy().into_owned()
+        } else {
+            String::new()
         },
         script: slurm.unwrap_or_default().script,
         stdin: None,
@@ -39,9 +40,10 @@ pub(super) fn order(
         has_memory_limit: spec.limits.as_ref().is_some_and(|limits| limits.memory_bytes > 0),
         runs_again: !spec.at_most_once,
         // Another user could take a name that is known beforehand.
-        terminal: match options.terminal {
-            true => format!("windlass-terminal-{}", uuid::Uuid::new_v4()),
-            false => String::new(),
+        terminal: if options.terminal {
+            format!("windlass-terminal-{}", uuid::Uuid::new_v4())
+        } else {
+            String::new()
         },
         has_shim: spec.container.is_some(),
         user: user.name.clone(),

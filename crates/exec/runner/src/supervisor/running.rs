@@ -185,11 +185,10 @@ impl RunningAttempt {
         let Some(request) = self.checkpoint.as_mut().filter(|_| goes_on) else { return };
         let is_for_shim = self.task.container.as_ref().is_some_and(|task| task.takes_requests());
         request.advance(now, |signal| {
-            let pids = match is_for_shim {
-                true => Vec::from_iter(
-                    container::blocks(self.main_pid, signal).then_some(self.main_pid),
-                ),
-                false => container::handlers(self.tree.processes(), signal),
+            let pids = if is_for_shim {
+                Vec::from_iter(container::blocks(self.main_pid, signal).then_some(self.main_pid))
+            } else {
+                container::handlers(self.tree.processes(), signal)
             };
             // SAFETY: a simple system call.
             pids.iter().for_each(|pid| _ = unsafe { libc::kill(*pid, signal.cast_signed()) });

@@ -29,9 +29,10 @@ impl Drop for Supervisor {
             listens = runner::client::connect(node.dir.path()).is_ok();
             listens || node.supervisor.try_wait().unwrap().is_some()
         });
-        match listens {
-            true => node.reconnect(4000),
-            false => node.checks_leftovers = false,
+        if listens {
+            node.reconnect(4000)
+        } else {
+            node.checks_leftovers = false;
         }
     }
 }

@@ -30,11 +30,10 @@ pub(super) fn on(text: &str, shell: &str) -> Vec<String> {
     );
     let is_relative = |file: &&String| !file.starts_with(['/', '~', '$']);
     if let Some(file) = commands.iter().flat_map(|command| &command.outputs).find(is_relative) {
-        let base = match any(&|command| runs(command, "cd")) {
-            true => {
-                "the directory of the `cd` before it; the job itself starts in the home directory"
-            }
-            false => "the home directory, where the job starts",
+        let base = if any(&|command| runs(command, "cd")) {
+            "the directory of the `cd` before it; the job itself starts in the home directory"
+        } else {
+            "the home directory, where the job starts"
         };
         add(true, &format!("`{file}` is relative to {base}"));
     }

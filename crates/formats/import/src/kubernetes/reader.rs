@@ -139,9 +139,10 @@ impl<'a> Reader<'a> {
             container.fields()?;
             let name = container.text_or("name", "")?;
             let field = format!("containers.{name}");
-            let is_beside = match is_main {
-                true => !chosen.is_empty(),
-                false => container.text_or("restartPolicy", "")? == "Always",
+            let is_beside = if is_main {
+                !chosen.is_empty()
+            } else {
+                container.text_or("restartPolicy", "")? == "Always"
             };
             if !is_beside && choices.get(Flag::Ignore, &field).is_none() {
                 chosen.push(container);

@@ -88,9 +88,10 @@ impl Variables {
         };
         if let Some(reference) = source.get("secretKeyRef") {
             let (object, key) = (reference.text_of("name")?, reference.text_of("key")?);
-            return match reference.is_true("optional")? {
-                true => self.set_optional_secret(name, object, key, pod),
-                false => self.set_secret(name, object, key, pod),
+            return if reference.is_true("optional")? {
+                self.set_optional_secret(name, object, key, pod)
+            } else {
+                self.set_secret(name, object, key, pod)
             };
         }
         let path = source.get("fieldRef").map(|field| field.text_of("fieldPath")).transpose()?;

@@ -112,9 +112,10 @@ impl Reader<'_> {
         let Value::Text(path) = self.value(call.args.get(0).filter(|_| is_file)?) else {
             return None;
         };
-        let content = match self.inserted_bytes > BYTES_MAX {
-            true => Err("the job is larger than 1 MiB with its files".to_owned()),
-            false => self.context.disk.read(&path),
+        let content = if self.inserted_bytes > BYTES_MAX {
+            Err("the job is larger than 1 MiB with its files".to_owned())
+        } else {
+            self.context.disk.read(&path)
         };
         let missing = || format!("`{path}` does not exist; import where you would run `nomad`");
         let value = match content.and_then(|content| content.ok_or_else(missing)) {

@@ -53,9 +53,10 @@ impl Files {
             return all(outcomes);
         }
         let text = format!("`{}` does not exist", chosen.unwrap_or(named));
-        match whole.starts_with('-') && chosen.is_none() {
-            true => warn(format!("{text}, and will not be read if it appears")),
-            false => Err(decision(text, Flag::File.with(named))),
+        if whole.starts_with('-') && chosen.is_none() {
+            warn(format!("{text}, and will not be read if it appears"))
+        } else {
+            Err(decision(text, Flag::File.with(named)))
         }
     }
 

@@ -298,12 +298,13 @@ impl Caller {
     /// Denies starting `what` again if it runs as a user that the token does not allow.
     pub(crate) fn require_run_as(&self, run_as: &str, what: &str) -> Result<(), Refused> {
         // Empty means the node's own user. A token that lists users does not allow it.
-        match self.resolve_run_as(run_as)? == run_as {
-            true => Ok(()),
-            false => Err(Refused::Forbidden(format!(
+        if self.resolve_run_as(run_as)? == run_as {
+            Ok(())
+        } else {
+            Err(Refused::Forbidden(format!(
                 "{what} runs as the node's own user, which {} does not allow",
                 self.rights_name()
-            ))),
+            )))
         }
     }
 

@@ -25,9 +25,10 @@ impl Authenticator {
 
     /// The holder of a token. Every role may read.
     pub(crate) fn find(&self, text: &[u8]) -> Option<Caller> {
-        match self.token.admits(text) {
-            true => Some(Caller::from_data_directory()),
-            false => self.tokens.find(text),
+        if self.token.admits(text) {
+            Some(Caller::from_data_directory())
+        } else {
+            self.tokens.find(text)
         }
     }
 }

@@ -8,8 +8,5 @@ use super::refusal::status;
 
 /// The response to a refused request, in the caller's protocol.
 pub(crate) fn refused(refusal: &Refused, grpc: bool) -> Response {
-    match grpc {
-        true => status(refusal).into_http(),
-        false => Problem::from(refusal.clone()).into_response(),
-    }
+    if grpc { status(refusal).into_http() } else { Problem::from(refusal.clone()).into_response() }
 }

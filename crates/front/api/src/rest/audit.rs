@@ -133,9 +133,10 @@ impl ChangeFeed {
         if let Some(sent) = self.waiting.pop_front() {
             return Ok(Some(sent));
         }
-        let batch = match self.follow {
-            true => Some(self.changes.next().await?),
-            false => self.changes.try_next().await?,
+        let batch = if self.follow {
+            Some(self.changes.next().await?)
+        } else {
+            self.changes.try_next().await?
         };
         let Some(batch) = batch.map(batch_to_message) else { return Ok(None) };
         let mut changes = batch.changes.iter().peekable();

@@ -138,9 +138,10 @@ impl EventFeed {
                 return Some(Ok(sent));
             }
             let before = self.events.resume_index();
-            let batch = match self.follow {
-                true => Some(self.events.next().await),
-                false => self.events.next_backlog().map(Ok),
+            let batch = if self.follow {
+                Some(self.events.next().await)
+            } else {
+                self.events.next_backlog().map(Ok)
             };
             let batch = match batch? {
                 Ok(batch) => batch,

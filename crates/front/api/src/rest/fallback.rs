@@ -48,8 +48,9 @@ fn no_such_route(path: &str) -> Problem {
 /// Passes gRPC requests on to the services, which report unknown methods themselves; any other
 /// request has reached an unknown path.
 pub(crate) async fn only_grpc(request: Request, next: Next) -> Response {
-    match is_grpc(request.headers()) {
-        true => next.run(request).await,
-        false => no_such_route(request.uri().path()).into_response(),
+    if is_grpc(request.headers()) {
+        next.run(request).await
+    } else {
+        no_such_route(request.uri().path()).into_response()
     }
 }

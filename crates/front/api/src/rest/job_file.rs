@@ -25,9 +25,10 @@ pub(super) async fn read(
     request: Request,
     is_registered: bool,
 ) -> Result<(JobDefinition, Arc<str>), Problem> {
-    let (what, bytes_max) = match is_registered {
-        true => ("apply a job", model::definition::limits::BYTES_MAX),
-        false => ("submit a job file", JOB_BYTES_MAX),
+    let (what, bytes_max) = if is_registered {
+        ("apply a job", model::definition::limits::BYTES_MAX)
+    } else {
+        ("submit a job file", JOB_BYTES_MAX)
     };
     // Reading a file takes long enough to ask first.
     caller.require_role(Role::Submitter, what)?;

@@ -147,9 +147,10 @@ pub(super) async fn get(
     let known = has_etag(&headers, IF_NONE_MATCH, &etag).unwrap_or(false);
     let etag = HeaderValue::from_str(&etag).expect("hexadecimal digits are valid in a header");
     let tag = [(ETAG, etag)];
-    Ok(match known {
-        true => (StatusCode::NOT_MODIFIED, tag).into_response(),
-        false => (tag, [(CONTENT_TYPE, negotiate::JSON)], body).into_response(),
+    Ok(if known {
+        (StatusCode::NOT_MODIFIED, tag).into_response()
+    } else {
+        (tag, [(CONTENT_TYPE, negotiate::JSON)], body).into_response()
     })
 }
 

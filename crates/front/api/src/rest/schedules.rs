@@ -146,9 +146,10 @@ pub(super) async fn backfill(
         actor,
     } = body.validated()?;
     let (from, to) = (from.as_deref(), to.as_deref());
-    let range = match local {
-        true => rest.service.local_range(&caller, &schedule, (from, to)).await?,
-        false => instant("from", from)?..=if to.is_some() { instant("to", to)? } else { u64::MAX },
+    let range = if local {
+        rest.service.local_range(&caller, &schedule, (from, to)).await?
+    } else {
+        instant("from", from)?..=if to.is_some() { instant("to", to)? } else { u64::MAX }
     };
     let params =
         params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });

@@ -43,9 +43,10 @@ pub(super) async fn submit(
 ) -> Result<Response, Problem> {
     // Reading a job takes long enough to ask first.
     caller.require_submitter_or_task("submit a job")?;
-    let mut spec = match is_yaml(&headers) {
-        true => job_file::job(&caller, request).await?,
-        false => request::job(request).await?,
+    let mut spec = if is_yaml(&headers) {
+        job_file::job(&caller, request).await?
+    } else {
+        request::job(request).await?
     };
     if spec.origin.is_empty() {
         "rest".clone_into(&mut spec.origin);
@@ -164,9 +165,10 @@ pub(super) async fn purge(
         ended_before_ms: instant("ended_before", purge.ended_before.as_deref())?,
     };
     if (filter == api::RunFilter::default()) != purge.all {
-        let problem = match purge.all {
-            true => "cannot be combined with other filters",
-            false => "is required if no other filter selects runs",
+        let problem = if purge.all {
+            "cannot be combined with other filters"
+        } else {
+            "is required if no other filter selects runs"
         };
         let fault = model::job::Fault { field: "all".to_owned(), problem: problem.to_owned() };
         return Err(Problem::faults(vec![fault]));

@@ -61,8 +61,9 @@ pub(crate) async fn serve(
     let is_known =
         request.headers().get(IF_NONE_MATCH).zip(tag).is_some_and(|(had, tag)| had == tag);
     let tag = tag.map(|tag| [(ETAG, tag)]);
-    match is_known {
-        true => (StatusCode::NOT_MODIFIED, HEADERS, tag, ()).into_response(),
-        false => (HEADERS, tag, [(CONTENT_TYPE, file.media_type())], bytes).into_response(),
+    if is_known {
+        (StatusCode::NOT_MODIFIED, HEADERS, tag, ()).into_response()
+    } else {
+        (HEADERS, tag, [(CONTENT_TYPE, file.media_type())], bytes).into_response()
     }
 }

@@ -123,9 +123,10 @@ fn shut_down(handle: &WorkerHandle, reason: String, actor: &str) -> Result<u64, 
 
 /// Whether the node can be given tasks.
 async fn readyz(State(handle): State<WorkerHandle>) -> Result<&'static str, Problem> {
-    match handle.is_registered() {
-        true => Ok("ready\n"),
-        false => Err(Refused::Unavailable("no leader has registered this node".to_owned()).into()),
+    if handle.is_registered() {
+        Ok("ready\n")
+    } else {
+        Err(Refused::Unavailable("no leader has registered this node".to_owned()).into())
     }
 }
 

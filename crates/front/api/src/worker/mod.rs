@@ -97,14 +97,13 @@ async fn authenticate(
         }
         (Err(denied), _) => return denied.response(headers),
     };
-    match is_own {
-        true => {
-            if let Some(peer) = peer {
-                peer.set_authenticated();
-            }
-            next.run(request).await
+    if is_own {
+        if let Some(peer) = peer {
+            peer.set_authenticated();
         }
-        false => frontend.forward_request(request, peer.as_ref(), None).await,
+        next.run(request).await
+    } else {
+        frontend.forward_request(request, peer.as_ref(), None).await
     }
 }
 

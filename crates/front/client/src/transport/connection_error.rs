@@ -102,9 +102,10 @@ impl ConnectionError {
                 (message, "copy DATA_DIR/peer/authority.crt from one of its nodes, where `windlass cluster ca` prints it, and use it with `--ca FILE`".to_owned())
             }
             ConnectionError::OtherName(names) => {
-                let names = match names.is_empty() {
-                    true => "other names".to_owned(),
-                    false => names.join(", "),
+                let names = if names.is_empty() {
+                    "other names".to_owned()
+                } else {
+                    names.join(", ")
                 };
                 (
                     format!("{certificate} is valid for {names}, but not for `{host}`"),

@@ -58,10 +58,7 @@ impl<S> WatchedStream<S> {
     }
 
     fn on_sent(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        match self.response_timer.start(Instant::now()) {
-            true => self.poll_timer(cx),
-            false => Ok(()),
-        }
+        if self.response_timer.start(Instant::now()) { self.poll_timer(cx) } else { Ok(()) }
     }
 
     fn on_received(&mut self) {
@@ -126,9 +123,10 @@ impl ResponseTimer {
 
     fn next_action(&self, now: Instant) -> Action {
         let Some(since) = self.since else { return Action::Nothing };
-        let (due, then) = match self.notified {
-            false => (since + NOTIFY_AFTER, Action::Notify),
-            true => (since + GIVE_UP_AFTER, Action::GiveUp),
+        let (due, then) = if self.notified {
+            (since + GIVE_UP_AFTER, Action::GiveUp)
+        } else {
+            (since + NOTIFY_AFTER, Action::Notify)
         };
         if now < due { Action::WaitUntil(due) } else { then }
     }

@@ -53,9 +53,10 @@ impl Watcher {
 
     /// The events of the next revisions.
     pub(crate) fn advance(&mut self, revisions: &Revisions) -> Result<Vec<Event>, Compacted> {
-        let oldest = match self.may_know_more && self.wants_deletes {
-            true => revisions.oldest.max(revisions.complete_from),
-            false => revisions.oldest,
+        let oldest = if self.may_know_more && self.wants_deletes {
+            revisions.oldest.max(revisions.complete_from)
+        } else {
+            revisions.oldest
         };
         if self.next <= oldest {
             return Err(Compacted(oldest + 1));

@@ -42,9 +42,10 @@ impl Width {
             return;
         }
         let padding = std::iter::repeat_n(' ', self.chars.saturating_sub(length));
-        match self.is_right {
-            true => line.extend(padding.chain(value.chars())),
-            false => line.extend(value.chars().chain(padding)),
+        if self.is_right {
+            line.extend(padding.chain(value.chars()))
+        } else {
+            line.extend(value.chars().chain(padding))
         }
     }
 }
@@ -87,9 +88,12 @@ impl Fields {
 
     /// Each as `%i JobArrayID`.
     pub(crate) fn names(&self) -> Vec<String> {
-        let name = |(letter, name, _): &(char, &str, &str)| match letter.is_ascii() {
-            true => format!("%{letter} {name}").trim_end().to_owned(),
-            false => (*name).to_owned(),
+        let name = |(letter, name, _): &(char, &str, &str)| {
+            if letter.is_ascii() {
+                format!("%{letter} {name}").trim_end().to_owned()
+            } else {
+                (*name).to_owned()
+            }
         };
         self.0.iter().map(name).collect()
     }
@@ -156,9 +160,10 @@ impl Fields {
                     value,
                 )
             };
-            match key.starts_with('-') {
-                true => rows.sort_by_cached_key(|row| std::cmp::Reverse(order(row))),
-                false => rows.sort_by_cached_key(order),
+            if key.starts_with('-') {
+                rows.sort_by_cached_key(|row| std::cmp::Reverse(order(row)))
+            } else {
+                rows.sort_by_cached_key(order)
             }
         }
         Ok(())

@@ -170,12 +170,10 @@ fn read_stdin(is_asked_for: bool) -> Result<Vec<u8>, Failure> {
         .take(STDIN_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(failed("read standard input"))?;
-    match bytes.len() as u64 > STDIN_BYTES_MAX {
-        true => {
-            Err(Failure::new("standard input is larger than 4 MiB")
-                .hint("let the command read a file"))
-        }
-        false => Ok(bytes),
+    if bytes.len() as u64 > STDIN_BYTES_MAX {
+        Err(Failure::new("standard input is larger than 4 MiB").hint("let the command read a file"))
+    } else {
+        Ok(bytes)
     }
 }
 

@@ -164,9 +164,12 @@ fn selection(
 }
 
 fn labels(flag: &str, list: Option<&str>) -> Result<Vec<Constraint>, String> {
-    let label = |label: &str| match label.contains(['|', '[', '(', '*']) {
-        true => Err(format!("{flag}: only labels that are joined by `&` are supported")),
-        false => Constraint::parse(label).map_err(|invalid| format!("{flag}: {invalid}")),
+    let label = |label: &str| {
+        if label.contains(['|', '[', '(', '*']) {
+            Err(format!("{flag}: only labels that are joined by `&` are supported"))
+        } else {
+            Constraint::parse(label).map_err(|invalid| format!("{flag}: {invalid}"))
+        }
     };
     list.iter()
         .flat_map(|all| all.split(['&', ',']))

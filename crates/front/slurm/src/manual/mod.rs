@@ -82,11 +82,10 @@ impl Page {
     pub(crate) fn flags_of_variables(&self, counts: impl Fn(&str, &str) -> bool) -> Vec<OsString> {
         let flag = |(name, flag): (String, &str)| {
             let value = std::env::var(&name).ok().filter(|value| counts(&name, value))?;
-            match flag.ends_with('=') {
-                true => Some(format!("--{flag}{value}").into()),
-                false => {
-                    (!matches!(value.as_str(), "0" | "no")).then(|| format!("--{flag}").into())
-                }
+            if flag.ends_with('=') {
+                Some(format!("--{flag}{value}").into())
+            } else {
+                (!matches!(value.as_str(), "0" | "no")).then(|| format!("--{flag}").into())
             }
         };
         self.variables().filter_map(flag).collect()

@@ -222,9 +222,10 @@ impl Row<'_> {
 
     /// `CODE:SIGNAL`
     pub(crate) fn exit_code(self) -> String {
-        match self.element.exceeded_memory {
-            true => "0:125".to_owned(),
-            false => format!("{}:{}", self.element.exit_code, self.element.signal),
+        if self.element.exceeded_memory {
+            "0:125".to_owned()
+        } else {
+            format!("{}:{}", self.element.exit_code, self.element.signal)
         }
     }
 }

@@ -119,10 +119,7 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         (None, false) => format!("Submitted batch job {run}\n"),
         (Some(cluster), false) => format!("Submitted batch job {run} on cluster {cluster}\n"),
     })?;
-    match flags.wait {
-        true => Ok(client.end_of(run).await?.exit_code.try_into().unwrap_or(1)),
-        false => Ok(0),
-    }
+    if flags.wait { Ok(client.end_of(run).await?.exit_code.try_into().unwrap_or(1)) } else { Ok(0) }
 }
 
 /// A flag of the command line replaces another kind in the script, but one place may have only one kind.

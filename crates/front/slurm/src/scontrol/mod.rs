@@ -135,9 +135,10 @@ async fn show_nodes(
     is_one_line: bool,
 ) -> Result<u8, Failure> {
     let nodes = partitions::nodes(&mut context.connect().await?).await?;
-    let known: BTreeSet<&str> = match are_nodes {
-        true => nodes.iter().map(|node| node.name.as_str()).collect(),
-        false => nodes.iter().map(partitions::of).chain([partitions::usual(&nodes)]).collect(),
+    let known: BTreeSet<&str> = if are_nodes {
+        nodes.iter().map(|node| node.name.as_str()).collect()
+    } else {
+        nodes.iter().map(partitions::of).chain([partitions::usual(&nodes)]).collect()
     };
     let named = hosts::expand(&named.join(",")).map_err(Failure::new)?;
     if let Some(unknown) = named.iter().find(|name| !known.contains(name.as_str())) {
@@ -145,17 +146,16 @@ async fn show_nodes(
         return Ok(1);
     }
     let is_wanted = |name: &str| named.is_empty() || named.iter().any(|one| one == name);
-    match are_nodes {
-        true => {
-            show(nodes.iter().filter(|node| is_wanted(&node.name)).map(records::node), is_one_line)
-        }
-        false => show(
+    if are_nodes {
+        show(nodes.iter().filter(|node| is_wanted(&node.name)).map(records::node), is_one_line)
+    } else {
+        show(
             known
                 .iter()
                 .filter(|name| is_wanted(name))
                 .map(|name| records::partition(name, &nodes)),
             is_one_line,
-        ),
+        )
     }
 }
 

@@ -83,9 +83,10 @@ impl Allocation {
         }
         let excluded = hosts::expand(flags.exclude.as_deref().unwrap_or_default())?;
         candidates.retain(|at| !excluded.iter().any(|name| position(name) == Some(*at)));
-        match candidates.is_empty() {
-            true => Err("Requested node configuration is not available".to_owned()),
-            false => Ok((candidates, !names.is_empty())),
+        if candidates.is_empty() {
+            Err("Requested node configuration is not available".to_owned())
+        } else {
+            Ok((candidates, !names.is_empty()))
         }
     }
 

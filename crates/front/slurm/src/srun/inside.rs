@@ -55,9 +55,10 @@ pub(super) async fn execute(
     if flags.pty {
         return Err(at_terminal(&orders[0], shares[0].0 == own));
     }
-    let client = match shares.iter().all(|(node, ..)| *node == own) {
-        true => None,
-        false => Some(context()?.connect().await?),
+    let client = if shares.iter().all(|(node, ..)| *node == own) {
+        None
+    } else {
+        Some(context()?.connect().await?)
     };
     let mut signals = step::catch_signals().map_err(failed("handle signals"))?;
     let ((sender, mut events), mut nodes) = (mpsc::channel(16), Vec::new());
@@ -245,9 +246,10 @@ impl Tasks {
             );
         }
         let bytes = if width > 0 { &labeled } else { bytes };
-        let written = match is_stderr {
-            true => io::stderr().write_all(bytes),
-            false => io::stdout().write_all(bytes).and_then(|()| io::stdout().flush()),
+        let written = if is_stderr {
+            io::stderr().write_all(bytes)
+        } else {
+            io::stdout().write_all(bytes).and_then(|()| io::stdout().flush())
         };
         // As if the tasks had written to that pipe themselves.
         if written.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {

@@ -25,9 +25,10 @@ pub(super) async fn execute(flags: Flags, context: Context) -> Result<u8, Failur
         array: None,
     };
     let job = job::new(&mut client, &context, &flags.job, work).await?;
-    let streams = match flags.pty {
-        true => Streams::Terminal,
-        false => Streams::Pipes { has_stdin: flags.input.as_ref().map(|who| who != "none") },
+    let streams = if flags.pty {
+        Streams::Terminal
+    } else {
+        Streams::Pipes { has_stdin: flags.input.as_ref().map(|who| who != "none") }
     };
     attended::run(&mut client, &context, job, (streams, &flags.waiting)).await
 }

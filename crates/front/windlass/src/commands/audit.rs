@@ -144,10 +144,7 @@ async fn follow(client: &mut Client, args: Args) -> Result<u8, Failure> {
 }
 
 fn print_change(change: &Change, json: bool) -> Result<(), Failure> {
-    match json {
-        true => out::json_line(&json::Change::from(change)),
-        false => out::line(line(change)),
-    }
+    if json { out::json_line(&json::Change::from(change)) } else { out::line(line(change)) }
 }
 
 /// `2026-11-20 16:50:00  token:ci  cancel 812/main[3]: wrong data`

@@ -172,9 +172,10 @@ impl EventPrinter {
     }
 
     fn event(&self, json: &json::Event, event: &Event) -> Result<(), Failure> {
-        match self.json {
-            true => out::json_line(json),
-            false => out::data(line(event, color::on_stdout(), self.columns)),
+        if self.json {
+            out::json_line(json)
+        } else {
+            out::data(line(event, color::on_stdout(), self.columns))
         }
     }
 }
@@ -192,9 +193,10 @@ fn line(event: &Event, colored: bool, columns: Option<usize>) -> String {
     }
     let mut details = Vec::new();
     if !event.state.is_empty() {
-        details.push(match colored {
-            true => color::paint(&event.state, color::of_state(&event.state)),
-            false => event.state.clone(),
+        details.push(if colored {
+            color::paint(&event.state, color::of_state(&event.state))
+        } else {
+            event.state.clone()
         });
     }
     if event.count > 1 {

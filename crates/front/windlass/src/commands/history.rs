@@ -53,10 +53,8 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
     let (mut sums, mut shown) = (Vec::new(), Vec::new());
     for run in &found.runs {
         let is_small = run.elements <= u64::from(ELEMENTS_MAX);
-        let elements = match is_small || args.attempts {
-            true => elements(&mut client, run).await?,
-            false => None,
-        };
+        let elements =
+            if is_small || args.attempts { elements(&mut client, run).await? } else { None };
         sums.push(elements.as_deref().filter(|_| is_small).map(Sum::of));
         shown.push(elements.filter(|_| args.attempts).unwrap_or_default());
     }
@@ -74,9 +72,10 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
         out::json(&History { runs: runs.collect(), next_before })?;
         return Ok(0);
     }
-    out::data(match args.attempts {
-        true => attempts_table(&shown.concat(), system::now_ms()),
-        false => table(&found.runs, &sums, system::now_ms()),
+    out::data(if args.attempts {
+        attempts_table(&shown.concat(), system::now_ms())
+    } else {
+        table(&found.runs, &sums, system::now_ms())
     })?;
     if found.damaged > 0 {
         let count = found.damaged;
@@ -183,9 +182,12 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
     .with_state_column(2);
     let names = name_width(screen_width());
     for (run, sum) in runs.iter().zip(sums) {
-        let span = |from_ms: u64, to_ms: u64| match from_ms == 0 || to_ms == 0 {
-            true => "-".to_owned(),
-            false => model::text::duration_ms(to_ms.saturating_sub(from_ms)),
+        let span = |from_ms: u64, to_ms: u64| {
+            if from_ms == 0 || to_ms == 0 {
+                "-".to_owned()
+            } else {
+                model::text::duration_ms(to_ms.saturating_sub(from_ms))
+            }
         };
         let started_ms = run.started_us / 1000;
         table.row(vec![

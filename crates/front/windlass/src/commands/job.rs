@@ -238,8 +238,9 @@ async fn remove(client: &Client, args: RemoveArgs) -> Result<(), Failure> {
     let answer = client.jobs().remove_job(request).await;
     let answer =
         answer.map_err(|status| client.failure(&format!("remove `{}`", args.job), &status))?;
-    match args.json {
-        true => out::json(&json::RegisteredJob::from(&answer.into_inner().job.unwrap_or_default())),
-        false => out::line(format!("{}: removed", args.job)),
+    if args.json {
+        out::json(&json::RegisteredJob::from(&answer.into_inner().job.unwrap_or_default()))
+    } else {
+        out::line(format!("{}: removed", args.job))
     }
 }

@@ -89,9 +89,10 @@ fn absolute(path: &Path) -> Result<PathBuf, Failure> {
 
 fn lock(text: &str) -> Result<u64, String> {
     let lock_ms = text::parse_duration_ms(text).map_err(|error| error.to_string())?;
-    match (LOCK_MS_MIN..=LOCK_MS_MAX).contains(&lock_ms) && lock_ms.is_multiple_of(1000) {
-        true => Ok(lock_ms),
-        false => Err("the duration of the lock must be whole seconds, from 2s to 10m".to_owned()),
+    if (LOCK_MS_MIN..=LOCK_MS_MAX).contains(&lock_ms) && lock_ms.is_multiple_of(1000) {
+        Ok(lock_ms)
+    } else {
+        Err("the duration of the lock must be whole seconds, from 2s to 10m".to_owned())
     }
 }
 

@@ -78,9 +78,10 @@ async fn set(
     let lock =
         client.jobs().set_lock(SetLockRequest { name, size, reason, actor: user::actor() }).await;
     let lock = lock.map_err(|status| client.failure(&what, &status))?.into_inner();
-    match json {
-        true => out::json(&json::Lock::from(&lock)),
-        false => out::line(format!("{}: size {}, {} held", lock.name, lock.size, lock.held)),
+    if json {
+        out::json(&json::Lock::from(&lock))
+    } else {
+        out::line(format!("{}: size {}, {} held", lock.name, lock.size, lock.held))
     }
 }
 

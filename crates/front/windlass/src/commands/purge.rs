@@ -55,10 +55,11 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
     }
     let any = args.filter.is_empty() && args.older_than.is_none();
     if any != args.all {
-        return Err(match any {
-            true => Failure::usage("no runs are selected")
-                .hint("select some, as with `--older-than 30d`, or all with `--all`"),
-            false => Failure::usage("`--all` cannot be combined with other filters"),
+        return Err(if any {
+            Failure::usage("no runs are selected")
+                .hint("select some, as with `--older-than 30d`, or all with `--all`")
+        } else {
+            Failure::usage("`--all` cannot be combined with other filters")
         });
     }
     let asks = !args.yes && !args.dry_run;
@@ -71,9 +72,10 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
     let mut filter = args.filter.filter();
     filter.ended_before_ms =
         args.older_than.map_or(0, |age| system::now_ms().saturating_sub(age).max(1));
-    let preview = match asks || args.dry_run {
-        true => Some(purge(&mut client, &filter, &args.reason, true).await?),
-        false => None,
+    let preview = if asks || args.dry_run {
+        Some(purge(&mut client, &filter, &args.reason, true).await?)
+    } else {
+        None
     };
     let purged = match preview {
         Some(preview) if args.dry_run => preview,

@@ -41,9 +41,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Ok(0);
     }
     for ReleasedRun { run, was_held } in released {
-        out::line(match was_held {
-            true => format!("{run}: released"),
-            false => format!("{run}: was not held"),
+        out::line(if was_held {
+            format!("{run}: released")
+        } else {
+            format!("{run}: was not held")
         })?;
     }
     Ok(0)

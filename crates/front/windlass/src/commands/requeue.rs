@@ -46,9 +46,10 @@ async fn requeue(args: Args, target: Target) -> Result<u8, Failure> {
         .requeue_elements(RequeueElementsRequest { id, reason, actor: user::actor() })
         .await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    match json {
-        true => out::json(&answer)?,
-        false => out::line(format!("run {}: {} requeued", answer.run, answer.requeued))?,
+    if json {
+        out::json(&answer)?
+    } else {
+        out::line(format!("run {}: {} requeued", answer.run, answer.requeued))?
     }
     Ok(0)
 }

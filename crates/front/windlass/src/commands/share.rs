@@ -107,9 +107,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 }
 
 fn page(shares: &Shares) -> String {
-    let turns = match shares.fair_share {
-        true => format!("on, with a half-life of {}", text::exact_duration_ms(shares.half_life_ms)),
-        false => "off: the older run goes first".to_owned(),
+    let turns = if shares.fair_share {
+        format!("on, with a half-life of {}", text::exact_duration_ms(shares.half_life_ms))
+    } else {
+        "off: the older run goes first".to_owned()
     };
     let least = text::exact_duration_ms(shares.min_run_time_ms);
     let (left, right) = (Align::Left, Align::Right);
@@ -136,9 +137,10 @@ fn page(shares: &Shares) -> String {
             format!("{} of one {unit}", text::duration_ms((one.used_hours * 3_600_000.0) as u64)),
         ]);
     }
-    let guesses = match shares.guesses {
-        true => "on: a task that is expected to end in time may pass a reservation",
-        false => "off: only a task with a timeout may pass a reservation",
+    let guesses = if shares.guesses {
+        "on: a task that is expected to end in time may pass a reservation"
+    } else {
+        "off: only a task with a timeout may pass a reservation"
     };
     format!(
         "fair share  {turns}\npreemption  after a run time of {least}\nguesses     {guesses}\n\n{}",

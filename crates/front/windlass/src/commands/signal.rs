@@ -57,9 +57,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let answer = client.rpc.signal_elements(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    match json {
-        true => out::json(&answer)?,
-        false => out::line(format!("run {}: {} signaled", answer.run, answer.signaled))?,
+    if json {
+        out::json(&answer)?
+    } else {
+        out::line(format!("run {}: {} signaled", answer.run, answer.signaled))?
     }
     Ok(0)
 }

@@ -65,9 +65,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         })
     };
     let shown = link().await?;
-    match args.json {
-        true => out::json(&shown)?,
-        false => out::data(format!("{}\n", shown.url))?,
+    if args.json {
+        out::json(&shown)?
+    } else {
+        out::data(format!("{}\n", shown.url))?
     }
     if args.open {
         open(&link().await?.url).map_err(|error| {

@@ -22,9 +22,10 @@ pub(crate) struct Args {
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let me = ask(&Client::connect(&target).await?).await?;
-    match args.json {
-        true => out::json(&me)?,
-        false => lines(&me).into_iter().try_for_each(out::line)?,
+    if args.json {
+        out::json(&me)?
+    } else {
+        lines(&me).into_iter().try_for_each(out::line)?
     }
     Ok(0)
 }

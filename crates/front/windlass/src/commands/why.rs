@@ -92,9 +92,10 @@ impl Page {
 
     /// The state, each reason with the runs that hold resources, and what would change it.
     fn group(&self, why: &Why) -> String {
-        let state = match self.colored {
-            true => color::paint(&why.state, color::of_state(&why.state)),
-            false => why.state.clone(),
+        let state = if self.colored {
+            color::paint(&why.state, color::of_state(&why.state))
+        } else {
+            why.state.clone()
         };
         let mut text = format!("{}  {state}", ids(&why.id, why.elements.len()));
         if why.count > 1 {

@@ -43,8 +43,9 @@ pub(crate) fn user() -> Option<PathBuf> {
 
 /// The default data directory, or `None` if the user has no home directory.
 pub(crate) fn data_dir() -> Option<PathBuf> {
-    match rustix::process::geteuid().is_root() {
-        true => Some(PathBuf::from(ROOT_DIR)),
-        false => Some(token::state_home()?.join("windlass")),
+    if rustix::process::geteuid().is_root() {
+        Some(PathBuf::from(ROOT_DIR))
+    } else {
+        Some(token::state_home()?.join("windlass"))
     }
 }

@@ -194,14 +194,10 @@ impl<'a> Checker<'a> {
                 (!good).then(|| "expected a number from 0 to 255".to_owned())
             }
             ValueKind::One | ValueKind::Many => {
-                let path = match setting.shared {
-                    true => tree
-                        .settings
-                        .iter()
-                        .find(|s| s.key == setting.key && !s.shared)?
-                        .path
-                        .clone(),
-                    false => setting.path.clone(),
+                let path = if setting.shared {
+                    tree.settings.iter().find(|s| s.key == setting.key && !s.shared)?.path.clone()
+                } else {
+                    setting.path.clone()
                 };
                 let flags = values.iter().map(|value| format!("--{}={value}", setting.key));
                 let copy = self.copies.entry(path.first().cloned());

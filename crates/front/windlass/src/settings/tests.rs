@@ -33,9 +33,10 @@ fn tables(tree: &Tree) -> String {
         if settings.is_empty() {
             continue;
         }
-        let title = match path.is_empty() {
-            true => "At the top".to_owned(),
-            false => format!("`{}`", path.join(": ")),
+        let title = if path.is_empty() {
+            "At the top".to_owned()
+        } else {
+            format!("`{}`", path.join(": "))
         };
         let _ = write!(text, "\n## {title}\n\n| key | value | default | variable | |\n");
         text.push_str("| --- | --- | --- | --- | --- |\n");

@@ -16,9 +16,10 @@ pub(crate) fn ago(now_ms: u64, then_ms: u64) -> String {
 
 /// How long it is until then, in a single unit: `now`, `in 12s`.
 pub(crate) fn until(now_ms: u64, then_ms: u64) -> String {
-    match then_ms > now_ms {
-        true => format!("in {}", ago(then_ms.max(now_ms + 1_000), now_ms)),
-        false => "now".to_owned(),
+    if then_ms > now_ms {
+        format!("in {}", ago(then_ms.max(now_ms + 1_000), now_ms))
+    } else {
+        "now".to_owned()
     }
 }
 

@@ -170,10 +170,8 @@ impl<'a> Disruptions<'a> {
         let lease_ms = LEASE.as_millis() as u64;
         // Some disruptions are short, others outlast a lease and its margin.
         let is_long = rng.from(0, 5) < 2;
-        let lasts = match is_long {
-            true => rng.ms(lease_ms + 2_000, lease_ms * 2),
-            false => rng.ms(100, 5_000),
-        };
+        let lasts =
+            if is_long { rng.ms(lease_ms + 2_000, lease_ms * 2) } else { rng.ms(100, 5_000) };
         let Some(on) = self.targets(disruption, is_long, rng) else { return };
         self.begin(disruption, on, lasts);
     }

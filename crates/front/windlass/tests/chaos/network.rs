@@ -137,9 +137,10 @@ impl Host {
     pub(crate) fn block_port(&self, port: u16, is_blocked: bool) {
         let chain =
             format!("chain input {{ type filter hook input priority 0; tcp dport {port} drop; }};");
-        self.inside.nft(&match is_blocked {
-            true => format!("table ip firewall {{ {chain} }}\n"),
-            false => "delete table ip firewall\n".to_owned(),
+        self.inside.nft(&if is_blocked {
+            format!("table ip firewall {{ {chain} }}\n")
+        } else {
+            "delete table ip firewall\n".to_owned()
         });
     }
 }

@@ -126,9 +126,10 @@ fn all_commands_are_run_or_skipped_with_a_reason() {
     for name in pages() {
         let text = std::fs::read_to_string(root().join(&name)).unwrap();
         for (number, line) in hidden(&text) {
-            match NOT_RUN.iter().any(|(page, _)| *page == name) {
-                true => unused.retain(|page| *page != name),
-                false => faults.push_str(&format!("{name}:{number}: `{line}`\n")),
+            if NOT_RUN.iter().any(|(page, _)| *page == name) {
+                unused.retain(|page| *page != name)
+            } else {
+                faults.push_str(&format!("{name}:{number}: `{line}`\n"))
             }
         }
     }

@@ -109,9 +109,10 @@ struct Scripted {
 impl Scripted {
     fn play<T: Send + 'static>(&self, events: Vec<T>) -> Result<Response<Events<T>>, Status> {
         let responses = tokio_stream::iter(events.into_iter().map(Ok));
-        Ok(Response::new(match self.script.close {
-            true => Box::pin(responses),
-            false => Box::pin(responses.chain(tokio_stream::pending())),
+        Ok(Response::new(if self.script.close {
+            Box::pin(responses)
+        } else {
+            Box::pin(responses.chain(tokio_stream::pending()))
         }))
     }
 }

@@ -47,8 +47,9 @@ pub(super) fn get(root: &Path, name: &str) -> io::Result<Vec<u8>> {
 
 /// The directory is never created: if its file system is not mounted, output would go to the wrong disk.
 fn check(root: &Path) -> io::Result<()> {
-    match root.try_exists()? {
-        true => Ok(()),
-        false => Err(io::Error::other("it does not exist; create it, or mount its file system")),
+    if root.try_exists()? {
+        Ok(())
+    } else {
+        Err(io::Error::other("it does not exist; create it, or mount its file system"))
     }
 }

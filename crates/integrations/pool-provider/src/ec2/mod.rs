@@ -80,9 +80,10 @@ impl Ec2 {
 
     pub(crate) async fn list(&self) -> Result<Vec<Listed>, CallError> {
         let instances = self.instances(None).await?;
-        let interrupted = match self.settings.spot && !instances.is_empty() {
-            true => self.interrupted().await?,
-            false => Vec::new(),
+        let interrupted = if self.settings.spot && !instances.is_empty() {
+            self.interrupted().await?
+        } else {
+            Vec::new()
         };
         let listed = |instance: Instance| {
             let reason = instance.reason();

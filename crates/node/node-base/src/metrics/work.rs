@@ -51,10 +51,8 @@ impl Work {
         let ends = Family::<StateLabel, Counter>::default();
         let counter_of =
             |state: TaskState| ends.get_or_create(&StateLabel { state: state.name() }).clone();
-        let each = TaskState::ALL.map(|state| match state.is_final() {
-            true => counter_of(state),
-            false => Counter::default(),
-        });
+        let each = TaskState::ALL
+            .map(|state| if state.is_final() { counter_of(state) } else { Counter::default() });
         registrar.add("elements_ended", "Elements that ended, by final state", ends);
         let refused = Family::<ReasonLabel, Counter>::default();
         let counter_of =

@@ -45,9 +45,10 @@ impl ItemAttacher {
         let wants_items =
             matches!(&message.kind, Some(Kind::Assign(assign)) if assign.wants_items());
         // Sending fails only if the session is over.
-        match wants_items || Arc::get_mut(&mut self.in_queue).is_none() {
-            true => _ = self.queue.send((message, self.in_queue.clone())),
-            false => _ = self.worker.send(message),
+        if wants_items || Arc::get_mut(&mut self.in_queue).is_none() {
+            _ = self.queue.send((message, self.in_queue.clone()));
+        } else {
+            _ = self.worker.send(message);
         }
     }
 }

@@ -31,9 +31,10 @@ pub async fn run(this_node: Arc<NodeIdentity>, session: watch::Receiver<Option<N
     }
     let mut was_lost = true;
     loop {
-        let is_lost = match this_node.roles.control {
-            true => misses_a_control_node(&this_node),
-            false => session.borrow().is_none(),
+        let is_lost = if this_node.roles.control {
+            misses_a_control_node(&this_node)
+        } else {
+            session.borrow().is_none()
         };
         if is_lost && was_lost {
             once(&this_node).await;

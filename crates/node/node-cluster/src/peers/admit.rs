@@ -159,9 +159,10 @@ impl Joins<'_> {
         let life = self.certificate_life;
         let certificate = authority.certify(&identity, &newcomer.key, life, now_s);
         let certificate = certificate.map_err(|error| failed(&error))?;
-        let sealed_key = match newcomer.roles.control {
-            true => peer::seal::seal(authority, &newcomer.secret, &newcomer.key),
-            false => Ok(Vec::new()),
+        let sealed_key = if newcomer.roles.control {
+            peer::seal::seal(authority, &newcomer.secret, &newcomer.key)
+        } else {
+            Ok(Vec::new())
         };
         let members = view.state.members().iter();
         let members = members.filter(|(_, member)| member.roles.control).map(|(node, member)| {

@@ -236,9 +236,10 @@ impl Cluster<'_> {
             incarnation: self.this_node.incarnation(),
             leader,
             term,
-            hook_failure: match is_confirmed {
-                true => failure_at_leader(self.leader, self.hook_failure).await,
-                false => String::new(),
+            hook_failure: if is_confirmed {
+                failure_at_leader(self.leader, self.hook_failure).await
+            } else {
+                String::new()
             },
             time_fault: view.state.cluster_time().fault(),
             applied: view.state.applied(),

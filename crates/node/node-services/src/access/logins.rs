@@ -289,13 +289,10 @@ fn agreed(login: Login, tokens: &Tokens) -> Login {
     let life_ms = tokens.life().map_or(u64::MAX, |life| life.as_secs().saturating_mul(1000));
     let life_ms = life_ms.clamp(AGREED_MS.0, if is_renewed { AGREED_MS.1 } else { UNRENEWED_MS });
     let agreed_until_ms = login.ends_ms.min(now_ms + life_ms);
-    match is_renewed {
-        true => {
-            Login { agreed_until_ms, renew_ms: agreed_until_ms.min(now_ms + life_ms / 2), ..login }
-        }
-        false => {
-            Login { agreed_until_ms, renew_ms: agreed_until_ms, ends_ms: agreed_until_ms, ..login }
-        }
+    if is_renewed {
+        Login { agreed_until_ms, renew_ms: agreed_until_ms.min(now_ms + life_ms / 2), ..login }
+    } else {
+        Login { agreed_until_ms, renew_ms: agreed_until_ms, ends_ms: agreed_until_ms, ..login }
     }
 }
 

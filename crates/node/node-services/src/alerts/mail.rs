@@ -14,12 +14,13 @@ pub fn server_for<'a>(state: &'a State, address: &str) -> Result<&'a MailServer,
     let missing =
         "the cluster has no mail server; an operator sets one with `windlass alert mail-server`";
     let server = state.alerts().mail_server().ok_or(missing)?;
-    match model::job::alerts::is_in_domains(address, &server.domains) {
-        true => Ok(server),
-        false => Err(format!(
+    if model::job::alerts::is_in_domains(address, &server.domains) {
+        Ok(server)
+    } else {
+        Err(format!(
             "`{address}` is in none of the domains that may receive mail: {}",
             server.domains.join(", ")
-        )),
+        ))
     }
 }
 

@@ -23,9 +23,10 @@ pub(crate) fn faults<'a>(
             fault(&nodes, spec, task, may_grow).filter(|_| !task.is_gate())?;
         Some(Fault { field: format!("{}.{field}", spec.task_field(at)), problem })
     };
-    match nodes.is_empty() {
-        true => Vec::new(),
-        false => tasks.iter().filter_map(fault).take(FAULTS_MAX).collect(),
+    if nodes.is_empty() {
+        Vec::new()
+    } else {
+        tasks.iter().filter_map(fault).take(FAULTS_MAX).collect()
     }
 }
 
@@ -87,13 +88,12 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
         let [count, most] =
             [task.counted.get(name), most].map(|amount| counted::shown_amount(name, amount));
         let name = counted::shown_name(name);
-        let problem = match is_elsewhere {
-            true => format!(
+        let problem = if is_elsewhere {
+            format!(
                 "no node has both {count} of `{name}` and the other requested resources, such as {wants}"
-            ),
-            false => {
-                format!("no suitable node has {count} of `{name}`; the maximum on any node: {most}")
-            }
+            )
+        } else {
+            format!("no suitable node has {count} of `{name}`; the maximum on any node: {most}")
         };
         return fault("resources.counted", problem);
     }
@@ -105,9 +105,10 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
             (false, true) => ".memory_bytes",
             _ => "",
         };
-        let problem = match suitable().count() == nodes.len() {
-            true => format!("no node has {wants}; the maximum on any node: {most}"),
-            false => format!("no node that may run it has {wants}; the maximum on those: {most}"),
+        let problem = if suitable().count() == nodes.len() {
+            format!("no node has {wants}; the maximum on any node: {most}")
+        } else {
+            format!("no node that may run it has {wants}; the maximum on those: {most}")
         };
         return fault(&format!("resources{which}"), problem);
     }

@@ -15,12 +15,10 @@ use node_base::secrets::Secrets;
 /// What is hashed of a job with this encoding: all but the times and modes of its files, and the narrowing of its
 /// submitter, which may have changed before a retry.
 pub(super) fn of(spec: &JobSpec, encoded: &Bytes) -> Bytes {
-    match spec.has_attributes() || spec.narrowing.get().is_some() {
-        true => proto::encode_job(&JobSpec {
-            narrowing: Default::default(),
-            ..spec.without_attributes()
-        }),
-        false => encoded.clone(),
+    if spec.has_attributes() || spec.narrowing.get().is_some() {
+        proto::encode_job(&JobSpec { narrowing: Default::default(), ..spec.without_attributes() })
+    } else {
+        encoded.clone()
     }
 }
 

@@ -81,10 +81,7 @@ pub(super) async fn recover_in(
     let (cluster, incarnation) = started?;
 
     before("set the output aside")?;
-    let output = match had_others {
-        true => set_aside(dir, incarnation, &["output"])?,
-        false => None,
-    };
+    let output = if had_others { set_aside(dir, incarnation, &["output"])? } else { None };
     before("strike the note")?;
     Pending::clear(dir)?;
     Ok(Recovered {

@@ -199,9 +199,12 @@ fn fail_at(
     at: usize,
     count: &AtomicUsize,
 ) -> impl Fn(&'static str) -> Result<(), Error> + Sync + '_ {
-    move |_| match count.fetch_add(1, Ordering::Relaxed) == at {
-        true => Err(Error::Unusable("interrupted".to_owned())),
-        false => Ok(()),
+    move |_| {
+        if count.fetch_add(1, Ordering::Relaxed) == at {
+            Err(Error::Unusable("interrupted".to_owned()))
+        } else {
+            Ok(())
+        }
     }
 }
 

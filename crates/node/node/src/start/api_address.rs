@@ -22,9 +22,10 @@ impl ApiAddress {
             Ok(bound) => address::follow(None, bound, &this_node.contacts).await,
             Err(_) => watch::channel(config.api_address.clone()).1,
         };
-        let best = match config.api_address.is_empty() {
-            true => watch::channel(config.local_api.address.clone()).1,
-            false => announced.clone(),
+        let best = if config.api_address.is_empty() {
+            watch::channel(config.local_api.address.clone()).1
+        } else {
+            announced.clone()
         };
         ApiAddress { announced, best }
     }

@@ -86,9 +86,10 @@ pub(super) fn publishing_failed(failed: &Failed) -> StopReason {
 
 pub(super) fn history_failed(error: &history::Error) -> StopReason {
     let source = std::error::Error::source(error).map(|s| format!(": {s}"));
-    let hint = match error.is_disk_full() {
-        true => "\nhint: free some space on the disk of the data directory, then `windlass up`",
-        false => "",
+    let hint = if error.is_disk_full() {
+        "\nhint: free some space on the disk of the data directory, then `windlass up`"
+    } else {
+        ""
     };
     StopReason::Failed(format!("{error}{}{hint}", source.unwrap_or_default()))
 }

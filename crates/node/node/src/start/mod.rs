@@ -84,12 +84,12 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     // A node has to send its address when it joins, and its peers know the former one.
     let joins = config.cluster_config.join.is_some();
     let is_member = joins || data_dir.identity()?.is_some_and(|identity| identity.joined);
-    let socket = match is_member && listens(&data_dir, &config)
-        || config.cluster_config.peer_address_given
-    {
-        true => Some(peer_listener::bind_early(&data_dir.path, &mut config.cluster_config)?),
-        false => None,
-    };
+    let socket =
+        if is_member && listens(&data_dir, &config) || config.cluster_config.peer_address_given {
+            Some(peer_listener::bind_early(&data_dir.path, &mut config.cluster_config)?)
+        } else {
+            None
+        };
     let this_node = open_identity(&mut config, &data_dir, socket.as_ref()).await?;
     if config.on_leader.is_some() && !this_node.roles.control {
         tracing::warn!("`--on-leader` has no effect: a node that is only a worker never leads");
@@ -99,16 +99,13 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     }
     open_journal::remember(&config, &data_dir, &this_node)?;
     recovery::rejoin(&data_dir.path, this_node.incarnation()).await?;
-    let (part, supervisor_pid) = match this_node.roles.control {
-        true => {
-            let (part, pid) = control::start(config, &data_dir, this_node, socket).await?;
-            (Inner::Control(Box::new(part)), pid)
-        }
-        false => {
-            let socket = socket.filter(|_| config.cluster_config.peer_address_given);
-            let (part, pid) = worker::start(config, &data_dir, this_node, socket).await?;
-            (Inner::Worker(Box::new(part)), pid)
-        }
+    let (part, supervisor_pid) = if this_node.roles.control {
+        let (part, pid) = control::start(config, &data_dir, this_node, socket).await?;
+        (Inner::Control(Box::new(part)), pid)
+    } else {
+        let socket = socket.filter(|_| config.cluster_config.peer_address_given);
+        let (part, pid) = worker::start(config, &data_dir, this_node, socket).await?;
+        (Inner::Worker(Box::new(part)), pid)
     };
     Ok(Node { part, supervisor_pid, _data_dir: data_dir })
 }

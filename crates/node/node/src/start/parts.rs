@@ -376,9 +376,10 @@ fn is_alone(journal: &dyn Group) -> bool {
 
 /// Entries whose facts are missing in history are read again, as far as the journal still has them.
 fn follow(history: &History, journal: &dyn Group) -> Subscription {
-    match history.durable_index() >= journal.newest_snapshot_index() {
-        true => journal.follow_from_snapshot(),
-        false => journal.follow(0),
+    if history.durable_index() >= journal.newest_snapshot_index() {
+        journal.follow_from_snapshot()
+    } else {
+        journal.follow(0)
     }
 }
 

@@ -150,9 +150,10 @@ impl Watches {
             let said = String::from_utf8_lossy(&said);
             return Err([&end.summary, said.trim()].join(": ").trim_end_matches(": ").to_owned());
         }
-        match last.outcome.as_ref().is_some_and(|outcome| outcome.output_truncated) {
-            true => Err("a part of its output was dropped".to_owned()),
-            false => Ok(attempt),
+        if last.outcome.as_ref().is_some_and(|outcome| outcome.output_truncated) {
+            Err("a part of its output was dropped".to_owned())
+        } else {
+            Ok(attempt)
         }
     }
 

@@ -139,9 +139,10 @@ impl Reader {
         if had_ended {
             return self.finish().await;
         }
-        match self.options.follow {
-            true => self.follow(&mut changes).await?,
-            false => self.finish().await?,
+        if self.options.follow {
+            self.follow(&mut changes).await?
+        } else {
+            self.finish().await?
         }
         self.read_missing().await
     }
@@ -375,9 +376,10 @@ impl Reader {
     /// Shows the retained tail of a node's output, and marks for what is missing.
     fn show_fallback(&mut self, view: &View, mut entry: PendingRead, is_gone: bool) {
         let (node, name) = (entry.node, view.node_name(entry.node));
-        let description = match is_gone {
-            true => format!("node {name}, which is gone"),
-            false => format!("node {name}, which cannot be reached: {}", entry.why),
+        let description = if is_gone {
+            format!("node {name}, which is gone")
+        } else {
+            format!("node {name}, which cannot be reached: {}", entry.why)
         };
         let lost = entry
             .request
@@ -387,9 +389,10 @@ impl Reader {
         self.marked_lost.extend(lost.map(|ended| ended.attempt));
         let live = std::mem::take(&mut entry.request.live);
         let ended = std::mem::take(&mut entry.request.ended);
-        let running = match live.is_empty() {
-            true => BTreeSet::new(),
-            false => locations::placed(&self.resolved, view).remove(&node).unwrap_or_default(),
+        let running = if live.is_empty() {
+            BTreeSet::new()
+        } else {
+            locations::placed(&self.resolved, view).remove(&node).unwrap_or_default()
         };
         let mut request = self.request(ended, false);
         self.set_positions(node, &mut request);

@@ -210,9 +210,10 @@ impl TestService {
         }
         let own = self.credentials.certified().identity;
         let certificate = self.certify(&Identity { node: *node, roles: *roles, ..own }, key);
-        let sealed_key = match roles.control {
-            true => seal::seal(&self.authority, secret, key).unwrap(),
-            false => Vec::new(),
+        let sealed_key = if roles.control {
+            seal::seal(&self.authority, secret, key).unwrap()
+        } else {
+            Vec::new()
         };
         let incarnation = u32::from(own.incarnation);
         let member = proto::peer::Member { node_id: own.node.to_bytes(), address: "a:1".into() };

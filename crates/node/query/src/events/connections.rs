@@ -34,9 +34,10 @@ pub fn connections(
             _ => {}
         }
         if is.ready && was.degraded != is.degraded {
-            match is.degraded.is_empty() {
-                true => push(EventKind::NodeRecovered, "nothing is wrong with it any more"),
-                false => push(EventKind::NodeDegraded, &is.degraded),
+            if is.degraded.is_empty() {
+                push(EventKind::NodeRecovered, "nothing is wrong with it any more")
+            } else {
+                push(EventKind::NodeDegraded, &is.degraded)
             }
         }
     }

@@ -157,9 +157,8 @@ impl Event {
             id.push_str(&self.task);
         }
         if self.is_array && !self.elements.is_empty() {
-            let range = |(first, last): &(u32, u32)| match first == last {
-                true => first.to_string(),
-                false => format!("{first}-{last}"),
+            let range = |(first, last): &(u32, u32)| {
+                if first == last { first.to_string() } else { format!("{first}-{last}") }
             };
             let ranges: Vec<String> = self.elements.iter().map(range).collect();
             id.push_str(&format!("[{}]", ranges.join(",")));

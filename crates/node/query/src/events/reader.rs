@@ -100,10 +100,7 @@ impl EventStream {
                 }
                 Lookup::NotYet => {
                     self.resume_index = self.resume_index.max(latest);
-                    return match is_closed {
-                        true => Err(Refused::stopping()),
-                        false => Ok(None),
-                    };
+                    return if is_closed { Err(Refused::stopping()) } else { Ok(None) };
                 }
                 Lookup::Gone => {
                     return Err(Refused::TooOld { oldest: self.ring.begins_after() });

@@ -45,11 +45,10 @@ pub(super) fn align(
             )));
         }
     }
-    match repeated.iter().all(RangeSet::is_empty) {
-        true => {
-            Err(Refused::Invalid("the job no longer has the tasks that would be repeated".into()))
-        }
-        false => Ok(repeated),
+    if repeated.iter().all(RangeSet::is_empty) {
+        Err(Refused::Invalid("the job no longer has the tasks that would be repeated".into()))
+    } else {
+        Ok(repeated)
     }
 }
 

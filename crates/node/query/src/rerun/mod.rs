@@ -104,10 +104,10 @@ fn add_downstream(spec: &mut JobSpec, topology: &Topology, repeated: &mut [Range
         let (mut all, mut paired) = (of.graph.is_finally, RangeSet::new());
         for parent in topology.parents(task) {
             let of_parent = &repeated[parent.task as usize];
-            match parent.is_element_wise && size(task).is_some() && size(task) == size(parent.task)
-            {
-                true => of_parent.ranges().for_each(|range| paired.insert_range(range)),
-                false => all |= !of_parent.is_empty(),
+            if parent.is_element_wise && size(task).is_some() && size(task) == size(parent.task) {
+                of_parent.ranges().for_each(|range| paired.insert_range(range))
+            } else {
+                all |= !of_parent.is_empty();
             }
         }
         let added = if all { of.ordinals(None) } else { paired };

@@ -81,9 +81,10 @@ fn tasks(
         }
         task.shared_cpu_ms += occupancy.shared_cpu_ms;
         let element = task.ran_ms.len() as u32 - 1;
-        match view.state.node(node).is_some_and(stays) {
-            true => task.gone_nodes.remove(&element),
-            false => task.gone_nodes.insert(element, view.node_name(node)),
+        if view.state.node(node).is_some_and(stays) {
+            task.gone_nodes.remove(&element)
+        } else {
+            task.gone_nodes.insert(element, view.node_name(node))
         };
         let ran_ms = outcome.ended_us.saturating_sub(outcome.started_us).div_ceil(1000);
         task.ran_ms.last_mut().into_iter().for_each(|sum| *sum += ran_ms);

@@ -106,9 +106,12 @@ fn with_results(
     let may_have = run.results_bytes > 0 || names_artifacts || run.rerun_of.is_some();
     let has_ended = run.tasks.iter().any(|task| !task.ended.is_empty());
     let repeated = run.rerun_of;
-    let older = move |at: &RunId| match *at == id {
-        true => repeated,
-        false => ended_run(history, *at).ok().flatten().as_ref().and_then(rerun_of),
+    let older = move |at: &RunId| {
+        if *at == id {
+            repeated
+        } else {
+            ended_run(history, *at).ok().flatten().as_ref().and_then(rerun_of)
+        }
     };
     let chain = std::iter::successors((may_have && has_ended).then_some(id), older);
     let mut seen = BTreeMap::<TaskPosition, RangeSet>::new();

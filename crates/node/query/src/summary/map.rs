@@ -54,9 +54,10 @@ pub fn map(
     }
     let (part, older) = (from..=from + (count - 1), older_runs(view, history, resolved));
     // Most elements succeed, and history can skip those: what nothing else accounts for has succeeded.
-    let wanted = match measure.is_none() && older.is_empty() {
-        true => StateSet::NOT_SUCCEEDED,
-        false => StateSet::FINAL,
+    let wanted = if measure.is_none() && older.is_empty() {
+        StateSet::NOT_SUCCEEDED
+    } else {
+        StateSet::FINAL
     };
     let mut cells = Cells { from, states: vec![TaskState::Succeeded; count as usize] };
     let mut values = vec![0; if measure.is_some() { count as usize } else { 0 }];

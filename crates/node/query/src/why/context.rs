@@ -49,9 +49,8 @@ impl Context<'_> {
         let elements: Vec<(u32, u32)> = ordinals.ranges().take(RANGES_MAX).map(range).collect();
         let mut id = format!("{}/{}", self.resolved.run, spec.name);
         if spec.array.is_some() {
-            let text = |(first, last): &(u32, u32)| match first == last {
-                true => first.to_string(),
-                false => format!("{first}-{last}"),
+            let text = |(first, last): &(u32, u32)| {
+                if first == last { first.to_string() } else { format!("{first}-{last}") }
             };
             let ranges: Vec<String> = elements.iter().map(text).collect();
             id.push_str(&format!("[{}]", ranges.join(",")));

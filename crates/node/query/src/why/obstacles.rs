@@ -112,7 +112,7 @@ impl Context<'_> {
                     "node {name} takes no work: it is {}{silent}",
                     describe_drain(&drain.because)
                 ),
-                match self
+                if self
                     .view
                     .state
                     .pools()
@@ -120,8 +120,9 @@ impl Context<'_> {
                     .flat_map(|pool| pool.machines.values())
                     .any(|one| one.node == Some(id) && one.ending.is_some())
                 {
-                    true => "nothing: its pool is shutting it down".to_owned(),
-                    false => format!("`windlass node resume {name}` returns it to service"),
+                    "nothing: its pool is shutting it down".to_owned()
+                } else {
+                    format!("`windlass node resume {name}` returns it to service")
                 },
             )
         } else if let Some(cloud) = node.cloud().filter(|_| node.is_lost) {

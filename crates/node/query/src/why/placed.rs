@@ -229,9 +229,10 @@ fn runs(
     }
     let timeout_ms = context.spec(task).timeout_ms;
     // An id with many ranges is too long to be copied.
-    let id = match context.spec(task).array.is_some() && id.len() <= ID_CHARS_MAX {
-        true => id.to_owned(),
-        false => context.resolved.run.to_string(),
+    let id = if context.spec(task).array.is_some() && id.len() <= ID_CHARS_MAX {
+        id.to_owned()
+    } else {
+        context.resolved.run.to_string()
     };
     let cancel = model::words::shell_line(["windlass", "cancel", &id]);
     let mut change = format!("it ends by itself; `{cancel}` ends it now");
@@ -276,12 +277,13 @@ fn moving(
         "it is asked for a checkpoint, to move from node {name}{}{who}",
         to.unwrap_or_default()
     );
-    let change = match checkpoint.criu {
-        true => "its dump is stored; if that fails the task continues, and `windlass logs` has the reason"
-            .to_owned(),
-        false => format!(
+    let change = if checkpoint.criu {
+        "its dump is stored; if that fails the task continues, and `windlass logs` has the reason"
+            .to_owned()
+    } else {
+        format!(
             "it handles {signal} and exits with 85, and the checkpoint is stored; without a handler the task continues"
-        ),
+        )
     };
     let drain = context.view.state.node(live.node).and_then(|node| node.drain.as_ref());
     let until_ms = drain.and_then(|drain| drain.until_ms).unwrap_or(0);

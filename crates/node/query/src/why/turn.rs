@@ -185,15 +185,15 @@ impl<'a> Turn<'a> {
         } else {
             "it"
         };
-        let text = match start.is_kept {
-            true => format!("resources are reserved for {it} on {nodes}; expected start: {when}"),
-            false => format!("{it} is next, and is expected to start on {nodes} {when}"),
+        let text = if start.is_kept {
+            format!("resources are reserved for {it} on {nodes}; expected start: {when}")
+        } else {
+            format!("{it} is next, and is expected to start on {nodes} {when}")
         };
-        let change = match start.is_certain {
-            true => {
-                "the tasks there end, by their timeouts at the latest; a higher priority, a longer timeout there or the loss of a node can delay it"
-            }
-            false => "the tasks there end, which may be sooner or later than expected",
+        let change = if start.is_certain {
+            "the tasks there end, by their timeouts at the latest; a higher priority, a longer timeout there or the loss of a node can delay it"
+        } else {
+            "the tasks there end, which may be sooner or later than expected"
         };
         let reason =
             Reason { until_ms: start.at_ms, ..Reason::new(ReasonCode::Next, text, change) };

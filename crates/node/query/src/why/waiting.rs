@@ -72,9 +72,10 @@ pub(super) fn groups(
     let mut group = context.group(task, &rest, TaskState::Queued);
     group.since_ms = since(run, task_run, &rest);
     // If no node suits it, its place in the queue does not matter.
-    let queue_position = match context.suits_no_node(&run.spec, context.spec(task)) {
-        true => QueuePosition::default(),
-        false => context.queue_position(task, context.spec(task)),
+    let queue_position = if context.suits_no_node(&run.spec, context.spec(task)) {
+        QueuePosition::default()
+    } else {
+        context.queue_position(task, context.spec(task))
     };
     group.reasons.extend(context.preempted(run, task, &rest));
     let (view, now_ms, queued) =
@@ -356,9 +357,10 @@ fn since(run: &Run, of: &TaskRun, ordinals: &RangeSet) -> u64 {
         of.retry_state.range(range.clone()).take(SCANNED_MAX).count() as u64
             <= u64::from(*range.end() - *range.start())
     };
-    match ordinals.ranges().next().is_some_and(is_fresh) {
-        true => of.ready_ms.unwrap_or(run.submitted_ms),
-        false => 0,
+    if ordinals.ranges().next().is_some_and(is_fresh) {
+        of.ready_ms.unwrap_or(run.submitted_ms)
+    } else {
+        0
     }
 }
 

@@ -84,13 +84,12 @@ impl SpanBuilder {
         let Submitted { run, at, link, keyed, repeated, rerun_of, name, owner, namespace } =
             submitted;
         let trace = self.ids.trace(run);
-        let id = match repeated {
+        let id = if repeated {
             // A key can be repeated any number of times, so each request gets its own id.
-            true => ids::of_run(trace, Stage::Submit, at.from_us),
-            false => {
-                self.run_context(run).begun_us = Some(at.from_us);
-                ids::of_run(trace, Stage::Submit, 0)
-            }
+            ids::of_run(trace, Stage::Submit, at.from_us)
+        } else {
+            self.run_context(run).begun_us = Some(at.from_us);
+            ids::of_run(trace, Stage::Submit, 0)
         };
         let mut span = self.span(run, "submit", id, self.root(run), at);
         span.kind = SpanKind::Server as i32;

@@ -106,9 +106,10 @@ impl List {
             }
         }
         let index = indexer.finish()?;
-        match hash.finalize()[..] == items.blob_sha256 {
-            true => Ok(List::new(file, index)),
-            false => Err(Fault::Changed),
+        if hash.finalize()[..] == items.blob_sha256 {
+            Ok(List::new(file, index))
+        } else {
+            Err(Fault::Changed)
         }
     }
 

@@ -14,10 +14,11 @@ impl Part {
         let (from, to) = (Key::of_run(run), Key { run, ..Key::MAX });
         let share = |kind: Kind, rows_max: u64| -> u64 {
             let blocks = &self.blocks(kind)[self.within(kind, from, to)];
-            let of = |meta: &Meta| match meta.first.run == meta.last.run {
-                true => meta.bytes(),
-                // An estimate: the run's share of a block that has several.
-                false => {
+            let of = |meta: &Meta| {
+                if meta.first.run == meta.last.run {
+                    meta.bytes()
+                } else {
+                    // An estimate: the run's share of a block that has several.
                     let runs = (meta.last.run - meta.first.run + 1).min(u64::from(meta.rows));
                     let rows = (u64::from(meta.rows) / runs).clamp(1, rows_max.max(1));
                     meta.bytes() * rows / u64::from(meta.rows.max(1))

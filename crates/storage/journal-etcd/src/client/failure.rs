@@ -97,9 +97,10 @@ impl From<Status> for Failure {
         if let Some(source) = status.source() {
             let causes = std::iter::successors(Some(source), |error| (*error).source());
             let detail = causes.last().unwrap_or(source).to_string();
-            return match detail.to_lowercase().contains("certificate") {
-                true => Failure::Certificate(detail),
-                false => Failure::Unreachable(detail),
+            return if detail.to_lowercase().contains("certificate") {
+                Failure::Certificate(detail)
+            } else {
+                Failure::Unreachable(detail)
             };
         }
         // The texts are part of etcd's API: its own client tells errors apart by them.

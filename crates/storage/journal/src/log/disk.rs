@@ -73,10 +73,7 @@ impl Disk {
 
     pub(crate) fn sync(&self, file: &File, path: &Path) -> Result<(), DiskError> {
         self.check_disruptions(Operation::Sync(file))
-            .and_then(|()| match self.skips_sync() {
-                true => Ok(()),
-                false => file.sync_data(),
-            })
+            .and_then(|()| if self.skips_sync() { Ok(()) } else { file.sync_data() })
             .map_err(DiskError::on("sync", path))
     }
 
@@ -126,10 +123,7 @@ impl Disk {
     /// Makes created, renamed and deleted names in the directory durable.
     pub(crate) fn sync_dir(&self, dir: &Path) -> Result<(), DiskError> {
         self.check_disruptions(Operation::SyncDir(dir))
-            .and_then(|()| match self.skips_sync() {
-                true => Ok(()),
-                false => File::open(dir)?.sync_all(),
-            })
+            .and_then(|()| if self.skips_sync() { Ok(()) } else { File::open(dir)?.sync_all() })
             .map_err(DiskError::on("sync the directory", dir))
     }
 

@@ -38,9 +38,12 @@ pub(crate) fn open(options: &Options) -> Result<Recovered, OpenError> {
     disk.create_dir(dir)?;
     let lock = disk::lock(&dir.join("lock"))?;
     let lock = lock.ok_or_else(|| OpenError::InUse { dir: dir.clone() })?;
-    let full = |error: DiskError| match error.is_full() {
-        true => OpenError::Full { dir: dir.clone(), bytes: *segment_bytes },
-        false => error.into(),
+    let full = |error: DiskError| {
+        if error.is_full() {
+            OpenError::Full { dir: dir.clone(), bytes: *segment_bytes }
+        } else {
+            error.into()
+        }
     };
 
     let state = match State::load(dir)? {

@@ -174,9 +174,10 @@ impl Elections {
     /// one.
     fn election_timeout(&self, random: u64, again: bool) -> Duration {
         let timing = self.core.link.timing;
-        let (from, to) = match again {
-            false => (timing.election_min, timing.election_max),
-            true => (timing.heartbeat, timing.election_min),
+        let (from, to) = if again {
+            (timing.heartbeat, timing.election_min)
+        } else {
+            (timing.election_min, timing.election_max)
         };
         let spread = to.saturating_sub(from).as_micros().max(1) as u64;
         from + Duration::from_micros(random % spread)

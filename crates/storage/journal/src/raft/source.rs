@@ -23,9 +23,10 @@ impl EntrySource for JournalFiles {
 
     fn load(self: Arc<Self>, from: Index, to: Index, prefer_snapshot: bool) -> Loading {
         self.log.blocking().run(move || {
-            let loaded = match prefer_snapshot && self.snapshots.newest_index() > 0 {
-                true => self.snapshot(0).map_err(|error| error.to_string()),
-                false => self.entries(from, to),
+            let loaded = if prefer_snapshot && self.snapshots.newest_index() > 0 {
+                self.snapshot(0).map_err(|error| error.to_string())
+            } else {
+                self.entries(from, to)
             };
             loaded.map_err(|reason| self.log.fail(reason.into())).ok()
         })

@@ -126,10 +126,7 @@ impl RaftLogStorage<Types> for Store {
     /// Openraft calls this while it is still installing a snapshot. The log must not be trimmed before the
     /// snapshot is stored, so in that case the installation trims it later.
     async fn purge(&mut self, upto: LogId<u64>) -> Result<(), StorageError<u64>> {
-        match self.snapshots.newest_index() < upto.index {
-            true => Ok(()),
-            false => self.trim(upto).await,
-        }
+        if self.snapshots.newest_index() < upto.index { Ok(()) } else { self.trim(upto).await }
     }
 }
 

@@ -171,8 +171,5 @@ pub(crate) fn vote_to_log(vote: &openraft::Vote<u64>) -> log::Vote {
 
 pub(crate) fn vote_from_log(vote: log::Vote) -> openraft::Vote<u64> {
     let log::Vote { leader: LeaderId { term, node }, won } = vote;
-    match won {
-        true => openraft::Vote::new_committed(term, node),
-        false => openraft::Vote::new(term, node),
-    }
+    if won { openraft::Vote::new_committed(term, node) } else { openraft::Vote::new(term, node) }
 }

@@ -90,9 +90,12 @@ pub(super) fn read(dir: &Path, cursor: &mut Cursor, limit: PortionLimit) -> Port
 
 /// How many bytes of files lie beyond the cursor, including the headers of their frames.
 pub(super) fn unread_bytes(dir: &Path, cursor: &Cursor) -> io::Result<u64> {
-    let beyond = |place: FilePlace, number, id: FileId| match number < place.number {
-        true => 0,
-        false => place.unread(number, fs::metadata(id.path(dir)).map_or(0, |file| file.len())),
+    let beyond = |place: FilePlace, number, id: FileId| {
+        if number < place.number {
+            0
+        } else {
+            place.unread(number, fs::metadata(id.path(dir)).map_or(0, |file| file.len()))
+        }
     };
     let segments = numbers(dir, segment_number)?.into_iter();
     let mut bytes: u64 = segments.map(|n| beyond(cursor.segment, n, FileId::Segment(n))).sum();

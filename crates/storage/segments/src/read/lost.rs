@@ -99,9 +99,10 @@ fn own_files(dir: &Path, attempt: Attempt) -> Vec<Extent> {
         let id = FileId::PerAttempt(attempt, number);
         // The output may end in half a frame, and a disk that has failed may leave further files
         // without any frame.
-        let end = match extents.is_empty() {
-            true => last_frame_end(dir, id),
-            false => fs::metadata(id.path(dir)).map_or(0, |metadata| metadata.len()),
+        let end = if extents.is_empty() {
+            last_frame_end(dir, id)
+        } else {
+            fs::metadata(id.path(dir)).map_or(0, |metadata| metadata.len())
         };
         extents.extend((end > begin).then(|| id.extent(begin, end - begin)));
     }

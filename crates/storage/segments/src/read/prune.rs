@@ -106,13 +106,12 @@ pub(super) fn prune(
     let latest = file_groups.iter().rfind(|group| is_removable(group)).map(|group| group.kind);
     for group in &file_groups {
         let is_lost = matches!(group.kind, FileGroupKind::Lost(_));
-        let beyond = match is_lost {
-            true => lists > LISTS_MAX,
-            false => {
-                step.left() > limits.bytes_max
-                    || group.written_us < limits.oldest_us
-                    || step.pruned.bytes < bytes_to_free && Some(group.kind) != latest
-            }
+        let beyond = if is_lost {
+            lists > LISTS_MAX
+        } else {
+            step.left() > limits.bytes_max
+                || group.written_us < limits.oldest_us
+                || step.pruned.bytes < bytes_to_free && Some(group.kind) != latest
         };
         if !beyond {
             continue;

@@ -133,9 +133,10 @@ fn a_reader_of_live_output_continues_after_the_supervisor_died() {
     for words_last in [false, true] {
         let dir = TempDir::new().unwrap();
         let mut harness = Harness::new(small_config(&dir));
-        let all: Vec<Stream> = match words_last {
-            true => vec![Stream::Stdout, Stream::Stderr, Stream::Mark],
-            false => vec![Stream::Stdout, Stream::Mark, Stream::Stderr],
+        let all: Vec<Stream> = if words_last {
+            vec![Stream::Stdout, Stream::Stderr, Stream::Mark]
+        } else {
+            vec![Stream::Stdout, Stream::Mark, Stream::Stderr]
         };
         let length = |extents: &[Extent]| extents.iter().map(|extent| extent.length).sum::<u64>();
         let mut ends = vec![0];

@@ -225,12 +225,11 @@ impl World {
 }
 
 fn draw_schedule(rng: &mut Rng, name: &str) -> ScheduleSpec {
-    let timing = match rng.chance(500) {
-        true => Timing::Every(*rng.pick(&[1, 1, 2, 3, 7, 90]).expect("there are choices") * 1_000),
-        false => {
-            let (expression, ..) = EXPRESSIONS[rng.below(EXPRESSIONS.len() as u64) as usize];
-            Timing::Cron { expression: expression.to_owned(), seconds: true }
-        }
+    let timing = if rng.chance(500) {
+        Timing::Every(*rng.pick(&[1, 1, 2, 3, 7, 90]).expect("there are choices") * 1_000)
+    } else {
+        let (expression, ..) = EXPRESSIONS[rng.below(EXPRESSIONS.len() as u64) as usize];
+        Timing::Cron { expression: expression.to_owned(), seconds: true }
     };
     let overlap = match rng.below(8) {
         0 => Overlap::Allow,

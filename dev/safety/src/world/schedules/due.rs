@@ -129,9 +129,10 @@ impl Schedule {
     /// The ticks up to `now_ms`, if the cluster was not down.
     fn take_timely(&mut self, now_ms: u64, author: Author) -> Vec<Owed> {
         // A leader starts some time after its election, when it has applied all entries.
-        let later: &[Trigger] = match self.leader == Some(author.leader) {
-            true => &[Trigger::Schedule],
-            false => &[Trigger::Schedule, Trigger::Failover],
+        let later: &[Trigger] = if self.leader == Some(author.leader) {
+            &[Trigger::Schedule]
+        } else {
+            &[Trigger::Schedule, Trigger::Failover]
         };
         let failover = self.take(now_ms.min(author.since_ms - 1), &[Trigger::Failover], None);
         failover.into_iter().chain(self.take(now_ms, later, None)).collect()
@@ -291,9 +292,10 @@ impl Due {
         let is_new = schedule.leader != Some(author.leader);
         let was_down = author.is_sole_voter
             && (first_ms < author.since_ms || (is_new && proposed.ticks.iter().any(is_late)));
-        let owed = match was_down || first_ms + FAILOVER_MS_MAX < now_ms {
-            true => schedule.take_late(now_ms),
-            false => schedule.take_timely(now_ms, author),
+        let owed = if was_down || first_ms + FAILOVER_MS_MAX < now_ms {
+            schedule.take_late(now_ms)
+        } else {
+            schedule.take_timely(now_ms, author)
         };
         (schedule.leader, schedule.was_paused) = (Some(author.leader), false);
         let rewound_from_ms = schedule.rewound_from_ms;

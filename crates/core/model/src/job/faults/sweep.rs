@@ -52,9 +52,10 @@ impl Faults {
             // Any other name has a variable with its number.
             let variable = if name.is_ascii() { spelled_variable(name) } else { name.to_owned() };
             if let Some(other) = variables.insert(variable.clone(), name) {
-                let problem = match other == name {
-                    true => format!("has `{name}` twice"),
-                    false => format!("`{other}` and `{name}` are both `${variable}`"),
+                let problem = if other == name {
+                    format!("has `{name}` twice")
+                } else {
+                    format!("`{other}` and `{name}` are both `${variable}`")
                 };
                 self.check(false, field, &problem);
             }
@@ -154,9 +155,10 @@ impl TaskSpec {
         };
         self.command.iter().enumerate().find_map(|(at, word)| {
             if let Some(name) = sweep.names().find(|name| is_misspelled(word, name)) {
-                let right = match Some(at) == script {
-                    true => format!("${}", variable(name, sweep)),
-                    false => format!("{{{name}}}"),
+                let right = if Some(at) == script {
+                    format!("${}", variable(name, sweep))
+                } else {
+                    format!("{{{name}}}")
                 };
                 return Some(format!(
                     "the value of `{name}` is not filled in like that; write `{right}`"

@@ -36,9 +36,10 @@ impl<T: AsRef<str>> From<Vec<T>> for Needs {
     fn from(names: Vec<T>) -> Needs {
         let mut all = String::with_capacity(names.iter().map(|name| name.as_ref().len() + 1).sum());
         for name in names.iter().map(AsRef::as_ref) {
-            match name.bytes().any(|byte| char::from(byte) == END) {
-                true => all.push_str(&name.replace(END, "\u{fffd}")),
-                false => all.push_str(name),
+            if name.bytes().any(|byte| char::from(byte) == END) {
+                all.push_str(&name.replace(END, "\u{fffd}"))
+            } else {
+                all.push_str(name)
             }
             all.push(END);
         }

@@ -157,9 +157,10 @@ impl<'a> Preemption<'a> {
             let node = &candidates.nodes.candidates[slot].node;
             sites.entry(slot).and_modify(|site| _ = site.then.add(node, &request.demand, 1));
             rooms.push(slot);
-            match has_gangs {
-                true => choices = all(sites, &rooms),
-                false => choices.extend(choose(slot, &sites[&slot], &rooms)),
+            if has_gangs {
+                choices = all(sites, &rooms);
+            } else {
+                choices.extend(choose(slot, &sites[&slot], &rooms))
             }
             stopped.extend(victims);
         }
@@ -176,9 +177,10 @@ impl<'a> Preemption<'a> {
             .filter(|one| held.is_eased_by(request, one))
             .collect();
         for one in helping {
-            match self.is_ending(one) {
-                true => held.remove(one),
-                false => victims.extend(victim(&picks.candidates, one)),
+            if self.is_ending(one) {
+                held.remove(one)
+            } else {
+                victims.extend(victim(&picks.candidates, one))
             }
         }
         let fits = |chosen: &mut dyn Iterator<Item = &usize>| {
@@ -211,9 +213,10 @@ impl<'a> Preemption<'a> {
         let site = |slot: Slot, node: &Candidate| {
             let mut site = Site { then: node.taken.clone(), victims: Vec::new() };
             for one in candidates.running(&node.node).iter() {
-                match self.is_ending(one) {
-                    true => site.then.remove(&one.amounts, one.gpus),
-                    false => site.victims.extend(victim(candidates, one)),
+                if self.is_ending(one) {
+                    site.then.remove(&one.amounts, one.gpus)
+                } else {
+                    site.victims.extend(victim(candidates, one))
                 }
             }
             let promised = self.promised.get(&slot).into_iter().flatten();

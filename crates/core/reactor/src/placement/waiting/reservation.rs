@@ -203,10 +203,11 @@ fn choose(
         (openings::start(&best), openings::start(&kept));
     let stays_ms = stored.chosen_ms.saturating_sub(stored.since_ms).max(STAYS_MS_MIN);
     let moves_from_ms = stored.chosen_ms.saturating_add(stays_ms);
-    let moves = match best_is_firm {
+    let moves = if best_is_firm {
         // For a gang, other nodes that are as early may leave more of the idle ones to others.
-        true => best_ms < kept_ms || best_ms == kept_ms && count > 1,
-        false => best_ms < kept_ms && !kept_is_firm && now_ms >= moves_from_ms,
+        best_ms < kept_ms || best_ms == kept_ms && count > 1
+    } else {
+        best_ms < kept_ms && !kept_is_firm && now_ms >= moves_from_ms
     };
     Some((if moves { best } else { kept }, on_machines > 0))
 }

@@ -115,9 +115,10 @@ impl ResourceGroup {
             }
         }
         if controller == Controllers::MEMORY {
-            let (peak, events) = match is_v2 {
-                true => ("memory.peak", "memory.events"),
-                false => ("memory.max_usage_in_bytes", "memory.oom_control"),
+            let (peak, events) = if is_v2 {
+                ("memory.peak", "memory.events")
+            } else {
+                ("memory.max_usage_in_bytes", "memory.oom_control")
             };
             let (peak, events) = (ControlFile::new(&dir, peak), ControlFile::new(&dir, events));
             let is_limited = !is_v2 && self.settings.limits.memory_bytes > 0;
@@ -203,14 +204,13 @@ impl ResourceGroup {
 impl MemoryCounters {
     /// Why a process was killed. `at_limit` is the count of v2 for its own limit.
     fn cause(&self, usage: &Usage, at_limit: u64) -> Oom {
-        let is_own = match self.is_v2 {
-            true => at_limit > 0,
+        let is_own = if self.is_v2 {
+            at_limit > 0
+        } else {
             // Page cache alone also takes the peak to the limit, so that is not enough to tell.
-            false => {
-                let is_notified = |event| rustix::io::read(event, &mut [0; 8]).is_ok();
-                usage.memory_peak_bytes + Usage::MEMORY_PEAK_BYTES_MIN >= usage.memory_limit_bytes
-                    && self.notified.as_ref().is_none_or(is_notified)
-            }
+            let is_notified = |event| rustix::io::read(event, &mut [0; 8]).is_ok();
+            usage.memory_peak_bytes + Usage::MEMORY_PEAK_BYTES_MIN >= usage.memory_limit_bytes
+                && self.notified.as_ref().is_none_or(is_notified)
         };
         if is_own && usage.memory_limit_bytes > 0 { Oom::Limit } else { Oom::Machine }
     }

@@ -95,11 +95,10 @@ impl Limiter {
     /// Sets up again what [`Limiter::open`] has set up, as far as it is missing.
     pub(super) fn restore(&self) -> io::Result<()> {
         for Hierarchy { controller, base, is_v2 } in &self.hierarchies {
-            match is_v2 {
-                true => {
-                    delegation::enable(base, &controller.to_string()).map_err(io::Error::other)?
-                }
-                false => std::fs::create_dir_all(base)?,
+            if *is_v2 {
+                delegation::enable(base, &controller.to_string()).map_err(io::Error::other)?
+            } else {
+                std::fs::create_dir_all(base)?
             }
         }
         self.weigh_node();

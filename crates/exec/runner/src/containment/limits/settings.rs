@@ -97,9 +97,12 @@ impl Settings {
                 let rates = io
                     .iter()
                     .flat_map(|limit| (0..4).map(move |at| (&limit.device, at, limit.rates[at])));
-                let write = |(device, at, rate): (&String, usize, u64)| match is_v2 {
-                    true => needed("io.max", &format!("{device} {}={rate}", IoLimit::RATES[at])),
-                    false => needed(IO_FILES[at], &format!("{device} {rate}")),
+                let write = |(device, at, rate): (&String, usize, u64)| {
+                    if is_v2 {
+                        needed("io.max", &format!("{device} {}={rate}", IoLimit::RATES[at]))
+                    } else {
+                        needed(IO_FILES[at], &format!("{device} {rate}"))
+                    }
                 };
                 rates.filter(|(.., rate)| *rate > 0).map(write).collect()
             }
@@ -120,9 +123,10 @@ pub(super) fn weight(cpu_milli: u64, nice: Option<i32>) -> u64 {
 
 /// The file for a weight and its value, within the range that the kernel takes.
 pub(super) fn weight_file(weight: u64, is_v2: bool) -> (&'static str, String) {
-    match is_v2 {
-        true => ("cpu.weight", (weight / 10).clamp(1, 10_000).to_string()),
-        false => ("cpu.shares", (weight.saturating_mul(1024) / 1000).clamp(2, 1 << 18).to_string()),
+    if is_v2 {
+        ("cpu.weight", (weight / 10).clamp(1, 10_000).to_string())
+    } else {
+        ("cpu.shares", (weight.saturating_mul(1024) / 1000).clamp(2, 1 << 18).to_string())
     }
 }
 

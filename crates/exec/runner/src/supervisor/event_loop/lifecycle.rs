@@ -271,9 +271,10 @@ impl EventLoop {
             wait_for(running.main_pid).map(|(_, reaped)| reaped)
         });
         let usage = group.usage();
-        match running.tree_removed {
-            true => self.containment().remove(tree, group),
-            false => self.containment().put_back(tree, group),
+        if running.tree_removed {
+            self.containment().remove(tree, group)
+        } else {
+            self.containment().put_back(tree, group)
         }
         let ran = start_failure.is_none();
         let seen = reaped.as_ref().map_or(Ending::Gone, |reaped| reaped.ending.clone());

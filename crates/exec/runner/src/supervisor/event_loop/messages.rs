@@ -218,9 +218,10 @@ impl EventLoop {
         let waits = |spec: &Task| {
             spec.files.is_some() || spec.checkpoint.is_some() || has_image(spec) || lacks_user
         };
-        match spec.is_some_and(|spec| waits(spec) && check_secrets(spec).is_ok()) {
-            true => self.stage(start, items),
-            false => self.enqueue(start, Staged::default(), items),
+        if spec.is_some_and(|spec| waits(spec) && check_secrets(spec).is_ok()) {
+            self.stage(start, items)
+        } else {
+            self.enqueue(start, Staged::default(), items)
         }
     }
 

@@ -58,10 +58,7 @@ pub(crate) async fn forward(
 ) -> Result<(), Status> {
     responses.send(ChangeBatch { index: changes.resume_index(), ..Default::default() }).await?;
     loop {
-        let batch = match follow {
-            true => changes.next().await.map(Some),
-            false => changes.try_next().await,
-        };
+        let batch = if follow { changes.next().await.map(Some) } else { changes.try_next().await };
         match batch.map_err(|refused| status(&refused))? {
             Some(batch) => responses.send(batch_to_message(batch)).await?,
             None => {

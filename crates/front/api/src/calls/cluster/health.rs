@@ -53,9 +53,10 @@ impl Health for HealthService {
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
         let HealthCheckRequest { service } = request.into_inner();
-        match SERVICES.contains(&service.as_str()) {
-            true => Ok(Response::new(to_response(status(&self.0).await))),
-            false => Err(Status::not_found(format!("there is no service `{service}`"))),
+        if SERVICES.contains(&service.as_str()) {
+            Ok(Response::new(to_response(status(&self.0).await)))
+        } else {
+            Err(Status::not_found(format!("there is no service `{service}`")))
         }
     }
 

@@ -84,9 +84,10 @@ impl Service {
         let RemoveNodeRequest { id, force, reason, actor } = request;
         // With `force` the caller vouches that the machine is dead. If it is not, a task runs
         // twice.
-        match force {
-            true => caller.require_role(Role::Admin, "remove a node by force")?,
-            false => caller.require_role(Role::Operator, "remove a node")?,
+        if force {
+            caller.require_role(Role::Admin, "remove a node by force")?
+        } else {
+            caller.require_role(Role::Operator, "remove a node")?
         }
         let cause = caller.cause(&actor, reason)?;
         let (node, returned) =

@@ -158,9 +158,10 @@ impl Service {
         };
         let given: Vec<_> =
             request.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
-        let mut job = match rights::starts_as_it_is(caller, &found) {
-            true => rights::instance_as_it_is(caller, &view, &found, &request, &given)?,
-            false => self.instance(caller, &found, &given, system::now_ms()).await?,
+        let mut job = if rights::starts_as_it_is(caller, &found) {
+            rights::instance_as_it_is(caller, &view, &found, &request, &given)?
+        } else {
+            self.instance(caller, &found, &given, system::now_ms()).await?
         };
         let added = request.alerts.iter().cloned().map(Alert::try_from).collect::<Result<_, _>>();
         let mut added =

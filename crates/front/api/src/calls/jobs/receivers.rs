@@ -58,11 +58,12 @@ impl Receivers<'_> {
             AlertTarget::Mail { address, .. } => mail::server_for(state, address).err(),
             AlertTarget::Receiver(name) if state.alerts().receiver(name).is_none() => {
                 let is_job = name.parse().is_ok_and(|id| self.find(&id).is_some());
-                Some(match is_job {
-                    true => format!("there is no receiver `{name}`; `job:{name}` starts that job"),
-                    false => format!(
+                Some(if is_job {
+                    format!("there is no receiver `{name}`; `job:{name}` starts that job")
+                } else {
+                    format!(
                         "there is no receiver `{name}`; write a mail address or a URL, or let an operator run `windlass alert set {name} …`"
-                    ),
+                    )
                 })
             }
             AlertTarget::Receiver(_) | AlertTarget::Webhook(_) => None,

@@ -137,9 +137,10 @@ impl Service {
         }
         check_params(&found, name, &params)?;
         let (ticks_ms, offsets_s) = ticks.iter().map(|tick| (tick.at_ms, tick.offset_s)).unzip();
-        let dropped = match !dry_run && (cancel || !ticks.is_empty()) {
-            true => schedules.backfill(&found, name, ticks, (parallel, params), because).await?,
-            false => 0,
+        let dropped = if !dry_run && (cancel || !ticks.is_empty()) {
+            schedules.backfill(&found, name, ticks, (parallel, params), because).await?
+        } else {
+            0
         };
         Ok(BackfillScheduleResponse { ticks_ms, dropped, offsets_s })
     }

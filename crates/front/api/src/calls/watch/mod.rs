@@ -124,11 +124,12 @@ impl Service {
         let wanted = request.filter.clone().unwrap_or_default();
         let filter = self.event_filter(caller, wanted).await?;
         let events = self.handle.activity().events(filter, request.after).await?;
-        match request.kept && request.after.is_none() {
+        if request.kept && request.after.is_none() {
             // Done last, just before reading: while this call waited, old events may have been
             // dropped.
-            true => Ok(events.from_oldest()),
-            false => Ok(events),
+            Ok(events.from_oldest())
+        } else {
+            Ok(events)
         }
     }
 
@@ -179,10 +180,7 @@ pub(crate) async fn forward(
 ) -> Result<(), Status> {
     loop {
         let before = events.resume_index();
-        let batch = match follow {
-            true => Some(events.next().await),
-            false => events.next_backlog().map(Ok),
-        };
+        let batch = if follow { Some(events.next().await) } else { events.next_backlog().map(Ok) };
         let Some(batch) = batch else {
             let index = events.resume_index();
             return responses.send(api::EventBatch { index, events: Vec::new() }).await;

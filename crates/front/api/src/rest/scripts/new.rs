@@ -116,9 +116,10 @@ async fn read(rest: &Rest, caller: &Caller, request: Request) -> Result<(Job, Ta
         read_parts(rest, parts, &mut task).await?
     } else {
         let body = request::read(request.into_body(), TEXT_BYTES_MAX).await?;
-        match is_json(&body) {
-            true => return Ok((parse(&body)?, task)),
-            false => parse(&body)?,
+        if is_json(&body) {
+            return Ok((parse(&body)?, task));
+        } else {
+            parse(&body)?
         }
     };
     let mut job: Job = form.job.map(|text| parse(text.as_bytes())).transpose()?.unwrap_or_default();
@@ -183,9 +184,10 @@ fn is_json(body: &[u8]) -> bool {
 
 /// Reads JSON or a form.
 pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
-    let parsed = match is_json(body) {
-        true => serde_json::from_slice(body).map_err(|error| error.to_string()),
-        false => serde_html_form::from_bytes(body).map_err(|error| error.to_string()),
+    let parsed = if is_json(body) {
+        serde_json::from_slice(body).map_err(|error| error.to_string())
+    } else {
+        serde_html_form::from_bytes(body).map_err(|error| error.to_string())
     };
     parsed.map_err(|error| Problem::bad_request(format!("the body cannot be read: {error}")))
 }

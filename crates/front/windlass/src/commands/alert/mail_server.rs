@@ -85,9 +85,10 @@ pub(super) async fn set(client: &Client, args: Args) -> Result<(), Failure> {
     let settings = client.jobs().set_mail_server(request).await;
     let settings =
         settings.map_err(|status| client.failure("set the mail server", &status))?.into_inner();
-    match args.json {
-        true => out::json(&json::AlertSettings::from(&settings)),
-        false => out::line(line(settings.mail_server.as_ref())),
+    if args.json {
+        out::json(&json::AlertSettings::from(&settings))
+    } else {
+        out::line(line(settings.mail_server.as_ref()))
     }
 }
 

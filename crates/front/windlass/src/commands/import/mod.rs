@@ -260,9 +260,10 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
     let applied = registration.send(&client).await.map_err(|status| {
         let failure = report.failure(&client, &registration, &status);
         let may_be_done = matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled | Code::Internal);
-        match may_be_done || crontab.restore().is_err() {
-            true => failure.hint("the lines stay commented out: look for the jobs with `windlass job ls`, and if they are missing, uncomment the lines and import again"),
-            false => failure,
+        if may_be_done || crontab.restore().is_err() {
+            failure.hint("the lines stay commented out: look for the jobs with `windlass job ls`, and if they are missing, uncomment the lines and import again")
+        } else {
+            failure
         }
     })?;
     report.print(

@@ -162,9 +162,10 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let answer = client.processors().add_processor(request).await;
     let node = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    match args.json {
-        true => out::json(&json::Node::from(&node))?,
-        false => out::line(format!("{} is {}", node.name, node.state))?,
+    if args.json {
+        out::json(&json::Node::from(&node))?
+    } else {
+        out::line(format!("{} is {}", node.name, node.state))?
     }
     if is_exposed {
         out::note(

@@ -29,9 +29,10 @@ impl RemainingTasks {
             if !self.0.insert(element.id.clone()) {
                 continue;
             }
-            match lines.len() < NAMED_MAX {
-                true => lines.push(describe(element, now_ms)),
-                false => more += 1,
+            if lines.len() < NAMED_MAX {
+                lines.push(describe(element, now_ms))
+            } else {
+                more += 1;
             }
         }
         if more > 0 {

@@ -149,9 +149,10 @@ fn reservation(kept: &proto::api::Reservation, now_ms: u64) -> String {
 
 /// The settings of a node on ECS, without those that are not set.
 fn ecs(ecs: &proto::job::Ecs) -> Vec<(&'static str, String)> {
-    let takes = match ecs.overflow {
-        true => "jobs that ask for it, and tasks for which no other node has room",
-        false => "only jobs that ask for it by name or label",
+    let takes = if ecs.overflow {
+        "jobs that ask for it, and tasks for which no other node has room"
+    } else {
+        "only jobs that ask for it by name or label"
     };
     let public = ecs.public_ip.then_some("public addresses");
     let network = ecs.subnets.iter().chain(&ecs.security_groups).map(String::as_str).chain(public);

@@ -124,13 +124,12 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<(), Failure> 
     let client = Client::connect(target).await?;
     let pool = client.pools().add_pool(request).await;
     let pool = pool.map_err(|status| client.failure(&what, &status))?.into_inner();
-    match json {
-        true => out::json(&json::Pool::from(&pool)),
-        false => {
-            let spec = pool.pool.unwrap_or_default();
-            let each = super::list::machine(&spec);
-            out::line(format!("{name} has {} to {} machines, each with {each}", spec.min, spec.max))
-        }
+    if json {
+        out::json(&json::Pool::from(&pool))
+    } else {
+        let spec = pool.pool.unwrap_or_default();
+        let each = super::list::machine(&spec);
+        out::line(format!("{name} has {} to {} machines, each with {each}", spec.min, spec.max))
     }
 }
 

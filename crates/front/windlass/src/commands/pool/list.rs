@@ -14,9 +14,10 @@ pub(super) async fn execute(json: bool, target: &Target) -> Result<(), Failure> 
     let client = Client::connect(target).await?;
     let answer = client.pools().list_pools(ListPoolsRequest {}).await;
     let answer = answer.map_err(|status| client.failure("list pools", &status))?.into_inner();
-    match json {
-        true => out::json(&json::Pools::from(&answer)),
-        false => out::data(render(&answer.pools, system::now_ms())),
+    if json {
+        out::json(&json::Pools::from(&answer))
+    } else {
+        out::data(render(&answer.pools, system::now_ms()))
     }
 }
 

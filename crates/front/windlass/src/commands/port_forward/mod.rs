@@ -98,9 +98,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let ForwardOpened { id, port } = first.opened;
     let listener = listen(local, port as u16).await?;
     let address = listener.local_addr().map_err(|error| Failure::from_error(&error))?.to_string();
-    match args.json {
-        true => out::json_line(&json::Forwarded { address, id: id.clone(), port })?,
-        false => out::line(format!("http://{address} is port {port} of {id}; Ctrl-C ends this"))?,
+    if args.json {
+        out::json_line(&json::Forwarded { address, id: id.clone(), port })?
+    } else {
+        out::line(format!("http://{address} is port {port} of {id}; Ctrl-C ends this"))?
     }
     // An attempt that follows is given another port.
     let start = ForwardStart { id: id.clone(), is_probe: false, ..start };

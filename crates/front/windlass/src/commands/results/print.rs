@@ -36,9 +36,10 @@ pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
         let (mut line, mut gap) = (String::new(), 0);
         for ((cell, room), name) in cells.iter().zip(&widths).zip(&columns) {
             line.extend(std::iter::repeat_n(' ', gap));
-            match is_colored && name == STATE {
-                true => line += &color::paint(cell, color::of_state(cell)),
-                false => line += cell,
+            if is_colored && name == STATE {
+                line += &color::paint(cell, color::of_state(cell));
+            } else {
+                line += cell;
             }
             gap = room - width(cell) + 2;
         }

@@ -62,9 +62,10 @@ pub(super) struct ElementArgs {
 fn matrix(text: &str) -> Result<(String, Vec<String>), String> {
     let (name, values) = text.split_once('=').ok_or("it is written NAME=A,B,C")?;
     let values = Vec::from_iter(values.split(',').map(|value| value.trim().to_owned()));
-    match values.iter().any(String::is_empty) {
-        true => Err("a value is empty; write them as in `seed=1,2,3`".to_owned()),
-        false => Ok((name.to_owned(), values)),
+    if values.iter().any(String::is_empty) {
+        Err("a value is empty; write them as in `seed=1,2,3`".to_owned())
+    } else {
+        Ok((name.to_owned(), values))
     }
 }
 

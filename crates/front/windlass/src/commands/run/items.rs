@@ -120,10 +120,8 @@ fn open(path: &Path, kind: ItemsKind, content: Option<String>) -> io::Result<Box
     if let Some(content) = content {
         return Ok(Box::new(io::Cursor::new(content)));
     }
-    let file: Box<dyn Read> = match is_stdin(path) {
-        true => Box::new(io::stdin().lock()),
-        false => Box::new(File::open(path)?),
-    };
+    let file: Box<dyn Read> =
+        if is_stdin(path) { Box::new(io::stdin().lock()) } else { Box::new(File::open(path)?) };
     Ok(match kind {
         ItemsKind::Lines | ItemsKind::Json => Box::new(input::text(file)?),
         // These may have any bytes, so there is no byte-order mark to remove.

@@ -222,9 +222,10 @@ impl JobArgs {
         task.named_secrets = self.secrets.named();
         task.files = self.files.files().into();
         task.container = self.container.container()?.into();
-        task.cwd = match task.has_own_files() {
-            true => self.cwd.clone().unwrap_or_default().display().to_string(),
-            false => working_dir::directory(self.cwd.as_deref())?,
+        task.cwd = if task.has_own_files() {
+            self.cwd.clone().unwrap_or_default().display().to_string()
+        } else {
+            working_dir::directory(self.cwd.as_deref())?
         };
         self.policy.fill(&mut task);
         self.sharing.fill(&mut task);

@@ -29,10 +29,11 @@ impl TerminalArgs {
     }
 
     pub(super) fn check(&self) -> Result<(), Failure> {
-        match self.interactive && !self.terminal {
-            true => Err(Failure::usage("-i: needs `-t`")
-                .hint("`-it` gives a terminal, and `--stdin` passes a pipe or a file on")),
-            false => Ok(()),
+        if self.interactive && !self.terminal {
+            Err(Failure::usage("-i: needs `-t`")
+                .hint("`-it` gives a terminal, and `--stdin` passes a pipe or a file on"))
+        } else {
+            Ok(())
         }
     }
 }

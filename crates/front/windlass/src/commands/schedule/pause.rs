@@ -27,9 +27,10 @@ pub(super) async fn execute(args: Args, resume: bool, target: &Target) -> Result
     let what = format!("{} `{}`", if resume { "resume" } else { "pause" }, args.schedule);
     let request =
         PauseScheduleRequest { schedule: args.schedule, reason: args.reason, actor: user::actor() };
-    let answer = match resume {
-        true => client.jobs().resume_schedule(request).await,
-        false => client.jobs().pause_schedule(request).await,
+    let answer = if resume {
+        client.jobs().resume_schedule(request).await
+    } else {
+        client.jobs().pause_schedule(request).await
     };
     let schedules = answer.map_err(|status| client.failure(&what, &status))?.into_inner().schedules;
     if args.json {

@@ -68,10 +68,10 @@ pub(super) async fn execute(args: &Args, target: &Target) -> Result<u8, Failure>
     }
     let subject = match JobId::parse_with_schedule(&args.expression) {
         Ok((job, _)) => registered(args, &job, target).await.map_err(|failure| {
-            match std::path::Path::new(&args.expression).is_file() && failure.hint.is_none() {
-                true => failure
-                    .hint("register a job file with `windlass apply`, and give the job's name"),
-                false => failure,
+            if std::path::Path::new(&args.expression).is_file() && failure.hint.is_none() {
+                failure.hint("register a job file with `windlass apply`, and give the job's name")
+            } else {
+                failure
             }
         })?,
         Err(_) => written(args)?,
@@ -119,9 +119,10 @@ fn refusal(text: &str, seconds: bool, error: &SyntaxError) -> Failure {
     let failure =
         Failure::usage(format!("{field}{problem}\n  {}\n  {before}{mark}", printable(text)));
     if Expression::parse(text, !seconds).is_ok() {
-        return failure.hint(match seconds {
-            true => "leave out `--seconds`, or add a field for seconds before the others",
-            false => "`--seconds` reads a field for seconds before the others",
+        return failure.hint(if seconds {
+            "leave out `--seconds`, or add a field for seconds before the others"
+        } else {
+            "`--seconds` reads a field for seconds before the others"
         });
     }
     if error.advice.is_empty() { failure } else { failure.hint(&error.advice) }

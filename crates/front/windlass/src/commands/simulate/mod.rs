@@ -84,9 +84,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             report.never_ran
         ));
     }
-    match args.json {
-        true => out::json(&print::json(&report, real.as_ref(), skipped)),
-        false => out::data(print::page(&workload, &report, real.as_ref())),
+    if args.json {
+        out::json(&print::json(&report, real.as_ref(), skipped))
+    } else {
+        out::data(print::page(&workload, &report, real.as_ref()))
     }
     .map(|()| 0)
 }

@@ -91,9 +91,10 @@ pub(super) fn changed(
         }
         nodes.extend(std::iter::repeat_n(Node { stay: None, ..some.node(real)? }, some.count));
     }
-    match nodes.is_empty() {
-        true => Err(Failure::usage("the workload does not specify any machines")
-            .hint("give some, such as `--nodes 1x100`")),
-        false => Ok(nodes),
+    if nodes.is_empty() {
+        Err(Failure::usage("the workload does not specify any machines")
+            .hint("give some, such as `--nodes 1x100`"))
+    } else {
+        Ok(nodes)
     }
 }

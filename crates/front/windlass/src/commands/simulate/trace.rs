@@ -58,14 +58,16 @@ pub(super) fn read(path: &Path, nodes: &[Nodes], added: &[Nodes]) -> Result<Reco
 }
 
 fn bytes(path: &Path) -> std::io::Result<Vec<u8>> {
-    let file: Box<dyn Read> = match path == Path::new("-") {
-        true => Box::new(std::io::stdin()),
-        false => Box::new(std::fs::File::open(path)?),
+    let file: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(std::io::stdin())
+    } else {
+        Box::new(std::fs::File::open(path)?)
     };
     let mut bytes = Vec::new();
     crate::input::text(file)?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    match bytes.len() as u64 > BYTES_MAX {
-        true => Err(std::io::Error::other("it is larger than 512 MiB; split it")),
-        false => Ok(bytes),
+    if bytes.len() as u64 > BYTES_MAX {
+        Err(std::io::Error::other("it is larger than 512 MiB; split it"))
+    } else {
+        Ok(bytes)
     }
 }

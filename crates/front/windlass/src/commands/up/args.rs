@@ -347,9 +347,10 @@ fn resource(text: &str) -> Result<(String, u64), String> {
 fn lease(text: &str) -> Result<u64, String> {
     let allowed = model::LEASE_MS_MIN..=model::LEASE_MS_MAX;
     let lease_ms = text::parse_duration_ms(text).map_err(|error| error.to_string())?;
-    match allowed.contains(&lease_ms) {
-        true => Ok(lease_ms),
-        false => Err("a lease must be from 1s to 10m".to_owned()),
+    if allowed.contains(&lease_ms) {
+        Ok(lease_ms)
+    } else {
+        Err("a lease must be from 1s to 10m".to_owned())
     }
 }
 

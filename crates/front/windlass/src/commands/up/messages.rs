@@ -10,15 +10,14 @@ pub(super) fn banner(ready: &Ready) -> String {
     let (name, dir) = (&ready.node_name, ready.data_dir.display());
     let api = ready.api;
     let local_address = local_address(api);
-    let node = match local_address == addr::DEFAULT {
-        true => String::new(),
-        false => format!("-N {local_address} "),
-    };
+    let node =
+        if local_address == addr::DEFAULT { String::new() } else { format!("-N {local_address} ") };
     let tls = if ready.tls { "https://" } else { "" };
     // The published token is only valid in the cluster if the node has the control role.
-    let (works, next) = match ready.controls {
-        true => ("", format!("\nnext: windlass run {node}-- echo hello\n")),
-        false => (", and works for its cluster", String::new()),
+    let (works, next) = if ready.controls {
+        ("", format!("\nnext: windlass run {node}-- echo hello\n"))
+    } else {
+        (", and works for its cluster", String::new())
     };
     let keys = ready.keyspace.as_ref().map(|url| format!("  keys  {url}\n")).unwrap_or_default();
     format!("node {name} is ready{works}\n  api   {tls}{api}\n{keys}  data  {dir}\n{next}")

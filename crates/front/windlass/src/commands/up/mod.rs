@@ -63,10 +63,8 @@ fn config(args: Args, join: Option<node::Join>) -> Result<daemon::Config, Failur
     if keyspace.is_some() && cluster_config.requested_roles().is_some_and(|roles| !roles.control) {
         return Err(needs_control_node());
     }
-    let collector = match args.otlp_sample > 0.0 {
-        true => traces::collector(args.otlp_endpoint.clone()),
-        false => None,
-    };
+    let collector =
+        if args.otlp_sample > 0.0 { traces::collector(args.otlp_endpoint.clone()) } else { None };
     let node = args.node_config(cluster_config, dir, collector.is_some())?;
     Ok(daemon::Config {
         node,

@@ -28,9 +28,10 @@ impl ProxyArgs {
     /// Makes the process use the proxy. This comes before any client is made.
     pub(super) fn apply(&self) -> Result<(), Failure> {
         let Some(url) = &self.proxy else {
-            return match self.no_proxy.is_empty() && self.proxy_login.is_none() {
-                true => Ok(()),
-                false => Err(Failure::usage("`--no-proxy` and `--proxy-login` need `--proxy`")),
+            return if self.no_proxy.is_empty() && self.proxy_login.is_none() {
+                Ok(())
+            } else {
+                Err(Failure::usage("`--no-proxy` and `--proxy-login` need `--proxy`"))
             };
         };
         let login = self.proxy_login.as_ref().map(|file| read_text(file, LOGIN_BYTES_MAX));

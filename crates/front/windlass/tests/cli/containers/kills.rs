@@ -49,9 +49,10 @@ fn run(sizes: [usize; 3], between: usize) {
                 return Ok(());
             }
             let listed = node.windlass(&["ps", "--json"]).json();
-            match listed["runs"].as_array().unwrap().iter().all(|run| run["ended_at"].is_string()) {
-                true => Ok(()),
-                false => Err(format!("{started} of {begun} starts: {listed:#}")),
+            if listed["runs"].as_array().unwrap().iter().all(|run| run["ended_at"].is_string()) {
+                Ok(())
+            } else {
+                Err(format!("{started} of {begun} starts: {listed:#}"))
             }
         });
         // Each of the five has its turn in every round.

@@ -89,9 +89,10 @@ impl Watch {
                 let (kv, key) = (&event["kv"], decoded(&event["kv"]["key"]));
                 let revision = kv["mod_revision"].as_i64();
                 assert!(changed.insert(key.clone(), revision).flatten() < revision, "{key}");
-                match event["type"] == 1 {
-                    true => assert!(keys.remove(&key).is_some(), "{key} has not existed"),
-                    false => _ = keys.insert(key, kv.clone()),
+                if event["type"] == 1 {
+                    assert!(keys.remove(&key).is_some(), "{key} has not existed")
+                } else {
+                    _ = keys.insert(key, kv.clone());
                 }
             }
         }

@@ -78,9 +78,8 @@ fn bodies_of_new(requests: &Requests) -> Vec<String> {
 fn a_request_without_an_answer_is_repeated_as_it_was_even_by_the_next_daemon() {
     let is_up = Arc::new(Mutex::new(false));
     let answers = is_up.clone();
-    let (node, requests) = cluster(move |_, before| match *answers.lock().unwrap() {
-        true => GOOD,
-        false => [LOST, "502 ", "404 <html>"][before.len() % 3],
+    let (node, requests) = cluster(move |_, before| {
+        if *answers.lock().unwrap() { GOOD } else { [LOST, "502 ", "404 <html>"][before.len() % 3] }
     });
     done(sh(&node, "-d", "true"));
     until(|| (bodies_of_new(&requests).len() > 3).then_some(()));

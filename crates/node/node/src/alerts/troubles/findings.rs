@@ -41,9 +41,10 @@ pub(super) fn findings(view: &View, status: &ClusterStatus, full: &BTreeSet<&str
     }
     for member in status.members.iter().filter(|member| !member.roles.worker && !member.is_silent())
     {
-        let finding = match full.contains(member.name.as_str()) {
-            true => Err(format!("the disk of node {} is nearly full", member.name)),
-            false => Ok(has_room(&member.name)),
+        let finding = if full.contains(member.name.as_str()) {
+            Err(format!("the disk of node {} is nearly full", member.name))
+        } else {
+            Ok(has_room(&member.name))
         };
         found.insert((Trouble::DiskLow, member.name.clone()), finding);
     }
@@ -118,11 +119,10 @@ fn of_clocks(status: &ClusterStatus) -> Findings {
         let (name, Some(ahead_ms)) = (&member.name, member.clock_ahead_ms) else { continue };
         let off = duration_ms(ahead_ms.unsigned_abs());
         let way = if ahead_ms > 0 { "ahead of" } else { "behind" };
-        let finding = match is_wrong(ahead_ms) {
-            true => {
-                Err(format!("the clock of node {name} is {off} {way} the leader's; check both"))
-            }
-            false => Ok(format!("the clock of node {name} is right again")),
+        let finding = if is_wrong(ahead_ms) {
+            Err(format!("the clock of node {name} is {off} {way} the leader's; check both"))
+        } else {
+            Ok(format!("the clock of node {name} is right again"))
         };
         found.entry((Trouble::ClockWrong, name.clone())).or_insert(finding);
     }

@@ -60,9 +60,10 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 fn execute_check(args: &CheckArgs) -> Result<u8, Failure> {
     let checked = open(&args.file).and_then(check);
     let checked = checked.map_err(|fault| unusable(&args.file, &fault))?;
-    match args.json {
-        true => out::json(&summary::as_json(&checked))?,
-        false => out::data(words(&checked))?,
+    if args.json {
+        out::json(&summary::as_json(&checked))?
+    } else {
+        out::data(words(&checked))?
     }
     warn_of_missing_files(&checked);
     Ok(0)

@@ -50,9 +50,10 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Some(checked) = checked else { return Ok(0) };
     warn_of_missing_files(&checked);
     if !checked.incomplete.is_empty() && !args.no_files {
-        out::note(match checked.head.level < level::SNAPSHOT_FILES {
-            true => "snapshots have files once every control node has been upgraded",
-            false => "no node that answered has those files; see `windlass cluster status`",
+        out::note(if checked.head.level < level::SNAPSHOT_FILES {
+            "snapshots have files once every control node has been upgraded"
+        } else {
+            "no node that answered has those files; see `windlass cluster status`"
         });
     }
     let (head, runs) = (&checked.head, checked.runs);
@@ -129,10 +130,11 @@ enum Destination {
 impl Destination {
     fn open(path: &Path) -> Result<Destination, Failure> {
         if path == Path::new("-") {
-            return match io::stdout().is_terminal() {
-                true => Err(Failure::usage("a snapshot cannot be written to a terminal")
-                    .hint("name a file, or use a pipe: `windlass cluster snapshot save - | …`")),
-                false => Ok(Destination::Stdout),
+            return if io::stdout().is_terminal() {
+                Err(Failure::usage("a snapshot cannot be written to a terminal")
+                    .hint("name a file, or use a pipe: `windlass cluster snapshot save - | …`"))
+            } else {
+                Ok(Destination::Stdout)
             };
         }
         let name = path

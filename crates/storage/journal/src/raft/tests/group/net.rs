@@ -131,10 +131,7 @@ impl Endpoint {
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
-        match arrives {
-            true => again,
-            false => self.silence().await,
-        }
+        if arrives { again } else { self.silence().await }
     }
 
     fn refused(&self, node: u64) -> Unreachable {
