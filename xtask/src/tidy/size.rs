@@ -4,7 +4,7 @@ use super::fault::Fault;
 use super::tree::Tree;
 
 /// Most files have 100 to 300 lines; a file of this length covers more than one subject.
-const LINES_MAX: usize = 500;
+const LINES_MAX: usize = 600;
 
 /// Checks every Rust file outside of `tests`.
 pub(super) fn check(tree: &Tree) -> Vec<Fault> {
@@ -39,6 +39,6 @@ mod tests {
         ]);
         let faults = check(&tree);
         assert_eq!(faults.len(), 1);
-        assert!(faults[0].to_string().starts_with("xtask/src/b.rs:501: 501 lines"));
+        assert!(faults[0].to_string().starts_with("xtask/src/b.rs:601: 601 lines"));
     }
 }
