@@ -7,11 +7,13 @@ use std::{env, fs, io};
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=page");
     let root = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?).join("page");
-    let (mut paths, mut list) = (Vec::new(), String::new());
+    let mut paths = Vec::new();
+    let mut list = String::new();
     collect(&root, &mut paths)?;
     paths.sort();
     for path in paths {
-        let (name, mut hash) = (path.strip_prefix(&root)?, DefaultHasher::new());
+        let name = path.strip_prefix(&root)?;
+        let mut hash = DefaultHasher::new();
         fs::read(&path)?.hash(&mut hash);
         let tag = format!("\"{:x}\"", hash.finish());
         list +=

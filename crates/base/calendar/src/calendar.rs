@@ -50,7 +50,8 @@ pub struct Calendar {
 impl Calendar {
     /// A schedule in UTC without exclusions.
     pub fn new(schedule: Schedule) -> Calendar {
-        let (zone, exclusions) = (Zone::default(), Exclusions::default());
+        let zone = Zone::default();
+        let exclusions = Exclusions::default();
         Calendar {
             schedule,
             zone,
@@ -82,8 +83,8 @@ impl Calendar {
     /// The number of ticks after the first and up to the second instant. The ticks of an expression are not visited one
     /// by one. Those of an interval with exclusions are, so at most a million of them are counted.
     pub fn count(&self, after_ms: u64, until_ms: u64) -> u64 {
-        let (after_ms, until_ms) =
-            (after_ms.max(self.first_ms.saturating_sub(1)), until_ms.min(self.last_ms));
+        let after_ms = after_ms.max(self.first_ms.saturating_sub(1));
+        let until_ms = until_ms.min(self.last_ms);
         match &self.schedule {
             _ if until_ms <= after_ms => 0,
             Schedule::Expression(expression) => {
@@ -132,7 +133,8 @@ impl Calendar {
             return Some(at_ms);
         }
         let times = LocalTimes { pattern: &Pattern::ALL, exclusions: &self.exclusions };
-        let (gap, overlap) = (DstGap::Skip, DstOverlap::Both);
+        let gap = DstGap::Skip;
+        let overlap = DstOverlap::Both;
         let open = ZonedTimes { times, zone: &self.zone, gap, overlap }.next(second(at_ms) - 1)?;
         Some(open.at_ms.max(at_ms))
     }

@@ -47,7 +47,9 @@ impl Date {
             let is_number = part.len() == length && part.bytes().all(|byte| byte.is_ascii_digit());
             part.parse::<u16>().ok().filter(|_| is_number)
         };
-        let (year, month, day) = (number(4)?, number(2)?, number(2)?);
+        let year = number(4)?;
+        let month = number(2)?;
+        let day = number(2)?;
         parts.next().is_none().then(|| Date::new(year, month as u8, day as u8))?
     }
 

@@ -57,8 +57,8 @@ impl Days {
             return false;
         }
         let length = day.month_length;
-        let (of_month, of_week) =
-            (self.of_month.contains(day, length), self.of_week.contains(day, length));
+        let of_month = self.of_month.contains(day, length);
+        let of_week = self.of_week.contains(day, length);
         if self.needs_both { of_month && of_week } else { of_month || of_week }
     }
 
@@ -86,7 +86,8 @@ impl DaysOfMonth {
         field: Word<'_>,
         choose: Choose<'_>,
     ) -> Result<(DaysOfMonth, String), SyntaxError> {
-        let (mut set, mut texts) = (DaysOfMonth::default(), Vec::new());
+        let mut set = DaysOfMonth::default();
+        let mut texts = Vec::new();
         if field.text == "?" {
             return Ok((Days::ALL.of_month, "?".to_owned()));
         }
@@ -133,7 +134,8 @@ impl DaysOfWeek {
         field: Word<'_>,
         choose: Choose<'_>,
     ) -> Result<(DaysOfWeek, String), SyntaxError> {
-        let (mut set, mut texts) = (DaysOfWeek::default(), Vec::new());
+        let mut set = DaysOfWeek::default();
+        let mut texts = Vec::new();
         if field.text == "?" {
             return Ok((Days::ALL.of_week, "?".to_owned()));
         }

@@ -178,7 +178,8 @@ fn fields(text: &str, seconds: bool) -> Result<Vec<Word<'_>>, SyntaxError> {
 
 /// An error that concerns the whole expression.
 fn whole(text: &str, problem: impl Into<String>, advice: impl Into<String>) -> SyntaxError {
-    let (problem, advice) = (problem.into(), advice.into());
+    let problem = problem.into();
+    let advice = advice.into();
     SyntaxError { field: None, span: 0..text.len(), problem, advice }
 }
 

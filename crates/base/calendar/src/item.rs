@@ -83,15 +83,16 @@ fn parse_range(
     last: &str,
     field: Field,
 ) -> Result<(u32, u32), SyntaxError> {
-    let (from, to) =
-        (parse_value(range.part(first), field)?, parse_value(range.part(last), field)?);
+    let from = parse_value(range.part(first), field)?;
+    let to = parse_value(range.part(last), field)?;
     // Sunday is also the last day of the week: `FRI-SUN`.
     let is_name = !last.starts_with(|c: char| c.is_ascii_digit());
     let to = if field == Field::DayOfWeek && to == 0 && from > 0 && is_name { 7 } else { to };
     if from <= to {
         return Ok((from, to));
     }
-    let (lowest, highest) = (*field.range().start(), field.range().start() + field.step_max() - 1);
+    let lowest = *field.range().start();
+    let highest = field.range().start() + field.step_max() - 1;
     let part =
         |first, last| if first == last { format!("{first}") } else { format!("{first}-{last}") };
     let problem = format!("`{}` ends before it begins", range.text);

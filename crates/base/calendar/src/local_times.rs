@@ -62,7 +62,9 @@ impl LocalTimes<'_> {
 
     /// The first second of a day, not before `from`.
     fn first_on(&self, day: &Day, from: u32) -> Option<u32> {
-        let (from_hour, from_minute, from_second) = (from / 3_600, from / 60 % 60, from % 60);
+        let from_hour = from / 3_600;
+        let from_minute = from / 60 % 60;
+        let from_second = from % 60;
         (from_hour..24).find_map(|hour| {
             let mut minutes = self.minutes(day, hour);
             let mut seconds = self.pattern.seconds;
@@ -83,7 +85,9 @@ impl LocalTimes<'_> {
 
     /// The number of times on a day before this second, which may be the end of the day.
     fn count_before(&self, day: &Day, end: u32) -> u64 {
-        let (end_hour, end_minute, end_second) = (end / 3_600, end / 60 % 60, end % 60);
+        let end_hour = end / 3_600;
+        let end_minute = end / 60 % 60;
+        let end_second = end % 60;
         let count = |set: u64| u64::from(set.count_ones());
         let whole_hours = (0..end_hour).map(|hour| count(self.minutes(day, hour))).sum::<u64>();
         let last_hour = if end_hour < 24 { self.minutes(day, end_hour) } else { 0 };

@@ -55,7 +55,8 @@ impl<'a> Composer<'a> {
         let mut options = Options::default();
         (options.emit_comments, options.emit_unresolved_aliases) = (false, true);
         let parser = Parser::new_from_str_with_options(text, options);
-        let (anchors, budget) = (BTreeMap::new(), Budget::new(values_max));
+        let anchors = BTreeMap::new();
+        let budget = Budget::new(values_max);
         Composer { text, parser, long_list, anchors, budget }
     }
 
@@ -95,8 +96,9 @@ impl<'a> Composer<'a> {
         span: Span,
         depth: usize,
     ) -> Result<(Position, Node), Stopped> {
-        let (position, anchor, before) =
-            (syntax::position(span), event.anchor_id(), self.budget.part);
+        let position = syntax::position(span);
+        let anchor = event.anchor_id();
+        let before = self.budget.part;
         let node = match event {
             Event::Alias(id) => return Ok(self.alias(id, position, depth)?),
             Event::UnresolvedAlias(name) => return Err(Some(syntax::no_anchor(&name, position))),
@@ -152,7 +154,9 @@ impl<'a> Composer<'a> {
 
     /// Passes each item on. It has a budget of its own.
     fn long_list(&mut self, take_item: Take<'_>) -> Result<Node, Stopped> {
-        let (rest, mut items, mut kept) = (take(&mut self.budget.part), Vec::new(), 0);
+        let rest = take(&mut self.budget.part);
+        let mut items = Vec::new();
+        let mut kept = 0;
         loop {
             let (event, span) = self.next()?;
             if event == Event::SequenceEnd {
@@ -174,7 +178,8 @@ impl<'a> Composer<'a> {
     }
 
     fn map(&mut self, depth: usize) -> Result<Node, Stopped> {
-        let (mut own, mut merged) = (Vec::new(), Vec::new());
+        let mut own = Vec::new();
+        let mut merged = Vec::new();
         loop {
             let (event, span) = self.next()?;
             if event == Event::MappingEnd {

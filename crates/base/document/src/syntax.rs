@@ -14,7 +14,8 @@ const QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '‚', '«'];
 
 pub(crate) fn position(span: Span) -> Position {
     let small = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-    let (line, column) = (small(span.start.line()), small(span.start.col() + 1));
+    let line = small(span.start.line());
+    let column = small(span.start.col() + 1);
     Position { line, column, width: small(span.len()) }
 }
 
@@ -62,7 +63,8 @@ pub(crate) fn check_scalar(source: &str, position: Position) -> Result<(), Fault
     if source.contains(['\n', '\r']) {
         return Ok(());
     }
-    let (first, last) = (source.chars().next(), source.chars().next_back());
+    let first = source.chars().next();
+    let last = source.chars().next_back();
     if let Some(quote) = first.filter(|first| QUOTES.contains(first)) {
         let problem = format!("`{quote}` is a typographic quote, which does not quote a value");
         let hint = "write `\"` instead, or put the whole value in `\"` to keep it";

@@ -110,7 +110,8 @@ impl Client {
 
     /// Connects to the addresses that were checked, so that a second lookup cannot give another.
     async fn open(&self, url: &Uri, port: u16) -> Result<TcpStream, Error> {
-        let (host, failed) = (host(url), |cause| unreachable(url, cause));
+        let host = host(url);
+        let failed = |cause| unreachable(url, cause);
         let proxy = self.proxy.as_ref().filter(|proxy| proxy.is_for(host));
         if let Some(proxy) =
             proxy.filter(|_| !self.resolves_here && host.parse::<IpAddr>().is_err())

@@ -44,8 +44,10 @@ impl Member<'_> {
     /// The same for programs that start processes in all members, each of which has `slots` CPUs and is known to
     /// `windlass rsh` as `prefix` and its rank.
     pub fn for_launchers(&self, prefix: &str, slots: u64) -> Vec<Variable> {
-        let (rank, size) = (self.rank.to_string(), self.hosts.len().to_string());
-        let (first, port) = (self.hosts[0], self.port.to_string());
+        let rank = self.rank.to_string();
+        let size = self.hosts.len().to_string();
+        let first = self.hosts[0];
+        let port = self.port.to_string();
         // By their addresses `mpirun` would take members that share a machine for one, and start all their
         // processes in the first.
         let member = |rank| match rank {

@@ -96,10 +96,14 @@ impl Directory {
     /// The lookup that runs for this key; starts one if there is none.
     fn running(&self, key: &Key) -> (Instant, watch::Receiver<Option<Lookup>>) {
         let start = || {
-            let ((sender, result), own, key) = (watch::channel(None), self.clone(), key.clone());
+            let (sender, result) = watch::channel(None);
+            let own = self.clone();
+            let key = key.clone();
             tokio::spawn(async move {
                 let _turn = own.lookups.acquire().await;
-                let (at_ms, with_names, wanted) = (system::now_ms(), own.with_names, key.clone());
+                let at_ms = system::now_ms();
+                let with_names = own.with_names;
+                let wanted = key.clone();
                 let found =
                     tokio::task::spawn_blocking(move || getent::find(&wanted, with_names)).await;
                 let found = found
@@ -120,7 +124,8 @@ impl Directory {
         lasts: Duration,
     ) -> Lookup {
         let is_system = user.as_ref().is_ok_and(User::is_system);
-        let (lookup, now) = (Lookup { user: user.map(Arc::new), is_system, at_ms }, Instant::now());
+        let lookup = Lookup { user: user.map(Arc::new), is_system, at_ms };
+        let now = Instant::now();
         let mut entries = self.entries();
         if entries.len() > ENTRIES_MAX {
             entries.retain(|_, entry| entry.running.is_some());

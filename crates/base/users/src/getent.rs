@@ -125,7 +125,8 @@ impl Getent {
     }
 
     fn read(&self, mut pipe: std::process::ChildStdout) -> io::Result<Vec<u8>> {
-        let (mut output, mut buffer) = (Vec::new(), [0; 16 << 10]);
+        let mut output = Vec::new();
+        let mut buffer = [0; 16 << 10];
         while output.len() <= OUTPUT_BYTES_MAX {
             let left = self.deadline.saturating_duration_since(Instant::now());
             let left = Timespec::try_from(left).map_err(io::Error::other)?;

@@ -81,7 +81,8 @@ impl Table {
         if let Some((node, address)) = quiet.and_then(|node| contacts.get_key_value(&node)) {
             return self.rounds.is_multiple_of(QUIET_ROUNDS).then_some((*node, address));
         }
-        let (mut alive, mut silent) = (Vec::new(), Vec::new());
+        let mut alive = Vec::new();
+        let mut silent = Vec::new();
         for (node, entry) in self.others.iter().filter(|(_, entry)| entry.record.listens()) {
             let list = if entry.is_younger(limit_ms, now_ms) { &mut alive } else { &mut silent };
             list.push((*node, entry.record.address.as_str()));

@@ -27,7 +27,8 @@ pub fn rfc3339_seconds(ms: u64) -> String {
 /// `2026-11-20T17:50:03+01:00`, on a clock that is this many seconds ahead of UTC.
 pub fn rfc3339_local(ms: u64, offset_s: i32) -> String {
     let (date, time) = civil((ms / 1000).saturating_add_signed(offset_s.into()));
-    let (sign, minutes) = (if offset_s < 0 { '-' } else { '+' }, offset_s.unsigned_abs() / 60);
+    let sign = if offset_s < 0 { '-' } else { '+' };
+    let minutes = offset_s.unsigned_abs() / 60;
     format!("{date}T{time}{sign}{:02}:{:02}", minutes / 60, minutes % 60)
 }
 

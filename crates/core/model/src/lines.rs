@@ -80,7 +80,8 @@ impl LineAssembler {
     }
 
     fn within(bounds: Bounds, terminals: [bool; 2]) -> LineAssembler {
-        let (open, ages) = (BTreeMap::new(), BTreeMap::new());
+        let open = BTreeMap::new();
+        let ages = BTreeMap::new();
         LineAssembler { open, ages, clock: 0, buffered_bytes: 0, bounds, terminals }
     }
 
@@ -188,7 +189,8 @@ fn boundary(text: &[u8], most: usize) -> usize {
 /// Removes text that a carriage return overwrites, as progress bars do; new text begins at `from`.
 fn forget_overwritten(text: &mut Vec<u8>, from: usize) {
     let returns = |text: &[u8]| text.iter().rev().take_while(|byte| **byte == b'\r').count();
-    let (from, end) = (from - returns(&text[..from]), text.len() - returns(text));
+    let from = from - returns(&text[..from]);
+    let end = text.len() - returns(text);
     if let Some(at) = text[from.min(end)..end].iter().rposition(|byte| *byte == b'\r') {
         text.drain(..=from + at);
     }

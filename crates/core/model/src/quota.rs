@@ -83,7 +83,8 @@ impl Quota {
 
     /// How many times `each` fits beside what the owner holds, or what lacks for the first time.
     pub fn fit_count(&self, held: &Amounts, each: &Amounts) -> Result<u64, Shortage> {
-        let (has, wants) = (held.resources, each.resources);
+        let has = held.resources;
+        let wants = each.resources;
         let own = [
             (self.cpu_milli, has.cpu_milli, wants.cpu_milli, Limited::Cpus),
             (self.memory_bytes, has.memory_bytes, wants.memory_bytes, Limited::Memory),
@@ -116,7 +117,8 @@ impl Amounts {
     pub fn only_those_in(&self, other: &Amounts) -> Amounts {
         let kept = |own: u64, other: u64| if other > 0 { own } else { 0 };
         let counted = self.counted.iter().filter(|(name, _)| other.counted.get(name) > 0);
-        let (own, other) = (self.resources, other.resources);
+        let own = self.resources;
+        let other = other.resources;
         Amounts {
             resources: Resources {
                 cpu_milli: kept(own.cpu_milli, other.cpu_milli),

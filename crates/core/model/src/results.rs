@@ -83,7 +83,10 @@ pub fn fields(json: &str) -> Option<Vec<(String, String)>> {
 
 /// Turns `NaN`, `Infinity` and `-Infinity` into strings. JSON lacks them, and Python writes them anyway.
 fn quote_non_numbers(json: &str) -> String {
-    let (mut quoted, mut done, mut is_in_string, mut is_escaped) = (String::new(), 0, false, false);
+    let mut quoted = String::new();
+    let mut done = 0;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for (at, c) in json.char_indices() {
         let is_here = |word: &&str| at >= done && !is_in_string && json[at..].starts_with(word);
         if let Some(word) = ["NaN", "Infinity", "-Infinity"].into_iter().find(is_here) {

@@ -105,7 +105,8 @@ fn parse_indices(list: &str) -> Option<RangeSet> {
     let mut set = RangeSet::new();
     for part in list.split(',') {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
-        let (first, last) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
+        let first = first.trim().parse().ok()?;
+        let last = last.trim().parse().ok()?;
         if first > last {
             return None;
         }

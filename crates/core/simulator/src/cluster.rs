@@ -57,7 +57,9 @@ pub fn simulate(workload: &Workload, policies: &Policies) -> Report {
     cluster.commit(setup(workload, policies, &ids));
     let nodes = ids.iter().filter(|id| !cluster.visits.contains(**id)).map(|id| (*id, 0));
     let input = PlacementInput { backfill: policies.backfill, ..PlacementInput::of(nodes) };
-    let (mut planner, mut input, mut again_ms) = (Planner::default(), input, None);
+    let mut planner = Planner::default();
+    let mut input = input;
+    let mut again_ms = None;
     while let Some(now_ms) = cluster.next_ms().into_iter().chain(again_ms).min() {
         cluster.now_ms = now_ms.max(cluster.now_ms);
         cluster.end_attempts();
@@ -92,7 +94,8 @@ fn setup(workload: &Workload, policies: &Policies, ids: &[NodeId]) -> Vec<Kind> 
     for (owner, quota) in &policies.quotas {
         // Nobody would submit again what these two refuse.
         let quota = model::Quota { runs: None, priority: None, ..quota.clone() };
-        let (owner, quota) = (owner.clone(), Some(quota.into()));
+        let owner = owner.clone();
+        let quota = Some(quota.into());
         commands.push(Kind::SetQuota(Box::new(record::SetQuota {
             owner,
             quota,
@@ -228,7 +231,8 @@ impl<'a> Cluster<'a> {
     }
 
     fn commit(&mut self, commands: Vec<Kind>) -> Vec<Answer> {
-        let (level, time_ms) = (level::HIGHEST, self.now_ms + AHEAD_MS);
+        let level = level::HIGHEST;
+        let time_ms = self.now_ms + AHEAD_MS;
         let header = Some(Header { level, incarnation: 1, time_ms, ..Header::default() });
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
         let applied =
@@ -250,7 +254,8 @@ impl<'a> Cluster<'a> {
             }
             Event::AttemptEnded(ended) if ended.state.is_some() => {
                 let (job, at) = self.element(ended.attempt.element);
-                let (of, times) = (&self.jobs[job], &mut self.times[job][at]);
+                let of = &self.jobs[job];
+                let times = &mut self.times[job][at];
                 times.extra_cpu_ms -= ended.occupancy.shared_cpu_ms as f64;
                 if times.ended_ms.replace(self.now_ms).is_none() && of.task.graph.children {
                     let ran_ms =
@@ -278,7 +283,8 @@ impl<'a> Cluster<'a> {
     }
 
     fn start(&mut self, node: NodeId, attempt: Attempt) {
-        let ((job, at), now_ms) = (self.element(attempt.element), self.now_ms);
+        let (job, at) = self.element(attempt.element);
+        let now_ms = self.now_ms;
         self.times[job][at].started_ms.get_or_insert(now_ms);
         let saved_ms = self.saved_ms.get(&attempt.element).copied().unwrap_or(0);
         let ends_ms = now_ms.saturating_add(self.jobs[job].run_ms[at].saturating_sub(saved_ms));
@@ -300,10 +306,12 @@ impl<'a> Cluster<'a> {
 
     /// An attempt stops at once. One with checkpoints keeps what it has done.
     fn stop(&mut self, attempt: Attempt, cause: StopCause) {
-        let ((job, _), now_ms) = (self.element(attempt.element), self.now_ms);
+        let (job, _) = self.element(attempt.element);
+        let now_ms = self.now_ms;
         let Some(running) = self.running.get_mut(&attempt) else { return };
         running.stopped = Some(cause.for_node());
-        let (task, ran_ms) = (&self.jobs[job].task, now_ms - running.started_ms);
+        let task = &self.jobs[job].task;
+        let ran_ms = now_ms - running.started_ms;
         self.preemptions += u64::from(task.gang.is_none() || attempt.element.index == 0);
         if task.checkpoint.is_some() {
             *self.saved_ms.entry(attempt.element).or_default() += ran_ms;

@@ -41,7 +41,8 @@ impl Uses {
                 })
                 .collect();
             changes.sort_by_key(|(at_ms, is_start, _)| (*at_ms, *is_start));
-            let (mut now, mut capacity) = (Amounts::default(), Amounts::default());
+            let mut now = Amounts::default();
+            let mut capacity = Amounts::default();
             for (_, is_start, amounts) in &changes {
                 if *is_start {
                     now.add(amounts);

@@ -38,7 +38,8 @@ impl Past {
     }
 
     fn add_run(&mut self, run: api::PastRun) -> Result<(), Error> {
-        let (first, count) = (self.workload.jobs.len(), run.tasks.len());
+        let first = self.workload.jobs.len();
+        let count = run.tasks.len();
         let parent = run
             .parent
             .and_then(|attempt| self.parents.get(&Attempt::from(attempt).element).copied());

@@ -88,7 +88,8 @@ fn columns(line: &str) -> Result<Vec<f64>, String> {
 /// `size` and `limit` are the columns that the trace has these in.
 fn job(row: &[f64], size: usize, limit: usize, node_cpus: u64) -> Option<Job> {
     let ms = |column: usize| (row[column - 1] * 1000.0) as u64;
-    let (processors, user) = (row[size - 1] as u64, row[USER - 1]);
+    let processors = row[size - 1] as u64;
+    let user = row[USER - 1];
     if processors == 0 || ms(RAN) == 0 || ms(limit) == 0 || row[SUBMITTED - 1] < 0.0 {
         return None;
     }

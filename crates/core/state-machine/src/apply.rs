@@ -52,7 +52,8 @@ impl State {
         }
         self.raise_level(header.level);
         self.advance_time(&header);
-        let (level, now_ms) = (header.level, self.time_ms);
+        let level = header.level;
+        let now_ms = self.time_ms;
         let mut context = Context { index, level, now_ms, ..Context::default() };
         self.staged.remove_expired(now_ms);
         fire::due(self, &mut context);
@@ -77,7 +78,9 @@ impl State {
 
     /// The schedules that this command would pause, as users write them. It changes nothing.
     pub fn paused_by(&self, command: &Kind) -> Vec<String> {
-        let (index, level, now_ms) = (self.applied + 1, self.level, self.time_ms);
+        let index = self.applied + 1;
+        let level = self.level;
+        let now_ms = self.time_ms;
         let mut context = Context { index, level, now_ms, ..Context::default() };
         self.clone().apply_command(&mut context, Some(command));
         let paused = |event: Event| {

@@ -60,8 +60,8 @@ fn without_room(state: &State, node: NodeId) -> BTreeSet<u64> {
         let requirements = spec.requirements();
         let demand =
             Demand { wants: at.wants, ..Demand::new(&run.spec, spec, requirements.as_deref()) };
-        let (quota, held) =
-            (state.sharing.quota(&run.spec.owner), state.sharing.held(&run.spec.owner));
+        let quota = state.sharing.quota(&run.spec.owner);
+        let held = state.sharing.held(&run.spec.owner);
         let is_allowed =
             quota.is_none_or(|quota| quota.fit_count(&Amounts::default(), &held).is_ok());
         let fits = |(other, taken): &&mut (&Arc<Node>, Taken)| {
@@ -123,7 +123,8 @@ fn attempts(
     let assigned = state.node(node).into_iter().flat_map(|node_entry| node_entry.assigned.values());
     let attempt = |at: &Assigned| {
         let run = state.runs.touched(at.run)?;
-        let (of, spec) = (&run.tasks[at.task as usize], &run.spec.tasks[at.task as usize]);
+        let of = &run.tasks[at.task as usize];
+        let spec = &run.spec.tasks[at.task as usize];
         let live = of.live.get(&at.ordinal).filter(|live| filter(spec, live))?;
         Some(run.attempt(at.run, at.task, at.ordinal, live.number))
     };

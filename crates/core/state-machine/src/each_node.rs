@@ -128,10 +128,8 @@ fn end_absent(
         let Some(of) = state.run_mut(run) else { return };
         let is_allowed =
             of.spec.tasks[task as usize].each_node.as_ref().is_some_and(|each| each.allow_absent);
-        let (end, why) = (
-            if is_allowed { TaskState::Skipped } else { TaskState::Dead },
-            format!("{why} {when}"),
-        );
+        let end = if is_allowed { TaskState::Skipped } else { TaskState::Dead };
+        let why = format!("{why} {when}");
         of.tasks[task as usize].uncounted_failed += u64::from(!is_allowed);
         let termination = Termination {
             run,

@@ -117,7 +117,8 @@ fn total(state: &mut State, context: &mut Context, run: RunId, position: TaskPos
 /// Ends a run like a cancel. If its `finally` tasks have begun, it is their own limit.
 fn run_limit(state: &mut State, context: &mut Context, id: RunId) {
     let Some(run) = state.run_mut(id) else { return };
-    let (spec, is_canceled) = (run.spec.clone(), run.canceled.is_some());
+    let spec = run.spec.clone();
+    let is_canceled = run.canceled.is_some();
     let Some(graph) = &mut run.graph else { return };
     let is_finally = graph.finally_ms.is_some();
     graph.has_timed_out |= !is_finally && !is_canceled;
@@ -139,7 +140,8 @@ fn run_limit(state: &mut State, context: &mut Context, id: RunId) {
     let because = &Arc::new(Cause::new(Actor::Timeout, why));
     for (of, task) in spec.tasks.iter().zip(0..).filter(|(of, _)| of.graph.is_finally == is_finally)
     {
-        let (wanted, stop) = (&of.ordinals(None), Some(StopCause::Deadline));
+        let wanted = &of.ordinals(None);
+        let stop = Some(StopCause::Deadline);
         let termination =
             Termination { run: id, task, wanted, state: waiting, stop, because, failure };
         termination::terminate_elements(state, context, &termination);

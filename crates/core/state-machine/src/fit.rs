@@ -57,7 +57,8 @@ pub struct Taken {
 impl Taken {
     /// What the attempts on a node have now.
     pub fn of(node: &Node) -> Taken {
-        let (counted, gpus) = (node.counted_in_use.clone(), node.gpus_in_use.clone());
+        let counted = node.counted_in_use.clone();
+        let gpus = node.gpus_in_use.clone();
         Taken { allocated: node.allocated, counted, gpus, running: node.running() }
     }
 
@@ -221,7 +222,8 @@ static NO_GPUS: GpuUse = GpuUse::NONE;
 impl<'a> Room<'a> {
     /// The node as it is now.
     pub fn now(node: &'a Node, limits: NodeLimits) -> Room<'a> {
-        let (allocated, running) = (node.allocated, node.running());
+        let allocated = node.allocated;
+        let running = node.running();
         Room {
             node,
             allocated,
@@ -234,7 +236,8 @@ impl<'a> Room<'a> {
 
     /// The node without any tasks.
     pub fn empty(node: &'a Node) -> Room<'a> {
-        let (allocated, limits) = (Resources::default(), NodeLimits::default());
+        let allocated = Resources::default();
+        let limits = NodeLimits::default();
         Room { node, allocated, counted: &NOTHING, gpus: &NO_GPUS, running: 0, limits }
     }
 
@@ -253,7 +256,8 @@ impl<'a> Room<'a> {
         if demand.only.is_some_and(|only| only != self.node.id) {
             return Err(Misfit::OtherNode);
         }
-        let (capacity, wants) = (self.node.capacity, demand.wants);
+        let capacity = self.node.capacity;
+        let wants = demand.wants;
         let limit = demand.placement.limit(capacity);
         let mut most = most;
         let lacking = demand.capabilities.without(self.node.capabilities());
@@ -304,7 +308,8 @@ impl<'a> Room<'a> {
         if !unenforced.is_empty() {
             return Err(Misfit::NotEnforced(unenforced));
         }
-        let (all, wants) = (&self.node.counted, &requirements.counted);
+        let all = &self.node.counted;
+        let wants = &requirements.counted;
         all.fit_count(&NOTHING, wants, most).map_err(Misfit::TooFew)?;
         let count = all.fit_count(self.counted, wants, most).map_err(Misfit::InUse)?;
         match self.gpus.fit_count(all, wants) {

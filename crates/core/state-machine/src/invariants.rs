@@ -258,7 +258,8 @@ impl State {
         let mut holdings = Holdings::default();
         for at in self.nodes.values().flat_map(|node| node.assigned.values()) {
             let Some(run) = self.runs.touched(at.run) else { continue };
-            let (owner, task) = (&run.spec.owner, at.task as usize);
+            let owner = &run.spec.owner;
+            let task = at.task as usize;
             holdings.place(owner, 1, &Amounts { resources: at.own(), counted: at.counted.clone() });
             if run.tasks[task].live.get(&at.ordinal).is_some_and(|live| live.started_us > 0) {
                 holdings.start(owner, dominant(at.wants, &at.counted));

@@ -26,7 +26,9 @@ impl State {
             let run = self.run(reservation.task.0).filter(|_| members > 0)?;
             let spec = Some(&run.spec.tasks[reservation.task.1 as usize])
                 .filter(|spec| spec.priority >= priority)?;
-            let (kept, has, moves) = (spec.amounts().times(members), node.capacity, demand.wants);
+            let kept = spec.amounts().times(members);
+            let has = node.capacity;
+            let moves = demand.wants;
             let counted = demand.counted().iter().map(|(name, moves)| {
                 [moves, kept.counted.get(name), taken.counted.get(name), node.counted.get(name)]
             });

@@ -40,7 +40,8 @@ pub(crate) fn terminate_elements(
         return (0, 0);
     }
     let spec = &run.spec.tasks[position as usize];
-    let (array, final_state) = (spec.indices(), spec.final_state(termination.state));
+    let array = spec.indices();
+    let final_state = spec.final_state(termination.state);
     // What ends one member of a gang ends all.
     let members = spec.gang.filter(|_| !wanted.is_empty()).map(|_| spec.ordinals(None));
     let wanted = members.as_ref().unwrap_or(wanted);
@@ -102,7 +103,8 @@ pub(crate) fn interrupt(
         let live = run.tasks[task as usize].live.get_mut(&ordinal);
         let Some(live) = live.filter(|live| !live.is_being_ended()) else { continue };
         live.stop = Some((cause, because.clone()));
-        let (node, number) = (live.node, live.number);
+        let node = live.node;
+        let number = live.number;
         stops.push((node, run.attempt(id, task, ordinal, number)));
     }
     let has_any = !stops.is_empty();
@@ -144,7 +146,9 @@ pub(crate) fn cancel_run(
     run.abandon_children("its parent was canceled", force);
     context.unsettled.extend(run.graph.as_ref().map(|_| id));
     let spec = run.spec.clone();
-    let (mut ended, mut stopping, mut selected) = (0, 0, 0);
+    let mut ended = 0;
+    let mut stopping = 0;
+    let mut selected = 0;
     for (task, position) in
         spec.tasks.iter().zip(0..).filter(|(task, _)| force || !task.graph.is_finally)
     {

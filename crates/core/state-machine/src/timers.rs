@@ -91,7 +91,8 @@ impl Timer {
 
     /// The lowest possible timer of each kind.
     fn lowest() -> [Timer; 4] {
-        let (at_ms, run) = (0, RunId(0));
+        let at_ms = 0;
+        let run = RunId(0);
         [
             Timer::Token { at_ms, id: "".into() },
             Timer::JoinToken { at_ms, id: [0; 8] },
@@ -223,7 +224,8 @@ pub(crate) fn absence(id: RunId, task: TaskPosition, run: &Run) -> Option<Timer>
 
 /// The time limit that applies to a graph now.
 pub(crate) fn run_limit(id: RunId, run: &Run) -> Option<Timer> {
-    let (graph, limits) = (run.graph.as_ref()?, &run.spec.graph);
+    let graph = run.graph.as_ref()?;
+    let limits = &run.spec.graph;
     let at_ms = match graph.finally_ms {
         Some(since_ms) => since_ms.saturating_add(limits.finally_limit_ms()),
         None => graph.begun_ms.filter(|_| limits.timeout_ms > 0)?.saturating_add(limits.timeout_ms),

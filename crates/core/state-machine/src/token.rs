@@ -72,7 +72,8 @@ impl Token {
 
     /// The timer for its expiry, if it expires.
     pub(crate) fn timer(&self) -> Option<Timer> {
-        let (at_ms, id) = (self.expires_ms, self.id.clone());
+        let at_ms = self.expires_ms;
+        let id = self.id.clone();
         (at_ms > 0).then_some(Timer::Token { at_ms, id })
     }
 }

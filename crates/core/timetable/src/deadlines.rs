@@ -17,7 +17,8 @@ impl Timetable {
         }
         // Later ticks have no earlier deadlines. Those up to `low` have passed, none from `high` on.
         let after_ms = missed.tick.at_ms - 1;
-        let (mut low, mut high) = (after_ms, missed.last_ms + 1);
+        let mut low = after_ms;
+        let mut high = missed.last_ms + 1;
         while high - low > 1 {
             let middle = low + (high - low) / 2;
             let has_passed = self.deadline_ms(middle).is_some_and(|ms| ms <= now_ms);

@@ -32,7 +32,8 @@ impl Preview {
 
     /// Of the schedule of a registered job.
     pub fn of_schedule(timing: &Timing, timetable: &Timetable) -> Preview {
-        let (description, calendar) = (timetable.describe(), timetable.calendar().clone());
+        let description = timetable.describe();
+        let calendar = timetable.calendar().clone();
         let (expression, resolved) = match (timing, &calendar.schedule) {
             (Timing::Cron { expression, .. }, Schedule::Expression(resolved)) => {
                 (expression.clone(), resolved.to_string())

@@ -98,8 +98,10 @@ impl Timetable {
         let (Some(schedule), Some(zone), true) = (schedule, zone, faults.is_empty()) else {
             return Err(faults);
         };
-        let (dst_gap, dst_overlap) = (spec.dst_gap.map(gap), spec.dst_overlap.map(overlap));
-        let (first_ms, last_ms) = (spec.from_ms.unwrap_or(0), spec.until_ms.unwrap_or(u64::MAX));
+        let dst_gap = spec.dst_gap.map(gap);
+        let dst_overlap = spec.dst_overlap.map(overlap);
+        let first_ms = spec.from_ms.unwrap_or(0);
+        let last_ms = spec.until_ms.unwrap_or(u64::MAX);
         let calendar =
             Calendar { schedule, zone, dst_gap, dst_overlap, exclusions, first_ms, last_ms };
         Ok(Timetable { calendar, catch_up: spec.catch_up, deadline: spec.deadline, description })

@@ -70,7 +70,8 @@ impl Task {
         let launch = BASE64_STANDARD.decode(std::env::var(LAUNCH).ok()?).ok()?;
         let launch = Launch::decode(&launch[..]).ok()?;
         let number = |name| std::env::var(name).ok()?.parse().ok();
-        let (run, task) = (RunId(launch.run), launch.task);
+        let run = RunId(launch.run);
+        let task = launch.task;
         let element = Element { run, task, index: number(task_variables::INDEX)? };
         let attempt = Attempt { element, number: number(task_variables::ATTEMPT)? };
         let env = std::env::vars_os().filter(|(name, _)| name != LAUNCH).map(|(name, value)| {
@@ -103,7 +104,8 @@ impl Task {
             (task_variables::ITEMS.into(), items),
         ]);
         if !launch.work_dir.is_empty() && !container.mounts_parts() {
-            let (source, target) = (launch.work_dir.clone(), work_dir.to_owned());
+            let source = launch.work_dir.clone();
+            let target = work_dir.to_owned();
             container.volumes.insert(0, Volume { source, target, read_only: false });
             env.push((task_variables::WORKDIR.into(), work_dir.into()));
             if !launch.cwd.starts_with('/') {
@@ -111,7 +113,8 @@ impl Task {
             }
         }
         if !launch.checkpoint_dir.is_empty() && launch.dump_key.is_none() {
-            let (source, target) = (launch.checkpoint_dir.clone(), CHECKPOINT_DIR.to_owned());
+            let source = launch.checkpoint_dir.clone();
+            let target = CHECKPOINT_DIR.to_owned();
             container.volumes.push(Volume { source, target, read_only: false });
             env.push((Checkpoint::VARIABLE.into(), CHECKPOINT_DIR.into()));
         }

@@ -24,7 +24,8 @@ impl Processes {
 
     /// Notes the process that an engine names, if that is process 1 of a namespace below this one.
     pub(crate) fn note_init(dir: &AttemptDir, pid: Pid) {
-        let (identity, status) = (identity(pid), read(pid, "status").unwrap_or_default());
+        let identity = identity(pid);
+        let status = read(pid, "status").unwrap_or_default();
         let is_init = |line: &str| {
             line.starts_with(&format!("NSpid:\t{}\t", pid.as_raw_pid())) && line.ends_with("\t1")
         };

@@ -70,7 +70,9 @@ fn drive(dir: &Path, count: u32, places: u32, noop: bool) -> std::io::Result<Dur
         spec,
         ..Start::default()
     })))?;
-    let (mut decoder, mut ended, mut buffer) = (Decoder::new(), 0, vec![0; 65536]);
+    let mut decoder = Decoder::new();
+    let mut ended = 0;
+    let mut buffer = vec![0; 65536];
     while ended < count {
         let length = stream.read(&mut buffer)?;
         decoder.push(&buffer[..length]);

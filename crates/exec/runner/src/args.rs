@@ -31,7 +31,9 @@ pub(crate) struct Args {
 impl Args {
     /// Parses `--dir DIR --node-id ID [--containment KIND]`.
     pub(crate) fn parse(mut arguments: impl Iterator<Item = OsString>) -> Option<Args> {
-        let (mut data_dir, mut node_id, mut containment) = (None, None, None);
+        let mut data_dir = None;
+        let mut node_id = None;
+        let mut containment = None;
         while let Some(name) = arguments.next() {
             let value = arguments.next()?;
             match name.to_str()? {

@@ -336,7 +336,8 @@ impl Attempts {
                 Some(Err(why)) => self.end(attempt, not_started(now, why)),
                 None => {
                     let success = Outcome::from_ending(Ending::Exited { code: 0 });
-                    let (started_us, ended_us) = (now.unix_us, now.unix_us);
+                    let started_us = now.unix_us;
+                    let ended_us = now.unix_us;
                     self.end(attempt, Outcome { started_us, ended_us, ..success });
                 }
             }
@@ -407,7 +408,8 @@ fn started(attempt: Attempt, started_us: u64) -> Event {
 }
 
 fn ended(attempt: Attempt, outcome: &Outcome, urgent: bool) -> Event {
-    let (attempt, outcome) = (Some(attempt.into()), Some(outcome.clone().into()));
+    let attempt = Some(attempt.into());
+    let outcome = Some(outcome.clone().into());
     Event::Ended(Ended { attempt, outcome, urgent })
 }
 

@@ -64,7 +64,8 @@ impl Executor {
             silent: degraded.iter().map(|_| None).collect(),
             probe_now: Arc::default(),
         });
-        let (now, news) = (calls.probe_now.clone(), calls.news.0.clone());
+        let now = calls.probe_now.clone();
+        let news = calls.news.0.clone();
         let enforcement = driver.traits().enforcement;
         calls.tasks.spawn(probe(driver, degraded.is_none(), now, news));
         let attempts = Attempts::remote(node, adopted, enforcement, degraded.unwrap_or_default());

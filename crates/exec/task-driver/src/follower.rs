@@ -99,8 +99,10 @@ impl Follower {
 
     /// Runs until the job has ended.
     pub(super) async fn run(mut self, driver: Arc<dyn Driver>, news: mpsc::UnboundedSender<News>) {
-        let (attempt, mut stop) = (self.attempt, self.stop.subscribe());
-        let (mut changed, mut is_silent) = (Instant::now(), false);
+        let attempt = self.attempt;
+        let mut stop = self.stop.subscribe();
+        let mut changed = Instant::now();
+        let mut is_silent = false;
         (self.begun_us, self.begun) = (now_us(), Instant::now());
         loop {
             let before = (self.knowledge, self.is_killed);
@@ -196,7 +198,8 @@ impl Follower {
 
     /// Handles a job that is not found. That counts as no answer for as long as the job may run.
     async fn not_found(&mut self, driver: &dyn Driver, said: String) -> Result<Outcome, Error> {
-        let (job, is_known) = (&self.job, self.is_known());
+        let job = &self.job;
+        let is_known = self.is_known();
         if self.knowledge == Knowledge::Refused {
             // A request that is still on its way must not start it after all.
             driver.kill(job).await?;
@@ -281,7 +284,8 @@ impl Follower {
             self.knowledge = Knowledge::Started(started_us.unwrap_or(self.begun_us));
         }
         let output_truncated = log_bytes.is_none() && output_bytes >= COUNTED_BYTES_MAX;
-        let (remote, usage) = (remote.into(), usage.into());
+        let remote = remote.into();
+        let usage = usage.into();
         Ok(Outcome { output_bytes, output_truncated, remote, usage, ..self.outcome(ending) })
     }
 

@@ -40,7 +40,8 @@ pub fn job_id(node: NodeId, attempt: Attempt) -> String {
 impl Job {
     /// A job without variables or timeouts.
     pub fn new(id: String, command: Vec<String>) -> Job {
-        let (grace_ms, placed_ms) = (TaskSpec::GRACE_MS_DEFAULT, system::now_us() / 1000);
+        let grace_ms = TaskSpec::GRACE_MS_DEFAULT;
+        let placed_ms = system::now_us() / 1000;
         Job { id, command, grace_ms, placed_ms, ..Job::default() }
     }
 

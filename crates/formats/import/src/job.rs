@@ -64,8 +64,11 @@ impl Draft {
 
     /// Adds the job and its note, or else its faults. Returns whether it was added.
     pub(crate) fn finish(mut self, import: &mut Import, line: u32, context: &Context<'_>) -> bool {
-        let (place, now_ms, is_paused) = (Place::line(line), context.now_ms, self.is_paused);
-        let (stdin, files) = (self.stdin.take(), std::mem::take(&mut self.files));
+        let place = Place::line(line);
+        let now_ms = context.now_ms;
+        let is_paused = self.is_paused;
+        let stdin = self.stdin.take();
+        let files = std::mem::take(&mut self.files);
         let definition = self.definition(!files.is_empty(), context);
         let zones = &mut Zones::default();
         let faults = timetable::faults(&definition, zones);
@@ -145,7 +148,8 @@ fn give_directory(task: &mut TaskSpec, has_files: bool) {
     }
     // With all of the directory in `/work`, it would lose the user and the directory of its image.
     if !task.container.image.is_empty() && !task.container.mounts_parts() {
-        let (source, target) = (volumes::part("nothing"), "/.windlass".to_owned());
+        let source = volumes::part("nothing");
+        let target = "/.windlass".to_owned();
         task.container.volumes.push(Volume { source, target, read_only: true });
     }
 }

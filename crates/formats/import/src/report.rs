@@ -128,7 +128,8 @@ impl Import {
         verdict: Verdict,
         text: impl Into<String>,
     ) {
-        let (subject, text) = (printable(subject), printable(&text.into()));
+        let subject = printable(subject);
+        let text = printable(&text.into());
         let Place { file, line } = place;
         self.notes.push(Note { file, line, subject, verdict, text, flag: None });
     }

@@ -15,7 +15,8 @@ pub(crate) fn name_part(text: &str) -> String {
 /// Parses a duration such as `1h 30min` or `1.5s`. `unit_ms` gives the length of a unit.
 pub(crate) fn duration_ms(text: &str, unit_ms: impl Fn(&str) -> Option<f64>) -> Option<u64> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut total) = (text.trim(), None);
+    let mut rest = text.trim();
+    let mut total = None;
     while !rest.is_empty() {
         let (number, after) = rest.split_at(rest.find(|c| !is_number(c)).unwrap_or(rest.len()));
         let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));

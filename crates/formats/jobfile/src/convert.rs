@@ -182,7 +182,8 @@ impl<'a, 'b> Converter<'a, 'b> {
             fields.extend(self.entry(key, node, object).map(|value| (key.clone(), value)));
             self.path.truncate(length);
         }
-        let (path, faults) = (&self.path, &mut *self.faults);
+        let path = &self.path;
+        let faults = &mut *self.faults;
         // A map of names that has lost all its entries was not written empty.
         if object.properties.is_none() && fields.is_empty() && !entries.is_empty() {
             faults.leave_out(path);

@@ -38,7 +38,8 @@ pub(crate) fn read(
 /// The variables of a file, or the number of its first faulty line and what is wrong with it.
 fn parse(text: &str) -> Result<Map<String, Value>, (usize, &'static str)> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
-    let (mut variables, mut rest) = (Map::new(), text.trim_start());
+    let mut variables = Map::new();
+    let mut rest = text.trim_start();
     while !rest.is_empty() {
         let line = |problem| (text[..text.len() - rest.len()].split('\n').count(), problem);
         let after = if rest.starts_with('#') {
@@ -88,7 +89,8 @@ const EXPANDED: &str = "has a variable or a command, and nothing is expanded her
 
 /// The value after an opening `"`, and what follows the closing one.
 fn double_quoted(text: &str) -> Result<(String, &str), &'static str> {
-    let (mut value, mut chars) = (String::new(), text.chars());
+    let mut value = String::new();
+    let mut chars = text.chars();
     loop {
         match chars.next().ok_or(UNCLOSED)? {
             '"' => return Ok((value, chars.as_str())),

@@ -105,7 +105,8 @@ fn read_draft(
     is_wanted: IsWanted<'_>,
     read_file: ReadFile<'_>,
 ) -> Result<Draft, document::Fault> {
-    let (mut tasks, mut noted) = (Tasks::new(options, Defaults::default()), Noted::default());
+    let mut tasks = Tasks::new(options, Defaults::default());
+    let mut noted = Noted::default();
     let Some(rest) = read_tasks(text, &mut tasks, &mut noted, is_wanted)? else {
         return Ok(Draft { noted, ..Draft::default() });
     };
@@ -155,8 +156,8 @@ fn draft(
     let definition = || {
         let params = params::read(&job.remove("params").unwrap_or_default());
         let (schedules, alerts) = schedules::read(&mut job, &mut faults);
-        let (webhook, watch) =
-            (triggers::take_webhook(&mut job), triggers::take_watch(&mut job, &mut faults));
+        let webhook = triggers::take_webhook(&mut job);
+        let watch = triggers::take_watch(&mut job, &mut faults);
         let has_references = !params.is_empty() || !schedules.is_empty();
         let job = tasks.into_job(job, has_references, &mut faults, &mut unplaced)?;
         if options.needs_name && job.name.is_empty() {
@@ -179,7 +180,8 @@ fn draft(
 fn document_for(text: &str, faults: &[Fault], is_wanted: IsWanted<'_>) -> Node {
     let position =
         |fault: &Fault| fault.field.strip_prefix("tasks[")?.split_once(']')?.0.parse().ok();
-    let (faulty, mut count) = (faults.iter().filter_map(position).collect::<BTreeSet<usize>>(), 0);
+    let faulty = faults.iter().filter_map(position).collect::<BTreeSet<usize>>();
+    let mut count = 0;
     let document = document::read_items(text, LIMITS, "tasks", |_, task| {
         let kept = if faulty.contains(&count) { task } else { Node::Empty };
         count += 1;

@@ -60,7 +60,9 @@ impl ShellScript<'_> {
 }
 
 fn code(script: &str) -> String {
-    let (mut code, mut rest, mut here_end) = (String::new(), script, None);
+    let mut code = String::new();
+    let mut rest = script;
+    let mut here_end = None;
     while let Some(first) = rest.chars().next() {
         rest = &rest[first.len_utf8()..];
         match first {

@@ -33,7 +33,9 @@ pub(crate) struct Tasks<'a> {
 
 impl<'a> Tasks<'a> {
     pub(crate) fn new(options: &'a Options, defaults: Defaults) -> Tasks<'a> {
-        let (specs, directories, tally) = (Vec::new(), Vec::new(), Tally::default());
+        let specs = Vec::new();
+        let directories = Vec::new();
+        let tally = Tally::default();
         Tasks {
             options,
             defaults,
@@ -124,7 +126,8 @@ impl<'a> Tasks<'a> {
 
     /// Whether the job stays within its limits if each task gets a copy of these files and locks.
     fn have_room_for(&mut self, shared: &TaskSpec, faults: &mut Faults) -> bool {
-        let (count, uploads) = (self.specs.len(), &shared.files.uploads);
+        let count = self.specs.len();
+        let uploads = &shared.files.uploads;
         let paths = uploads.iter().map(|upload| upload.path.len());
         let bytes: usize = paths.chain(shared.locks.iter().map(|(name, _)| name.len())).sum();
         let limit = match self.tally.add_values(shared.values() * count) {

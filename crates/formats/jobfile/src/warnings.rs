@@ -13,7 +13,8 @@ const WARNINGS_MAX: usize = 10;
 
 /// The first warnings about a valid definition.
 pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
-    let (job, mut zones) = (&definition.job, Zones::default());
+    let job = &definition.job;
+    let mut zones = Zones::default();
     let of_schedules = definition.schedules.iter().enumerate().filter_map(|(at, schedule)| {
         let timetable = Timetable::new(schedule, &job.name, now_ms, &mut zones).ok()?;
         let has_passed = matches!(schedule.timing, Timing::At(ms) if ms <= now_ms);
@@ -162,8 +163,8 @@ fn mistyped_reference<'a>(
         let start = &rest[rest.find(['$', '{'])?..];
         let inside = start.trim_start_matches(is_opening);
         rest = inside.trim_start_matches(is_in_path);
-        let (opening, path) =
-            (&start[..start.len() - inside.len()], &inside[..inside.len() - rest.len()]);
+        let opening = &start[..start.len() - inside.len()];
+        let path = &inside[..inside.len() - rest.len()];
         // A reference that is spelled correctly is not looked up again: a task may have many.
         let is_correct = opening.ends_with("${")
             && ["params.", "tasks."].iter().any(|kind| path.starts_with(kind));

@@ -99,7 +99,8 @@ pub fn diff(before: Option<&JobDefinition>, after: &JobDefinition) -> String {
         definition.job.remove_attributes(|_| true);
         to_yaml(&definition)
     };
-    let (before, after) = (before.map(compared).unwrap_or_default(), compared(after));
+    let before = before.map(compared).unwrap_or_default();
+    let after = compared(after);
     // Patience aligns lines that are unique, such as the names of tasks. After the timeout the diff
     // is still correct, but longer.
     let mut config = TextDiff::configure();

@@ -126,7 +126,9 @@ pub struct MailServer {
 impl From<job::MailServer> for MailServer {
     fn from(server: job::MailServer) -> MailServer {
         let job::MailServer { host, port, tls, from, domains, user, password, ca } = server;
-        let (tls, user, ca) = (text(&tls), text(&user), text(&ca));
+        let tls = text(&tls);
+        let user = text(&user);
+        let ca = text(&ca);
         let password_secret = password.map(|secret| secret.name);
         MailServer { host, port: Some(port), tls, from, domains, user, password_secret, ca }
     }

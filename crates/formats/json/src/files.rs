@@ -37,7 +37,8 @@ impl Upload {
             }
             hash
         };
-        let (tree, attributes) = (hash("tree", self.tree), hash("attributes", self.attributes));
+        let tree = hash("tree", self.tree);
+        let attributes = hash("attributes", self.attributes);
         model::Upload { path: self.path, tree, attributes }
     }
 }

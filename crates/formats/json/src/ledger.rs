@@ -115,7 +115,8 @@ impl From<&api::UndeliveredAlert> for UndeliveredAlert {
     fn from(sent: &api::UndeliveredAlert) -> UndeliveredAlert {
         let api::UndeliveredAlert { schedule, alert, job, error, failed_ms, retried } =
             sent.clone();
-        let (job, failed_at) = (text(&job), at_ms(failed_ms));
+        let job = text(&job);
+        let failed_at = at_ms(failed_ms);
         UndeliveredAlert { schedule, alert, job, error, failed_at, retried }
     }
 }

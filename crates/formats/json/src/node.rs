@@ -236,7 +236,8 @@ impl crate::RequestBody for AddNode {}
 impl From<AddNode> for api::AddProcessorRequest {
     fn from(add: AddNode) -> api::AddProcessorRequest {
         let secret = add.secret.map(|name| proto::job::SecretRef { name, owner: String::new() });
-        let (slots, ca) = (add.slots.unwrap_or(1), add.ca.unwrap_or_default());
+        let slots = add.slots.unwrap_or(1);
+        let ca = add.ca.unwrap_or_default();
         api::AddProcessorRequest {
             name: add.name,
             processor: Some(proto::job::Processor {

@@ -187,7 +187,8 @@ impl From<job::Pool> for PoolSettings {
         let map = |all: Vec<job::Label>| all.into_iter().map(|one| (one.key, one.value)).collect();
         let job::Resources { cpu_milli, memory_bytes, counted } =
             pool.resources.unwrap_or_default();
-        let (mut program, mut ec2) = (None, None);
+        let mut program = None;
+        let mut ec2 = None;
         match pool.provider {
             Some(Provider::Program(job::ProviderProgram { name, options })) => {
                 program = Some(ProviderProgram { name, options: map(options) });
@@ -261,7 +262,8 @@ impl From<AddPool> for api::AddPoolRequest {
             setup: settings.setup.unwrap_or_default(),
             provider: program.or(ec2),
         };
-        let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+        let reason = reason.unwrap_or_default();
+        let actor = actor.unwrap_or_default();
         api::AddPoolRequest { pool: Some(pool), replace, reason, actor }
     }
 }

@@ -86,7 +86,8 @@ pub struct JobVersion {
 impl From<&api::JobVersion> for JobVersion {
     fn from(version: &api::JobVersion) -> JobVersion {
         let job::Because { actor, reason } = version.because.clone().unwrap_or_default();
-        let (reason, applied_at) = (text(&reason), at_ms(version.applied_ms));
+        let reason = text(&reason);
+        let applied_at = at_ms(version.applied_ms);
         JobVersion { version: version.number, author: actor, reason, applied_at }
     }
 }

@@ -39,8 +39,8 @@ impl SchedulePreview {
                 calendar::ClockChange::Second => ClockChange::Second,
             }),
         };
-        let (zone, zone_data) =
-            (calendar.zone.name().into(), calendar::Zone::data_version().into());
+        let zone = calendar.zone.name().into();
+        let zone_data = calendar::Zone::data_version().into();
         let ticks = ticks.iter().map(tick).collect();
         SchedulePreview { expression, resolved, description, zone, zone_data, ticks }
     }

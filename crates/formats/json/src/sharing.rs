@@ -121,7 +121,8 @@ impl From<SetShares> for api::SetSharesRequest {
             reason,
             actor,
         } = set;
-        let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+        let reason = reason.unwrap_or_default();
+        let actor = actor.unwrap_or_default();
         api::SetSharesRequest {
             fair_share,
             half_life_ms,

@@ -189,7 +189,8 @@ impl<'de> Visitor<'de> for Reader<'_, '_> {
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
         let Reader { at: outer, state, .. } = self;
         state.count::<A::Error>(OBJECT_VALUES - 1, outer)?;
-        let (mut object, mut reported) = (Map::new(), HashSet::new());
+        let mut object = Map::new();
+        let mut reported = HashSet::new();
         while let Some(key) = fields.next_key::<String>()? {
             if key.len() > NAME_BYTES_MAX {
                 let fault = Fault::new(&outer.to_string(), "has a name of more than 4,096 bytes");

@@ -99,7 +99,8 @@ impl From<&job::TriggerEvent> for TriggerEvent {
     fn from(
         job::TriggerEvent { at_ms, sender, id, outcome, run, detail }: &job::TriggerEvent,
     ) -> TriggerEvent {
-        let (sender, outcome) = (sender.clone(), outcome.clone());
+        let sender = sender.clone();
+        let outcome = outcome.clone();
         TriggerEvent {
             at: at_second(*at_ms),
             sender,

@@ -149,7 +149,8 @@ pub(crate) async fn measure(
     } else {
         request.extensions().get::<MatchedPath>().map(|path| path.as_str().to_owned())
     };
-    let (method, begun) = (request.method().clone(), Instant::now());
+    let method = request.method().clone();
+    let begun = Instant::now();
     // If the client disconnects, this future is dropped and the gauge is decremented.
     let in_flight = InFlight::new(&requests.in_flight);
     let answer = next.run(request).await;

@@ -59,7 +59,8 @@ impl Service<Request<Body>> for AuthorizedChannel {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         request.headers_mut().extend(self.token.clone().map(|token| (AUTHORIZATION, token)));
-        let (stale, notify) = (self.stale.clone(), self.notify);
+        let stale = self.stale.clone();
+        let notify = self.notify;
         if stale.is_some() {
             request.headers_mut().insert(STALE, HeaderValue::from_static("true"));
         }

@@ -98,7 +98,8 @@ impl Client {
     ) -> Result<Client, Failure> {
         let address = Address::parse(&target.node)?;
         let transport = Transport::for_address(&address, target)?;
-        let (addr, scheme) = (address.text, transport.scheme());
+        let addr = address.text;
+        let scheme = transport.scheme();
         let connect = async |transport: Transport| {
             let endpoint = endpoint(transport.scheme(), &addr, target)?;
             let watch = WatchedNode::new(&addr, other_nodes.clone(), target.notify);
@@ -196,7 +197,8 @@ impl Client {
     /// Call this before a wait that may take long: the client then learns the addresses of the other nodes in the
     /// background.
     pub fn discover_other_nodes(&mut self) {
-        let (rpc, own) = (self.rpc.clone(), self.addr.clone());
+        let rpc = self.rpc.clone();
+        let own = self.addr.clone();
         self.discovery = Some(Discovery::begin(rpc, own, self.other_nodes.clone()));
     }
 

@@ -114,7 +114,8 @@ impl Retry {
     async fn overloaded(&mut self, client: &Client, what: &str, status: &Status) {
         let again = retry_after(status).unwrap_or(DELAY_MAX).clamp(DELAY_FIRST, RETRY_AFTER_MAX);
         if !std::mem::replace(&mut self.notified, true) && std::io::stderr().is_terminal() {
-            let (seconds, why) = (GIVE_UP_AFTER.as_secs(), status.message());
+            let seconds = GIVE_UP_AFTER.as_secs();
+            let why = status.message();
             client.note(&format!("cannot {what} yet: {why}; trying for {seconds} s"));
         }
         tokio::time::sleep(again).await;

@@ -26,7 +26,8 @@ pub(crate) struct KeptFile {
 impl KeptFile {
     /// Writes the file into a directory that exists.
     pub(crate) fn write(path: &Path, content: &[u8]) -> io::Result<KeptFile> {
-        let (path, content) = (std::path::absolute(path)?, content.to_vec());
+        let path = std::path::absolute(path)?;
+        let content = content.to_vec();
         write_atomic(&path, &content)?;
         let (stop, stopped) = channel();
         let thread = std::thread::Builder::new().name("kept-file".to_owned());

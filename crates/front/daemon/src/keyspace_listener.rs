@@ -65,7 +65,8 @@ impl KeyspaceListener {
         let token = api::TokenCheck::new(&load_or_create(&node.info().data_dir)?);
         let tls = Tls::begin(mode, addr.ip(), advertised, node.authority(), &[])?;
         let certificate = tls.as_ref().map(|tls| tls.certificate.clone());
-        let (speaks_tls, own_handle) = (tls.is_some(), handle.clone());
+        let speaks_tls = tls.is_some();
+        let own_handle = handle.clone();
         let routes = |is_token| {
             keyspace.routes(own_handle, keyspace::Listener { addr, speaks_tls, is_token })
         };

@@ -79,7 +79,8 @@ async fn run_node(
     // From here on signals are handled instead of killing the process.
     let mut signals = Signals::new()?;
     let public_url = config.node.public_url.clone();
-    let (addr, advertised) = (api_listener.addr, advertised_host(&config.node.cluster_config));
+    let addr = api_listener.addr;
+    let advertised = advertised_host(&config.node.cluster_config);
     config.node.api_address = api_listener.advertised_address(&config.node.cluster_config);
     config.node.local_api = api_listener.local_api();
     let keyspace = config.keyspace.map(|keyspace| KeyspaceListener::at(keyspace, &mut config.node));

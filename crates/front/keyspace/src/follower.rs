@@ -151,7 +151,8 @@ impl Follower {
             }
             tasks.retain(|task| {
                 let at = *task as usize;
-                let (was, is) = (&old.tasks[at].blocked, &new.tasks[at].blocked);
+                let was = &old.tasks[at].blocked;
+                let is = &new.tasks[at].blocked;
                 if old.spec.tasks[at].array != new.spec.tasks[at].array {
                     let single = Elements::new(*id, *task, &old.spec.tasks[at], TaskState::Waiting);
                     edit.delete_elements(&Arc::new(single), 0..1);
@@ -274,8 +275,10 @@ fn update_task(
     task: TaskPosition,
     ordinals: RangeInclusive<u32>,
 ) {
-    let (of, spec) = (&run.tasks[task as usize], &run.spec.tasks[task as usize]);
-    let (waiting, queued) = (TaskState::Waiting, TaskState::Queued);
+    let of = &run.tasks[task as usize];
+    let spec = &run.spec.tasks[task as usize];
+    let waiting = TaskState::Waiting;
+    let queued = TaskState::Queued;
     for (set, shown) in [(&of.blocked, waiting), (&of.queued, queued), (&of.delayed, queued)] {
         let mut found = RangeSet::new();
         found.extend_from(set, ordinals.clone());

@@ -63,7 +63,8 @@ impl Keys {
 
     /// Removes the keys that `content` has for these ordinals, and returns those that existed.
     fn take(&mut self, content: &Content, ordinals: Range<u32>) -> Vec<Span> {
-        let (first, last) = (content.key(ordinals.start), content.key(ordinals.end - 1));
+        let first = content.key(ordinals.start);
+        let last = content.key(ordinals.end - 1);
         let overlaps = |(last_key, span): &(&Arc<[u8]>, &Span)| {
             last_key[..] <= last[..] || span.content.key(span.ordinals.start) <= last
         };

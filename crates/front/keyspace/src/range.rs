@@ -24,7 +24,8 @@ pub(crate) fn answer(keys: &Keys, request: &RangeRequest) -> Result<RangeRespons
         return Err(Status::invalid_argument("etcdserver: invalid sort option"));
     };
     let range = KeyRange::new(request.key.clone(), request.range_end.clone());
-    let (mut count, mut matches) = (0, 0);
+    let mut count = 0;
+    let mut matches = 0;
     for (span, ordinals) in keys.range(&range) {
         count += ordinals.len();
         matches += if is_wanted(request, span) { ordinals.len() } else { 0 };

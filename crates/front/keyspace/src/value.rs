@@ -75,7 +75,8 @@ struct DrainJson {
 impl Elements {
     /// Elements that are neither placed nor ended.
     pub(crate) fn new(run: RunId, task: TaskPosition, spec: &TaskSpec, state: TaskState) -> Self {
-        let (task_name, array) = (spec.name.clone(), spec.array_indices());
+        let task_name = spec.name.clone();
+        let array = spec.array_indices();
         Elements { run, task, task_name, array, state, attempt: None, because: None, ended_ms: 0 }
     }
 

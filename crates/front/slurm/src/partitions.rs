@@ -38,8 +38,8 @@ pub(crate) fn constraints(list: &str, nodes: &[NodeStatus]) -> Result<Vec<Constr
     if nodes.iter().all(|node| !node.labels.contains_key(LABEL)) {
         return Ok(Vec::new());
     }
-    let (wanted, known): (BTreeSet<_>, BTreeSet<_>) =
-        (list.split(',').collect(), nodes.iter().map(of).collect());
+    let wanted: BTreeSet<_> = list.split(',').collect();
+    let known: BTreeSet<_> = nodes.iter().map(of).collect();
     if let Some(unknown) = wanted.difference(&known).next() {
         let known = Vec::from_iter(known.iter().copied()).join(", ");
         return Err(format!("invalid partition specified: {unknown}\nhint: there are {known}"));

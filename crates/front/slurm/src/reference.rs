@@ -25,8 +25,8 @@ fn quoted<'a>(words: impl Iterator<Item = impl AsRef<str> + 'a>) -> String {
 fn section(text: &mut String, mut command: Command, fields: &[String]) -> std::fmt::Result {
     // It panics if two flags have one name.
     command.build();
-    let (name, shown) =
-        (command.get_name(), |flag: &str| flag.trim_end_matches(['[', '=', ']']).replace(',', " "));
+    let name = command.get_name();
+    let shown = |flag: &str| flag.trim_end_matches(['[', '=', ']']).replace(',', " ");
     let page = manual::of(name);
     writeln!(text, "\n## `{name}`\n\n| flags | effect |\n| --- | --- |")?;
     for arg in command.get_arguments().filter(|arg| !arg.is_hide_set() && !arg.is_positional()) {

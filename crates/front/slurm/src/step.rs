@@ -53,7 +53,8 @@ pub(crate) fn catch_signals() -> io::Result<tokio::sync::mpsc::UnboundedReceiver
     ]
     .map(Signal::as_raw)
     {
-        let (mut caught, sender) = (signal(SignalKind::from_raw(number))?, sender.clone());
+        let mut caught = signal(SignalKind::from_raw(number))?;
+        let sender = sender.clone();
         tokio::spawn(async move {
             while caught.recv().await.is_some() && sender.send(number.unsigned_abs()).is_ok() {}
         });
@@ -65,7 +66,8 @@ pub(crate) fn execute() -> Result<u8, Failure> {
     name_process();
     // A signal for the whole job reaches the tasks by itself, and their ends are still to be reported.
     catch_signals().map_err(failed("handle signals"))?;
-    let (mut decoder, mut buffer) = (Decoder::<ToStep>::new(), vec![0; 64 << 10]);
+    let mut decoder = Decoder::<ToStep>::new();
+    let mut buffer = vec![0; 64 << 10];
     let mut stdin = None;
     while let Ok(length @ 1..) = io::stdin().read(&mut buffer) {
         decoder.push(&buffer[..length]);
@@ -187,7 +189,8 @@ fn path(order: &Order) -> &OsStr {
 
 /// Passes on the output of a task, and then its end. What it leaves behind is killed, as in Slurm.
 fn attend(rank: u32, mut child: Child) {
-    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
     let status = thread::scope(|scope| {
         stdout.map(|from| scope.spawn(move || copy(rank, from, Kind::Stdout)));
         stderr.map(|from| scope.spawn(move || copy(rank, from, Kind::Stderr)));

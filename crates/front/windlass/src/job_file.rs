@@ -101,7 +101,8 @@ impl JobFile {
 
     /// Reads files to register, and reports the faults of all of them at once.
     pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<JobFile>, Failure> {
-        let (mut files, mut failures) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut failures = Vec::new();
         let paths = paths.iter().map(|path| files_at(path)).collect::<Result<Vec<_>, _>>()?;
         for path in paths.iter().flatten() {
             match JobFile::read(path, true, Vec::new()) {

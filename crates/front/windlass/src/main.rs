@@ -101,7 +101,8 @@ fn not_parsed(words: &[OsString], error: &clap::Error) -> Failure {
 /// Runs a command and returns the exit code of the process.
 fn execute(line: Cli) -> Result<u8, Failure> {
     show::color::set(line.color);
-    let (target, verbose) = (line.flags.target(), line.flags.verbose);
+    let target = line.flags.target();
+    let verbose = line.flags.verbose;
     match line.command {
         Command::Up(args) => up::execute(args, verbose),
         Command::Join(args) => join::execute(*args, verbose),

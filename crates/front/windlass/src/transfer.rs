@@ -64,7 +64,8 @@ impl Node {
         call: impl AsyncFn(&Client) -> Result<Response<T>, Status>,
     ) -> Result<T, Error> {
         let shared = || self.client.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut client, mut backoff) = (shared().clone(), Retry::new());
+        let mut client = shared().clone();
+        let mut backoff = Retry::new();
         loop {
             let status = match self.runtime.block_on(call(&client)) {
                 Ok(answer) => return Ok(answer.into_inner()),
@@ -124,7 +125,9 @@ pub(crate) async fn upload(
         if !trees.contains_key(&upload.path) {
             let (path, to) = Upload::parts(&upload.path)
                 .map_err(|invalid| Failure::usage(invalid.to_string()))?;
-            let (what, named, path) = (format!("upload `{path}`"), path, base.join(path));
+            let what = format!("upload `{path}`");
+            let named = path;
+            let path = base.join(path);
             let scanned = Scan::upload(&path, &to).and_then(|scan| Ok((scan.attributes()?, scan)));
             let (attributes, scan) = scanned.map_err(|error| match error {
                 Error::Invalid(_) if path.is_dir() => {
@@ -171,7 +174,8 @@ pub(crate) async fn upload_entries<'a>(
     entries: impl Iterator<Item = (&'a str, Option<(&'a [u8], bool)>)>,
 ) -> Result<Hash, Failure> {
     let invalid = |error| Failure::usage(format!("cannot {what}: {error}"));
-    let (mut tree, mut contents) = (Tree::default(), BTreeMap::new());
+    let mut tree = Tree::default();
+    let mut contents = BTreeMap::new();
     for (path, file) in entries {
         let entry = file.map_or(files::Entry::Dir, |(content, is_executable)| {
             let parts = || content.chunks(files::CHUNK_BYTES);
@@ -246,7 +250,8 @@ pub(crate) async fn download(
                 node.element
             ));
         }
-        let (mut files, mut bytes) = (0, 0);
+        let mut files = 0;
+        let mut bytes = 0;
         for (dir, tree) in
             place(all.tree)?.into_iter().filter(|(_, tree)| tree.entries().next().is_some())
         {

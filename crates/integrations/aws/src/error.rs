@@ -95,7 +95,8 @@ impl Error {
         let code = header.unwrap_or(&fault.code).split(':').next().unwrap_or_default();
         let code = code.rsplit('#').next().filter(|code| !code.is_empty());
         let code = printable(code.unwrap_or(head.status.as_str()));
-        let (action, message) = (action.to_owned(), printable(&fault.message));
+        let action = action.to_owned();
+        let message = printable(&fault.message);
         if THROTTLED.contains(&code.as_str()) || head.status == StatusCode::TOO_MANY_REQUESTS {
             Error::Throttled { action }
         } else if head.status.is_server_error() {

@@ -51,7 +51,8 @@ impl Api {
         let (_, both) = services.get_or_insert_with(|| {
             let service = |name, urls: &[&String]| {
                 let endpoint = urls.iter().find(|url| !url.is_empty()).map(|url| (*url).clone());
-                let (region, credentials) = (ecs.region.clone(), credentials.clone());
+                let region = ecs.region.clone();
+                let credentials = credentials.clone();
                 Service::new(name, &Access { region, endpoint, credentials })
             };
             let logs = service("logs", &[&ecs.logs_endpoint, &ecs.endpoint]);

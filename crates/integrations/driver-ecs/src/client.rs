@@ -80,7 +80,8 @@ impl Client {
     /// Checks what can be checked without starting a task, and says what to do if it fails.
     pub async fn check(&self) -> Result<(), String> {
         let Settings { cluster, ecs, .. } = &self.api.settings;
-        let (region, group) = (&ecs.region, &ecs.log_group);
+        let region = &ecs.region;
+        let group = &ecs.log_group;
         self.inventory.probe().await.map_err(|why| {
             format!(
                 "cannot use the ECS cluster `{cluster}` in {region}: {why}\nhint: `windlass help cloud` says what it needs"

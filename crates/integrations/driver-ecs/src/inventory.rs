@@ -113,7 +113,9 @@ impl Inventory {
         if let Some((_, unknown)) = last.filter(|(began, _)| *began > called) {
             return Ok(unknown);
         }
-        let (began, mut token, mut unknown) = (Instant::now(), None, 0);
+        let began = Instant::now();
+        let mut token = None;
+        let mut unknown = 0;
         for _ in 0..PAGES_MAX {
             let Page { task_arns: mut arns, next_token } = self.page(list, token).await?;
             arns.retain(|arn| !self.table().listed(arn, began));
@@ -147,7 +149,8 @@ impl Inventory {
     async fn describe_in(&self, turn: &mut Turn, arns: &[String]) -> Result<(), Error> {
         let request = json!({ "cluster": self.api.settings.cluster, "tasks": arns });
         let Described { tasks } = self.read(turn, "DescribeTasks", &request).await?;
-        let (mut table, now) = (self.table(), Instant::now());
+        let mut table = self.table();
+        let now = Instant::now();
         tasks.into_iter().for_each(|task| table.record(task, now));
         table.described(arns, now);
         Ok(())

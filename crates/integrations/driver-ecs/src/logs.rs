@@ -82,7 +82,8 @@ impl Logs {
             let first = cursor.as_ref().map_or(0, |cursor| cursor.offset);
             let lines = page.events.iter().flat_map(|event| event.message.bytes().chain([b'\n']));
             let mut bytes: Vec<u8> = lines.collect();
-            let (end, token) = (first + bytes.len() as u64, page.next_forward_token);
+            let end = first + bytes.len() as u64;
+            let token = page.next_forward_token;
             // A page may be empty before the end. Only the same token again says that there is no more.
             let is_last = cursor.is_some_and(|cursor| cursor.token == token);
             cursor = Some(Cursor { stream: stream.to_owned(), offset: end, token });

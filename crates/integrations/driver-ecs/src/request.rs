@@ -115,7 +115,8 @@ fn definition(
 }
 
 fn run(settings: &Settings, id: &str, overrides: Value) -> Value {
-    let (ecs, name) = (&settings.ecs, settings.name(id));
+    let ecs = &settings.ecs;
+    let name = settings.name(id);
     let provider = if ecs.launch_type == FARGATE_SPOT {
         Some("FARGATE_SPOT")
     } else {

@@ -56,7 +56,9 @@ impl Table {
             Some(entry) if entry.task.has_stopped() => {}
             Some(entry) => (entry.task, entry.seen) = (task, now),
             None => {
-                let (arn, described, looked) = (task.task_arn.clone(), None, None);
+                let arn = task.task_arn.clone();
+                let described = None;
+                let looked = None;
                 let entry = Entry { task, seen: now, described, is_told: true, looked, used: now };
                 self.entries.insert(arn, entry);
             }

@@ -146,7 +146,8 @@ pub(crate) fn no_room(said: &str) -> Option<String> {
 
 /// Only what another attempt would surely meet again ends the element.
 fn not_started(said: &str) -> NotStarted {
-    let (lower, why) = (said.to_lowercase(), format!("ECS has not started it: {said}"));
+    let lower = said.to_lowercase();
+    let why = format!("ECS has not started it: {said}");
     let has_any = |words: &[&str]| words.iter().any(|word| lower.contains(word));
     let cannot_start = has_any(&["cannotstartcontainer", "cannotcreatecontainer"]);
     if cannot_start && has_any(&["executable file not found", "no such file or directory"]) {

@@ -118,7 +118,8 @@ impl Provider {
         if let Some((_, metadata)) = known.as_ref().filter(|(at, _)| Some(*at) >= since) {
             return Ok(metadata.clone());
         }
-        let (at, http) = (Instant::now(), self.http.clone());
+        let at = Instant::now();
+        let http = self.http.clone();
         let call = move |request| send(http.clone(), request);
         let found = Metadata::discover_async(self.issuer.clone(), &call).await;
         let found =

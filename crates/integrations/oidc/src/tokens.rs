@@ -97,8 +97,9 @@ impl Provider {
             .iter()
             .fold(request, |request, (name, value)| request.add_extra_param(name, value))
             .url();
-        let (state, nonce, verifier) =
-            (state.into_secret(), nonce.secret().clone(), verifier.into_secret());
+        let state = state.into_secret();
+        let nonce = nonce.secret().clone();
+        let verifier = verifier.into_secret();
         Ok((url.into(), CodeFlow { state, nonce, verifier, redirect_uri: redirect_uri.to_owned() }))
     }
 
@@ -153,7 +154,8 @@ impl Provider {
         url: &str,
         fields: &[(&str, &str)],
     ) -> Result<T, Error> {
-        let (id, secret) = (self.settings.client_id.as_str(), self.settings.client_secret.as_str());
+        let id = self.settings.client_id.as_str();
+        let secret = self.settings.client_secret.as_str();
         let metadata = self.metadata().await?;
         let methods = metadata.token_endpoint_auth_methods_supported();
         let is_basic = !secret.is_empty()
@@ -175,10 +177,8 @@ impl Provider {
             .extend_pairs(credentials)
             .finish();
         let response = self.send(request.body(body.into_bytes())).await?;
-        let (status, answer) = (
-            response.status(),
-            serde_json::from_slice::<Value>(response.body()).unwrap_or_default(),
-        );
+        let status = response.status();
+        let answer = serde_json::from_slice::<Value>(response.body()).unwrap_or_default();
         match answer["error"].as_str() {
             Some("authorization_pending") => Err(Error::Pending { is_too_early: false }),
             Some("slow_down") => Err(Error::Pending { is_too_early: true }),

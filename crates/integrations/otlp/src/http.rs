@@ -57,8 +57,8 @@ impl LogCollector {
             let answer = ExportLogsServiceResponse::decode(&body[..]).unwrap_or_default();
             let part = answer.partial_success.filter(|part| part.rejected_log_records > 0);
             return part.map_or(Sent::Taken, |part| {
-                let (rejected, detail) =
-                    (part.rejected_log_records.unsigned_abs(), self.detail(&part.error_message));
+                let rejected = part.rejected_log_records.unsigned_abs();
+                let detail = self.detail(&part.error_message);
                 let why = format!("the receiver has rejected {rejected} of the records{detail}");
                 Sent::PartlyTaken { rejected, why }
             });

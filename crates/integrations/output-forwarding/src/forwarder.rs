@@ -48,8 +48,10 @@ impl Forwarder {
         if destinations.is_empty() {
             return None;
         }
-        let (store, dir) = (Store::open(output), output.join(DIR));
-        let (names, closing) = (Names::load(&dir), watch::Sender::new(false));
+        let store = Store::open(output);
+        let dir = output.join(DIR);
+        let names = Names::load(&dir);
+        let closing = watch::Sender::new(false);
         let source = Arc::new(Source { origin, store, dir, names, closing });
         let pump = |to: &Destination| Arc::new(Pump::new(to.clone(), source.clone()));
         let pumps: Vec<Arc<Pump>> = destinations.iter().map(pump).collect();
@@ -107,7 +109,8 @@ fn measure(pump: &Pump) -> Forwarding {
 }
 
 async fn keep_measuring(source: Arc<Source>, pumps: Vec<Arc<Pump>>, status: Arc<Status>) {
-    let (mut closing, mut reported_at) = (source.closing.subscribe(), Instant::now());
+    let mut closing = source.closing.subscribe();
+    let mut reported_at = Instant::now();
     while tokio::time::timeout(MEASURE_EVERY, closing.wait_for(|closing| *closing)).await.is_err() {
         // A busy node would otherwise be up to date and behind again many times a second.
         let was_busy = status.is_outdated.swap(false, Ordering::SeqCst);
@@ -130,7 +133,8 @@ async fn keep_measuring(source: Arc<Source>, pumps: Vec<Arc<Pump>>, status: Arc<
 }
 
 async fn store_names(source: Arc<Source>) {
-    let (mut closing, mut has_worked) = (source.closing.subscribe(), true);
+    let mut closing = source.closing.subscribe();
+    let mut has_worked = true;
     loop {
         tokio::select! {
             biased;

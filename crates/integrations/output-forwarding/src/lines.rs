@@ -41,7 +41,8 @@ impl Lines {
             let chunk = Chunk { attempt, stream, time_us, data };
             Entry { chunk, position, after: entry.after }
         };
-        let (mut begun, mut position) = (self.0.remove(&(attempt, stream)), entry.position);
+        let mut begun = self.0.remove(&(attempt, stream));
+        let mut position = entry.position;
         for piece in data.split_inclusive(|byte| *byte == b'\n') {
             let mut line = begun.take().unwrap_or_else(|| begin(position, Vec::new()));
             let text = piece.strip_suffix(b"\n").unwrap_or(piece);

@@ -70,7 +70,8 @@ impl Names {
 
     /// The names for an attempt. A task that keeps writing keeps its names.
     pub(crate) fn of(&self, attempt: Attempt) -> Arc<Name> {
-        let (key, mut inner) = ((attempt.element.run, attempt.element.task), self.lock());
+        let key = (attempt.element.run, attempt.element.task);
+        let mut inner = self.lock();
         if let Some(name) = inner.known[0].get(&key) {
             return name.clone();
         }
@@ -86,8 +87,8 @@ impl Names {
     /// Writes what is new.
     pub(crate) fn store(&self, dir: &Path) -> io::Result<()> {
         let mut inner = self.lock();
-        let (last_of_full, lines) =
-            (inner.last_of_full.take(), std::mem::take(&mut inner.unstored));
+        let last_of_full = inner.last_of_full.take();
+        let lines = std::mem::take(&mut inner.unstored);
         drop(inner);
         let [new, old] = FILES.map(|file| dir.join(file));
         let append = |lines| private_file(&new, OpenOptions::new().append(true))?.write_all(lines);

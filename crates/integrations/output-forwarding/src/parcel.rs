@@ -56,7 +56,8 @@ pub(crate) mod examples {
     use super::*;
 
     pub(crate) fn origin() -> Origin {
-        let (cluster, node) = (ClusterId::from_bytes(&[1; 16]), NodeId::from_bytes(&[2; 16]));
+        let cluster = ClusterId::from_bytes(&[1; 16]);
+        let node = NodeId::from_bytes(&[2; 16]);
         Origin { cluster: cluster.unwrap(), node: node.unwrap(), name: "alpha".to_owned() }
     }
 

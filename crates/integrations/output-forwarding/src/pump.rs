@@ -88,13 +88,15 @@ impl Pump {
         loop {
             self.publish(&state);
             let is_closing = *self.source.closing.borrow();
-            let (pump, before) = (self.clone(), state.clone());
+            let pump = self.clone();
+            let before = state.clone();
             let mut batch = blocking(move || pump.read(before)).await?;
             let Some(gaps) = self.deliver(batch.parcels).await else { return Ok(()) };
             batch.state.gaps += gaps;
             if batch.state != state || !is_stored {
                 state = batch.state;
-                let (pump, new) = (self.clone(), state.clone());
+                let pump = self.clone();
+                let new = state.clone();
                 is_stored = blocking(move || pump.store(&new, is_stored)).await?;
                 self.publish(&state);
             }
@@ -160,11 +162,13 @@ impl Pump {
     /// or `None` if the node stops first.
     async fn deliver(&self, mut parcels: Vec<Parcel>) -> Option<u64> {
         let is_archive = matches!(self.destination.receiver, Receiver::Archive(_));
-        let (at_once, mut pauses, mut gaps) =
-            (if is_archive { OBJECTS_AT_ONCE } else { 1 }, PAUSES, 0);
+        let at_once = if is_archive { OBJECTS_AT_ONCE } else { 1 };
+        let mut pauses = PAUSES;
+        let mut gaps = 0;
         while !parcels.is_empty() {
             let is_closing = *self.source.closing.borrow();
-            let (mut delivered, mut failure) = (0, None);
+            let mut delivered = 0;
+            let mut failure = None;
             let sends = (0..parcels.len()).map(|at| self.send(&parcels[at]));
             let mut answers = stream::iter(sends).buffered(at_once).boxed();
             while failure.is_none()

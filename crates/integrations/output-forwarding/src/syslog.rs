@@ -48,7 +48,8 @@ pub(crate) fn encode(
     origin: &Origin,
     names: &Names,
 ) -> Vec<Parcel> {
-    let (mut bodies, mut body) = (Vec::new(), Vec::new());
+    let mut bodies = Vec::new();
+    let mut body = Vec::new();
     let key = |line: &Entry| (line.chunk.attempt, line.chunk.stream, line.chunk.time_us);
     for alike in lines.chunk_by(|one, next| key(one) == key(next)) {
         let head = head(&alike[0], origin, &names.of(alike[0].chunk.attempt));
@@ -88,7 +89,8 @@ fn head(line: &Entry, origin: &Origin, name: &Name) -> String {
         };
     let time = model::instant::rfc3339_us(line.chunk.time_us);
     let host = origin.name.replace(|character: char| !character.is_ascii_graphic(), "_");
-    let (attempt, stream) = (line.chunk.attempt, stream_name(line.chunk.stream));
+    let attempt = line.chunk.attempt;
+    let stream = stream_name(line.chunk.stream);
     let model::Element { run, task, index } = attempt.element;
     let mut head = format!("<{priority}>1 {time} {host} windlass {run} {stream} [{DATA_ID}");
     for (parameter, value) in [

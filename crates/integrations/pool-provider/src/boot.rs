@@ -30,7 +30,9 @@ pub fn script(pool: &Pool, id: &str, token: &str, addresses: &[String]) -> Strin
     };
     let words =
         |all: &[String]| all.iter().map(|one| single_quoted(one)).collect::<Vec<_>>().join(" ");
-    let (flags, addresses, token) = (words(&flags), words(addresses), single_quoted(token));
+    let flags = words(&flags);
+    let addresses = words(addresses);
+    let token = single_quoted(token);
     // A variable and no flag, which an older version on the machine would refuse.
     let alone_ms = Some(pool.exit_when_alone_ms).filter(|ms| *ms > 0).unwrap_or(ALONE_MS_DEFAULT);
     // A control node may have gone since. Once the node has joined, `join` starts it again.

@@ -79,7 +79,8 @@ impl Program {
                 "interrupted" => ListedState::Interrupted,
                 "stopping" => ListedState::Stopping,
                 _ => {
-                    let (name, line) = (&self.name, printable(line, MESSAGE_CHARS_MAX));
+                    let name = &self.name;
+                    let line = printable(line, MESSAGE_CHARS_MAX);
                     let why = format!(
                         "`{name} list` has printed `{line}`, and not an id with `running`, `interrupted` or `stopping`"
                     );
@@ -146,7 +147,9 @@ impl Process {
     fn start(command: &mut Command, input: &str) -> io::Result<Process> {
         let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
         let file = || memfd_create("provider", flags).map(File::from);
-        let (mut stdin, stdout, stderr) = (file()?, file()?, file()?);
+        let mut stdin = file()?;
+        let stdout = file()?;
+        let stderr = file()?;
         stdin.write_all(input.as_bytes())?;
         io::Seek::rewind(&mut stdin)?;
         command.stdin(stdin).stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);

@@ -58,7 +58,8 @@ impl AgeClock {
     /// Goes on from the time at which the node last ran. If that was not recorded, all that is
     /// known is when the data directory was created.
     pub fn open(data_dir: &Path) -> Arc<AgeClock> {
-        let (path, now) = (data_dir.join(FILE), Clock::default().now());
+        let path = data_dir.join(FILE);
+        let now = Clock::default().now();
 
         let saved = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let trusted_ms = modified_ms(&data_dir.join(IDENTITY)).unwrap_or(now.unix_ms);

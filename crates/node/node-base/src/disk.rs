@@ -98,7 +98,8 @@ impl Disk {
         let Some((free, reserve)) = self.free_and_reserve() else { return false };
         let low = free < reserve;
         if low != self.is_low_logged.swap(low, Ordering::Relaxed) {
-            let (free, reserve) = (model::text::size(free), model::text::size(reserve));
+            let free = model::text::size(free);
+            let reserve = model::text::size(reserve);
             let dir = self.path();
             if low {
                 tracing::warn!(

@@ -182,7 +182,8 @@ impl Secrets {
 
     /// Decrypts a sealed secret.
     pub fn unseal(&self, secret: &job::Secret) -> Result<job::Variable, UnsealError> {
-        let (name, key) = (secret.name.clone(), secret.key);
+        let name = secret.name.clone();
+        let key = secret.key;
         let context = match secret.from.as_str() {
             "" => name.as_bytes().to_vec(),
             from if secret.value.is_empty() => {

@@ -49,7 +49,8 @@ impl Callers {
             answers.keys().filter(|node| known.unreturned[node] >= checks).copied().collect()
         };
         // The others are told one check sooner. A voter that can call nobody then costs nobody the lead.
-        let (unheard, soon) = (after(UNRETURNED_MAX), after(UNRETURNED_MAX - 1));
+        let unheard = after(UNRETURNED_MAX);
+        let soon = after(UNRETURNED_MAX - 1);
         known.unheard = could_lead.then_some(soon.len() as u32);
         let is_better = |theirs: &u32| (*theirs as usize) < unheard.len();
         if answers.values().flatten().any(is_better) { unheard } else { BTreeSet::new() }

@@ -82,7 +82,8 @@ impl Committer {
         because: Cause,
         purge: Option<record::RunFilter>,
     ) -> Result<(), Refused> {
-        let (action, because) = (action.to_owned(), Some(because.into()));
+        let action = action.to_owned();
+        let because = Some(because.into());
         let audit = record::AuditEntry { action, on, because, from: self.source(), purge };
         match self.commit(Kind::AuditEntry(audit)).await? {
             Answer::Noted => Ok(()),

@@ -259,7 +259,8 @@ impl HealthMonitor {
             let number = journal_number(node);
             if let Some((_, votes)) = members.iter().copied().find(|(member, _)| *member == number)
             {
-                let (dialer, clock) = (self.leader.dialer.clone(), self.clock.clone());
+                let dialer = self.leader.dialer.clone();
+                let clock = self.clock.clone();
                 calls.spawn(async move {
                     let begun = Instant::now();
                     let request = request::Kind::Health(HealthRequest {});

@@ -57,7 +57,8 @@ impl Holders {
         F: Future<Output = Result<(), E>> + Send + 'static,
     {
         let named = |node| {
-            let (name, copied) = (self.contacts.name(node), copy(node));
+            let name = self.contacts.name(node);
+            let copied = copy(node);
             async move { copied.await.map_err(|error| (name, error)) }
         };
         let under_way = self.others().into_iter().map(named).collect();

@@ -53,7 +53,8 @@ impl Call {
     fn start(command: &str, variables: Vec<(&'static str, String)>) -> io::Result<Call> {
         let (own, other) = std::os::unix::net::UnixStream::pair()?;
         own.set_nonblocking(true)?;
-        let (output, other) = (UnixStream::from_std(own)?, OwnedFd::from(other));
+        let output = UnixStream::from_std(own)?;
+        let other = OwnedFd::from(other);
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", command]).envs(variables).process_group(0);
         let child = shell.stdin(Stdio::null()).stdout(other.try_clone()?).stderr(other).spawn()?;

@@ -286,7 +286,8 @@ async fn joining(
     } else {
         String::new()
     };
-    let (name, etcd_prefix) = (name.to_owned(), join.etcd_prefix.clone());
+    let name = name.to_owned();
+    let etcd_prefix = join.etcd_prefix.clone();
     JoinInfo { node, name, roles, address, etcd_prefix, call_back_address: String::new() }
 }
 
@@ -300,7 +301,8 @@ fn finish_join(
 ) -> Result<NodeIdentity, StartError> {
     joined.save(&files)?;
     files.remove_joining_key()?;
-    let (node_id, cluster_id) = (joining.node.0, joined.trust.cluster.0);
+    let node_id = joining.node.0;
+    let cluster_id = joined.trust.cluster.0;
     let identity = Identity { node_id, cluster_id, joined: true };
     data_dir.write_identity(&identity)?;
     let own = load(data_dir, files, identity, config)?;

@@ -59,7 +59,8 @@ impl Marks {
             )
         };
         let state = state.ok_or_else(behind)?;
-        let (index, sha256) = (state.applied(), system::blocking::in_place(|| hash(&state)));
+        let index = state.applied();
+        let sha256 = system::blocking::in_place(|| hash(&state));
         let version = format!("{} (level {})", env!("CARGO_PKG_VERSION"), level::HIGHEST);
         Ok(StateHash { index, sha256, version })
     }

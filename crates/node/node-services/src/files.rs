@@ -134,7 +134,9 @@ impl FileService {
 
     async fn faults(&self, to_run: TasksToRun<'_>) -> Result<Vec<Fault>, Refused> {
         let spec = to_run.spec;
-        let (mut seen, mut tasks, mut faults) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let mut seen = BTreeSet::new();
+        let mut tasks = Vec::new();
+        let mut faults = Vec::new();
         for (at, task) in to_run.iter() {
             let Some(TaskFiles { uploads, artifacts, .. }) = task.files.get() else { continue };
             if !uploads.is_empty() && seen.insert(uploads) {

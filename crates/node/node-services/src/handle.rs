@@ -73,7 +73,8 @@ impl Handle {
     /// Opens a node that has its state for the requests of clients and peers.
     pub fn start(parts: Arc<Parts>, info: Info) -> Handle {
         parts.peers.is_started.store(true, Ordering::Release);
-        let (state, committer) = (parts.peers.state.clone(), parts.peers.committer.clone());
+        let state = parts.peers.state.clone();
+        let committer = parts.peers.committer.clone();
         Handle { parts, info: Arc::new(info), state, committer, span: None }
     }
 
@@ -153,7 +154,8 @@ impl Handle {
 
     /// Changes the rules for access, and admits people.
     pub fn access(&self) -> Access<'_> {
-        let (directory, node) = (&self.parts.directory, self.info.node);
+        let directory = &self.parts.directory;
+        let node = self.info.node;
         Access {
             state: &self.state,
             committer: &self.committer,
@@ -194,7 +196,8 @@ impl Handle {
 
     /// Compares the states of the control nodes.
     pub fn verifier(&self) -> Verifier<'_> {
-        let (leader, marks) = (&self.parts.leader, &*self.parts.peers.marks);
+        let leader = &self.parts.leader;
+        let marks = &*self.parts.peers.marks;
         Verifier { state: &self.state, committer: &self.committer, leader, marks }
     }
 

@@ -60,7 +60,8 @@ impl ItemReader<'_> {
     async fn uploaded(self, list: Items, numbers: &[u32]) -> Option<Vec<Item>> {
         tokio::time::timeout(PATIENCE, self.lists.count(list)).await.ok()?.ok()?;
         in_place(|| {
-            let (list, mut found) = (self.lists.local.list(list).ok()?, Vec::new());
+            let list = self.lists.local.list(list).ok()?;
+            let mut found = Vec::new();
             // Items may be large until they are shortened.
             for numbers in numbers.chunks(256) {
                 found.extend(list.items(numbers).ok()?.iter().map(|item| Item::text(item)));

@@ -58,7 +58,8 @@ impl Maintenance<'_> {
         }
         let (view, progress) = self.state.view_and_progress(true).await?;
         let node = find(query::nodes(&view), id)?.id;
-        let (node_id, because) = (node.to_bytes(), Some(because.into()));
+        let node_id = node.to_bytes();
+        let because = Some(because.into());
         let drain =
             DrainNode { node_id, wait_ms, because, from: self.committer.source(), resent: false };
         let started = Instant::now();
@@ -112,7 +113,8 @@ impl Maintenance<'_> {
     pub async fn resume(&self, id: &str, because: Cause) -> Result<(NodeStatus, bool), Refused> {
         check_lengths(&because)?;
         let node = find(query::nodes(&*self.state.view().await?), id)?.id;
-        let (node_id, because) = (node.to_bytes(), Some(because.into()));
+        let node_id = node.to_bytes();
+        let because = Some(because.into());
         let resume = ResumeNode { node_id, because, from: self.committer.source() };
         match self.committer.commit(Kind::ResumeNode(resume)).await? {
             Answer::Resumed { was_drained } => Ok((self.node_status(node).await?, was_drained)),
@@ -184,8 +186,11 @@ impl Maintenance<'_> {
         let is_dead = !view.is_ready(node.id);
         let lease_ms = view.state.node(node.id).map_or(0, |node| node.lease_ms);
         let lease = Duration::from_millis(lease_ms + LEASE_MARGIN_MS);
-        let (state, committer) = (self.state.clone(), self.committer.clone());
-        let (leader, repair, removed) = (self.leader.clone(), self.repair.clone(), node.clone());
+        let state = self.state.clone();
+        let committer = self.committer.clone();
+        let leader = self.leader.clone();
+        let repair = self.repair.clone();
+        let removed = node.clone();
         // Spawned so that the removal completes even if the caller disconnects before the lease
         // expires. Each new leader counts the lease from the beginning.
         let removal = tokio::spawn(async move {
@@ -232,7 +237,8 @@ impl Maintenance<'_> {
     }
 
     fn removal_command(&self, node: NodeId, because: Cause) -> RemoveNode {
-        let (node_id, because) = (node.to_bytes(), Some(because.into()));
+        let node_id = node.to_bytes();
+        let because = Some(because.into());
         RemoveNode { node_id, because, from: self.committer.source(), ..RemoveNode::default() }
     }
 

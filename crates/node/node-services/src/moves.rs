@@ -70,7 +70,9 @@ fn movable(run: &Run, selected: &Elements, to: Option<NodeId>) -> Result<(u64, E
         let why = "it has no checkpoints, so it would start from the beginning\nhint: submit it with `--checkpoint`; see `windlass help checkpoints`";
         return Err(Refused::Conflict(why.to_owned()));
     }
-    let (mut placed, mut is_there, mut elements) = (0, false, Elements::new());
+    let mut placed = 0;
+    let mut is_there = false;
+    let mut elements = Elements::new();
     for (task, ordinals) in selected {
         let mut moving = RangeSet::new();
         for (ordinal, live) in
@@ -104,11 +106,14 @@ fn check_room(view: &View, id: NodeId, run: &Run, elements: &Elements) -> Result
     if node.is_lost || !view.is_ready(id) {
         return Err(refuse("does not respond"));
     }
-    let (mut allocated, mut counted) = (node.allocated, node.counted_in_use.clone());
+    let mut allocated = node.allocated;
+    let mut counted = node.counted_in_use.clone();
     for (task, ordinals) in elements {
-        let (of, spec) = (&run.tasks[*task as usize], &run.spec.tasks[*task as usize]);
+        let of = &run.tasks[*task as usize];
+        let spec = &run.spec.tasks[*task as usize];
         let raised = ordinals.iter().filter_map(|at| Some(of.live.get(&at)?.raised_memory_bytes));
-        let (requirements, count) = (spec.requirements(), ordinals.len());
+        let requirements = spec.requirements();
+        let count = ordinals.len();
         let demand = Demand::new(&run.spec, spec, requirements.as_deref());
         let demand = demand.raised(spec, raised.max().unwrap_or(0));
         let room = Room { allocated, counted: &counted, ..Room::now(node, view.limits(id)) };

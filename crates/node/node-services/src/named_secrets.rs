@@ -126,7 +126,8 @@ impl NamedSecrets<'_> {
             let why = format!("{user} uses the secret `{name}`\nhint: change or remove that first");
             return Err(Refused::Conflict(why));
         }
-        let (name, owner) = (name.to_owned(), owner.to_owned());
+        let name = name.to_owned();
+        let owner = owner.to_owned();
         let remove = record::RemoveSecret {
             name,
             owner,

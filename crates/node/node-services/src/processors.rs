@@ -65,7 +65,8 @@ impl Processors<'_> {
         let node = NodeId(uuid::Uuid::new_v4());
         self.probe(&processor).await.map_err(Refused::Invalid)?;
         self.committer.require_level(processor.remote().level_of_options).await?;
-        let (because, from) = (Some(because.into()), self.committer.source());
+        let because = Some(because.into());
+        let from = self.committer.source();
         let add = AddProcessor {
             node_id: node.to_bytes(),
             name,
@@ -87,7 +88,8 @@ impl Processors<'_> {
     }
 
     async fn probe(&self, processor: &Processor) -> Result<(), String> {
-        let (views, secrets) = (self.state.views(), self.secrets.clone());
+        let views = self.state.views();
+        let secrets = self.secrets.clone();
         if processor.ecs.is_some() {
             return ecs_client(processor, views, secrets)?.check().await;
         }

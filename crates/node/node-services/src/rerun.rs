@@ -68,7 +68,8 @@ impl Reruns<'_> {
         let leaves_tick =
             of_tick(&resolved.spec) && changes.job.as_ref().is_some_and(|job| !of_tick(job));
         let old_trees = BTreeSet::from_iter(resolved.spec.tasks.iter().flat_map(trees));
-        let (history, chosen) = (self.history.unlimited(), states.to_vec());
+        let history = self.history.unlimited();
+        let chosen = states.to_vec();
         let Changes { job, has_new_files, memory_bytes, narrowing } = changes;
         let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
         let read = tokio::task::spawn_blocking(plan);
@@ -85,8 +86,8 @@ impl Reruns<'_> {
             return Err(Refused::Invalid(format!("{what}: there is nothing to repeat")));
         };
         let tasks = plan.spec.tasks.iter_mut().zip(&plan.rerun.tasks);
-        let (mut has_old_files, repeated) =
-            (false, tasks.filter(|(_, of)| !of.ordinals.is_empty()));
+        let mut has_old_files = false;
+        let repeated = tasks.filter(|(_, of)| !of.ordinals.is_empty());
         for (task, _) in repeated {
             has_old_files |= !has_new_files && trees(task).any(|tree| old_trees.contains(&tree));
             memory_bytes.into_iter().for_each(|bytes| set_memory(task, bytes));
@@ -118,7 +119,8 @@ fn set_memory(task: &mut TaskSpec, bytes: u64) {
 
 /// What is not as new as somebody who has fixed a job may think.
 fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
-    let (mut all, id) = (Vec::new(), JobId::new(&plan.spec.namespace, &plan.spec.name));
+    let mut all = Vec::new();
+    let id = JobId::new(&plan.spec.namespace, &plan.spec.name);
     let latest = view.state.jobs().get(&id).map(|job| job.current().number);
     match plan.spec.source.as_ref().map(|source| source.version).zip(latest) {
         Some((used, latest)) if used != latest => all.push(format!(

@@ -90,7 +90,8 @@ impl RunControl<'_> {
     pub async fn find_approval(&self, id: &str) -> Result<FoundApproval, Refused> {
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
-        let (run, what) = (resolved.run, "approve a task of");
+        let run = resolved.run;
+        let what = "approve a task of";
         if resolved.indices.is_some() || resolved.attempt.is_some() {
             return Err(Refused::Invalid(format!(
                 "a task is approved as a whole: write `{run}/TASK`"
@@ -124,7 +125,8 @@ impl RunControl<'_> {
         because: Cause,
     ) -> Result<String, Refused> {
         check_lengths(&because)?;
-        let (from, because) = (self.committer.source(), Some(because.into()));
+        let from = self.committer.source();
+        let because = Some(because.into());
         self.committer.require_level(level::GRAPHS).await?;
         let approve = Kind::Approve(record::Approve { run: run.0, task, because, from });
         self.commit_for_run(run, "approve a task of", approve).await?;
@@ -135,7 +137,8 @@ impl RunControl<'_> {
     pub async fn hold(&self, id: &str, because: Cause) -> Result<HeldRun, Refused> {
         let what = "hold";
         let run = self.run_to_change(id, what, &because).await?;
-        let (from, because) = (self.committer.source(), Some(because.into()));
+        let from = self.committer.source();
+        let because = Some(because.into());
         let hold = Kind::HoldRun(HoldRun { run: run.0, because, from });
         match self.commit_for_run(run, what, hold).await? {
             Answer::Held(Held { waiting, running }) => Ok(HeldRun { run: run.0, waiting, running }),
@@ -147,7 +150,8 @@ impl RunControl<'_> {
     pub async fn release(&self, id: &str, because: Cause) -> Result<ReleasedRun, Refused> {
         let what = "release";
         let run = self.run_to_change(id, what, &because).await?;
-        let (from, because) = (self.committer.source(), Some(because.into()));
+        let from = self.committer.source();
+        let because = Some(because.into());
         let release = Kind::ReleaseRun(ReleaseRun { run: run.0, because, from });
         match self.commit_for_run(run, what, release).await? {
             Answer::Released { was_held } => Ok(ReleasedRun { run: run.0, was_held }),
@@ -167,7 +171,8 @@ impl RunControl<'_> {
         }
         let what = "change the priority of";
         let run = self.run_to_change(id, what, &because).await?;
-        let (from, because) = (self.committer.source(), Some(because.into()));
+        let from = self.committer.source();
+        let because = Some(because.into());
         let set = Kind::SetPriority(SetPriority { run: run.0, priority, because, from });
         match self.commit_for_run(run, what, set).await? {
             Answer::PrioritySet => Ok(run),
@@ -206,7 +211,8 @@ impl RunControl<'_> {
                 "it runs on {name}, which is a processor or has an older version, and keeps the timeout that it was given"
             )));
         }
-        let (from, because) = (self.committer.source(), Some(because.into()));
+        let from = self.committer.source();
+        let because = Some(because.into());
         let set = record::SetTimeout { run: run.0, timeout_ms, may_raise, because, from };
         self.commit_for_run(run, what, Kind::SetTimeout(set)).await.map(|_| run)
     }

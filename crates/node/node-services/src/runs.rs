@@ -138,7 +138,8 @@ impl Runs<'_> {
     /// What an observer who is narrowed sees of the run that `id` refers to, and an ID with the number of that run.
     /// `last` is the latest of their own, and so is a name if they have a run of it.
     pub async fn locate(&self, observer: &Observer, id: &str) -> Result<(Sight, String), Refused> {
-        let (view, selector) = (self.state.view().await?, Selector::parse(id)?);
+        let view = self.state.view().await?;
+        let selector = Selector::parse(id)?;
         let run = match &selector.run {
             RunSelector::Id(run) => *run,
             wanted => {
@@ -217,8 +218,8 @@ impl Runs<'_> {
         streams: crate::Streams,
         bytes_max: usize,
     ) -> Result<Vec<u8>, Refused> {
-        let (mut logs, mut end) =
-            (self.logs(id, LogsRequest { follow: false, streams, grep: None }).await?, Vec::new());
+        let mut logs = self.logs(id, LogsRequest { follow: false, streams, grep: None }).await?;
+        let mut end = Vec::new();
         while let Some(chunk) = logs.next().await {
             end.extend(chunk?.data);
             end.drain(..end.len().saturating_sub(bytes_max));

@@ -84,8 +84,9 @@ impl Sharing<'_> {
         self.committer
             .require_level(quota.max_time_ms.map_or(level::SHARING, |_| level::MAX_TIME))
             .await?;
-        let (quota, because, from) =
-            (Some(quota.into()), Some(because.into()), self.committer.source());
+        let quota = Some(quota.into());
+        let because = Some(because.into());
+        let from = self.committer.source();
         let set = SetQuota { owner, quota, reset, because, from };
         self.committer.commit_done(Kind::SetQuota(Box::new(set))).await?;
         self.quotas().await

@@ -22,11 +22,11 @@ impl RunControl<'_> {
         let check = |view: &View, run: &Run, task, ordinals: &RangeSet| {
             check_signal(view, run, (task, ordinals), to)
         };
-        let (resolved, from) =
-            (self.placed(id, "signal", &because, check).await?, self.committer.source());
+        let resolved = self.placed(id, "signal", &because, check).await?;
+        let from = self.committer.source();
         let command = |task, ordinals| {
-            let (to, because) =
-                (proto::job::SignalTarget::from(to).into(), Some(because.clone().into()));
+            let to = proto::job::SignalTarget::from(to).into();
+            let because = Some(because.clone().into());
             Kind::SignalElements(SignalElements {
                 run: resolved.run.0,
                 task,
@@ -52,8 +52,8 @@ impl RunControl<'_> {
             let why = "it must not run twice: it has `--at-most-once` or `--no-requeue`\nhint: cancel it, and repeat it with `windlass rerun`";
             if run.spec.tasks[task as usize].at_most_once { Err(why.to_owned()) } else { Ok(()) }
         };
-        let (resolved, from) =
-            (self.placed(id, "requeue", &because, check).await?, self.committer.source());
+        let resolved = self.placed(id, "requeue", &because, check).await?;
+        let from = self.committer.source();
         let command = |task, ordinals| {
             let because = Some(because.clone().into());
             Kind::RequeueElements(RequeueElements {

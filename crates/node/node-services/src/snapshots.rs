@@ -88,8 +88,10 @@ impl Snapshots<'_> {
         let chunks =
             with_files.then(|| Chunks { files: self.files.clone(), is_alone: false.into() });
         let (sender, pieces) = mpsc::channel(WAITING_MAX);
-        let (stored_lists, written_head) = (self.lists.local.clone(), head.clone());
-        let (state, history) = (view.state.clone(), self.history.unlimited());
+        let stored_lists = self.lists.local.clone();
+        let written_head = head.clone();
+        let state = view.state.clone();
+        let history = self.history.unlimited();
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
             let mut sink = |piece| sender.blocking_send(piece).map_err(|_| Aborted);

@@ -142,8 +142,9 @@ impl Tokens<'_> {
         }
         self.committer.require_level(level::NARROWING).await?;
         let text = self.new_text(id)?;
-        let (hash, because, from) =
-            (Sha256::digest(&text).to_vec(), Some(because.into()), self.committer.source());
+        let hash = Sha256::digest(&text).to_vec();
+        let because = Some(because.into());
+        let from = self.committer.source();
         let rotate =
             record::RotateToken { id: id.to_owned(), hash, overlap_ms, lasts_ms, because, from };
         self.committer.commit_done(Kind::RotateToken(rotate)).await?;
@@ -184,8 +185,10 @@ impl Tokens<'_> {
         because: Option<Cause>,
     ) -> Result<api::RevokeTokenResponse, Refused> {
         because.iter().try_for_each(check_lengths)?;
-        let (found, is_dry_run) = (self.named(token).await?, because.is_none());
-        let (id, because) = (found.id.to_string(), because.map(Into::into));
+        let found = self.named(token).await?;
+        let is_dry_run = because.is_none();
+        let id = found.id.to_string();
+        let because = because.map(Into::into);
         let revoke =
             Kind::RevokeToken(record::RevokeToken { id, because, from: self.committer.source() });
         let mut paused =
@@ -204,8 +207,11 @@ impl Tokens<'_> {
 
     /// Which text of which token this is, if it is one that works.
     pub fn authenticate(&self, text: &[u8]) -> Option<TokenText> {
-        let (id, view, given) = (id_of(text)?, self.state.applied_view(), Sha256::digest(text));
-        let (token, now_ms) = (valid(&view.state, id)?, now_ms().max(view.state.time_ms()));
+        let id = id_of(text)?;
+        let view = self.state.applied_view();
+        let given = Sha256::digest(text);
+        let token = valid(&view.state, id)?;
+        let now_ms = now_ms().max(view.state.time_ms());
         let is_it = |generation: &u32| {
             token.hash_of(*generation, now_ms).is_some_and(|hash| constant_time_eq(&given, hash))
         };

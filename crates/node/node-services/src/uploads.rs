@@ -45,7 +45,8 @@ impl Uploads<'_> {
     /// Validates the lists and files that a job refers to. Valid ones are retained for a while, and
     /// enough control nodes have them.
     pub(crate) async fn faults(&self, tasks: TasksToRun<'_>) -> Result<Vec<JobFault>, Refused> {
-        let (spec, mut faults) = (tasks.spec, Vec::new());
+        let spec = tasks.spec;
+        let mut faults = Vec::new();
         for (i, task) in tasks.iter() {
             for items in task.uploads() {
                 if let Some((field, problem)) = self.upload_fault(task, items).await? {
@@ -61,7 +62,8 @@ impl Uploads<'_> {
 
     /// Checks that the item of each element has the fields that its task names.
     fn check_fields(&self, task: &TaskSpec, items: Items) -> Result<(), String> {
-        let (fields, indices) = (&task.sweep.fields, task.indices());
+        let fields = &task.sweep.fields;
+        let indices = task.indices();
         if fields.is_empty() {
             return Ok(());
         }
@@ -85,7 +87,8 @@ impl Uploads<'_> {
         items: Items,
     ) -> Result<Option<(&'static str, String)>, Refused> {
         let lists = self.lists;
-        let (last, is_file) = (task.indices().bounds().last, items.kind == ItemsKind::File);
+        let last = task.indices().bounds().last;
+        let is_file = items.kind == ItemsKind::File;
         let (field, what) = if is_file { ("process.stdin", "file") } else { ("items", "list") };
         match lists.count(items).await {
             Ok(count) if is_file || last <= count => {

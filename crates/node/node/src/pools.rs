@@ -58,10 +58,13 @@ pub(crate) async fn run(parts: Arc<Parts>) {
 }
 
 async fn lead(parts: &Parts) {
-    let (state, clock) = (&parts.peers.state, &parts.peers.clock);
-    let (mut views, mut scaler) = (state.views(), Scaler::new(clock.now()));
+    let state = &parts.peers.state;
+    let clock = &parts.peers.clock;
+    let mut views = state.views();
+    let mut scaler = Scaler::new(clock.now());
     let mut calls = JoinSet::<Answered>::new();
-    let (mut is_confirmed, providers) = (false, Arc::new(Providers::default()));
+    let mut is_confirmed = false;
+    let providers = Arc::new(Providers::default());
     loop {
         while let Some(Ok((pool, call, result))) = calls.try_join_next() {
             if let Err(error) = &result {
@@ -84,7 +87,8 @@ async fn lead(parts: &Parts) {
                 Step::Grow(count) => grow(parts, &view.state, &pool, count).await,
                 Step::Commit(command) => parts.peers.committer.commit_done(command).await,
                 Step::Call(call) => {
-                    let (state, secrets) = (state.clone(), parts.stores.secrets.clone());
+                    let state = state.clone();
+                    let secrets = parts.stores.secrets.clone();
                     let providers = providers.clone();
                     calls.spawn(async move {
                         let result = ask(&state, &secrets, &providers, &pool, &call).await;

@@ -63,7 +63,8 @@ impl Processors {
 
     async fn host_all(&self) {
         let mut views = self.logs.views.clone();
-        let (mut tasks, mut hosted) = (JoinSet::new(), HashMap::<NodeId, Hosted>::new());
+        let mut tasks = JoinSet::new();
+        let mut hosted = HashMap::<NodeId, Hosted>::new();
         loop {
             let view = views.borrow_and_update().clone();
             for (_, (task, pruner)) in hosted.extract_if(|id, _| view.state.node(*id).is_none()) {
@@ -121,10 +122,13 @@ impl Processors {
             host: String::new(),
             life: (node.hello >> 32) as u32 + 1,
         };
-        let (adopted, capacity) = (attempts(state, node).collect(), node.capacity);
-        let (is_recovered, sessions) = (node.is_lost, self.sessions.clone());
+        let adopted = attempts(state, node).collect();
+        let capacity = node.capacity;
+        let is_recovered = node.is_lost;
+        let sessions = self.sessions.clone();
         async move {
-            let (node, name) = (config.node, config.name.clone());
+            let node = config.node;
+            let name = config.name.clone();
             let served = async {
                 let pruner = pruner?;
                 if is_recovered {
@@ -243,7 +247,8 @@ impl output_reader::ProcessorLogs for Logs {
         remote_id: Option<&str>,
         offset: u64,
     ) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        let (driver, id) = (self.driver(node), task_driver::job_id(node, attempt));
+        let driver = self.driver(node);
+        let id = task_driver::job_id(node, attempt);
         let remote_id = remote_id.map(str::to_owned);
         Box::pin(async move {
             driver?.log(&id, remote_id.as_deref(), offset).await.map_err(|error| error.to_string())

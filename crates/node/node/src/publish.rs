@@ -137,7 +137,8 @@ impl Publisher {
         let connections_version = system::now_us();
         let mut view = View { connections_version, ..View::default() };
         let mut pending_facts: Option<PendingFacts> = None;
-        let (mut purges, mut is_copying) = (Vec::new(), false);
+        let mut purges = Vec::new();
+        let mut is_copying = false;
         let mut published_at = Instant::now();
         while let Some(first) = inbox.recv().await {
             if first.can_wait() && inbox.is_empty() {
@@ -351,7 +352,9 @@ fn log(index: u64, event: &Event) {
             tracing::info!(%node, name, index, "a node is removed");
         }
         Event::Alert(alert) => {
-            let (schedule, kind, summary) = (&alert.schedule, alert.kind.name(), &alert.summary);
+            let schedule = &alert.schedule;
+            let kind = alert.kind.name();
+            let summary = &alert.summary;
             tracing::info!(%schedule, kind, summary, index, "a schedule raises an alert");
         }
         Event::PickRefused { run, reason } => {

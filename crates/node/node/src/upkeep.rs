@@ -185,7 +185,8 @@ impl Task {
 
     /// Removes tails of other nodes' output that exceed the limits.
     async fn prune_tails(&self) {
-        let (tails, bytes_max) = (self.tails.clone(), self.storage.output_bytes / TAILS_FRACTION);
+        let tails = self.tails.clone();
+        let bytes_max = self.storage.output_bytes / TAILS_FRACTION;
         let age_clock = self.age_clock.clone();
         let pruned = blocking(move || {
             age_clock.save();
@@ -204,7 +205,8 @@ impl Task {
         }
         let live: BTreeSet<Attempt> = assigned(&view.state, self.node).collect();
         let bytes_max = self.storage.output_bytes;
-        let (output, history) = (self.output.clone(), self.history.clone());
+        let output = self.output.clone();
+        let history = self.history.clone();
         let age_clock = self.age_clock.clone();
         let pruned = blocking(move || {
             prune_output(&output, bytes_max, &age_clock, &|attempt| live.contains(&attempt))?;

@@ -105,7 +105,8 @@ impl Forwarded {
         mut reader: OutputReader,
         pieces: &Pieces,
     ) -> Result<(), ReaderGone> {
-        let (mut held, mut is_caught_up) = (BTreeSet::new(), false);
+        let mut held = BTreeSet::new();
+        let mut is_caught_up = false;
         while !is_caught_up && let Some(piece) = reader.next().await {
             let mut piece = match piece {
                 Ok(piece) => piece,

@@ -38,7 +38,8 @@ pub struct Inbound {
 impl Inbound {
     /// Handles a session, storing its tails with `replicator`.
     pub fn new(session: NodeSession, replicator: Arc<TailReplicator>) -> Inbound {
-        let (storing, held) = (JoinSet::new(), VecDeque::new());
+        let storing = JoinSet::new();
+        let held = VecDeque::new();
         Inbound { session, replicator, storing, held, deadline: None, is_closed: false }
     }
 
@@ -72,7 +73,8 @@ impl Inbound {
                     self.session.deliver(output);
                 }
                 Some(ToControl { kind: Some(to_control::Kind::Tails(tails)) }) => {
-                    let (replicator, node) = (self.replicator.clone(), self.session.node());
+                    let replicator = self.replicator.clone();
+                    let node = self.session.node();
                     self.storing.spawn(async move { replicator.keep(node, tails).await });
                 }
                 Some(message) if may_overtake(&message, &self.held) => {

@@ -141,8 +141,8 @@ impl LocalReader {
     /// are still read. Reading starts at the positions reached by earlier reads.
     async fn locate_ended(&mut self) -> Result<Locations, ReadError> {
         let LocalOutput { store, live } = self.local.clone();
-        let (ended, positions) =
-            (std::mem::take(&mut self.request.ended), std::mem::take(&mut self.request.positions));
+        let ended = std::mem::take(&mut self.request.ended);
+        let positions = std::mem::take(&mut self.request.positions);
         if ended.is_empty() && positions.is_empty() {
             return Ok(Locations::new());
         }
@@ -170,8 +170,10 @@ impl LocalReader {
         }
         loop {
             let Some(merge) = self.merge.take() else { return Ok(()) };
-            let (store, streams) = (self.local.store.clone(), self.request.streams);
-            let (locations, sieve) = (std::mem::take(&mut locations), self.sieve.take());
+            let store = self.local.store.clone();
+            let streams = self.request.streams;
+            let locations = std::mem::take(&mut locations);
+            let sieve = self.sieve.take();
             let read = move || read_batch((merge, sieve), &store, locations, streams);
             let batch = tokio::task::spawn_blocking(read).await.map_err(panicked)?;
             (self.merge, self.sieve) = (Some(batch.merge), batch.sieve);
@@ -246,7 +248,8 @@ fn read_batch(
             Location::Unlisted(why) => batch.merge.unlisted(store, attempt, &why),
         }
     }
-    let (mut bytes, mut frames) = (0, 0);
+    let mut bytes = 0;
+    let mut frames = 0;
     while batch.chunks.len() < CHUNKS_AT_ONCE && frames < FRAMES_AT_ONCE && bytes < PIECE_BYTES {
         match batch.merge.next() {
             Some(Ok(chunk)) => {
@@ -269,7 +272,9 @@ fn read_batch(
 impl ReadBatch {
     fn add(&mut self, mut chunk: segments::Chunk, streams: Streams) -> usize {
         let position = self.merge.read_position(chunk.attempt);
-        let (attempt, stream, time_us) = (chunk.attempt, chunk.stream as u8, chunk.time_us);
+        let attempt = chunk.attempt;
+        let stream = chunk.stream as u8;
+        let time_us = chunk.time_us;
         if let Some(sieve) = self.sieve.as_mut().filter(|_| chunk.stream != segments::Stream::Mark)
         {
             chunk.data = sieve.pass((attempt, stream), &chunk.data);

@@ -74,7 +74,8 @@ impl Outbound {
         output: mpsc::Receiver<ToControl>,
         store: Arc<Store>,
     ) -> Outbound {
-        let (held, late) = (VecDeque::new(), VecDeque::new());
+        let held = VecDeque::new();
+        let late = VecDeque::new();
         Outbound { messages, output, store, held, tails: None, late, is_closed: false }
     }
 
@@ -191,7 +192,8 @@ pub(crate) fn tail(store: &Store, attempt: Attempt, at: OutputRef) -> Option<Tai
     let segments::Tail { mut position, chunks } = store.tail(attempt, at, TAIL_BYTES).ok()?;
     let mut chunks: VecDeque<OutputChunk> = (chunks.into_iter())
         .map(|(chunk, position)| {
-            let (stream, time_us) = (chunk.stream as u8, chunk.time_us);
+            let stream = chunk.stream as u8;
+            let time_us = chunk.time_us;
             let chunk = Chunk { attempt, stream, time_us, data: chunk.data };
             wire::chunk(PositionedChunk { chunk, position }, false)
         })

@@ -46,7 +46,8 @@ impl ControlPeers for PeerClient {
     fn read(&self, node: NodeId, request: &ReadRequest) -> Option<OutputReader> {
         let leader = self.contacts.leader()?;
         let (sender, pieces) = mpsc::channel(PIECES_MAX);
-        let (dialer, request) = (self.dialer.clone(), request.clone());
+        let dialer = self.dialer.clone();
+        let request = request.clone();
         // Ends when the reader is dropped, or with the connection.
         tokio::spawn(async move {
             let end = tokio::select! {
@@ -68,7 +69,9 @@ impl ControlPeers for PeerClient {
         };
         // Ask all nodes at once, so that an unreachable one does not delay the others.
         for other in self.contacts.others() {
-            let (dialer, request, sender) = (self.dialer.clone(), request.clone(), sender.clone());
+            let dialer = self.dialer.clone();
+            let request = request.clone();
+            let sender = sender.clone();
             tokio::spawn(async move {
                 tokio::select! {
                     () = forward_tails(&dialer, other, request, &sender) => {}
@@ -86,7 +89,8 @@ impl ControlPeers for PeerClient {
     ) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         let mut calls = JoinSet::new();
         for other in self.contacts.others() {
-            let (dialer, tails) = (self.dialer.clone(), tails.clone());
+            let dialer = self.dialer.clone();
+            let tails = tails.clone();
             calls.spawn(async move {
                 let tails = Tails::clone(&tails);
                 if let Err(error) = dialer.keep_tails(other, node, tails, KEEP_TIMEOUT).await {

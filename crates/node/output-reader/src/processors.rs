@@ -49,7 +49,8 @@ pub(crate) fn read(
 ) -> OutputReader {
     let (pieces, receiver) = mpsc::channel(2);
     // A processor has one log, which counts as standard output.
-    let (positions, has_stream) = (request.positions.clone(), request.streams.includes(1));
+    let positions = request.positions.clone();
+    let has_stream = request.streams.includes(1);
     let mut reading = Reading { logs, node, positions, has_stream, pieces };
     tokio::spawn(async move {
         if let Err(error) = reading.all(request).await {
@@ -75,14 +76,13 @@ impl Reading {
                     "[windlass: {} of output missing here: its processor no longer has it]",
                     model::text::size(missing)
                 );
-                let (chunk, position) = (
-                    Chunk::mark(ended.attempt, ended.ended_us, &words),
-                    ReadPosition { bytes: ended.bytes, marks: 0 },
-                );
+                let chunk = Chunk::mark(ended.attempt, ended.ended_us, &words);
+                let position = ReadPosition { bytes: ended.bytes, marks: 0 };
                 self.send(vec![PositionedChunk { chunk, position }], false).await?;
             }
         }
-        let (mut before, mut pause) = (Vec::new(), PAUSE.0);
+        let mut before = Vec::new();
+        let mut pause = PAUSE.0;
         loop {
             let mut running = self.logs.running(self.node, request.run);
             running.retain(|attempt| request.selects(*attempt));

@@ -120,7 +120,8 @@ impl OutputServer {
         let listed = request.ended.len() + request.positions.len();
         let credit = Arc::new(Credit::new(WINDOW));
         let mut reader = self.local.read(request);
-        let (out, limit) = (self.out.clone(), credit.clone());
+        let out = self.out.clone();
+        let limit = credit.clone();
         let task = tokio::spawn(async move {
             loop {
                 limit.wait_available().await;

@@ -60,7 +60,8 @@ impl OutputSources {
         forwarded: Option<Forwarded>,
         request: ReadRequest,
     ) -> OutputReader {
-        let (tails, control_peers) = (self.tails.clone(), self.control_peers.clone());
+        let tails = self.tails.clone();
+        let control_peers = self.control_peers.clone();
         unreachable::read(tails, control_peers, forwarded, unreachable, request)
     }
 

@@ -69,10 +69,8 @@ impl ReadRequest {
                 OutputIndex::Unwritten | OutputIndex::Damaged => continue,
             };
             let to = last(&mut messages);
-            let (attempt, was_running) = (
-                Some(ended.attempt.into()),
-                ended.output_index == OutputIndex::Lost { was_running: true },
-            );
+            let attempt = Some(ended.attempt.into());
+            let was_running = ended.output_index == OutputIndex::Lost { was_running: true };
             messages[to].ended.push(EndedOutput { attempt, at, was_running });
         }
         for (attempt, position) in &self.positions {

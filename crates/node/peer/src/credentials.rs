@@ -55,8 +55,10 @@ impl Credentials {
     ) -> Result<Arc<Credentials>, Error> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let presented = presented(own, &trust.authority, &provider)?;
-        let (trust, own) = (watch::Sender::new(trust), watch::Sender::new(presented));
-        let (removed, highest_incarnation) = (watch::Sender::new(false), watch::Sender::new(0));
+        let trust = watch::Sender::new(trust);
+        let own = watch::Sender::new(presented);
+        let removed = watch::Sender::new(false);
+        let highest_incarnation = watch::Sender::new(0);
         let is_renewal_wanted = AtomicBool::new(false);
         Ok(Arc::new(Credentials {
             trust,

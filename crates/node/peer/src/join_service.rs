@@ -55,7 +55,8 @@ impl Door for JoinService {
         let Ok(_one) = self.joins.try_acquire() else {
             return Err(Status::resource_exhausted("too many nodes are joining at the moment"));
         };
-        let (cluster, request) = (self.cluster, request.into_inner());
+        let cluster = self.cluster;
+        let request = request.into_inner();
         let outcome = match joining_node(request, cluster) {
             Err(why) => Err(Refused::Forbidden(why.to_owned())),
             Ok(joining_node) => in_time(self.service.join(joining_node)).await,

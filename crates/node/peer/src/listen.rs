@@ -58,14 +58,16 @@ impl Listener {
         service: Arc<dyn Service>,
     ) -> io::Result<Listener> {
         socket.set_nonblocking(true)?;
-        let (for_journal, for_peers) = (Handle::current(), threads::for_peers()?);
+        let for_journal = Handle::current();
+        let for_peers = threads::for_peers()?;
         let _entered = for_peers.enter();
         let socket = TcpListener::from_std(socket)?;
         let local_addr = socket.local_addr()?;
         let config = verify::server(&credentials).map_err(io::Error::other)?;
         let closing = Arc::new(watch::Sender::new(false));
         let (sender, refusals) = watch::channel(None);
-        let (cluster, mut tasks) = (credentials.trust().cluster, Vec::new());
+        let cluster = credentials.trust().cluster;
+        let mut tasks = Vec::new();
         let mut serve_on = |threads: &Handle| {
             let (connections, incoming) = mpsc::channel(16);
             let serving = adapter::serve(ReceiverStream::new(incoming), cluster, service.clone());

@@ -120,7 +120,8 @@ impl Trust {
             return Err(Refusal::Cluster { expected: self.cluster, found: identity.cluster });
         }
         if identity.incarnation != self.incarnation {
-            let (expected, found) = (self.incarnation, identity.incarnation);
+            let expected = self.incarnation;
+            let found = identity.incarnation;
             return Err(Refusal::Incarnation { expected, found });
         }
         let node = identity.node;

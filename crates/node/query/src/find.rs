@@ -139,14 +139,16 @@ fn in_runs(
     cursor: Cursor,
     limit: usize,
 ) -> Result<FoundElements, Refused> {
-    let (all, before) = (filter.needs_history(), RunId(cursor.run.0 + 1));
+    let all = filter.needs_history();
+    let before = RunId(cursor.run.0 + 1);
     let of_owner = RunFilter { owner: filter.owner.clone(), ..RunFilter::default() };
     let runs = list::runs(view, history, &of_owner, all, before, RUNS_MAX);
     let node = filter.node.map(|node| view.node_name(node));
     let is_on_node = |status: &ElementStatus| {
         node.is_none() || status.attempts.last().map(|last| &last.node) == node.as_ref()
     };
-    let (mut elements, mut room) = (Vec::new(), limit);
+    let mut elements = Vec::new();
+    let mut room = limit;
     for summary in runs.runs.iter().filter(|run| filter.may_match(run)) {
         let run = RunId(summary.run);
         if room == 0 {

@@ -30,7 +30,8 @@ impl Heard {
         };
         let age = text::exact_duration_ms(age_ms.div_ceil(1000).max(1).saturating_mul(1000));
         if self.only_others_reach_it() {
-            let (count, names) = (self.reached_by.len(), self.reached_by.join(", "));
+            let count = self.reached_by.len();
+            let names = self.reached_by.join(", ");
             let others = if count == 1 { "other" } else { "others" };
             format!("the leader cannot reach it, but {count} {others} did {age} ago: {names}")
         } else if self.is_alive {

@@ -46,7 +46,8 @@ impl FoundJob {
     pub fn find(view: &View, id: &JobId, number: Option<u64>) -> Result<FoundJob, Refused> {
         let job = view.state.jobs().get(id).ok_or_else(|| Refused::no_such(Missing::Job, id))?;
         let Some(number) = number else { return Ok(FoundJob::current(id, job)) };
-        let (oldest, current) = (job.versions[0].number, job.current().number);
+        let oldest = job.versions[0].number;
+        let current = job.current().number;
         let gone = || format!("the job `{id}` has no version {number}, only {oldest} to {current}");
         let version =
             job.version(number).ok_or_else(|| Refused::NotFound(Missing::Version, gone()))?.clone();

@@ -21,7 +21,8 @@ pub fn ledger_page(
     let schedules = view.state.jobs().get(&filter.job).map_or(&[][..], |job| &job.schedules);
     let ranges = schedules.iter().enumerate().rev().filter_map(|(position, schedule)| {
         let is_wanted = filter.schedule.as_deref().is_none_or(|name| *name == *schedule.name);
-        let (at, range) = ((IN_STATE, position as u32), schedule.paused_ticks()?);
+        let at = (IN_STATE, position as u32);
+        let range = schedule.paused_ticks()?;
         (is_wanted && at < before).then(|| (at, range.clone()))
     });
     let mut records: Vec<_> = ranges.take(limit).collect();

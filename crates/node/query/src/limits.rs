@@ -38,8 +38,8 @@ pub fn warnings(view: &View, job: &JobSpec) -> Vec<String> {
         }
         let mut dropped = BTreeMap::<bool, (Controllers, &TaskSpec)>::new();
         for task in job.tasks.iter().filter(|task| !task.limits.is_required) {
-            let (has_image, own) =
-                (!task.container.image.is_empty(), unenforced(view, node.id, task));
+            let has_image = !task.container.image.is_empty();
+            let own = unenforced(view, node.id, task);
             let known = dropped.get(&has_image).map(|(known, _)| *known).unwrap_or_default();
             let fits = || {
                 let requirements = task.requirements();

@@ -71,7 +71,8 @@ pub(crate) fn shown_state(view: &View, node: NodeId, state: TaskState) -> TaskSt
 }
 
 fn overlap(set: &RangeSet, range: &RangeInclusive<u32>) -> u64 {
-    let (first, last) = (*range.start(), *range.end());
+    let first = *range.start();
+    let last = *range.end();
     set.ranges_from(first)
         .take_while(|found| *found.start() <= last)
         .map(|found| u64::from((*found.end()).min(last) - (*found.start()).max(first)) + 1)

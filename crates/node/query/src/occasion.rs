@@ -25,7 +25,8 @@ pub(crate) fn add_to<'a>(
 ) {
     let mut definitions = BTreeMap::<JobId, Option<JobDefinition>>::new();
     for run in runs.into_iter().filter(|run| !run.name.is_empty() && run.tasks <= TASKS_MAX) {
-        let (number, id) = (RunId(run.run), JobId::new(&run.namespace, &run.name));
+        let number = RunId(run.run);
+        let id = JobId::new(&run.namespace, &run.name);
         let live = view.state.run(number).map(|run| run.spec.clone());
         let Some(spec) = live.or_else(|| job(history, number).ok()) else { continue };
         let registered = || Some(view.state.jobs().get(&id)?.current().definition());

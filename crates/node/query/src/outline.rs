@@ -168,8 +168,10 @@ impl Outline for RunDetail {
             rerun_of,
             children,
         } = self;
-        let (summary, spec) = (summary.seen(sight), spec.seen(sight));
-        let (canceled, elements) = (canceled.seen(sight), elements.seen(sight));
+        let summary = summary.seen(sight);
+        let spec = spec.seen(sight);
+        let canceled = canceled.seen(sight);
+        let elements = elements.seen(sight);
         RunDetail { summary, spec, counts, canceled, elements, elements_total, rerun_of, children }
     }
 }
@@ -206,7 +208,8 @@ impl Outline for api::RunEnd {
 impl Outline for ElementStatus {
     fn outline(self, sight: Sight) -> Self {
         let ElementStatus { element, id, task, owner, item: _, state, attempts, because } = self;
-        let (attempts, because) = (attempts.outline(sight), because.outline(sight));
+        let attempts = attempts.outline(sight);
+        let because = because.outline(sight);
         ElementStatus { element, id, task, owner, item: None, state, attempts, because }
     }
 }
@@ -215,7 +218,8 @@ impl Outline for AttemptStatus {
     fn outline(self, sight: Sight) -> Self {
         let AttemptStatus { number, state, node, fence, placed_ms, started_us, outcome, because } =
             self;
-        let (outcome, because) = (outcome.outline(sight), because.outline(sight));
+        let outcome = outcome.outline(sight);
+        let because = because.outline(sight);
         AttemptStatus { number, state, node, fence, placed_ms, started_us, outcome, because }
     }
 }
@@ -264,8 +268,8 @@ impl Outline for Why {
             };
             Reason { node, until_ms, ..Reason::new(code, text, HIDDEN) }
         };
-        let (reasons, attempts) =
-            (reasons.into_iter().map(reason).collect(), attempts.outline(sight));
+        let reasons = reasons.into_iter().map(reason).collect();
+        let attempts = attempts.outline(sight);
         Why {
             id,
             task,

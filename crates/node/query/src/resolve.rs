@@ -32,7 +32,9 @@ pub struct Resolved {
 impl Resolved {
     /// The same run with only these elements.
     pub(crate) fn only(&self, task: TaskPosition, ordinals: RangeSet) -> Resolved {
-        let (spec, ended, indices) = (self.spec.clone(), self.ended.clone(), self.indices.clone());
+        let spec = self.spec.clone();
+        let ended = self.ended.clone();
+        let indices = self.indices.clone();
         Resolved { tasks: vec![(task, ordinals)], spec, ended, indices, ..*self }
     }
 

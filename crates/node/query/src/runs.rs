@@ -54,7 +54,8 @@ pub fn progress(view: &View, resolved: &Resolved) -> Progress {
     let run = view.state.run(resolved.run);
     if let Some(graph) = run.as_ref().and_then(|run| run.graph.as_ref()).filter(|_| resolved.whole)
     {
-        let (total, left) = (graph.counts.elements, graph.counts.elements_left);
+        let total = graph.counts.elements;
+        let left = graph.counts.elements_left;
         return Progress { ended: total - left, total, is_done: false };
     }
     let total = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
@@ -78,7 +79,8 @@ pub(crate) fn children(view: &View, history: &History, resolved: &Resolved) -> V
         (None, _) => Vec::new(),
     };
     let status = |child: proto::record::Child| {
-        let (run, task) = (RunId(child.run), resolved.spec.tasks.get(child.task as usize)?);
+        let run = RunId(child.run);
+        let task = resolved.spec.tasks.get(child.task as usize)?;
         let live = || view.state.run(run).map(|live| live_summary(view, run, &live).state);
         let state = child.state.parse::<TaskState>().map(|_| child.state).ok().or_else(live)?;
         let index = task.indices().index(child.ordinal);
@@ -91,7 +93,8 @@ pub(crate) fn children(view: &View, history: &History, resolved: &Resolved) -> V
 pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
     let run = Some(summary(view, resolved));
     if let (true, Some(head)) = (resolved.whole, &resolved.ended) {
-        let (exit_code, summary) = (head.profile.exit_code, head.profile.summary.clone());
+        let exit_code = head.profile.exit_code;
+        let summary = head.profile.summary.clone();
         return RunEnd { exit_code, summary, run };
     }
     let Some(element) = first_failure(view, history, resolved) else {

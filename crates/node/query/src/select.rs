@@ -91,7 +91,8 @@ pub(crate) fn selected(
         [TaskState::Queued, TaskState::Waiting].into_iter().filter(|state| filter.matches(*state))
     {
         for (task, ordinals) in &resolved.tasks {
-            let (room, of) = (limit - elements.len(), &run.tasks[*task as usize]);
+            let room = limit - elements.len();
+            let of = &run.tasks[*task as usize];
             // History may already know the end of elements that were listed above. Search that many
             // more.
             let most = if room > 0 { room + listed } else { break };
@@ -258,7 +259,8 @@ fn merge_ordered<L: Iterator<Item = Found>, R: Iterator<Item = Found>>(
     left: L,
     right: R,
 ) -> impl Iterator<Item = Found> + use<L, R> {
-    let (mut left, mut right) = (left.peekable(), right.peekable());
+    let mut left = left.peekable();
+    let mut right = right.peekable();
     std::iter::from_fn(move || match (left.peek(), right.peek()) {
         (Some(l), Some(r)) if l.first() <= r.first() => left.next(),
         (_, Some(_)) => right.next(),

@@ -155,7 +155,8 @@ impl Exporter {
     }
 
     fn failed(&mut self, given_up: Option<usize>, why: &str) {
-        let (now, measured) = (Instant::now(), &self.handle.metrics().traces);
+        let now = Instant::now();
+        let measured = &self.handle.metrics().traces;
         measured.failures.inc();
         self.failing = true;
         self.queue.back_off(now);

@@ -56,7 +56,8 @@ pub(crate) fn resource(
 fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
     let pair = |part: &str| {
         let (key, value) = part.split_once('=')?;
-        let (key, value) = (decoded(key.trim())?, decoded(value.trim())?);
+        let key = decoded(key.trim())?;
+        let value = decoded(value.trim())?;
         (!key.is_empty()).then_some((key, value))
     };
     text.split(',')

@@ -37,7 +37,8 @@ impl StoredTree {
             .chunks(CHUNK_BYTES)
             .map(|part| (chunk::hash(part), Bytes::copy_from_slice(part)))
             .collect();
-        let (bytes, chunks) = (file.len() as u64, parts.iter().map(|(hash, _)| *hash).collect());
+        let bytes = file.len() as u64;
+        let chunks = parts.iter().map(|(hash, _)| *hash).collect();
         let mut tree = Tree::default();
         tree.insert(NAME, Entry::File { is_executable: false, bytes, chunks })?;
         Ok((tree.store()?, parts.into_iter().collect()))
@@ -61,7 +62,8 @@ impl StoredTree {
         let file = parts.collect::<Result<Vec<_>, _>>()?.concat();
         let rows = file.strip_prefix(&head[..]).filter(|rows| rows.len() == rows_bytes);
         self.tree.set_attributes(rows.ok_or_else(foreign)?.chunks(ROW_BYTES).map(|mut row| {
-            let (mode, seconds) = (row.get_u16_le(), row.get_i64_le());
+            let mode = row.get_u16_le();
+            let seconds = row.get_i64_le();
             (mode != NO_MODE).then(|| Attributes::new(mode.into(), seconds, row.get_u32_le()))
         }));
         Ok(())

@@ -33,9 +33,12 @@ impl Ignored {
 
     /// Counts the files on the disk, and names the largest entries; `None` if there are no files.
     pub fn summary(&self) -> Option<String> {
-        let (mut sizes, mut files, mut seen) = (Vec::new(), 0, self.paths.len());
+        let mut sizes = Vec::new();
+        let mut files = 0;
+        let mut seen = self.paths.len();
         for top in &self.paths {
-            let (mut waiting, mut bytes) = (vec![top.clone()], 0u64);
+            let mut waiting = vec![top.clone()];
+            let mut bytes = 0u64;
             while let Some(path) = waiting.pop() {
                 let Ok(meta) = fs::symlink_metadata(&path) else { continue };
                 if !meta.is_dir() {
@@ -57,7 +60,8 @@ impl Ignored {
             names += &format!(" and {} more", sizes.len() - NAMED_MAX);
         }
         let least = if seen > COUNTED_MAX { "at least " } else { "" };
-        let (plural, size) = (if files == 1 { "" } else { "s" }, model::text::size(bytes));
+        let plural = if files == 1 { "" } else { "s" };
+        let size = model::text::size(bytes);
         (files > 0).then(|| format!("{least}{files} file{plural}, {size}: {names}"))
     }
 }

@@ -14,7 +14,8 @@ pub(crate) fn map<T: Sync, R: Send>(
 ) -> Result<Vec<R>, Error> {
     let next = AtomicUsize::new(0);
     let some = || {
-        let (mut done, mut buffer) = (Vec::new(), Vec::new());
+        let mut done = Vec::new();
+        let mut buffer = Vec::new();
         loop {
             let at = next.fetch_add(1, Ordering::Relaxed);
             let Some(item) = items.get(at) else { return Ok(done) };

@@ -35,7 +35,8 @@ impl Rules {
         if !file.is_file() {
             return Ok(None);
         }
-        let (name, mut bytes) = (file.as_os_str().as_bytes(), Vec::new());
+        let name = file.as_os_str().as_bytes();
+        let mut bytes = Vec::new();
         std::fs::File::open(file)
             .and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes))
             .map_err(|error| Error::io("read", name, error))?;
@@ -47,8 +48,8 @@ impl Rules {
     }
 
     fn parse(text: &[u8], dir: &Path, dialect: Dialect) -> Result<Rules, String> {
-        let (mut patterns, mut on_the_way) =
-            (GitignoreBuilder::new(dir), GitignoreBuilder::new(dir));
+        let mut patterns = GitignoreBuilder::new(dir);
+        let mut on_the_way = GitignoreBuilder::new(dir);
         let _ = patterns.case_insensitive(dialect == Dialect::Git { ignores_case: true });
         let mut has_exceptions = false;
         for (number, line) in (1..).zip(lines(text)) {

@@ -89,7 +89,8 @@ impl Scan {
     ) -> Result<(Scan, Option<&'a str>), Error> {
         let top = Top { dir: beneath::top(dir)?, owner };
         let wanted = texts.iter().map(|text| Wanted::new(text)).collect::<Result<Vec<_>, _>>()?;
-        let (mut found, mut left_out) = (Found::new(), LeftOut::default());
+        let mut found = Found::new();
+        let mut left_out = LeftOut::default();
         wanted.iter().try_for_each(|one| top.find(one, &mut found))?;
         let scan = Scan::new(top, found, <[u8]>::to_vec, |why| {
             left_out.add(&why);
@@ -106,7 +107,8 @@ impl Scan {
         place: impl Fn(&[u8]) -> Vec<u8> + Sync,
         mut refuse: impl FnMut(Error) -> Result<(), Error>,
     ) -> Result<Scan, Error> {
-        let (found, total) = (found.into_iter().collect::<Vec<_>>(), AtomicU64::new(0));
+        let found = found.into_iter().collect::<Vec<_>>();
+        let total = AtomicU64::new(0);
         let entries = parallel::map(&found, |(path, kind), buffer| {
             let entry = top.entry((path, *kind), &place(path), &total, buffer);
             tree::check_size(0, total.load(Ordering::Relaxed))?;
@@ -115,7 +117,8 @@ impl Scan {
                 Err(error) => Err(error),
             }
         })?;
-        let (mut tree, mut places) = (Tree::default(), HashMap::new());
+        let mut tree = Tree::default();
+        let mut places = HashMap::new();
         for ((path, _), entry) in found.into_iter().zip(entries) {
             let (entry, attributes) = match entry {
                 Ok(entry) => entry,
@@ -135,7 +138,9 @@ impl Scan {
                 tree.insert_with(&path, entry, attributes)?;
             }
         }
-        let (stored, top, held) = (tree.store()?, Arc::new(top), BTreeMap::new());
+        let stored = tree.store()?;
+        let top = Arc::new(top);
+        let held = BTreeMap::new();
         Ok(Scan {
             stored,
             left_out: LeftOut::default(),
@@ -149,7 +154,8 @@ impl Scan {
     /// The tree that has the times and modes of this one.
     pub fn attributes(&self) -> Result<Scan, Error> {
         let (stored, held) = self.stored.store_attributes()?;
-        let (top, left_out) = (self.top.clone(), LeftOut::default());
+        let top = self.top.clone();
+        let left_out = LeftOut::default();
         Ok(Scan {
             stored,
             left_out,

@@ -134,7 +134,8 @@ impl Scope {
     }
 
     fn enter(&self, dir: &Path, is_ignored: bool) -> Result<Scope, Error> {
-        let (mut scope, mut files) = (Scope { is_ignored, ..self.clone() }, Vec::new());
+        let mut scope = Scope { is_ignored, ..self.clone() };
+        let mut files = Vec::new();
         scope.read_own(dir)?;
         if is_ignored {
             return Ok(scope);
@@ -159,7 +160,8 @@ impl Scope {
     /// Enters a directory that the user wants even if git ignores it, and, if it `is_named`, even if
     /// git ignores everything in it, as with `data/*`. The rules that say so then count no more.
     fn enter_wanted(&self, dir: &Path, is_named: bool) -> Result<Scope, Error> {
-        let (mut outer, anything) = (self.clone(), dir.join(ANY_NAME));
+        let mut outer = self.clone();
+        let anything = dir.join(ANY_NAME);
         if self.git_ignores(dir, true) || (is_named && self.git_ignores(&anything, false)) {
             outer.of_git.clear();
         }

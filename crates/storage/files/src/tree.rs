@@ -147,7 +147,8 @@ impl Tree {
 
     /// What it has at `from` and below it, at `to`. A link that would lead out from there is left out.
     pub fn extract(&self, from: &[u8], to: &[u8]) -> Result<(Tree, LeftOut), Error> {
-        let (mut tree, mut left_out) = (Tree::default(), LeftOut::default());
+        let mut tree = Tree::default();
+        let mut left_out = LeftOut::default();
         tree.graft_or(to, self, from, |why| {
             left_out.add(&why);
             Ok(())
@@ -253,13 +254,15 @@ impl StoredTree {
         if !rest.is_empty() || hashes.len() > LIST_CHUNKS_MAX {
             return Err(not_a_tree());
         }
-        let (mut own_chunks, mut list) = (BTreeMap::from([(id, root.clone())]), Vec::new());
+        let mut own_chunks = BTreeMap::from([(id, root.clone())]);
+        let mut list = Vec::new();
         for hash in hashes {
             let part = read(hash)?;
             list.extend_from_slice(&part);
             own_chunks.insert(*hash, part);
         }
-        let (mut tree, mut rest) = (Tree::default(), &list[..]);
+        let mut tree = Tree::default();
+        let mut rest = &list[..];
         while !rest.is_empty() {
             let (path, entry) = read_entry(&mut rest).ok_or_else(not_a_tree)?;
             tree.insert(path, entry)?;
@@ -282,7 +285,8 @@ fn read_entry<'a>(rest: &mut &'a [u8]) -> Option<(&'a [u8], Entry)> {
         let length = rest.try_get_u16_le().ok()?;
         rest.split_off(..usize::from(length))
     };
-    let (kind, path) = (rest.try_get_u8().ok()?, text(rest)?);
+    let kind = rest.try_get_u8().ok()?;
+    let path = text(rest)?;
     let entry = match kind {
         b'd' => Entry::Dir,
         b'l' => Entry::Link(text(rest)?.to_vec()),

@@ -40,7 +40,8 @@ pub fn unpack(
 ) -> Result<(), Error> {
     let top = beneath::top(dir)?;
     let unfinished = format!(".windlass-{}.new", std::process::id());
-    let (mut last, mut made): (Option<(&[u8], OwnedFd)>, _) = (None, Vec::new());
+    let mut last: Option<(&[u8], OwnedFd)> = None;
+    let mut made = Vec::new();
     for (path, entry, attributes) in tree.entries_with_attributes() {
         let (parent, name) = beneath::split(path);
         let failed = |error| Error::io("write", path, error);
@@ -54,8 +55,8 @@ pub fn unpack(
             })?,
         };
         let dir = last.insert((parent, dir)).1.as_fd();
-        let (mode, is_exact) =
-            (mode(entry, attributes), modes == Modes::Exact && attributes.is_some());
+        let mode = mode(entry, attributes);
+        let is_exact = modes == Modes::Exact && attributes.is_some();
         let written = match entry {
             Entry::Dir => match mkdirat(dir, name, mode) {
                 Err(Errno::EXIST) => Ok(()),
@@ -75,7 +76,8 @@ pub fn unpack(
             written?;
         }
         if let Some((uid, gid)) = owner {
-            let (uid, gid) = (Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)));
+            let uid = Some(Uid::from_raw(uid));
+            let gid = Some(Gid::from_raw(gid));
             chownat(dir, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW).map_err(failed)?;
         }
     }

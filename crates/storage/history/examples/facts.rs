@@ -89,8 +89,10 @@ fn head(run: u64, elements: u64) -> Fact {
 /// Adds the facts in entries of this size and flushes them as a node does; returns the history.
 fn write(dir: &Path, mut facts: impl Iterator<Item = Fact>, entry: usize) -> History {
     let history = History::open(dir, Settings::default()).unwrap();
-    let (mut index, mut count) = (0, 0);
-    let (mut adding, mut flushing) = (Duration::ZERO, Duration::ZERO);
+    let mut index = 0;
+    let mut count = 0;
+    let mut adding = Duration::ZERO;
+    let mut flushing = Duration::ZERO;
     loop {
         let some: Vec<Fact> = facts.by_ref().take(entry).collect();
         if some.is_empty() {
@@ -120,11 +122,13 @@ fn maintain_fully(history: &History, dir: &Path, elements: u64) {
         let all = std::fs::read_dir(dir).unwrap().map(|file| file.unwrap());
         let sizes: Vec<u64> =
             all.map(|f| f.metadata().unwrap().len().next_multiple_of(4096)).collect();
-        let (sum, count) = (sizes.iter().sum::<u64>(), sizes.len());
+        let sum = sizes.iter().sum::<u64>();
+        let count = sizes.len();
         println!("  {what}: {:.1} bytes an element in {count} files", sum as f64 / elements as f64);
     };
     bytes("on disk");
-    let (begun, mut longest) = (Instant::now(), Duration::ZERO);
+    let begun = Instant::now();
+    let mut longest = Duration::ZERO;
     loop {
         let step = Instant::now();
         if !history.maintain(1_790_000_000_000).unwrap() {

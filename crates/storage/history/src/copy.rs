@@ -77,7 +77,8 @@ impl History {
     /// Notes that this history goes on without the files of another node, or that none has more.
     /// An incomplete history is not given to others. Adopting another one ends this.
     pub fn set_incomplete(&self, is_incomplete: bool) -> Result<(), Error> {
-        let (dir, path) = (&self.catalog.dir, self.catalog.dir.join(INCOMPLETE));
+        let dir = &self.catalog.dir;
+        let path = self.catalog.dir.join(INCOMPLETE);
         let changed =
             if is_incomplete { File::create(&path).map(drop) } else { fs::remove_file(&path) };
         changed.and_then(|()| File::open(dir)?.sync_all()).map_err(failed(&path))

@@ -79,7 +79,8 @@ impl DeletedRuns {
 
     fn rewrite(&mut self) -> io::Result<()> {
         self.log = None;
-        let (interim, record) = (self.dir.join(INTERIM), record(&self.runs));
+        let interim = self.dir.join(INTERIM);
+        let record = record(&self.runs);
         system::durable::write_by_way_of(interim, &self.dir.join(NAME), 0o666, &record)?;
         self.bytes = record.len() as u64;
         Ok(())

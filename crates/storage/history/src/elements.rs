@@ -85,9 +85,11 @@ impl History {
             .filter(|attempt| runs.contains(&attempt.run) && wanted(attempt))
             .cloned()
             .collect();
-        let (parts, deleted) = (inner.parts.clone(), inner.deleted.clone());
+        let parts = inner.parts.clone();
+        let deleted = inner.deleted.clone();
         drop(inner);
-        let (from, to) = (Key::of_run(runs.start().0), Key { run: runs.end().0, ..Key::MAX });
+        let from = Key::of_run(runs.start().0);
+        let to = Key { run: runs.end().0, ..Key::MAX };
         let filter = ScanFilter { row: Box::new(wanted), ..ScanFilter::all(from, to, deleted) };
         let row = |step| if let ScanItem::Row(attempt) = step { Some(attempt) } else { None };
         Scan::<Attempts>::begin(filter, &parts, in_memory).map(row)

@@ -147,7 +147,8 @@ impl StateSet {
         StateSet(Self::UNSUCCESSFUL.0 | StateSet::of(&[TaskState::Skipped]).0);
 
     const fn of(states: &[TaskState]) -> StateSet {
-        let (mut bits, mut at) = (0, 0);
+        let mut bits = 0;
+        let mut at = 0;
         while at < states.len() {
             bits |= 1 << crate::codes::state_code(states[at]);
             at += 1;

@@ -89,7 +89,8 @@ impl Incoming {
 /// Removes incomplete files, and moves complete ones into place. Must be called before the history
 /// is opened, while nobody reads it.
 pub(crate) fn adopt_incoming(dir: &Path) -> Result<(), OpenError> {
-    let (half, new) = (sibling(dir, ".in"), sibling(dir, ".new"));
+    let half = sibling(dir, ".in");
+    let new = sibling(dir, ".new");
     remove_dir(&half).map_err(open_failed("remove", &half))?;
     if new.exists() {
         // If a crash happens between the two steps, the next start completes them.

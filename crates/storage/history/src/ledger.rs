@@ -41,9 +41,11 @@ impl Record for TickRecord {
 
     fn decode(decided_ms: u64, from: &mut Decoder<'_>) -> Option<TickRecord> {
         let job = from.str()?.parse().ok()?;
-        let (at_ms, run) = (from.delta(decided_ms)?, from.number()?);
+        let at_ms = from.delta(decided_ms)?;
+        let run = from.number()?;
         let offset_s = i32::try_from(from.delta(0)? as i64).ok()?;
-        let (last_ms, count) = (from.delta(at_ms)?, from.number()?);
+        let last_ms = from.delta(at_ms)?;
+        let count = from.number()?;
         Some(TickRecord {
             schedule: ScheduleId { job, name: from.str()?.into() },
             tick: Moment { at_ms, offset_s },

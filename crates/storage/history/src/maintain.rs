@@ -102,7 +102,8 @@ impl Maintenance {
     }
 
     fn merge_step(&mut self, catalog: &Catalog, merge: Merge, until: Instant) -> io::Result<bool> {
-        let (parts, dead_before) = (merge.parts.clone(), merge.dead_bytes);
+        let parts = merge.parts.clone();
+        let dead_before = merge.dead_bytes;
         let (progress, rest) = merge.step(until)?;
         self.merge = rest;
         if let MergeProgress::Damaged = progress {
@@ -255,7 +256,8 @@ impl Maintenance {
 fn mergeable_neighbours(sizes: &[Option<u64>]) -> Option<std::ops::Range<usize>> {
     let tier = |bytes: u64| (bytes >> 12).max(1).ilog2() / 3;
     for most in 0..=tier(PART_BYTES_MAX) {
-        let (mut first, mut sum) = (0, 0);
+        let mut first = 0;
+        let mut sum = 0;
         for (at, size) in sizes.iter().enumerate() {
             let Some(size) = size.filter(|size| tier(*size) <= most) else {
                 (first, sum) = (at + 1, 0);

@@ -144,7 +144,8 @@ impl<T: Table> SortedMerger<T> {
         if T::KIND == Kind::Names {
             return (false, self.deleted.is_empty());
         }
-        let (first, last) = (meta.first.run, meta.last.run);
+        let first = meta.first.run;
+        let last = meta.last.run;
         (self.deleted.contains_all(first, last), self.deleted.count_in(first, last) == 0)
     }
 

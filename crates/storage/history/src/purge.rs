@@ -52,7 +52,9 @@ impl History {
         let to = Key::of_run(purge.before.saturating_sub(1));
         let wanted = ScanFilter { backward: true, ..ScanFilter::all(Key::MIN, to, deleted) };
         let mut scan = Scan::<Heads>::begin(wanted, &parts, Vec::new());
-        let (mut heads, mut scanned, mut more) = (Vec::new(), 0, true);
+        let mut heads = Vec::new();
+        let mut scanned = 0;
+        let mut more = true;
         while more && heads.len() < RUNS_MAX && scanned < HEADS_MAX {
             match scan.next() {
                 None => more = false,

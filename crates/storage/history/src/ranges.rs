@@ -39,7 +39,8 @@ impl Ranges {
     pub(crate) fn count_in(&self, first: u64, last: u64) -> u64 {
         let from = self.0.range(..=first).next_back().map_or(first, |(start, _)| *start);
         let within = |(start, end): (&u64, &u64)| {
-            let (start, end) = ((*start).max(first), (*end).min(last));
+            let start = (*start).max(first);
+            let end = (*end).min(last);
             end.saturating_add(1).saturating_sub(start)
         };
         self.0.range(from..=last).map(within).sum()

@@ -192,7 +192,8 @@ impl History {
 
 fn page(filter: &RunFilter, mut scan: Scan<'_, Heads>, limit: usize, scanned_max: u64) -> Page {
     let mut page = Page::default();
-    let (mut scanned, mut latest) = (0, None);
+    let mut scanned = 0;
+    let mut latest = None;
     loop {
         if page.heads.len() >= limit || scanned >= scanned_max {
             // Continue after the last scanned run; there may be no more.

@@ -27,7 +27,8 @@ pub(crate) struct ScanFilter<'a, T: Table> {
 impl<'a, T: Table> ScanFilter<'a, T> {
     /// Matches all keys between `from` and `to`.
     pub(crate) fn all(from: Key, to: Key, deleted: Arc<Ranges>) -> ScanFilter<'a, T> {
-        let (block, row) = (Box::new(|_: &Meta| true), Box::new(|_: &T::Row| true));
+        let block = Box::new(|_: &Meta| true);
+        let row = Box::new(|_: &T::Row| true);
         ScanFilter { from, to, block, row, deleted, backward: false }
     }
 
@@ -121,7 +122,8 @@ impl<'a, T: Table> Scan<'a, T> {
             return None;
         };
         let meta = part.blocks(T::KIND)[block];
-        let (from, to) = (self.wanted.from.run, self.wanted.to.run);
+        let from = self.wanted.from.run;
+        let to = self.wanted.to.run;
         let Some(rows) = part.cached_rows::<T>(&meta, from == to) else {
             if part.mark_damaged() {
                 let path = part.path.display();

@@ -117,7 +117,8 @@ impl History {
             inner.last_added = Some(index);
             if inner.is_missing(index) {
                 inner.active.cover.insert_range(first, index);
-                let (mut changes, mut ticks) = (Vec::new(), Vec::new());
+                let mut changes = Vec::new();
+                let mut ticks = Vec::new();
                 for fact in facts {
                     match fact {
                         Fact::Change(change) => changes.push(*change),

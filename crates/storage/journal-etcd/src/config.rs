@@ -80,7 +80,8 @@ pub struct Config {
 impl Config {
     /// With [`Start::Create`] and [`LOCK_TTL`].
     pub fn new(connection: Connection, dir: PathBuf, member: Member, cluster: u128) -> Self {
-        let (start, sync_observer) = (Start::Create, SyncObserver::default());
+        let start = Start::Create;
+        let sync_observer = SyncObserver::default();
         Self { connection, dir, member, cluster, start, lock_ttl: LOCK_TTL, sync_observer }
     }
 }

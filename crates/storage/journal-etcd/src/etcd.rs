@@ -212,7 +212,8 @@ impl Journal for Etcd {
 
     fn barrier(&self) -> BoxFuture<'_, Result<Index, JournalError>> {
         Box::pin(async move {
-            let (leader, committed) = (self.leader()?, self.committed());
+            let leader = self.leader()?;
+            let committed = self.committed();
             let confirmed = tokio::select! {
                 confirmed = self.confirm(leader, committed) => confirmed,
                 () = self.deposed(leader) => Ok(false),
@@ -231,7 +232,8 @@ impl Journal for Etcd {
             let leader = self.leader()?;
             let in_progress = self.compaction.clone().try_lock_owned();
             let in_progress = in_progress.map_err(|_| JournalError::CompactionUnderWay)?;
-            let (newest, committed) = (self.newest_snapshot_index(), self.committed());
+            let newest = self.newest_snapshot_index();
+            let committed = self.committed();
             if upto <= newest || upto > committed {
                 return Err(JournalError::CompactionOutside { requested: upto, newest, committed });
             }

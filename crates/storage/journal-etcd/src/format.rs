@@ -129,7 +129,9 @@ impl Entry {
         let index = keys::number(&found.key).filter(|_| value.len() >= ENTRY_HEADER_BYTES);
         let index = index.ok_or_else(|| unreadable(found))?;
         let leader = LeaderId { term: value.get_u64(), node: value.get_u64() };
-        let (bytes, hash, checksum) = (value.get_u64(), value.get_u32(), value.get_u32());
+        let bytes = value.get_u64();
+        let hash = value.get_u32();
+        let checksum = value.get_u32();
         let record_bytes = value.get_u32() as usize;
         let inline = (record_bytes <= INLINE_BYTES_MAX).then_some(value);
         let entry = Entry { index, leader, hash, bytes, checksum, record_bytes, inline };

@@ -107,7 +107,8 @@ pub async fn retire(
 
 /// Ends all appends, and returns the head that says so.
 async fn close(client: &Client, restore: &Restore) -> Result<Head, Error> {
-    let (keys, address) = (&client.keys, client.address().clone());
+    let keys = &client.keys;
+    let address = client.address().clone();
     // This passes over a member that has come back empty.
     Look::take(client, &Head::new(restore.cluster, 1)).await?;
     let [found] = client.read([get(keys.head())]).await?;

@@ -45,7 +45,8 @@ impl SeenFile {
         if written.is_some_and(|written| written.index >= head.index) {
             return Ok(());
         }
-        let (dir, new) = (self.path.with_file_name(""), self.path.with_extension("new"));
+        let dir = self.path.with_file_name("");
+        let new = self.path.with_extension("new");
         fs::create_dir_all(dir)?;
         system::durable::write_by_way_of(new, &self.path, 0o666, &format::encode(&head))?;
         *written = Some(head);

@@ -24,7 +24,8 @@ pub(crate) async fn compact(
     upto: Index,
     content: Snapshot,
 ) -> Result<(), Error> {
-    let (client, keys) = (&shared.client, &shared.client.keys);
+    let client = &shared.client;
+    let keys = &shared.client.keys;
     let [last] = client.read([get(keys.entry(upto))]).await?;
     let last = Entry::decode(last.first().ok_or(Error::Overtaken)?)?;
     let leads = keys::has(keys.lock(), Some(format::lock(leader)));
@@ -44,7 +45,8 @@ pub(crate) async fn compact(
 
 /// Deletes the entries that a snapshot covers, and the snapshots before it.
 pub(crate) fn deletions(client: &Client, kept: &StoredSnapshot) -> Vec<RequestOp> {
-    let (keys, covered) = (&client.keys, 0..kept.index + 1);
+    let keys = &client.keys;
+    let covered = 0..kept.index + 1;
     [keys.entries(covered.clone()), keys.records(covered), keys.states(0..kept.id)]
         .map(delete_all)
         .into()
@@ -85,7 +87,8 @@ impl<'a> Upload<'a> {
             let mut writer = PartWriter { part: Vec::new(), sender };
             content(&mut writer).and_then(|()| writer.send())
         });
-        let (id, leader) = (self.snapshots.begun, leader.into());
+        let id = self.snapshots.begun;
+        let leader = leader.into();
         let mut stored = StoredSnapshot { id, index, leader, log_bytes, parts: 0, checksum: 0 };
         while let Some(part) = parts.recv().await {
             stored.checksum = crc32c::crc32c_append(stored.checksum, &part);
@@ -182,7 +185,8 @@ pub(crate) async fn download(
     client: &Client,
     stored: &StoredSnapshot,
 ) -> Result<Option<SnapshotReader>, Error> {
-    let (mut parts, mut checksum) = (VecDeque::new(), 0);
+    let mut parts = VecDeque::new();
+    let mut checksum = 0;
     for number in 0..stored.parts {
         let [mut found] = client.read([get(client.keys.state_part(stored.id, number))]).await?;
         let Some(part) = found.pop() else { return Ok(None) };

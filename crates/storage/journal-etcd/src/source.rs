@@ -80,7 +80,9 @@ async fn attempt(
     to: Index,
     prefer_snapshot: bool,
 ) -> Result<Attempt, Error> {
-    let (client, keys, seen) = (&shared.client, &shared.client.keys, shared.known().head);
+    let client = &shared.client;
+    let keys = &shared.client.keys;
+    let seen = shared.known().head;
     let page = keys.entries(from..(to + 1).min(from + PAGE_ENTRIES));
     let ranges = [get(keys.head()), get(keys.snapshots()), get_all(page)];
     let [head, snapshots, found] = client.read(ranges).await?;
@@ -96,13 +98,15 @@ async fn attempt(
     let has_first = found.first().is_some_and(|first| first.key == keys.entry(from));
     let covers = snapshots.newest.filter(|newest| newest.index >= from);
     if let Some(newest) = covers.filter(|_| prefer_snapshot || !has_first) {
-        let (index, leader) = (newest.index, newest.leader.into());
+        let index = newest.index;
+        let leader = newest.leader.into();
         return Ok(match snapshot::download(client, &newest).await? {
             Some(reader) => Attempt::Loaded(LoadResult::Snapshot { index, leader, reader }),
             None => Attempt::Missing(snapshots),
         });
     }
-    let (mut entries, mut bytes) = (Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
     for (found, index) in found.iter().zip(from..) {
         let entry = Entry::decode(found)?;
         if entry.index != index || bytes >= READ_BYTES {

@@ -111,7 +111,8 @@ async fn measure(
         let start = Instant::now();
         let tasks: Vec<_> = (0..at_once)
             .map(|_| {
-                let (journal, record) = (journal.clone(), record.clone());
+                let journal = journal.clone();
+                let record = record.clone();
                 tokio::spawn(async move {
                     let mut took = Vec::new();
                     for _ in 0..total / at_once {

@@ -138,7 +138,8 @@ impl Shared {
     fn admit(&self, requested: Index) -> Result<(), JournalError> {
         self.alive()?;
         let log = self.log();
-        let (newest, committed) = (log.newest(), log.last());
+        let newest = log.newest();
+        let committed = log.last();
         if newest < requested && requested <= committed {
             Ok(())
         } else {

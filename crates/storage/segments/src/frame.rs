@@ -95,7 +95,9 @@ pub(super) fn parse_attempt_name(name: &str) -> Option<Attempt> {
     let mut parts = name.split('-');
     let run = RunId(parts.next()?.parse().ok()?);
     let mut number = || parts.next()?.parse().ok();
-    let (task, index, attempt) = (number()?, number()?, number()?);
+    let task = number()?;
+    let index = number()?;
+    let attempt = number()?;
     let attempt = Attempt { element: Element { run, task, index }, number: attempt };
     Some(attempt).filter(|attempt| attempt_name(*attempt) == name)
 }
@@ -195,7 +197,8 @@ impl Header {
         };
         let element = Element { run: RunId(u64_at(32)), task: u32_at(24), index: u32_at(28) };
         let attempt = Attempt { element, number: u32_at(20) };
-        let (time_us, position) = (u64_at(40), u64_at(48));
+        let time_us = u64_at(40);
+        let position = u64_at(48);
         Some(Header { kind, attempt, time_us, position, length, payload_crc: u32_at(8) })
     }
 

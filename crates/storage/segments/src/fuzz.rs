@@ -42,7 +42,8 @@ fn check(bytes: &[u8]) {
     fs::write(FileId::Segment(2).path(&dir.0), FILE_HEADER)
         .expect("a temporary file can be written");
     let store = Store::open(&dir.0);
-    let (mut attempts, mut ends) = (BTreeSet::new(), Vec::new());
+    let mut attempts = BTreeSet::new();
+    let mut ends = Vec::new();
     frames_of(&dir.0, id, |offset, header: &Header| {
         assert!(offset + header.frame_length() <= bytes.len() as u64, "a frame beyond the file");
         if attempts.len() < ATTEMPTS_MAX {
@@ -89,7 +90,8 @@ fn read(store: &Store, attempt: Attempt, extents: &[Extent], length: usize) {
 
 /// Reads as for forwarding, which must get to the end and show no frame twice.
 fn read_all(store: &Store, length: usize) {
-    let (mut cursor, mut bytes) = (Cursor::default(), 0);
+    let mut cursor = Cursor::default();
+    let mut bytes = 0;
     for _ in 0..=length / FRAME_HEADER {
         let portion = store.read_all(&mut cursor, PortionLimit { cost_max: 100, cost: |_| 10 });
         let chunks = portion.entries.iter().map(|entry| &entry.chunk);

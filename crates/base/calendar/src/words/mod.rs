@@ -18,7 +18,8 @@ fn values(set: u64) -> impl Iterator<Item = u32> + Clone {
 
 /// The first and the last value, if there are none missing between them.
 fn run(set: u64) -> Option<(u32, u32)> {
-    let (first, last) = (set.trailing_zeros(), 63_u32.saturating_sub(set.leading_zeros()));
+    let first = set.trailing_zeros();
+    let last = 63_u32.saturating_sub(set.leading_zeros());
     (set != 0 && last - first + 1 == set.count_ones()).then_some((first, last))
 }
 

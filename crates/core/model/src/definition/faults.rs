@@ -223,7 +223,8 @@ impl Faults {
             let repeats = !matches!(schedule.timing, Timing::At(_));
             self.check(repeats, &field(name), "is only for `cron` and `every`");
         }
-        let (from_ms, until_ms) = (schedule.from_ms, schedule.until_ms.unwrap_or(u64::MAX));
+        let from_ms = schedule.from_ms;
+        let until_ms = schedule.until_ms.unwrap_or(u64::MAX);
         self.check(from_ms.unwrap_or(0) <= until_ms, &field("until"), "is before `from`");
     }
 

@@ -104,7 +104,8 @@ impl Volume {
             ([source] | [source, _], Some(target))
                 if !source.is_empty() && target.starts_with('/') =>
             {
-                let (source, target) = ((*source).to_owned(), (*target).to_owned());
+                let source = (*source).to_owned();
+                let target = (*target).to_owned();
                 Ok(Volume { source, target, read_only: mode == Some("ro") })
             }
             _ => Err(InvalidAmount {
@@ -170,7 +171,8 @@ impl Container {
         let path = Rootfs::parse(&self.rootfs).path();
         if !path.is_empty() && !path.starts_with('/') {
             let at = if self.rootfs.starts_with("oci:") { "oci:".len() } else { 0 };
-            let (range, path) = (at..at + path.len(), absolute(path));
+            let range = at..at + path.len();
+            let path = absolute(path);
             self.rootfs.replace_range(range, &path);
         }
         for volume in self.volumes.iter_mut().filter(|volume| volume.is_relative()) {

@@ -59,7 +59,8 @@ impl TaskFiles {
 
     /// The files of a task with these uploads, and with artifacts that must and that may exist.
     pub fn new(uploads: Vec<Upload>, required: Vec<String>, optional: Vec<String>) -> TaskFiles {
-        let (mut artifacts, optional_count) = (required, optional.len());
+        let mut artifacts = required;
+        let optional_count = optional.len();
         artifacts.extend(optional);
         TaskFiles { uploads, artifacts, optional_count, has_directory: false }
     }

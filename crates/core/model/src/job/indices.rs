@@ -60,7 +60,9 @@ impl From<ArraySpec> for Indices {
 
 impl Indices {
     fn listed(set: &RangeSet, parallel_max: u32) -> Option<Indices> {
-        let (first, mut count, mut spans) = (set.first()?, 0, Vec::new());
+        let first = set.first()?;
+        let mut count = 0;
+        let mut spans = Vec::new();
         for (first, last) in set.ranges().map(RangeInclusive::into_inner) {
             spans.push(Span { first, last, ordinal: count });
             count += last - first + 1;
@@ -88,7 +90,8 @@ impl Indices {
 
     /// Parses a list without `%`, and gives it this limit.
     pub fn parse_with(list: &str, parallel_max: u32) -> Option<Indices> {
-        let (mut set, mut room) = (RangeSet::new(), IndexList::RANGES_MAX);
+        let mut set = RangeSet::new();
+        let mut room = IndexList::RANGES_MAX;
         for part in list.split(',') {
             let part = ArraySpec::parse(part.trim()).ok().filter(|part| part.parallel_max == 0)?;
             room = room.checked_sub(if part.step == 1 { 1 } else { part.count() as usize })?;

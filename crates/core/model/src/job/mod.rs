@@ -409,7 +409,8 @@ impl TaskSpec {
 
     /// What an element reserves whose limit of memory was raised to `raised_bytes`; 0 if it was not.
     pub fn resources_at(&self, raised_bytes: u64) -> Resources {
-        let (reserved, limit) = (self.resources.memory_bytes, self.limits.memory_bytes);
+        let reserved = self.resources.memory_bytes;
+        let limit = self.limits.memory_bytes;
         if raised_bytes == 0 || limit == 0 {
             return self.resources;
         }

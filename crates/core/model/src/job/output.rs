@@ -51,7 +51,8 @@ impl OutputFiles {
 impl Placeholders<'_> {
     /// The name of the file. `%4a` pads a number with zeros.
     pub fn expand(&self, pattern: &str) -> Result<String, InvalidAmount> {
-        let (mut name, mut rest) = (String::new(), pattern);
+        let mut name = String::new();
+        let mut rest = pattern;
         while let Some((before, after)) = rest.split_once('%') {
             let mut letters = after.trim_start_matches(|c: char| c.is_ascii_digit()).chars();
             let digits = &after[..after.len() - letters.as_str().len()];

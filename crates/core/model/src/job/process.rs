@@ -172,7 +172,8 @@ impl Ulimit {
         let (name, limits) = text.split_once('=').ok_or_else(fault)?;
         let resource = UlimitResource::named(name).ok_or_else(fault)?;
         let (soft, hard) = limits.split_once(':').unwrap_or((limits, limits));
-        let (soft, hard) = (limit(soft)?, limit(hard)?);
+        let soft = limit(soft)?;
+        let hard = limit(hard)?;
         if soft > hard { Err(fault()) } else { Ok(Ulimit { resource, soft, hard }) }
     }
 }

@@ -95,7 +95,8 @@ pub fn element_id(run: RunId, index: u32) -> u64 {
 
 /// The reverse of [`element_id`]; `None` for the number of a run.
 pub fn element_of(id: u64) -> Option<(RunId, u32)> {
-    let (both, indices) = (id.checked_sub(ELEMENT_IDS_FROM)?, u64::from(INDICES_MAX));
+    let both = id.checked_sub(ELEMENT_IDS_FROM)?;
+    let indices = u64::from(INDICES_MAX);
     Some((RunId(both / indices), (both % indices) as u32))
 }
 

@@ -51,7 +51,8 @@ impl Sweep {
         if self.matrix.is_empty() {
             return self.list.get(ordinal as usize).cloned();
         }
-        let (mut rest, mut fields) = (ordinal as usize, Vec::new());
+        let mut rest = ordinal as usize;
+        let mut fields = Vec::new();
         for (name, values) in self.matrix.iter().rev() {
             fields.push((name.as_str(), values[rest.checked_rem(values.len())?].as_str()));
             rest /= values.len();
@@ -147,7 +148,8 @@ impl<'a> Values<'a> {
     /// The text with each `{NAME}` replaced; `None` if that is too large for a command. A value is not
     /// read again.
     pub fn fill(&self, text: &str) -> Option<String> {
-        let (mut filled, mut done) = (String::new(), 0);
+        let mut filled = String::new();
+        let mut done = 0;
         for (at, name) in blanks(text) {
             let Some((_, value)) = self.0.iter().find(|(own, _)| *own == name) else { continue };
             filled.extend([&text[done..at], value]);

@@ -55,7 +55,8 @@ impl TaskSpec {
     /// The number of values in its lists and maps. An entry with several parts, such as a variable,
     /// counts twice. `needs` does not count: it is stored as one text, and has a limit of its own.
     pub fn values(&self) -> usize {
-        let (nodes, process) = (&*self.nodes, &*self.process);
+        let nodes = &*self.nodes;
+        let process = &*self.process;
         let single = self.command.len() + self.files.artifacts.len() + nodes.names.len();
         let double = [
             self.env.len() + self.secrets.len() + self.named_secrets.len(),

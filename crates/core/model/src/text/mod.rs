@@ -30,7 +30,8 @@ pub fn parse_duration_ms(text: &str) -> Result<u64, InvalidAmount> {
 }
 
 fn sum_ms(text: &str) -> Option<u64> {
-    let (mut rest, mut total_ms) = (text, 0_u64);
+    let mut rest = text;
+    let mut total_ms = 0_u64;
     loop {
         let (number, unit);
         (number, unit, rest) = first_amount(rest);
@@ -184,7 +185,8 @@ pub fn duration_ms(ms: u64) -> String {
 /// Formats a duration so that [`parse_duration_ms`] reads the same: `1h30m`.
 pub fn exact_duration_ms(ms: u64) -> String {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
-    let (mut text, mut rest) = (String::new(), ms);
+    let mut text = String::new();
+    let mut rest = ms;
     for (unit, unit_ms) in units {
         if rest >= unit_ms {
             text.push_str(&format!("{}{unit}", rest / unit_ms));

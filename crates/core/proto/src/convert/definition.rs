@@ -185,7 +185,8 @@ impl TryFrom<job::Schedule> for ScheduleSpec {
             Sent::EveryMs(ms) => Timing::Every(ms),
             Sent::AtMs(ms) => Timing::At(ms),
         };
-        let (sent, usual) = (schedule.catch_up.unwrap_or_default(), CatchUp::default());
+        let sent = schedule.catch_up.unwrap_or_default();
+        let usual = CatchUp::default();
         let catch_up = CatchUp {
             policy: named(&sent.policy, "schedules.catch_up.policy")?.unwrap_or(usual.policy),
             window_ms: sent.window_ms,

@@ -53,7 +53,9 @@ pub fn decode_job(bytes: &[u8]) -> Result<JobSpec, InvalidField> {
 /// memory for all. Those after the first one that is too many are left out.
 pub fn split_job(bytes: &[u8]) -> Result<(JobSpec, Vec<&[u8]>), InvalidField> {
     let invalid = |_| InvalidField("job");
-    let (mut rest, mut head, mut tasks) = (bytes, job::Job::default(), Vec::new());
+    let mut rest = bytes;
+    let mut head = job::Job::default();
+    let mut tasks = Vec::new();
     while !rest.is_empty() {
         let (tag, wire_type) = prost::encoding::decode_key(&mut rest).map_err(invalid)?;
         if (tag, wire_type) != (TASKS_TAG, WireType::LengthDelimited) {

@@ -25,7 +25,8 @@ impl Task {
 
     /// Its token, with only what that is for.
     pub fn token_scope(&self) -> TaskToken {
-        let (is_for_gang, is_for_slurm) = (self.is_plain_gang(), self.slurm().is_some());
+        let is_for_gang = self.is_plain_gang();
+        let is_for_slurm = self.slurm().is_some();
         TaskToken { is_for_gang, is_for_slurm, ..TaskToken::default() }
     }
 

@@ -76,7 +76,8 @@ fn majority_ms(clocks: &[VoterClock]) -> Option<u64> {
     if clocks.len() < 2 {
         return None;
     }
-    let (lower, upper) = (clocks[(clocks.len() - 1) / 2], clocks[clocks.len() / 2]);
+    let lower = clocks[(clocks.len() - 1) / 2];
+    let upper = clocks[clocks.len() / 2];
     let median_ms = lower.unix_ms.midpoint(upper.unix_ms);
     let agreeing = clocks.iter().filter(|clock| clock.unix_ms.abs_diff(median_ms) <= SKEW_MS_MAX);
     (agreeing.count() * 2 > clocks.len()).then_some(median_ms)

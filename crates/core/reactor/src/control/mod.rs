@@ -281,7 +281,8 @@ impl Control {
                 Ok(batch) => batch,
                 Err(error) => return effects.push(Effect::Stop(error)),
             };
-            let (was_recovering, level) = (self.state.is_recovering(), self.state.level());
+            let was_recovering = self.state.is_recovering();
+            let level = self.state.level();
             let shifts = self.state.cluster_time().shifts;
             let applied = self.state.apply(index, leader, &batch);
             if self.state.cluster_time().shifts != shifts {
@@ -403,11 +404,14 @@ impl Control {
     fn flush(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Some(leader) = self.leader.filter(|_| self.caught_up) else { return };
         let incarnation = self.state.cluster().map_or(0, |cluster| cluster.incarnation);
-        let (level, time_ms) = (self.level(), self.timekeeper.stamp(now, &self.state));
+        let level = self.level();
+        let time_ms = self.timekeeper.stamp(now, &self.state);
         let clock =
             (level >= level::CLOCKS).then(|| self.timekeeper.report(now, time_ms, &self.state));
         let may = self.may_place() && self.planning.is_none() && !self.batcher.has_plan();
-        let (state, sessions, rest) = (&self.state, &mut self.sessions, &mut self.placement);
+        let state = &self.state;
+        let sessions = &mut self.sessions;
+        let rest = &mut self.placement;
         let inline_placement = |batch: &Batch| {
             let placement_input = || sessions.placement_input(now, rest);
             let plan = if may {

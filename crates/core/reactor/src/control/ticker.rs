@@ -59,7 +59,9 @@ impl Ticker {
         // The clock may have been set back since the election.
         self.leading_since_ms = self.leading_since_ms.min(now_ms);
         let leadership = Leadership { since_ms: self.leading_since_ms, is_sole_voter };
-        let (mut schedules, mut entries, mut bytes) = (Vec::new(), 0, 0);
+        let mut schedules = Vec::new();
+        let mut entries = 0;
+        let mut bytes = 0;
         for (id, job, position) in state.jobs().due(now_ms) {
             let mut ticks = self.ticks_of(id, job, position, leadership, now_ms);
             if state.level() < level::ALERTS {
@@ -83,7 +85,8 @@ impl Ticker {
         leadership: Leadership,
         now_ms: u64,
     ) -> ScheduleTicks {
-        let (version, schedule) = (job.current(), &job.schedules[position]);
+        let version = job.current();
+        let schedule = &job.schedules[position];
         let state_machine::Schedule {
             until_ms, local_s, unknown_until_ms, first_applied_ms, ..
         } = **schedule;

@@ -92,7 +92,8 @@ impl Timekeeper {
 
     /// Whether the state tells something else about the wall clock than a new batch would.
     pub(super) fn has_news(&self, now: Now, stamp_ms: u64, state: &State) -> bool {
-        let (report, known) = (self.report(now, stamp_ms, state), state.cluster_time());
+        let report = self.report(now, stamp_ms, state);
+        let known = state.cluster_time();
         let has_changed = report.is_unset != known.is_clock_unset
             || report.ahead_ms.abs_diff(known.clock_ahead_ms) > AGREEMENT_MS;
         state.level() >= level::CLOCKS && has_changed

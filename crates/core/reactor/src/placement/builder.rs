@@ -42,7 +42,9 @@ pub(super) struct PlanBuilder<'a> {
 impl<'a> PlanBuilder<'a> {
     /// Goes through the whole queue.
     pub(super) fn new(picks: Picks<'a>, growth: Option<Growth>) -> PlanBuilder<'a> {
-        let (state, loans, waiting) = (picks.state, Loans::new(&picks), Waiting::new(growth));
+        let state = picks.state;
+        let loans = Loans::new(&picks);
+        let waiting = Waiting::new(growth);
         let (deferred, passed) = Default::default();
         let mut builder = PlanBuilder { state, picks, loans, waiting, deferred, passed };
         let reserved = reserved(state);
@@ -84,9 +86,10 @@ impl<'a> PlanBuilder<'a> {
 
     /// Returns whether the plan may go on.
     fn take_turns(&mut self, shapes: Vec<(&'a Shape, &'a QueuedTasks)>) -> bool {
-        let (state, backfill) = (self.state, self.picks.input.backfill);
-        let (capacity, now_ms) =
-            (self.picks.candidates.nodes.capacity(), self.picks.candidates.now_ms);
+        let state = self.state;
+        let backfill = self.picks.input.backfill;
+        let capacity = self.picks.candidates.nodes.capacity();
+        let now_ms = self.picks.candidates.now_ms;
         let is_fair = state.sharing().settings().fair_share;
         let mut turns = Turns::new(shapes, |owner| {
             is_fair.then(|| Standing::new(state, owner, capacity, now_ms))
@@ -163,7 +166,8 @@ impl<'a> PlanBuilder<'a> {
             return self.refused(queued, Placed::NoRoom, round, None);
         }
         self.waiting.settle(&mut self.picks, &self.loans);
-        let (defers, left) = (round == Round::First && self.may_defer(queued), self.picks.left);
+        let defers = round == Round::First && self.may_defer(queued);
+        let left = self.picks.left;
         let placed = self.picks.place(
             queued,
             most,
@@ -253,7 +257,8 @@ impl<'a> PlanBuilder<'a> {
         let passed = self.passed.iter().copied().filter(is_news);
         let reserve = passed.map(|task| Reservation::without_nodes(task).to_message()).collect();
         let Picks { mut candidates, gangs, rejected, .. } = self.picks;
-        let (again_ms, turn) = (candidates.holds.again_ms(), candidates.turn);
+        let again_ms = candidates.holds.again_ms();
+        let turn = candidates.turn;
         let places_before_gangs = gangs.iter().map(|one| one.before.len()).collect();
         let (before, gangs): (Vec<_>, _) =
             gangs.into_iter().map(|one| (one.before, one.gang)).unzip();

@@ -135,7 +135,8 @@ impl Candidate {
     }
 
     fn free(&self) -> Free {
-        let (all, used) = (self.node.capacity, self.taken.allocated);
+        let all = self.node.capacity;
+        let used = self.taken.allocated;
         let cpu_milli = all.cpu_milli.saturating_sub(used.cpu_milli);
         let memory_bytes = all.memory_bytes.saturating_sub(used.memory_bytes);
         (Reverse(cpu_milli), Reverse(memory_bytes), self.taken.running)
@@ -177,7 +178,8 @@ impl Candidate {
     /// Takes out the picks so far, to be committed before a gang. Prefetched ones stay, as they would take its room.
     pub(super) fn take_allocated_picks(&mut self) -> Option<Place> {
         let picks = Vec::from_iter(self.picks.extract_if(.., |pick| !pick.prefetched));
-        let (node_id, epoch) = (self.id.to_bytes(), self.node.epoch);
+        let node_id = self.id.to_bytes();
+        let epoch = self.node.epoch;
         (!picks.is_empty()).then_some(Place { node_id, epoch, picks })
     }
 

@@ -250,7 +250,8 @@ impl<'a> Candidates<'a> {
     /// Allocates resources on the node for `count` of the requested elements.
     pub(super) fn allocate(&mut self, slot: Slot, request: &Request<'a>, count: u64) {
         self.waiting = self.waiting.saturating_sub(count);
-        let (demand, mut gpus) = (&request.demand, Vec::new());
+        let demand = &request.demand;
+        let mut gpus = Vec::new();
         self.nodes
             .assign(slot, |candidate| gpus = candidate.taken.add(&candidate.node, demand, count));
         self.holds.allocate(slot, &self.nodes.candidates[slot], request, count);
@@ -265,7 +266,8 @@ impl<'a> Candidates<'a> {
 
     /// An attempt that starts now.
     fn starting(&self, request: &Request<'a>) -> Leaving<'a> {
-        let (lasts, now_ms) = (request.lasts, self.now_ms);
+        let lasts = request.lasts;
+        let now_ms = self.now_ms;
         let at = match lasts.guess_ms {
             // Without guesses and a timeout, it is expected to run as long again as it has.
             u64::MAX => Guess { ms: now_ms, basis: TimeBasis::Age },

@@ -54,7 +54,8 @@ impl<'p, 'a> Forecast<'p, 'a> {
         demand: Demand<'a>,
         preempts_below: u32,
     ) -> Forecast<'p, 'a> {
-        let (node, now_ms) = (&candidates.nodes.candidates[slot], candidates.now_ms);
+        let node = &candidates.nodes.candidates[slot];
+        let now_ms = candidates.now_ms;
         let running = candidates.running(&node.node);
         let all = running.iter().chain(candidates.planned(Some(slot)));
         let mut leaving: Vec<Leaving> =
@@ -119,7 +120,9 @@ impl<'p, 'a> Forecast<'p, 'a> {
         mut leaving: impl Iterator<Item = (u64, &'b Leaving<'b>)>,
         most: u64,
     ) -> Vec<u64> {
-        let (mut taken, mut times, mut at_ms) = (self.node.taken.clone(), Vec::new(), self.now_ms);
+        let mut taken = self.node.taken.clone();
+        let mut times = Vec::new();
+        let mut at_ms = self.now_ms;
         loop {
             let count = self.node.room_with(&taken).fit(&self.demand, most).unwrap_or(0);
             times.resize(times.len().max(count as usize), at_ms);

@@ -16,7 +16,9 @@ pub(super) fn find(
     request: &Request<'_>,
     gang: Gang,
 ) -> Vec<(Slot, u64)> {
-    let (mut found, mut seen, mut left) = (Vec::new(), BTreeSet::new(), u64::from(gang.size));
+    let mut found = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut left = u64::from(gang.size);
     let by_kind = candidates.nodes.has_pools() && request.is_pull();
     let kinds = || {
         NodeKind::ALL.into_iter().map(|kind| by_kind.then_some(kind)).take(if by_kind {
@@ -61,7 +63,8 @@ pub(super) fn place<'a>(
     request: &Request<'a>,
     gang: Gang,
 ) -> Option<PlacedGang> {
-    let (mut nodes, found) = (Vec::new(), find(candidates, request, gang));
+    let mut nodes = Vec::new();
+    let found = find(candidates, request, gang);
     let mut before = Vec::new();
     (members(&found) == u64::from(gang.size)).then_some(())?;
     for (slot, members) in found {

@@ -160,7 +160,8 @@ impl Plan {
 
     /// The commands, in the order in which they hold.
     pub fn commands(self) -> impl Iterator<Item = Kind> {
-        let (mut places, mut first) = (self.places.into_iter().map(Kind::Place), Vec::new());
+        let mut places = self.places.into_iter().map(Kind::Place);
+        let mut first = Vec::new();
         let mut counts = self.places_before_gangs.into_iter();
         for gang in self.gangs {
             first.extend(places.by_ref().take(counts.next().unwrap_or(0)));

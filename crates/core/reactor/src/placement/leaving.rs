@@ -65,7 +65,8 @@ pub(super) fn on_node<'a>(state: &'a State, now_ms: u64, node: &Node) -> Vec<Lea
 impl<'a> Leaving<'a> {
     fn of(state: &'a State, now_ms: u64, node: &Node, at: &Assigned) -> Option<Leaving<'a>> {
         let run = state.runs().touched(at.run)?;
-        let (task, spec) = (&run.tasks[at.task as usize], &run.spec.tasks[at.task as usize]);
+        let task = &run.tasks[at.task as usize];
+        let spec = &run.spec.tasks[at.task as usize];
         let live = task.live.get(&at.ordinal)?;
         let end = guess::end(state, now_ms, run, (at.run, at.task), (at.ordinal, live));
         let cpu_milli = if node.borrowers.is_empty() {

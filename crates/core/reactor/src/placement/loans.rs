@@ -30,7 +30,8 @@ pub(super) struct Loans<'a> {
 
 impl<'a> Loans<'a> {
     pub(super) fn new(picks: &Picks<'a>) -> Loans<'a> {
-        let (state, mut borrowers) = (picks.state, Vec::new());
+        let state = picks.state;
+        let mut borrowers = Vec::new();
         for parent in state.parents().iter().filter_map(|id| state.runs().touched(*id)) {
             let Some(children) = parent.graph.as_ref().map(|graph| &graph.children) else {
                 continue;
@@ -60,7 +61,8 @@ impl<'a> Loans<'a> {
 
     /// Places the first element of a task on the CPUs of its parent, and returns whether it has.
     pub(super) fn lend(&mut self, picks: &mut Picks<'a>, queued: Queued<'a>) -> Option<()> {
-        let (state, (id, task)) = (picks.state, queued.task);
+        let state = picks.state;
+        let (id, task) = queued.task;
         let limits = |node| Some(picks.input.nodes.get(&node)?.limits);
         let (node, loan) = state.loan_for(state.runs().touched(id)?, task, limits)?;
         let slot = picks.candidates.nodes.slot(node)?;
@@ -106,11 +108,13 @@ fn borrowers_in<'a>(
     id: RunId,
     child: &'a Run,
 ) -> impl Iterator<Item = Queued<'a>> {
-    let (state, input) = (picks.state, picks.input);
+    let state = picks.state;
+    let input = picks.input;
     let tasks = (0..child.tasks.len() as TaskPosition).filter(|task| child.can_place_more(*task));
     tasks.take_while(|_| child.parallel_left() > 0).take(EXAMINED_MAX).filter_map(move |task| {
         state.loan_for(child, task, |node| Some(input.nodes.get(&node)?.limits))?;
-        let (spec, task): (_, QueuedTask) = (&child.spec.tasks[task as usize], (id, task));
+        let spec = &child.spec.tasks[task as usize];
+        let task: QueuedTask = (id, task);
         let (shape, _) = state.queue().get(&state.shape(child, task))?;
         (state.locks().fit_count(&spec.locks) > 0).then_some(Queued {
             task,

@@ -104,8 +104,8 @@ impl Nodes {
         // It comes after all real nodes.
         let number = (u128::MAX << 32) + self.candidates.len() as u128;
         let id = NodeId::from_bytes(&number.to_be_bytes()).expect("16 bytes are an id");
-        let (slot, availability) =
-            (self.insert(id), NodeAvailability { has_offer: true, ..Default::default() });
+        let slot = self.insert(id);
+        let availability = NodeAvailability { has_offer: true, ..Default::default() };
         self.change(slot, |candidate| {
             candidate.reset(id, template, availability);
             candidate.is_machine = true;
@@ -141,7 +141,8 @@ impl Nodes {
         self.planned.sort_unstable();
         let place = |id: &NodeId| {
             let candidate = &mut self.candidates[*self.slots.get(id)?];
-            let (node_id, epoch) = (id.to_bytes(), candidate.node.epoch);
+            let node_id = id.to_bytes();
+            let epoch = candidate.node.epoch;
             let picks = std::mem::take(&mut candidate.picks);
             (!picks.is_empty()).then_some(Place { node_id, epoch, picks })
         };
@@ -186,7 +187,8 @@ impl Nodes {
         let candidate = &mut self.candidates[slot];
         let from = candidate.rank_keys();
         change(candidate);
-        let (id, to) = (candidate.id, candidate.rank_keys());
+        let id = candidate.id;
+        let to = candidate.rank_keys();
         self.rerank(id, slot, from, to);
     }
 

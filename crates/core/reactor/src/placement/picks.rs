@@ -159,7 +159,8 @@ impl<'a> Picks<'a> {
     }
 
     fn is_any_kept_from(&self, request: &Request<'_>) -> bool {
-        let (amounts, nodes) = (request.demand.amounts(), &self.candidates.nodes.candidates);
+        let amounts = request.demand.amounts();
+        let nodes = &self.candidates.nodes.candidates;
         let mut holds = self.candidates.holds.iter();
         holds.any(|(slot, hold)| {
             hold.scarce.is_in(&amounts) && nodes[slot].room().fit(&request.demand, 1).is_ok()
@@ -176,7 +177,8 @@ impl<'a> Picks<'a> {
         if let Some((ordinal, _, node)) = self.unplaced_with_nodes(queued).into_iter().next() {
             return self.request_on(queued, ordinal, node);
         }
-        let (from, run) = (self.cursor(queued.task).from, self.state.runs().touched(queued.task.0));
+        let from = self.cursor(queued.task).from;
+        let run = self.state.runs().touched(queued.task.0);
         let first =
             run.and_then(|run| Chunks::new(&run.tasks[queued.task.1 as usize], from).next(1));
         self.request(queued, first.map_or(from, |chunk| chunk.first()))
@@ -213,7 +215,8 @@ impl<'a> Picks<'a> {
             self.count(&request, shape.at_once());
             return Placed::All;
         }
-        let (waiting, before) = (self.waiting(&run, task), self.placed(task));
+        let waiting = self.waiting(&run, task);
+        let before = self.placed(task);
         let result = self.place_chunks(&run, queued, kept_room, waiting.min(most).min(self.left));
         let has_more = self.placed(task) - before == most && most < waiting;
         result.unwrap_or(if has_more { Placed::Turn } else { Placed::All })
@@ -234,7 +237,8 @@ impl<'a> Picks<'a> {
             .all()
             .filter(suits)
             .map(|(slot, one)| (one.node.name.as_str(), (slot, one.id)));
-        let (nodes, spec) = (BTreeMap::from_iter(nodes), &run.spec.tasks[task.1 as usize]);
+        let nodes = BTreeMap::from_iter(nodes);
+        let spec = &run.spec.tasks[task.1 as usize];
         let with_node =
             |ordinal| nodes.get(spec.node_of(ordinal)?).map(|(slot, id)| (ordinal, *slot, *id));
         let queued = run.tasks[task.1 as usize].queued.iter();
@@ -251,7 +255,9 @@ impl<'a> Picks<'a> {
 
     /// A node without room does not hold up the others.
     fn place_on_each_node(&mut self, queued: Queued<'a>, most: u64, kept_room: KeptRoom) -> Placed {
-        let (task, mut placed, mut end) = (queued.task, 0, Placed::All);
+        let task = queued.task;
+        let mut placed = 0;
+        let mut end = Placed::All;
         let Some(run) = self.state.run(task.0) else { return end };
         self.cursors.entry(task).or_default();
         let waiting = self.waiting(&run, task).min(self.left);
@@ -288,7 +294,8 @@ impl<'a> Picks<'a> {
         {
             return false;
         }
-        let ((id, task), cursor) = (queued.task, self.cursor(queued.task));
+        let (id, task) = queued.task;
+        let cursor = self.cursor(queued.task);
         let Some(run) = self.state.run(id) else { return true };
         let of = &run.tasks[task as usize];
         let most = of.parallel_left(run.spec.tasks[task as usize].indices().parallel_max());
@@ -308,7 +315,8 @@ impl<'a> Picks<'a> {
         kept_room: KeptRoom,
         mut wanted: u64,
     ) -> Option<Placed> {
-        let (task, of) = (queued.task, &run.tasks[queued.task.1 as usize]);
+        let task = queued.task;
+        let of = &run.tasks[queued.task.1 as usize];
         let Cursor { from, skips_raised, .. } = self.cursor(task);
         let mut chunks = Chunks::new(of, from);
         for _ in 0..CHUNKS_MAX {
@@ -319,11 +327,13 @@ impl<'a> Picks<'a> {
                 && kept_room != KeptRoom::Avoided
                 && run.allows_prefetch(task.1);
             let request = Request { avoid: chunk.last_node, kept_room, may_prefetch, ..request };
-            let (count, mut placed) = (chunk.len().min(self.allowed(&request)), 0);
+            let count = chunk.len().min(self.allowed(&request));
+            let mut placed = 0;
             for portion in
                 distribute::distribute(&mut self.candidates, Request { count, ..request })
             {
-                let (ordinals, prefetched) = (vec![chunk.split(portion.count)], portion.prefetched);
+                let ordinals = vec![chunk.split(portion.count)];
+                let prefetched = portion.prefetched;
                 let pick =
                     Pick { run: task.0.0, task: task.1, ordinals, prefetched, borrows: false };
                 self.candidates.push(portion.slot, pick);
@@ -345,7 +355,8 @@ impl<'a> Picks<'a> {
 
     /// A run that is not touched has no earlier attempts, and is not decoded for this.
     fn request(&self, Queued { task, timeout_ms, shape }: Queued<'a>, first: u32) -> Request<'a> {
-        let (one, run) = (Request::one(shape), self.state.runs().touched(task.0));
+        let one = Request::one(shape);
+        let run = self.state.runs().touched(task.0);
         let tried = run.and_then(|run| run.tasks[task.1 as usize].retry_state.get(&first));
         let raised = run.zip(tried).map(|(run, tried)| {
             one.demand.raised(&run.spec.tasks[task.1 as usize], tried.raised_memory_bytes)
@@ -393,8 +404,9 @@ impl<'a> Picks<'a> {
 
     /// The elements of a task that have no room yet, and that its array and its run allow.
     pub(super) fn waiting(&mut self, run: &Run, (id, task): QueuedTask) -> u64 {
-        let (of, spec, cursor) =
-            (&run.tasks[task as usize], &run.spec.tasks[task as usize], self.cursor((id, task)));
+        let of = &run.tasks[task as usize];
+        let spec = &run.spec.tasks[task as usize];
+        let cursor = self.cursor((id, task));
         let all = of.queued.len().min(of.parallel_left(spec.indices().parallel_max()));
         (all - cursor.placed - cursor.served).min(self.room_in_run(id))
     }

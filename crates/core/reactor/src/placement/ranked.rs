@@ -68,8 +68,8 @@ impl<K: Ord + Copy> RankedNodes<K> {
 
     /// All nodes with a key below `before`, in descending order.
     pub(super) fn descending(&self, before: Option<K>) -> impl Iterator<Item = &Entry<K>> {
-        let (offering, not_offering) =
-            (below(&self.offering, before), below(&self.not_offering, before));
+        let offering = below(&self.offering, before);
+        let not_offering = below(&self.not_offering, before);
         merged(offering.rev(), not_offering.rev(), Ordering::Greater)
     }
 
@@ -91,7 +91,8 @@ fn merged<T: Ord>(
     other: impl Iterator<Item = T>,
     order: Ordering,
 ) -> impl Iterator<Item = T> {
-    let (mut one, mut other) = (one.peekable(), other.peekable());
+    let mut one = one.peekable();
+    let mut other = other.peekable();
     std::iter::from_fn(move || match (one.peek(), other.peek()) {
         (Some(a), Some(b)) if a.cmp(b) != order => other.next(),
         (None, _) => other.next(),

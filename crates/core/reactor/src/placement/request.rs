@@ -46,7 +46,9 @@ pub(super) struct Request<'a> {
 impl<'a> Request<'a> {
     /// Asks whether there is room for one element of any task of a shape.
     pub(super) fn one(shape: &'a Shape) -> Request<'a> {
-        let (run, avoid, preferred_only) = (RunId(0), None, false);
+        let run = RunId(0);
+        let avoid = None;
+        let preferred_only = false;
         Request {
             run,
             task: 0,

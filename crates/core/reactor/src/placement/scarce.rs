@@ -15,8 +15,8 @@ pub(super) struct Scarce<'a> {
 impl<'a> Scarce<'a> {
     /// What `count` elements lack.
     pub(super) fn of(room: Room<'_>, demand: &Demand<'a>, count: u64) -> Scarce<'a> {
-        let (limit, mut all) =
-            (demand.placement.limit(room.node.capacity), demand.wants.times(count));
+        let limit = demand.placement.limit(room.node.capacity);
+        let mut all = demand.wants.times(count);
         all.add(room.allocated);
         // Enough of the GPUs may be free, but in shares of several.
         let split = if let Err(Misfit::InUse(name)) = room.fit(demand, count) {
@@ -31,8 +31,8 @@ impl<'a> Scarce<'a> {
         };
         let counted: Vec<&str> =
             demand.counted().iter().filter(lacks).map(|(name, _)| name).collect();
-        let (cpus, memory) =
-            (all.cpu_milli > limit.cpu_milli, all.memory_bytes > limit.memory_bytes);
+        let cpus = all.cpu_milli > limit.cpu_milli;
+        let memory = all.memory_bytes > limit.memory_bytes;
         Scarce { is_everything: !cpus && !memory && counted.is_empty(), cpus, memory, counted }
     }
 

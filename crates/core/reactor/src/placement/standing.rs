@@ -33,7 +33,8 @@ impl Standing {
     /// The standing of an owner in a cluster with this capacity.
     pub fn new(state: &State, owner: &str, capacity: Dominant, now_ms: u64) -> Standing {
         let sharing = state.sharing();
-        let (account, held) = (sharing.account(owner, now_ms), sharing.held(owner));
+        let account = sharing.account(owner, now_ms);
+        let held = sharing.held(owner);
         Standing {
             used: account.used,
             weight: sharing.weight(owner),

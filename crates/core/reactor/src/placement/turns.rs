@@ -144,7 +144,8 @@ impl<'a> Turns<'a> {
 
     /// Ends a turn that has placed `count` elements.
     pub(super) fn end(&mut self, turn: Turn<'a>, count: u64, then: Then) {
-        let ((line, at), Queued { task, timeout_ms, shape }) = (turn.position, turn.queued);
+        let (line, at) = turn.position;
+        let Queued { task, timeout_ms, shape } = turn.queued;
         let last = if then == Then::NextRun { (task.0, u32::MAX) } else { task };
         let next = match then {
             Then::Again => Some(self.ranked(at, (task, timeout_ms))),

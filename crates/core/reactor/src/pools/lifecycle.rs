@@ -52,7 +52,8 @@ impl Subject<'_> {
     }
 
     pub(super) fn end(&self, reason: impl Into<String>) -> EndMachine {
-        let (pool, id) = (self.pool.spec.name.clone(), self.machine.id.clone());
+        let pool = self.pool.spec.name.clone();
+        let id = self.machine.id.clone();
         EndMachine { pool, id, reason: reason.into(), ..EndMachine::default() }
     }
 
@@ -175,8 +176,9 @@ impl Tracked {
         self.calls.error = None;
         let is_news = machine.boot.is_some() || machine.instance.is_empty() && !instance.is_empty();
         is_news.then(|| {
-            let (pool, id, instance) =
-                (pool.spec.name.clone(), machine.id.clone(), instance.clone());
+            let pool = pool.spec.name.clone();
+            let id = machine.id.clone();
+            let instance = instance.clone();
             Step::Commit(Kind::ConfirmMachine(ConfirmMachine { pool, id, instance }))
         })
     }
@@ -192,7 +194,8 @@ impl Tracked {
         }
         let is_listed_since = self.stopped_ms.is_some_and(|ms| subject.listed_ms >= Some(ms));
         if is_listed_since && subject.listed.is_none() && self.list_counts(subject) {
-            let (pool, id) = (subject.pool.spec.name.clone(), subject.machine.id.clone());
+            let pool = subject.pool.spec.name.clone();
+            let id = subject.machine.id.clone();
             return Some(Step::Commit(Kind::RemoveMachine(RemoveMachine { pool, id })));
         }
         let now_ms = subject.facts.now.steady_ms;

@@ -104,7 +104,8 @@ impl Watch {
     }
 
     pub(super) fn steps(&mut self, pool: &Pool, facts: Facts<'_>, needs: &Needs) -> Vec<Step> {
-        let (mut steps, now_ms) = (Vec::new(), facts.now.steady_ms);
+        let mut steps = Vec::new();
+        let now_ms = facts.now.steady_ms;
         let is_useful = |machine: &&std::sync::Arc<Machine>| {
             let node = machine.node.and_then(|id| facts.state.node(id));
             machine.ending.is_none() && node.is_none_or(|node| node.takes_work())
@@ -149,8 +150,8 @@ impl Watch {
             node.map(|node| node.assigned.len())
         });
         for (id, tracked) in all {
-            let (listed, may_call) =
-                (self.listed.get(id), busy < pool.spec.provider_traits().calls_max);
+            let listed = self.listed.get(id);
+            let may_call = busy < pool.spec.provider_traits().calls_max;
             let step = match pool.machines.get(id) {
                 // One of a later incarnation belongs to the cluster that has replaced this one.
                 None if is_ours(pool, id, facts) && may_call => {

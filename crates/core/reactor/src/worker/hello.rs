@@ -71,10 +71,14 @@ impl Worker {
         let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
             return; // It is part of the next hello.
         };
-        let (degraded, load) = (self.degraded(&supervisor.degraded), self.load.map(Into::into));
-        let (pulls, engine) = (self.pulls.clone(), self.engine.clone());
-        let (leaving, forwarding) = (self.leaving, self.forwarding.clone());
-        let (unstored, crowding) = (self.unstored.clone(), self.crowding());
+        let degraded = self.degraded(&supervisor.degraded);
+        let load = self.load.map(Into::into);
+        let pulls = self.pulls.clone();
+        let engine = self.engine.clone();
+        let leaving = self.leaving;
+        let forwarding = self.forwarding.clone();
+        let unstored = self.unstored.clone();
+        let crowding = self.crowding();
         let condition =
             Condition { degraded, leaving, load, pulls, engine, unstored, crowding, forwarding };
         effects.push(to_control(to_control::Kind::Condition(condition)));

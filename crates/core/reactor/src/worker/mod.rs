@@ -350,7 +350,8 @@ impl Worker {
         }
         let last = assignment.seq + assignment.items.len() as u64 - 1;
         (supervisor.seen_epoch, supervisor.seen_seq) = (epoch, last);
-        let (run, task) = (RunId(assignment.run), assignment.task);
+        let run = RunId(assignment.run);
+        let task = assignment.task;
         let wants = assignment.spec.as_ref().and_then(|spec| spec.resources.as_ref());
         let wants = wants.map(Resources::from).unwrap_or_default();
         for item in &assignment.items {

@@ -27,7 +27,8 @@ pub(super) struct OfferTimer {
 
 impl OfferTimer {
     pub(super) fn new(capacity: Resources) -> OfferTimer {
-        let (assigned, reserved) = (BTreeMap::new(), Resources::default());
+        let assigned = BTreeMap::new();
+        let reserved = Resources::default();
         OfferTimer { capacity, assigned, reserved, wants_since_ms: None }
     }
 

@@ -73,7 +73,8 @@ pub fn is_named_by(person: &Person, subject: &str) -> bool {
         && match kind {
             SubjectKind::User => person.name == name,
             SubjectKind::OidcUser => {
-                let (subject, mail) = (person.aliases.first(), person.aliases.get(1));
+                let subject = person.aliases.first();
+                let mail = person.aliases.get(1);
                 subject.is_some_and(|own| own == name)
                     || mail.is_some_and(|own| own.eq_ignore_ascii_case(name))
             }

@@ -92,7 +92,8 @@ fn set_sign_on(access: &mut Access, new: &SignOn) -> (Action, String) {
     let client = |provider: Option<&SignOnProvider>| {
         provider.map(|it| (it.issuer.clone(), it.client_id.clone()))
     };
-    let (before, after) = (client(access.provider()), client(new.provider.as_ref()));
+    let before = client(access.provider());
+    let after = client(new.provider.as_ref());
     if before != after {
         access.logins.clear();
     }

@@ -39,8 +39,8 @@ pub(crate) fn apply(
         ..Node::default()
     };
     state.nodes.insert(id, Arc::new(node));
-    let (on, because) =
-        (format!("{} at {}", add.name, processor.url), add.because.clone().unwrap_or_default());
+    let on = format!("{} at {}", add.name, processor.url);
+    let because = add.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::AddNode, on, &because, add.from.as_ref()));
     Ok(Answer::Done)
 }

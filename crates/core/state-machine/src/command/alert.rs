@@ -54,7 +54,8 @@ pub(crate) fn note_trouble(
     note: &NoteTrouble,
 ) -> Result<Answer, Refusal> {
     let trouble: Trouble = note.trouble.parse().map_err(|()| proto::InvalidField("trouble"))?;
-    let (alerts, key) = (&mut state.alerts, (trouble, note.subject.clone()));
+    let alerts = &mut state.alerts;
+    let key = (trouble, note.subject.clone());
     let is_news = if note.is_over {
         alerts.troubles.remove(&key).is_some()
     } else {

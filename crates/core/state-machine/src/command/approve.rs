@@ -18,7 +18,8 @@ pub(crate) fn apply(
     context: &mut Context,
     approve: &Approve,
 ) -> Result<Answer, Refusal> {
-    let (id, task) = (RunId(approve.run), approve.task);
+    let id = RunId(approve.run);
+    let task = approve.task;
     let run = state.runs.get_mut(id).ok_or(Refusal::UnknownRun { run: id })?;
     let of = run.tasks.get(task as usize).ok_or(Refusal::UnknownTask { run: id, task })?;
     let spec = &run.spec.tasks[task as usize];

@@ -48,7 +48,9 @@ fn cancel_tasks(
 ) -> (u64, u64, u64) {
     let id = RunId(cancel.run);
     let Some(spec) = state.run(id).map(|run| run.spec.clone()) else { return (0, 0, 0) };
-    let (mut ended, mut stopping, mut already_ended) = (0, 0, 0);
+    let mut ended = 0;
+    let mut stopping = 0;
+    let mut already_ended = 0;
     for task in tasks {
         let count = spec.tasks[task as usize].indices().count();
         let wanted = if cancel.ordinals.is_empty() {
@@ -78,7 +80,8 @@ fn on(cancel: &Cancel, spec: &JobSpec) -> String {
             format!("{}/{name}[{}]", cancel.run, array.index(one.first))
         }
         [one] if one.last < array.count() && one.first < one.last => {
-            let (first, last) = (array.index(one.first), array.index(one.last));
+            let first = array.index(one.first);
+            let last = array.index(one.last);
             format!("{}/{name}[{first}-{last}]", cancel.run)
         }
         [] => format!("{}/{name}", cancel.run),

@@ -65,7 +65,9 @@ pub(crate) fn apply(
 
 /// Decodes the definitions, if all of them can be applied.
 fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal> {
-    let (mut definitions, mut ids, mut new) = (Vec::new(), BTreeSet::new(), 0);
+    let mut definitions = Vec::new();
+    let mut ids = BTreeSet::new();
+    let mut new = 0;
     for JobToApply { definition, digest, if_version } in &apply.jobs {
         let definition = decode(definition)?;
         let id = definition.id();
@@ -217,7 +219,8 @@ fn surviving_runs(
     definition: &JobDefinition,
     schedule: &str,
 ) -> Sparse<(RunId, PendingTick)> {
-    let (job, name) = (&definition.job, Arc::<str>::from(definition.job.name.as_str()));
+    let job = &definition.job;
+    let name = Arc::<str>::from(definition.job.name.as_str());
     let named = state.names.range((name.clone(), RunId(0))..=(name, RunId::MAX));
     let surviving = named.take(Schedule::ACTIVE_MAX).filter_map(|(_, id)| {
         let run = state.run(*id)?;

@@ -22,7 +22,8 @@ pub(crate) fn apply(
     context: &mut Context,
     command: &MoveElements,
 ) -> Result<Answer, Refusal> {
-    let (id, task) = (RunId(command.run), command.task);
+    let id = RunId(command.run);
+    let task = command.task;
     let to = (!command.node_id.is_empty()).then(|| NodeId::from_bytes(&command.node_id));
     let to = to.map(|node| node.ok_or(InvalidField("node_id"))).transpose()?;
     let to_name = to.map(|node| state.node_name(node).ok_or(Refusal::UnknownNode { node }));
@@ -42,7 +43,8 @@ pub(crate) fn apply(
             of.progress.set(ordinal, Progress { moves_to: to, ..of.progress.get(ordinal) });
             let Some(live) = of.live.get_mut(&ordinal) else { continue };
             live.stop = Some((StopCause::Checkpoint, because.clone()));
-            let (node, number) = (live.node, live.number);
+            let node = live.node;
+            let number = live.number;
             by_node.entry(node).or_default().push(run.attempt(id, task, ordinal, number));
         }
     }

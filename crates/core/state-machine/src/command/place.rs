@@ -81,8 +81,8 @@ fn takes_kept_room(
     (id, task, ordinal): (RunId, TaskPosition, u32),
 ) -> Option<QueuedTask> {
     let run = state.runs.touched(id)?;
-    let (spec, raised) =
-        (&run.spec.tasks[task as usize], run.tasks[task as usize].raised_memory_bytes(ordinal));
+    let spec = &run.spec.tasks[task as usize];
+    let raised = run.tasks[task as usize].raised_memory_bytes(ordinal);
     let requirements = spec.requirements();
     let demand = Demand::new(&run.spec, spec, requirements.as_deref()).raised(spec, raised);
     state
@@ -117,7 +117,8 @@ pub(crate) fn gang(
     context: &mut Context,
     gang: &PlaceGang,
 ) -> Result<Answer, Refusal> {
-    let (run, task) = (RunId(gang.run), gang.task);
+    let run = RunId(gang.run);
+    let task = gang.task;
     let picks = match check_gang(state, context, gang) {
         Ok(picks) => picks,
         Err(reason) => {
@@ -145,7 +146,9 @@ fn check_gang(
     let run = state.runs.get(RunId(gang.run)).ok_or(PickRefusal::RunEnded)?;
     let spec = run.spec.tasks.get(gang.task as usize).ok_or(PickRefusal::Invalid)?;
     let per_node = 1..=spec.gang.ok_or(PickRefusal::Invalid)?.per_node_max();
-    let (mut picks, mut nodes, mut first) = (Vec::new(), BTreeSet::new(), 0);
+    let mut picks = Vec::new();
+    let mut nodes = BTreeSet::new();
+    let mut first = 0;
     for GangNode { node_id, epoch, members } in &gang.nodes {
         let node = node_in_epoch(state, node_id, *epoch).map_err(|_| PickRefusal::NodeEpoch)?;
         if !nodes.insert(node) || !per_node.contains(&(*members).into()) {
@@ -262,7 +265,8 @@ fn check_limits(
     count: u64,
     amounts: &Amounts,
 ) -> Result<(), PickRefusal> {
-    let (task, spec) = (&run.tasks[position as usize], &run.spec.tasks[position as usize]);
+    let task = &run.tasks[position as usize];
+    let spec = &run.spec.tasks[position as usize];
     if count > state.locks.fit_count(&spec.locks) {
         return Err(PickRefusal::Locked);
     }
@@ -282,7 +286,8 @@ fn count(task: &TaskRun, pick: &Pick, fence: Fence) -> Result<u64, PickRefusal> 
     let mut count = 0u64;
     let mut above = 0u64;
     for range in proto::element_ranges(&pick.ordinals) {
-        let (first, last) = (*range.start(), *range.end());
+        let first = *range.start();
+        let last = *range.end();
         if u64::from(first) < above || first > last {
             return Err(PickRefusal::Invalid);
         }
@@ -321,7 +326,8 @@ pub(super) fn assign(
     let spec = &run.spec.tasks[pick.task as usize];
     let task = &mut run.tasks[pick.task as usize];
     let first_seq = node_entry.last_seq + 1;
-    let (mut items, mut resources) = (Vec::new(), Resources::default());
+    let mut items = Vec::new();
+    let mut resources = Resources::default();
     for range in proto::element_ranges(&pick.ordinals) {
         task.queued.remove_range(range.clone());
         for ordinal in range {
@@ -360,7 +366,8 @@ pub(super) fn assign(
             items.push((spec.indices().index(ordinal), number));
         }
     }
-    let (task, count) = (pick.task, items.len() as u64);
+    let task = pick.task;
+    let count = items.len() as u64;
     locks.take(&spec.locks, count);
     resources.cpu_milli -= loan.map_or(0, |loan| loan.cpu_milli);
     let amounts = Amounts { resources, counted: spec.counted.times(count) };

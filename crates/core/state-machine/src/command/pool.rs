@@ -60,10 +60,13 @@ pub(crate) fn remove(
     let pool = pool_mut(state, &remove.name)?;
     pool.is_removed = true;
     let ids: Vec<String> = pool.machines.keys().cloned().collect();
-    let (on, because) = (remove.name.clone(), remove.because.clone().unwrap_or_default());
+    let on = remove.name.clone();
+    let because = remove.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::RemovePool, on, &because, remove.from.as_ref()));
     for id in &ids {
-        let (pool, id, reason) = (remove.name.clone(), id.clone(), REMOVED.to_owned());
+        let pool = remove.name.clone();
+        let id = id.clone();
+        let reason = REMOVED.to_owned();
         end_machine(state, context, &EndMachine { pool, id, reason, ..EndMachine::default() })?;
     }
     if ids.is_empty() || remove.force {
@@ -154,7 +157,8 @@ pub(crate) fn end_machine(
     if machine.ending.is_none() {
         let pool = pool_mut(state, &end.pool)?;
         if end.is_failure && machine.requested_ms > pool.failures.at_ms {
-            let (count, reason) = (pool.failures.count.saturating_add(1), end.reason.clone());
+            let count = pool.failures.count.saturating_add(1);
+            let reason = end.reason.clone();
             pool.failures = Failures { count, reason, at_ms: context.now_ms };
         }
         let ending = Machine { boot: None, ending: Some(end.reason.clone()), ..(*machine).clone() };
@@ -165,7 +169,8 @@ pub(crate) fn end_machine(
     let is_drained = |node| state.drain(node).is_some() && end.wait_ms.is_none();
     if let Some(node) = machine.node.filter(|id| state.node_name(*id).is_some() && !is_drained(*id))
     {
-        let (node_id, because) = (node.to_bytes(), Some(because));
+        let node_id = node.to_bytes();
+        let because = Some(because);
         let drain = DrainNode { node_id, wait_ms: end.wait_ms, because, ..DrainNode::default() };
         let has_time = end.wait_ms.is_none() && context.level >= level::IN_PLACE;
         drain_node::drain(

@@ -20,7 +20,8 @@ pub(crate) fn apply(
     context: &mut Context,
     preempt: &Preempt,
 ) -> Result<Answer, Refusal> {
-    let (id, task) = (RunId(preempt.run), preempt.task);
+    let id = RunId(preempt.run);
+    let task = preempt.task;
     let run = state.run(id).filter(|_| state.is_queued((id, task)));
     let run = run.ok_or(Refusal::UnknownTask { run: id, task })?;
     let priority = run.spec.tasks[task as usize].priority;

@@ -34,7 +34,8 @@ pub(crate) fn begin(
         _ => return Err(proto::InvalidField("how").into()),
     };
     if recover.incarnation <= u32::from(before.incarnation) {
-        let (current, given) = (before.incarnation, recover.incarnation);
+        let current = before.incarnation;
+        let given = recover.incarnation;
         return Err(Refusal::StaleIncarnation { current, given });
     }
     let incarnation =

@@ -20,7 +20,8 @@ pub(crate) fn apply(
     context: &mut Context,
     reject: &RejectUnplaceable,
 ) -> Result<Answer, Refusal> {
-    let (run_id, position) = (RunId(reject.run), reject.task);
+    let run_id = RunId(reject.run);
+    let position = reject.task;
     let run = state.runs.get(run_id).ok_or(Refusal::UnknownRun { run: run_id })?;
     let unknown = Refusal::UnknownTask { run: run_id, task: position };
     let spec = run.spec.tasks.get(position as usize).ok_or(unknown)?;

@@ -92,7 +92,8 @@ fn started(
     let Some((ordinal, _)) = current(state, node, attempt) else { return false };
     let Some(run) = state.runs.get_mut(attempt.element.run) else { return false };
     end::record_start(run, started_us);
-    let (owner, spec) = (&run.spec.owner, &run.spec.tasks[attempt.element.task as usize]);
+    let owner = &run.spec.owner;
+    let spec = &run.spec.tasks[attempt.element.task as usize];
     let task = &mut run.tasks[attempt.element.task as usize];
     if let Some(live) = task.live.get_mut(&ordinal) {
         // Nodes report their running attempts again to every new leader.

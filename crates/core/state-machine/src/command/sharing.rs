@@ -31,7 +31,8 @@ pub(crate) fn set_shares(
     ];
     let weights = set.weights.iter().map(|(owner, weight)| format!("{owner} to {weight}"));
     let on: Vec<String> = settings.into_iter().flatten().chain(weights).collect();
-    let (on, because) = (text::abridged(&on.join(", ")), set.because.clone().unwrap_or_default());
+    let on = text::abridged(&on.join(", "));
+    let because = set.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::SetShare, on, &because, set.from.as_ref()));
     Ok(Answer::Done)
 }
@@ -42,7 +43,8 @@ pub(crate) fn set_quota(
     context: &mut Context,
     set: &SetQuota,
 ) -> Result<Answer, Refusal> {
-    let (quotas, owner) = (&mut state.sharing.quotas, set.owner.as_str());
+    let quotas = &mut state.sharing.quotas;
+    let owner = set.owner.as_str();
     let given = Quota::from(set.quota.clone().unwrap_or_default());
     let quota = match quotas.get(owner).filter(|_| !set.reset) {
         Some(before) => given.or(before),

@@ -24,7 +24,9 @@ pub(crate) fn signal(
     context: &mut Context,
     command: &SignalElements,
 ) -> Result<Answer, Refusal> {
-    let (id, task, signal) = (RunId(command.run), command.task, command.signal);
+    let id = RunId(command.run);
+    let task = command.task;
+    let signal = command.signal;
     let cuts_grace = signal == KILL && context.level >= level::KILL_IN_GRACE;
     let (ordinals, name) = placed(state, (id, task), &command.ordinals, cuts_grace)?;
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
@@ -63,7 +65,8 @@ pub(crate) fn requeue(
     context: &mut Context,
     command: &RequeueElements,
 ) -> Result<Answer, Refusal> {
-    let (id, task) = (RunId(command.run), command.task);
+    let id = RunId(command.run);
+    let task = command.task;
     let (mut ordinals, name) = placed(state, (id, task), &command.ordinals, false)?;
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
     let spec = &run.spec.tasks[task as usize];

@@ -60,8 +60,8 @@ pub(crate) fn rotate(
     let unknown = || Refusal::UnknownToken { id: rotate.id.clone() };
     let old = state.tokens.remove(&rotate.id).ok_or_else(unknown)?;
     old.timer().iter().for_each(|timer| state.timers.clear(timer));
-    let (now_ms, since_ms) =
-        (context.now_ms, old.rotation.as_ref().map_or(old.created_ms, |last| last.at_ms));
+    let now_ms = context.now_ms;
+    let since_ms = old.rotation.as_ref().map_or(old.created_ms, |last| last.at_ms);
     let expires_ms = match rotate.lasts_ms.unwrap_or(old.expires_ms.saturating_sub(since_ms)) {
         0 => 0,
         lasts_ms => now_ms.saturating_add(lasts_ms),

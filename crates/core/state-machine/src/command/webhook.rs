@@ -60,7 +60,9 @@ pub(crate) fn end(state: &mut State, context: &mut Context, end: &EndWebhook) ->
 }
 
 fn undelivered(webhook: &Webhook, error: &str, is_retried: bool) -> Undelivered {
-    let (receiver, kind, error) = (webhook.url.clone(), webhook.kind.clone(), error.to_owned());
+    let receiver = webhook.url.clone();
+    let kind = webhook.kind.clone();
+    let error = error.to_owned();
     Undelivered { receiver, is_webhook: true, kind, error, failed_ms: 0, is_retried }
 }
 

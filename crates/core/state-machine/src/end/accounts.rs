@@ -42,7 +42,8 @@ pub(super) fn release(
 ) {
     state.locks.release(&spec.locks);
     let mut resources = spec.resources_at(live.raised_memory_bytes);
-    let (had, none) = (dominant(resources, &spec.counted), Dominant::default());
+    let had = dominant(resources, &spec.counted);
+    let none = Dominant::default();
     if let Some(node) = state.node_mut(live.node) {
         resources.cpu_milli = remove_from(node, live.seq, context).unwrap_or(resources.cpu_milli);
         if !outcome.is_checkpointed() {
@@ -69,8 +70,8 @@ pub(super) fn note_run_time(
     if context.level < level::GUESSES || outcome.started_us == 0 {
         return;
     }
-    let (task, ran_ms) =
-        ((element.run, element.task), saved_ms.saturating_add(ran_ms(context, live, outcome)));
+    let task = (element.run, element.task);
+    let ran_ms = saved_ms.saturating_add(ran_ms(context, live, outcome));
     match outcome.stopped {
         None | Some(StopCause::Timeout)
             if outcome.ending != Ending::Gone && !outcome.exceeded_memory() =>

@@ -66,7 +66,9 @@ pub(super) fn end(
         }
         Verdict::Retry { failures, losses, delay_ms } => {
             let due_ms = due_ms(context.now_ms, delay_ms);
-            let (attempts, fence, node) = (live.number, live.fence, live.node);
+            let attempts = live.number;
+            let fence = live.fence;
+            let node = live.node;
             let raised_memory_bytes = raised.unwrap_or(live.raised_memory_bytes);
             task.add_retry(
                 ordinal,

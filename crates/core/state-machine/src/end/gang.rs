@@ -26,7 +26,8 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
     let Element { run: id, task: position, index: rank } = member.element;
     let Some(run) = state.runs.get_mut(id) else { return };
     let job = run.spec.clone();
-    let (spec, task) = (&job.tasks[position as usize], &run.tasks[position as usize]);
+    let spec = &job.tasks[position as usize];
+    let task = &run.tasks[position as usize];
     let Some(live) = task.live.get(&rank) else { return };
     let is_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let own = verdict(spec, task, live, is_canceled, member, outcome, (context.level, false));
@@ -44,7 +45,8 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
     let for_others = Arc::new(Cause::new(Actor::Gang, format!("member {rank} {what}")));
     attempt::end(state, context, member, end, Some(decided));
     end_succeeded(state, context, member, decided);
-    let (task, all) = ((id, position), spec.ordinals(None));
+    let task = (id, position);
+    let all = spec.ordinals(None);
     match decided {
         Verdict::Retry { .. } | SUCCEEDED if !is_first => {}
         Verdict::Retry { .. } | SUCCEEDED => {

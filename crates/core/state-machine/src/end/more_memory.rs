@@ -14,7 +14,8 @@ pub(super) fn next_limit(
     outcome: &Outcome,
 ) -> Option<u64> {
     (outcome.exceeded_memory() && outcome.stopped.is_none()).then_some(())?;
-    let (element, run) = (attempt.element, state.runs.touched(attempt.element.run)?);
+    let element = attempt.element;
+    let run = state.runs.touched(attempt.element.run)?;
     let spec = &run.spec.tasks[element.task as usize];
     let live =
         run.tasks[element.task as usize].live.get(&spec.indices().ordinal(element.index)?)?;

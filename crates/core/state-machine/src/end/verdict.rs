@@ -33,7 +33,8 @@ pub(super) fn verdict(
     let is_overdue = matches!(live.stop, Some((StopCause::Deadline, _)));
     let is_ended = live.stop.as_ref().is_some_and(|(cause, _)| !cause.is_interruption());
     let stopped = run_canceled || is_ended;
-    let (failures, losses) = (live.failures, live.losses);
+    let failures = live.failures;
+    let losses = live.losses;
     // A task that asks for this itself may exit before the stop reaches it.
     let is_requeued = matches!(live.stop, Some((StopCause::Requeue, _)));
     if (gets_more_memory || is_requeued) && !stopped && !task.max_failed_exceeded {

@@ -66,7 +66,8 @@ fn make_ready(
     let is_first = run.tasks[task as usize].ready_ms.is_none();
     run.tasks[task as usize].ready_ms.get_or_insert(context.now_ms);
     let absence = timers::absence(id, task, run);
-    let (of, spec) = (&mut run.tasks[task as usize], &run.spec.tasks[task as usize]);
+    let of = &mut run.tasks[task as usize];
+    let spec = &run.spec.tasks[task as usize];
     if is_first {
         let deadlines = timers::deadlines(spec, context.now_ms, id, task);
         let approval = timers::approval(state.level, (id, task), of, spec);

@@ -59,7 +59,8 @@ impl Alerts {
     /// Keeps the outcome of an alert, but nothing that could be a credential.
     pub(crate) fn note_end(&mut self, webhook: &Webhook, error: &str, ended_ms: u64) {
         let receiver = receiver_of(webhook).to_string();
-        let (url, error) = (String::new(), error.to_owned());
+        let url = String::new();
+        let error = error.to_owned();
         let alert = Webhook { url, secret: None, receiver: None, error, ..webhook.clone() };
         self.push_ended(EndedAlert { alert: Some(alert), receiver, ended_ms });
     }

@@ -84,7 +84,8 @@ impl JobVersion {
 
     /// The rights of its alerts, if its job has this owner.
     pub fn alert_author(&self, owner: &str) -> AlertAuthor {
-        let (owner, token) = (owner.to_owned(), self.token.to_string());
+        let owner = owner.to_owned();
+        let token = self.token.to_string();
         AlertAuthor { owner, token, is_operator: self.is_operator, chain: Vec::new() }
     }
 

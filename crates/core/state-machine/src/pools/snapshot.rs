@@ -10,7 +10,8 @@ use super::{Failures, Machine, Pool, Pools};
 pub(crate) fn items(pools: &Pools) -> impl Iterator<Item = Kind> + '_ {
     let machine = |machine: &Arc<Machine>| {
         let Machine { id, token, requested_ms, boot, instance, node, ending } = (**machine).clone();
-        let (token_id, node_id) = (token.to_vec(), node.map(NodeId::to_bytes).unwrap_or_default());
+        let token_id = token.to_vec();
+        let node_id = node.map(NodeId::to_bytes).unwrap_or_default();
         SnapshotMachine { id, token_id, requested_ms, boot, instance, node_id, ending }
     };
     pools.iter().map(move |pool| {
@@ -29,7 +30,8 @@ pub(crate) fn items(pools: &Pools) -> impl Iterator<Item = Kind> + '_ {
 pub(crate) fn add(pools: &mut Pools, item: SnapshotPool) -> Result<(), String> {
     let spec = item.pool.ok_or("a pool has no settings")?;
     let failures = Failures { count: item.failures, reason: item.failure, at_ms: item.failed_ms };
-    let (is_removed, problem) = (item.is_removed, item.problem);
+    let is_removed = item.is_removed;
+    let problem = item.problem;
     let mut pool = Pool { is_removed, failures, problem, ..Pool::new(&spec) };
     for machine in item.machines {
         let SnapshotMachine { id, token_id, requested_ms, boot, instance, node_id, ending } =

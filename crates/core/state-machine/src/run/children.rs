@@ -98,7 +98,8 @@ impl Children {
                 && (&child.name, &child.digest) == (&again.name, &again.digest)
                 && child.is_findable()
         })?;
-        let (key, child) = (*key, Child { attempt: again.attempt, ..child.clone() });
+        let key = *key;
+        let child = Child { attempt: again.attempt, ..child.clone() };
         self.set(key, child);
         Some(key.2)
     }

@@ -87,7 +87,8 @@ impl GraphRun {
 impl Run {
     /// How a task has ended for the rules of its children; `None` until all its elements have.
     pub fn end_of(&self, task: TaskPosition) -> Option<ParentEnd> {
-        let (of, spec) = (&self.tasks[task as usize], &self.spec.tasks[task as usize]);
+        let of = &self.tasks[task as usize];
+        let spec = &self.spec.tasks[task as usize];
         of.has_ended().then(|| ParentEnd::of(of.ended.keys().copied(), spec.graph.allow_failure))
     }
 
@@ -122,7 +123,8 @@ impl Run {
     pub(crate) fn note_ended(&mut self, task: TaskPosition, ordinals: &RangeSet, state: TaskState) {
         let end = self.end_of(task);
         let Some(graph) = self.graph.as_mut().filter(|_| !ordinals.is_empty()) else { return };
-        let (topology, spec) = (graph.topology.clone(), &self.spec.tasks[task as usize]);
+        let topology = graph.topology.clone();
+        let spec = &self.spec.tasks[task as usize];
         graph.counts.elements_left -= ordinals.len();
         graph.counts.main_tasks_left -= u32::from(end.is_some() && !spec.graph.is_finally);
         if topology.is_needed_element_wise(task) {
@@ -200,7 +202,8 @@ impl Run {
 
     /// Whether a task waits for nothing but a person.
     pub fn awaits_approval(&self, task: TaskPosition) -> bool {
-        let (of, spec) = (&self.tasks[task as usize], &self.spec.tasks[task as usize]);
+        let of = &self.tasks[task as usize];
+        let spec = &self.spec.tasks[task as usize];
         let is_asked = spec.graph.approval.is_some() && of.ready_ms.is_some();
         is_asked && of.approved.is_none() && !of.blocked.is_empty()
     }

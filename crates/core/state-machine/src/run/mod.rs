@@ -289,7 +289,8 @@ impl Run {
 
     /// Whether more elements of a task can be placed now.
     pub fn can_place_more(&self, task: TaskPosition) -> bool {
-        let (of, spec) = (&self.tasks[task as usize], &self.spec.tasks[task as usize]);
+        let of = &self.tasks[task as usize];
+        let spec = &self.spec.tasks[task as usize];
         let is_left = of.parallel_left(spec.indices().parallel_max()) > 0;
         self.held.is_none() && of.queued.len() >= spec.at_once().max(1) && is_left
     }

@@ -109,7 +109,8 @@ impl Run {
             |why: &str| NoValue::Never(format!("`${{tasks.{reference}}}` has no value: {why}"));
         let found = self.graph.as_ref().and_then(|graph| graph.topology.resolve(reference));
         let (source, part) = found.ok_or_else(|| never("there is no such task"))?;
-        let (of, spec) = (&self.tasks[source as usize], &self.spec.tasks[source as usize]);
+        let of = &self.tasks[source as usize];
+        let spec = &self.spec.tasks[source as usize];
         let result = |ordinal| Some(&**of.results.as_ref()?.results.get(&ordinal)?);
         let is_paired = self.is_paired(task, source);
         let state = if is_paired {

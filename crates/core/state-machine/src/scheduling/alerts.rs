@@ -60,7 +60,8 @@ impl Scheduler<'_> {
                 Ok(()) if is_webhook => {}
                 Ok(()) => self.note_delivered(&target.receiver()),
                 Err(error) => {
-                    let (receiver, kind) = (target.receiver(), kind.to_string());
+                    let receiver = target.receiver();
+                    let kind = kind.to_string();
                     let failure =
                         Undelivered { receiver, is_webhook, kind, error, ..Undelivered::default() };
                     self.note_undelivered(failure);

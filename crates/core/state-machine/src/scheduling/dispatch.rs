@@ -89,8 +89,10 @@ pub(crate) fn job_failed(
     (version, definition): (&JobVersion, &JobDefinition),
     summary: String,
 ) {
-    let (job, raised_ms) = (&definition.job, context.now_ms);
-    let (kind, owner) = (AlertKind::Failed.to_string(), job.owner.clone());
+    let job = &definition.job;
+    let raised_ms = context.now_ms;
+    let kind = AlertKind::Failed.to_string();
+    let owner = job.owner.clone();
     let message = Webhook {
         job: definition.id().to_string(),
         kind,

@@ -113,7 +113,8 @@ impl Scheduler<'_> {
         };
         let job =
             job.map_err(|faults| faults.first().map(ToString::to_string).unwrap_or_default())?;
-        let (schedule, tick_ms) = (self.id.name.to_string(), pending.tick.at_ms);
+        let schedule = self.id.name.to_string();
+        let tick_ms = pending.tick.at_ms;
         let source = Source { version: self.version.number, schedule, tick_ms };
         with_authors_rights(self.state, &self.version, job, source)
     }
@@ -143,7 +144,8 @@ impl Scheduler<'_> {
         for deadline in sent.deadlines.iter().filter(|_| !was_resumed) {
             self.watch_missed(deadline.deadline_ms, deadline.tick_ms);
         }
-        let (last_ms, count) = (sent.last_ms.max(first.tick.at_ms), sent.more + 1);
+        let last_ms = sent.last_ms.max(first.tick.at_ms);
+        let count = sent.more + 1;
         self.record_due(TickRecord { last_ms, count, ..self.entry(first, outcome) });
     }
 
@@ -228,7 +230,8 @@ pub(crate) fn with_authors_rights(
     }
     each_node::fill(state, &mut job)?;
     job.set_alert_author(&version.alert_author(&job.owner));
-    let (actor, origin) = (Actor::Schedule.to_string(), "schedule".to_owned());
+    let actor = Actor::Schedule.to_string();
+    let origin = "schedule".to_owned();
     Ok(JobSpec { actor, origin, source: Some(Box::new(source)), ..job })
 }
 

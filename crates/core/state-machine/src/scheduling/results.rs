@@ -37,7 +37,8 @@ fn settle(state: &mut State, context: &mut Context) {
         if last.spec.source.is_none() && last.spec.alerts.is_empty() {
             continue;
         }
-        let (run, last) = (*run, last.clone());
+        let run = *run;
+        let last = last.clone();
         let is_tick = tell_schedule(state, context, run, &last);
         if !is_tick && !last.spec.alerts.is_empty() {
             dispatch::run_ended(state, context, run, &last);
@@ -165,7 +166,8 @@ impl Scheduler<'_> {
         let Some((_, pending)) = at.and_then(|at| self.schedule.active.remove(at)) else {
             return false;
         };
-        let (tick_ms, alert) = (pending.tick.at_ms, dispatch::alert_of_end(run, last));
+        let tick_ms = pending.tick.at_ms;
+        let alert = dispatch::alert_of_end(run, last);
         if matches!(alert, Some((AlertKind::Failed, _))) && self.context.level >= level::REPAIRS {
             self.schedule.note_failure(pending, Some(run));
         }
@@ -208,7 +210,8 @@ impl Scheduler<'_> {
 
     fn failed(&mut self, run: RunId, tick_ms: u64, summary: &str) {
         self.schedule.failures = self.schedule.failures.saturating_add(1);
-        let (failures, most) = (self.schedule.failures, self.spec().pause_after_failures);
+        let failures = self.schedule.failures;
+        let most = self.spec().pause_after_failures;
         let pauses = most > 0 && failures >= most && self.schedule.paused.is_none();
         let consequence = if pauses { "; the schedule is paused" } else { "" };
         let patience = self.spec().alert_after_failures;

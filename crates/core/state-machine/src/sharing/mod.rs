@@ -169,7 +169,8 @@ impl Sharing {
 
     /// Brings the account of an owner up to date. Call it before the owner's running attempts change.
     pub(crate) fn open_account(&mut self, owner: &str, now_ms: u64) -> &mut Account {
-        let (running, half_life_ms) = (self.running(owner), self.settings.half_life_ms);
+        let running = self.running(owner);
+        let half_life_ms = self.settings.half_life_ms;
         if !self.accounts.contains_key(owner) {
             if self.accounts.len().is_multiple_of(ACCOUNTS_PRUNED_AT) {
                 self.prune_accounts(now_ms);

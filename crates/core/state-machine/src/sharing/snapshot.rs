@@ -29,7 +29,8 @@ pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
         ..SetShares::default()
     });
     let quotas = sharing.quotas().map(|(owner, quota)| {
-        let (owner, quota) = (owner.to_owned(), Some(quota.clone().into()));
+        let owner = owner.to_owned();
+        let quota = Some(quota.clone().into());
         Item::Quota(SetQuota { owner, quota, ..SetQuota::default() })
     });
     let accounts =
@@ -44,7 +45,9 @@ pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
         });
     let passed = sharing.passed.iter().copied().map(Reservation::without_nodes);
     let reservations = sharing.reservations().iter().cloned().chain(passed).map(|one| {
-        let (reserve, since_ms, chosen_ms) = (Some(one.to_message()), one.since_ms, one.chosen_ms);
+        let reserve = Some(one.to_message());
+        let since_ms = one.since_ms;
+        let chosen_ms = one.chosen_ms;
         Item::Reservation(SnapshotReservation { reserve, since_ms, chosen_ms })
     });
     let of_tasks = sharing.run_times.of_tasks.iter().map(|(&(run, task), times)| {

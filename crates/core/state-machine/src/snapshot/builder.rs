@@ -211,7 +211,8 @@ impl StateBuilder {
     }
 
     fn task(&mut self, mut item: RunTask) -> ItemResult {
-        let (position, unsuccessful) = (item.task, item.unsuccessful.take());
+        let position = item.task;
+        let unsuccessful = item.unsuccessful.take();
         let run = self.current_run()?;
         run.add_task(item)?;
         let task = (run.id(), position);
@@ -277,7 +278,9 @@ impl StateBuilder {
         if self.state.members.get(node).is_some() {
             return Err("a member occurs twice".to_owned());
         }
-        let (since_ms, until_ms, stops) = (item.drain_since_ms, None, false);
+        let since_ms = item.drain_since_ms;
+        let until_ms = None;
+        let stops = false;
         let drain = item.drain.clone();
         member.drain =
             drain.map(|because| Drain { because: because.into(), since_ms, until_ms, stops });

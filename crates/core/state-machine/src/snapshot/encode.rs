@@ -317,10 +317,13 @@ fn overdue(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let due = state.timers.iter().filter(|(timer, _)| timer.at_ms() <= state.time_ms);
     due.filter_map(|(timer, _)| {
         let Timer::Task { at_ms, run, task, purpose } = timer else { return None };
-        let (total, of_run) = (*purpose == TaskTimer::Total, *purpose == TaskTimer::Run);
-        let (of_approval, of_begin) =
-            (*purpose == TaskTimer::Approval, *purpose == TaskTimer::Begin);
-        let (at_ms, run, task) = (*at_ms, run.0, *task);
+        let total = *purpose == TaskTimer::Total;
+        let of_run = *purpose == TaskTimer::Run;
+        let of_approval = *purpose == TaskTimer::Approval;
+        let of_begin = *purpose == TaskTimer::Begin;
+        let at_ms = *at_ms;
+        let run = run.0;
+        let task = *task;
         let of_absence = *purpose == TaskTimer::Absence;
         let timer =
             SnapshotTimer { at_ms, run, task, total, of_run, of_approval, of_begin, of_absence };

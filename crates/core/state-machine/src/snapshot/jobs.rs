@@ -29,11 +29,13 @@ pub(super) fn items(state: &State) -> impl Iterator<Item = Kind> + '_ {
 fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let receivers = state.alerts.receivers().map(|(name, target)| {
         let for_cluster = state.alerts.for_cluster.contains(name);
-        let (name, receiver) = (name.clone(), Some(target.into()));
+        let name = name.clone();
+        let receiver = Some(target.into());
         AlertsKind::Receiver(SetReceiver { name, receiver, for_cluster, ..SetReceiver::default() })
     });
     let troubles = state.alerts.troubles.iter().map(|(trouble, subject)| {
-        let (trouble, subject) = (trouble.to_string(), subject.clone());
+        let trouble = trouble.to_string();
+        let subject = subject.clone();
         AlertsKind::Trouble(NoteTrouble { trouble, subject, ..NoteTrouble::default() })
     });
     receivers
@@ -167,7 +169,9 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
     let record = |record: Option<proto::job::TickRecord>| {
         record.map(TickRecord::try_from).transpose().map_err(|error| error.to_string())
     };
-    let (last, ticks, since_ms) = (record(item.last)?, record(item.paused_ticks)?, item.paused_ms);
+    let last = record(item.last)?;
+    let ticks = record(item.paused_ticks)?;
+    let since_ms = item.paused_ms;
     let schedule = Schedule {
         name: item.name.into(),
         first_applied_ms: item.first_applied_ms,

@@ -115,14 +115,16 @@ impl RunBuilder {
 
     /// Adds placed elements; returns their assignments.
     pub(super) fn add_placed(&mut self, item: TaskPlaced) -> Result<Vec<Assignment>, String> {
-        let (run, task) = (self.id, item.task);
+        let run = self.id;
+        let task = item.task;
         let spec = self.run.spec.clone();
         let of = self.task(task)?;
         let spec = &spec.tasks[task as usize];
         let mut assignments = Vec::with_capacity(item.placed.len());
         for placed in item.placed {
-            let (ordinal, prefetched, gpus) =
-                (placed.ordinal, placed.prefetched, GpuSet(placed.gpus));
+            let ordinal = placed.ordinal;
+            let prefetched = placed.prefetched;
+            let gpus = GpuSet(placed.gpus);
             let loan = Loan {
                 lender: placed.lender_seq,
                 cpu_milli: placed.borrowed_cpu_milli,

@@ -86,7 +86,8 @@ fn control(
     if state.jobs.get(id).is_some_and(|job| *job.owner != *control.owner) {
         return Err(Refusal::OtherOwner { name: id.to_string() });
     }
-    let (because, triggers) = (control.because.clone().unwrap_or_default(), state.triggers_mut(id));
+    let because = control.because.clone().unwrap_or_default();
+    let triggers = state.triggers_mut(id);
     let action = match control.verb() {
         Verb::Pause => {
             triggers.paused = Some(because.clone().into());

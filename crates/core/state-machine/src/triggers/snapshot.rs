@@ -32,7 +32,8 @@ fn of_job<'a>(
         events: triggers.events.iter().map(|event| (**event).clone()).collect(),
         ..empty()
     };
-    let (mut keys, mut deliveries) = (triggers.keys.iter(), triggers.by_age.iter());
+    let mut keys = triggers.keys.iter();
+    let mut deliveries = triggers.by_age.iter();
     let known = |(at_ms, key): &(u64, Hash)| KnownDelivery {
         key: key.to_vec(),
         at_ms: *at_ms,

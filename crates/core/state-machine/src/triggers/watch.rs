@@ -68,7 +68,8 @@ pub(super) fn hashes(bytes: &[u8]) -> impl Iterator<Item = Hash> {
 
 /// A key that gets no run stays new.
 fn start(state: &mut State, context: &mut Context, (job, watch): (&Job, &Watch), key: &str) {
-    let (known, hash) = (&state.triggers_mut(&job.id).keys, hash(key.as_bytes()));
+    let known = &state.triggers_mut(&job.id).keys;
+    let hash = hash(key.as_bytes());
     let instance = match known.len() {
         _ if known.contains(&hash) => return,
         Watch::KEYS_MAX.. => Err(format!(
@@ -78,11 +79,13 @@ fn start(state: &mut State, context: &mut Context, (job, watch): (&Job, &Watch),
         _ => job.instance(&[(watch.param.clone(), key.to_owned())]),
     };
     let started = instance.and_then(|instance| job.start(state, context, instance, "watch"));
-    let (triggers, id) = (state.triggers_mut(&job.id), format!("{key:.300}"));
+    let triggers = state.triggers_mut(&job.id);
+    let id = format!("{key:.300}");
     match started {
         Ok(run) => {
             triggers.keys.insert(hash);
-            let (sender, outcome) = ("watch".to_owned(), "ran".to_owned());
+            let sender = "watch".to_owned();
+            let outcome = "ran".to_owned();
             triggers.note(TriggerEvent {
                 at_ms: context.now_ms,
                 sender,

@@ -112,7 +112,9 @@ impl Timetable {
 
     fn without_exclusions(&self) -> Calendar {
         let Calendar { schedule, zone, .. } = &self.calendar;
-        let (schedule, zone, exclusions) = (schedule.clone(), zone.clone(), Exclusions::default());
+        let schedule = schedule.clone();
+        let zone = zone.clone();
+        let exclusions = Exclusions::default();
         Calendar { schedule, zone, exclusions, ..self.calendar }
     }
 
@@ -220,8 +222,9 @@ impl Collector<'_> {
         };
         let count = self.all.count(after_ms, until_ms);
         let last_ms = nth_last(&self.all, after_ms, until_ms, 1).map_or(at_ms, |last| last.at_ms);
-        let (tick, trigger, outcome) =
-            (Moment { at_ms, offset_s }, Trigger::CatchUp, Some(outcome));
+        let tick = Moment { at_ms, offset_s };
+        let trigger = Trigger::CatchUp;
+        let outcome = Some(outcome);
         self.due.ticks.push(DueTick { tick, last_ms, count, trigger, outcome, deadline_ms: None });
         self.due.until_ms = last_ms;
     }
@@ -240,7 +243,9 @@ pub(crate) fn nth_last(
         _ => calendar.count(from_ms, until_ms) >= nth,
     };
     // Enough ticks follow `low`, and too few `high`.
-    let (mut low, mut high, mut step_ms) = (until_ms, until_ms, 1_000);
+    let mut low = until_ms;
+    let mut high = until_ms;
+    let mut step_ms = 1_000;
     loop {
         if low <= after_ms {
             return None;

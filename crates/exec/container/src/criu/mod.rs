@@ -165,7 +165,8 @@ fn spawn(task: &Task, umask: Mode, leads_session: bool) -> Result<i32, NotStarte
         // CRIU only finds a file that was opened below the mounts of this namespace.
         command.stdin(Stdio::null());
     }
-    let (nice, ulimits) = (task.launch.nice, task.launch.ulimits.clone());
+    let nice = task.launch.nice;
+    let ulimits = task.launch.ulimits.clone();
     let prepare = move || {
         leads_session.then(rustix::process::setsid).transpose()?;
         rustix::process::umask(umask);

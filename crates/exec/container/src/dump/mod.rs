@@ -52,7 +52,8 @@ impl<'a> Dumps<'a> {
         }
         let made = task.dir.make_home(task.launch.uid).and_then(|home| {
             let scratch = home.join(&task.dir.name);
-            let (dir, results) = (scratch.join(state::DUMPED), state::make_results_dir(&scratch)?);
+            let dir = scratch.join(state::DUMPED);
+            let results = state::make_results_dir(&scratch)?;
             state::make_dir(&dir).map(|()| Dumps { task, key: &key.value, dir, results })
         });
         made.map(Some).map_err(cannot("make a directory for its dumps"))

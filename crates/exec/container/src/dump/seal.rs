@@ -54,7 +54,8 @@ impl<W: Write> Sealed<W> {
     }
 
     fn write_piece(&mut self) -> io::Result<()> {
-        let (number, is_last) = (self.next_number()?, self.piece.len() < PIECE_BYTES);
+        let number = self.next_number()?;
+        let is_last = self.piece.len() < PIECE_BYTES;
         let sealed = self.stream.encrypt_in_place(number, is_last, b"", &mut self.piece);
         sealed.map_err(|_| io::Error::other("it cannot be encrypted"))?;
         self.inner.write_all(&self.piece)?;
@@ -86,7 +87,8 @@ impl<R: Read> Sealed<R> {
     }
 
     fn read_piece(&mut self) -> io::Result<()> {
-        let (number, whole) = (self.next_number()?, PIECE_BYTES + TAG_BYTES);
+        let number = self.next_number()?;
+        let whole = PIECE_BYTES + TAG_BYTES;
         self.piece.clear();
         let length = self.inner.by_ref().take(whole as u64).read_to_end(&mut self.piece)?;
         let is_last = length < whole;

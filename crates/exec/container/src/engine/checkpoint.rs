@@ -66,7 +66,8 @@ impl Checkpoint {
         state::make_dir(&self.images)?;
         fs::read_dir(images)?.try_for_each(|entry| {
             let entry = entry?;
-            let (from, to) = (entry.path(), self.images.join(entry.file_name()));
+            let from = entry.path();
+            let to = self.images.join(entry.file_name());
             fs::rename(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))
         })
     }

@@ -26,7 +26,8 @@ pub(crate) fn enter(task: &Task) -> Result<Ending, NotStarted> {
 }
 
 fn run(task: &Task) -> Result<Ending, Error> {
-    let (engine, has_terminal) = (Engine::new(&task.launch.engine), io::stdin().is_terminal());
+    let engine = Engine::new(&task.launch.engine);
+    let has_terminal = io::stdin().is_terminal();
     let (container, id) = create(task, &engine, has_terminal)?;
     let signals = Signals::block()?;
     if has_terminal {

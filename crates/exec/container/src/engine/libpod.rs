@@ -69,9 +69,11 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
 
 /// A container with a GPU has no label, and so no `Binds`.
 fn add_mounts(spec: &mut Value, host: &Value) {
-    let (mut mounts, mut volumes) = (Vec::new(), Vec::new());
+    let mut mounts = Vec::new();
+    let mut volumes = Vec::new();
     for mount in list(&host["Mounts"]) {
-        let (source, target) = (&mount["Source"], &mount["Target"]);
+        let source = &mount["Source"];
+        let target = &mount["Target"];
         let access = if mount["ReadOnly"] == true { "ro" } else { "rw" };
         if mount["Type"] == "bind" {
             mounts.push(json!({ "type": "bind", "source": source, "destination": target, "options": ["rbind", access] }));

@@ -89,7 +89,8 @@ impl Progress {
 
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (layers, all) = (self.layers.values(), self.layers.len());
+        let layers = self.layers.values();
+        let all = self.layers.len();
         let complete = layers.clone().filter(|layer| layer.phase == Phase::Complete).count();
         let bytes = layers.fold(0, |sum: u64, layer| sum.saturating_add(layer.downloaded));
         write!(f, "{complete} of {all} layers are complete, {} downloaded", text::size(bytes))?;

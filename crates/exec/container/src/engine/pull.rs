@@ -92,14 +92,16 @@ impl Engine {
             let time = text::duration_ms(after.as_millis() as u64);
             PullError::Transient(format!("it has made no progress for {time}"))
         };
-        let (mut changed, mut patience) = (Instant::now(), stall);
+        let mut changed = Instant::now();
+        let mut patience = stall;
         let failed = |error: Error, since: Instant, patience| {
             if since.elapsed() >= patience { stalled(patience) } else { PullError::from(error) }
         };
         let opened = self.with_timeout(stall).open(&request, &header, &Value::Null);
         let mut body = opened.map_err(|error| failed(error, changed, stall))?;
         let mut progress = Progress::new(!traits.podman_version.is_empty());
-        let (mut line, mut reported) = (Vec::new(), None::<(Instant, Phase)>);
+        let mut line = Vec::new();
+        let mut reported = None::<(Instant, Phase)>;
         while changed.elapsed() < patience {
             line.clear();
             let read = (body.get_ref().set_read_timeout(Some(patience)))

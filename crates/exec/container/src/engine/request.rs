@@ -25,7 +25,9 @@ pub(super) fn name(task: &Task) -> String {
 
 /// The body of the request; `None` if a text is not UTF-8.
 pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
-    let (launch, container, traits) = (&task.launch, &task.container, task.traits());
+    let launch = &task.launch;
+    let container = &task.container;
+    let traits = task.traits();
     let gpus = task.variable(gpus::IDS).and_then(OsStr::to_str);
     let has_amd_gpus = task.variable(gpus::VENDOR) == Some(gpus::AMD.as_ref());
     // NVIDIA's runtime passes only the chosen devices, and numbers them anew.

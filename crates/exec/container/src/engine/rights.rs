@@ -10,7 +10,8 @@ use crate::launch::Task;
 
 /// Says what the task may not have.
 pub(super) fn check(task: &Task) -> Result<(), String> {
-    let (launch, container) = (&task.launch, &task.container);
+    let launch = &task.launch;
+    let container = &task.container;
     if !launch.is_other_user {
         return Ok(());
     }
@@ -61,8 +62,8 @@ fn check_path(path: &Path, groups: &[u32]) -> Result<(), String> {
         if let Some((dir, mode, owner, group)) =
             above.replace((part, found.mode(), found.uid(), found.gid()))
         {
-            let (dir, may_enter) =
-                (dir.display(), if groups.contains(&group) { 0o010 } else { 0o001 });
+            let dir = dir.display();
+            let may_enter = if groups.contains(&group) { 0o010 } else { 0o001 };
             let is_sticky = mode & 0o1000 != 0 && found.uid() == 0;
             if owner != 0 || (mode & 0o022 != 0 && !is_sticky) {
                 return Err(format!(

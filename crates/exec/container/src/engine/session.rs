@@ -60,7 +60,8 @@ struct Attached {
 pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     rights::check(task).map_err(NotStarted::Refused)?;
     parts::prepare(task)?;
-    let (engine, dumps) = (Engine::new(&task.launch.engine), Dumps::of(task)?);
+    let engine = Engine::new(&task.launch.engine);
+    let dumps = Dumps::of(task)?;
     let (id, unenforced) = create(task, &engine)?;
     if task.limits().is_required && !unenforced.is_empty() {
         return Err(NotStarted::Transient(format!(
@@ -73,7 +74,8 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
         let taken = rustix::process::ioctl_tiocsctty(io::stdin()).map_err(io::Error::from);
         taken.and_then(|()| terminal::make_raw()).map_err(cannot("use its terminal"))?;
     }
-    let (samples, kernel_log) = (Samples::default(), KernelLog::open());
+    let samples = Samples::default();
+    let kernel_log = KernelLog::open();
     let mut session = Session {
         task,
         engine,
@@ -116,7 +118,8 @@ fn create(task: &Task, engine: &Engine) -> Result<(String, Controllers), NotStar
             "a container engine supports only items that are valid UTF-8".to_owned(),
         )
     })?;
-    let (name, traits) = (request::name(task), task.traits());
+    let name = request::name(task);
+    let traits = task.traits();
     let (request, body) = if libpod::is_needed(&traits.podman_version, &body) {
         (libpod::CREATE.to_owned(), libpod::translate(&name, &body))
     } else {
@@ -234,7 +237,8 @@ impl Session<'_> {
         let ending = match dumps.store(&checkpoint.images, &self.signals) {
             Ok(()) => {
                 let ended = self.outcome(&Value::Null);
-                let (cpu_us, usage) = (ended.cpu_us, ended.usage);
+                let cpu_us = ended.cpu_us;
+                let usage = ended.usage;
                 return ControlFlow::Break(Outcome { cpu_us, usage, ..dump::checkpointed() });
             }
             Err(NotStored::Terminated) => Ending::Signaled { signal: libc::SIGTERM },
@@ -290,7 +294,9 @@ impl Session<'_> {
         }
         let wait =
             self.engine.send(&format!("POST /containers/{}/wait", self.id), "", &Value::Null)?;
-        let (mut streams, mut wait, mut sampled) = (Some(streams), Some(wait), Instant::now());
+        let mut streams = Some(streams);
+        let mut wait = Some(wait);
+        let mut sampled = Instant::now();
         while streams.is_some() || wait.is_some() {
             let has_buffered = streams.as_ref().is_some_and(Streams::has_buffered);
             let sources = [
@@ -348,7 +354,8 @@ impl Session<'_> {
             self.dumped.set(dumped.inspect_err(|why| dumps.failed(why)).ok());
             return true;
         }
-        let (processes, signal) = (self.processes(), self.task.launch.checkpoint_signal);
+        let processes = self.processes();
+        let signal = self.task.launch.checkpoint_signal;
         match processes.signal_handlers(signal) {
             Some(true) => {}
             None if processes.are_known() => return false,

@@ -56,7 +56,8 @@ fn of_docker(info: &Value) -> EngineTraits {
 
 fn of_podman(info: &Value, host: &Value) -> EngineTraits {
     let is_rootless = info["Rootless"] == true;
-    let (listed, each) = (&host["cgroupControllers"], Controllers::EACH.into_iter());
+    let listed = &host["cgroupControllers"];
+    let each = Controllers::EACH.into_iter();
     let lacks = |name| !(has(listed, name) || name == "io" && has(listed, "blkio"));
     // Without root, only systemd gives a container a cgroup, and only one of v2.
     let unenforced =

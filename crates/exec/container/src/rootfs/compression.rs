@@ -95,7 +95,8 @@ pub(super) fn first_block(content: impl Read) -> io::Result<Vec<u8>> {
 /// Whether a tar file begins like this. Its oldest form and its label have no magic number, so the checksum decides.
 pub(super) fn is_tar(start: &[u8]) -> bool {
     let Some(block) = start.get(..BLOCK_BYTES) else { return false };
-    let (header, mut expected) = (tar::Header::from_byte_slice(block), tar::Header::new_old());
+    let header = tar::Header::from_byte_slice(block);
+    let mut expected = tar::Header::new_old();
     expected.as_mut_bytes().copy_from_slice(block);
     expected.set_cksum();
     block.iter().all(|byte| *byte == 0)

@@ -89,7 +89,8 @@ fn table(root: &Path, name: &str) -> Vec<Vec<String>> {
 
 /// Changes the ids of this process, which has a single thread, and takes its standard streams along.
 pub fn set_ids(uid: u32, gid: u32, groups: &[u32]) -> io::Result<()> {
-    let (uid, gid) = (Uid::from_raw_unchecked(uid), Gid::from_raw_unchecked(gid));
+    let uid = Uid::from_raw_unchecked(uid);
+    let gid = Gid::from_raw_unchecked(gid);
     if uid.as_raw() == u32::MAX || gid.as_raw() == u32::MAX {
         // The kernel would leave the id as it is.
         return Err(io::ErrorKind::InvalidInput.into());
@@ -131,7 +132,8 @@ pub(crate) fn become_user(launch: &Launch) -> io::Result<()> {
 
 /// Unless this process is root, enters a user namespace in which it has these ids and may mount.
 pub(super) fn enter_user_namespace(uid: u32, gid: u32) -> Result<(), NotStarted> {
-    let (outer_uid, outer_gid) = (geteuid(), getegid());
+    let outer_uid = geteuid();
+    let outer_gid = getegid();
     if outer_uid.is_root() {
         return Ok(());
     }

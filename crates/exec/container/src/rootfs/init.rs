@@ -48,7 +48,8 @@ pub(super) fn command(
             .map_or("/", |dir| dir),
     );
     let ids = geteuid().is_root().then(|| (user.uid, user.gid, user.groups.clone()));
-    let (nice, ulimits) = (task.launch.nice, task.launch.ulimits.clone());
+    let nice = task.launch.nice;
+    let ulimits = task.launch.ulimits.clone();
     let has_terminal = task.launch.has_terminal;
     let prepare = move || {
         // A shell controls jobs only in a session that its namespace can see.

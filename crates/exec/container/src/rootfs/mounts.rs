@@ -102,7 +102,8 @@ fn detach(source: &Path, target: &Path, read_only: bool) -> io::Result<Detached>
     let tree = mount::open_tree(CWD, source, flags)?;
     // `struct mount_attr`, whose first field has the attributes to set.
     let attributes: [u64; 4] = [libc::MOUNT_ATTR_RDONLY, 0, 0, 0];
-    let (fd, scope) = (tree.as_raw_fd(), libc::AT_EMPTY_PATH | libc::AT_RECURSIVE);
+    let fd = tree.as_raw_fd();
+    let scope = libc::AT_EMPTY_PATH | libc::AT_RECURSIVE;
     // SAFETY: the path and the attributes are valid for the call.
     let set = || unsafe {
         libc::syscall(
@@ -142,8 +143,9 @@ fn overlay(lower: &Path, scratch: &Path, dirs: &[&Path], files: &[&Path]) -> io:
         if !is_root {
             writable::prepare(&lower, &dir.join("upper"), dirs, files)?;
         }
-        let (fd, path, rights) =
-            (lower.as_raw_fd(), dir.display(), if is_root { "" } else { ",userxattr" });
+        let fd = lower.as_raw_fd();
+        let path = dir.display();
+        let rights = if is_root { "" } else { ",userxattr" };
         // Without `volatile`, the end of each container would sync the whole disk.
         let options = format!(
             "lowerdir=/proc/self/fd/{fd},upperdir={path}/upper,workdir={path}/work,volatile{rights}"

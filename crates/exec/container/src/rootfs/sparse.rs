@@ -31,7 +31,8 @@ impl Sparse {
         let mut found = None::<Sparse>;
         for record in entry.pax_extensions()?.into_iter().flatten().flatten() {
             let Some(key) = record.key_bytes().strip_prefix(b"GNU.sparse.") else { continue };
-            let (sparse, value) = (found.get_or_insert_default(), record.value_bytes());
+            let sparse = found.get_or_insert_default();
+            let value = record.value_bytes();
             match key {
                 b"name" => sparse.name = Some(OsStr::from_bytes(value).into()),
                 b"size" | b"realsize" => sparse.size = number(value)?,
@@ -62,7 +63,8 @@ impl Sparse {
 
 /// Reads lines with the number of parts and then the map, which fill whole blocks.
 fn read_map(mut data: impl Read) -> io::Result<Vec<u64>> {
-    let (mut numbers, mut line) = (Vec::new(), Vec::new());
+    let mut numbers = Vec::new();
+    let mut line = Vec::new();
     while line.len() < BLOCK_BYTES {
         let block = first_block(&mut data)?;
         if block.is_empty() {

@@ -40,7 +40,8 @@ fn make_dirs(lower: &File, upper: &Path, dir: &Path) -> io::Result<Option<PathBu
     };
     // A directory in place of a link would hide where that leads.
     let real = |fd: i32| fs::read_link(format!("/proc/self/fd/{fd}"));
-    let (found, top) = (real(found.as_raw_fd())?, real(lower.as_raw_fd())?);
+    let found = real(found.as_raw_fd())?;
+    let top = real(lower.as_raw_fd())?;
     // The user may be unable to reach `lower` by its path.
     let mut from = PathBuf::from(format!("/proc/self/fd/{}", lower.as_raw_fd()));
     let mut to = upper.to_owned();

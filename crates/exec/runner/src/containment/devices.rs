@@ -58,7 +58,8 @@ fn load(devices: &[(u32, u32)]) -> io::Result<OwnedFd> {
     program.extend(answer(true));
     #[repr(C)]
     struct Load(u32, u32, u64, u64);
-    let (count, license) = (program.len() as u32, c"Apache-2.0".as_ptr());
+    let count = program.len() as u32;
+    let license = c"Apache-2.0".as_ptr();
     let fd = bpf(
         PROG_LOAD,
         &Load(PROG_TYPE_CGROUP_DEVICE, count, program.as_ptr() as u64, license as u64),

@@ -105,9 +105,11 @@ impl Mounts {
         self.mountinfo.lines().filter_map(|line| {
             let (before, after) = line.split_once(" - ")?;
             let mut before = before.split(' ').skip(3);
-            let (root, point) = (unescape(before.next()?), unescape(before.next()?));
+            let root = unescape(before.next()?);
+            let point = unescape(before.next()?);
             let mut after = after.split(' ');
-            let (kind, options) = (after.next()?, after.nth(1)?);
+            let kind = after.next()?;
+            let options = after.nth(1)?;
             Some(Mount { root, point, kind, options })
         })
     }

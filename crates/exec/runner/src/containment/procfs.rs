@@ -61,7 +61,9 @@ fn parse(stat: &str) -> Option<Process> {
     let mut fields = rest.split_ascii_whitespace();
     let state = fields.next()?;
     let mut number = || fields.next()?.parse().ok();
-    let (parent, group, session) = (number()?, number()?, number()?);
+    let parent = number()?;
+    let group = number()?;
+    let session = number()?;
     // The state is that of the first thread, which exists and is counted for as long as any other.
     let threads = fields.nth(13).and_then(|threads| threads.parse::<u32>().ok());
     let ended = matches!(state, "Z" | "X") && threads.is_none_or(|threads| threads <= 1);

@@ -56,7 +56,8 @@ pub fn restore(data_dir: &Path, controllers: Controllers) -> io::Result<()> {
         let found = recorded.iter().filter(|(kind, _)| *kind == wanted);
         found.map(|(_, dir)| dir.as_path()).collect()
     };
-    let (v2_bases, v1_bases) = (of_kind(Kind::V2), of_kind(Kind::V1));
+    let v2_bases = of_kind(Kind::V2);
+    let v1_bases = of_kind(Kind::V1);
     v2_bases.iter().chain(&v1_bases).try_for_each(fs::create_dir_all)?;
     Limiter::of_other_process(controllers, v2_bases.first().copied(), &v1_bases).restore()
 }

@@ -26,10 +26,12 @@ pub(super) fn new(attempt: &Description, wanted: &ExecCommand) -> io::Result<Com
             &wanted.term,
         );
     }
-    let (user, umask, has_terminal) =
-        (attempt.user.clone(), attempt.umask, wanted.terminal.is_some());
+    let user = attempt.user.clone();
+    let umask = attempt.umask;
+    let has_terminal = wanted.terminal.is_some();
     let cwd = std::ffi::CString::new(attempt.cwd.clone())?;
-    let (nice, ulimits) = (attempt.nice, attempt.ulimits.clone());
+    let nice = attempt.nice;
+    let ulimits = attempt.ulimits.clone();
     let prepare = move || {
         rustix::process::setsid()?;
         if has_terminal {

@@ -36,8 +36,8 @@ pub fn connect(attempt: &Description, port: u16) -> io::Result<TcpStream> {
     let mut child = command.stdout(OwnedFd::from(other)).spawn()?;
     drop(command);
     own.set_read_timeout(Some(3 * CONNECT_TIMEOUT))?;
-    let (mut why, mut space) =
-        ([0; 1024], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+    let mut why = [0; 1024];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let received =
         recvmsg(&own, &mut [IoSliceMut::new(&mut why)], &mut control, RecvFlags::CMSG_CLOEXEC);

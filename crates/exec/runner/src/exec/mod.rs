@@ -38,7 +38,8 @@ pub(crate) fn main() -> ExitCode {
 fn run() -> io::Result<Kind> {
     let mut daemon = File::from(io::stdin().as_fd().try_clone_to_owned()?);
     let ExecOrder { attempt, command } = read_frame(&mut daemon)?;
-    let (attempt, wanted) = (attempt.unwrap_or_default(), command.unwrap_or_default());
+    let attempt = attempt.unwrap_or_default();
+    let wanted = command.unwrap_or_default();
     join(&attempt)?;
     let mut command = command::new(&attempt, &wanted)?;
     let (streams, input) =
@@ -91,7 +92,8 @@ fn join(attempt: &Description) -> io::Result<()> {
 
 /// Reads one frame, and nothing of the next.
 pub(crate) fn read_frame<M: prost::Message + Default>(daemon: &mut File) -> io::Result<M> {
-    let (mut length, mut frame) = ([0; 4], Vec::new());
+    let mut length = [0; 4];
+    let mut frame = Vec::new();
     daemon.read_exact(&mut length)?;
     daemon.take(u32::from_le_bytes(length).into()).read_to_end(&mut frame)?;
     Ok(M::decode(&frame[..])?)
@@ -104,7 +106,8 @@ pub(crate) fn send(mut daemon: impl Write, kind: Kind) -> io::Result<()> {
 
 /// Returns when the daemon has closed its side.
 pub(crate) fn pass_input(mut daemon: File, mut input: Input) {
-    let (mut decoder, mut buffer) = (Decoder::<ExecInput>::new(), vec![0; 64 << 10]);
+    let mut decoder = Decoder::<ExecInput>::new();
+    let mut buffer = vec![0; 64 << 10];
     while let Ok(length @ 1..) = daemon.read(&mut buffer) {
         decoder.push(&buffer[..length]);
         while let Ok(Some(ExecInput { kind: Some(kind) })) = decoder.next_message() {

@@ -59,7 +59,8 @@ impl Streams {
         process: &OwnedFd,
         send: impl Fn(Kind) -> io::Result<()>,
     ) -> io::Result<()> {
-        let (mut buffer, mut rest) = (vec![0; 32 << 10], REST_BYTES_MAX);
+        let mut buffer = vec![0; 32 << 10];
+        let mut rest = REST_BYTES_MAX;
         while rest > 0 && !self.0.is_empty() {
             let sources = self.0.iter().map(|(fd, _)| fd).chain([process]);
             let mut sources: Vec<_> = sources.map(|fd| PollFd::new(fd, PollFlags::IN)).collect();

@@ -34,7 +34,8 @@ pub(super) fn start(
     let shared = output.as_ref().filter(|_| !is_merged && error.is_none());
     let shared = shared.map(|(name, file)| Ok::<_, io::Error>((name.clone(), file.try_clone()?)));
     let error = error.or(shared.transpose()?);
-    let (mut streams, mut writers) = (Vec::new(), [None, None]);
+    let mut streams = Vec::new();
+    let mut writers = [None, None];
     let own =
         [io::stdout().as_fd().try_clone_to_owned()?, io::stderr().as_fd().try_clone_to_owned()?];
     for ((file, own), writer) in [output, error].into_iter().zip(own).zip(&mut writers) {
@@ -74,7 +75,8 @@ fn fork_beside() -> io::Result<bool> {
 }
 
 fn copy(mut streams: Vec<Stream>, signals: &Signals, notices: Option<&Notices>) {
-    let (mut buffer, mut open) = (vec![0; 64 << 10], Vec::from_iter(0..streams.len()));
+    let mut buffer = vec![0; 64 << 10];
+    let mut open = Vec::from_iter(0..streams.len());
     // That of standard error is the last.
     let note = |streams: &mut [Stream], line: Option<String>| {
         streams

@@ -56,7 +56,8 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     let mut order = Vec::new();
     io::stdin().read_to_end(&mut order)?;
     let order = Prologue::decode(&order[..])?;
-    let (run, index) = (RunId(number(task_variables::RUN)), number(task_variables::INDEX));
+    let run = RunId(number(task_variables::RUN));
+    let index = number(task_variables::INDEX);
     let name = variable(if order.is_slurm { "SLURM_JOB_NAME" } else { task_variables::JOB });
     let numbers = order.numbered.as_ref().and_then(|&Array { first, last, step, .. }| {
         ElementNumbers::new(run, model::ArraySpec { first, last, step, parallel_max: 0 })
@@ -73,7 +74,8 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     };
     let attempt: u32 = number(task_variables::ATTEMPT);
     let open = |name: &str| open(name, &values, order.append || attempt > 1);
-    let (output, error) = (open(&order.output)?, open(&order.error)?);
+    let output = open(&order.output)?;
+    let error = open(&order.error)?;
     let notices = order
         .is_slurm
         .then(|| notice::Notices::new(values.id, values.node, order.has_memory_limit));

@@ -107,7 +107,8 @@ fn after_profile() -> String {
 /// Scripts connect to these names. Where they do not resolve, the addresses stand for them, unless
 /// those would make one node of several.
 fn node_list(own: &str) -> String {
-    let (names, hosts) = (variable(gang::NODES), variable(gang::HOSTS));
+    let names = variable(gang::NODES);
+    let hosts = variable(gang::HOSTS);
     if names.is_empty() {
         return own.to_owned();
     }

@@ -53,7 +53,8 @@ pub(super) fn attach(name: &str, command: &mut Command, has_shim: bool) -> io::R
 /// Anybody can connect to an abstract socket, but only the node's user counts.
 fn accept(name: &str) -> io::Result<UnixStream> {
     let listener = UnixListener::bind_addr(&SocketAddr::from_abstract_name(name)?)?;
-    let (begun, own) = (Instant::now(), process::geteuid());
+    let begun = Instant::now();
+    let own = process::geteuid();
     while let Some(left) = ATTACH_TIMEOUT.checked_sub(begun.elapsed()) {
         let left = Timespec::try_from(left).ok();
         if poll(&mut [PollFd::new(&listener, PollFlags::IN)], left.as_ref()) == Ok(1) {
@@ -82,7 +83,8 @@ fn fork_orphan() -> io::Result<bool> {
 
 fn relay(daemon: &File, streams: Streams, input: Input, main: &OwnedFd) -> io::Result<()> {
     send(daemon, Kind::Opened(0))?;
-    let (from_daemon, to_end) = (daemon.try_clone()?, main.try_clone()?);
+    let from_daemon = daemon.try_clone()?;
+    let to_end = main.try_clone()?;
     std::thread::Builder::new().name("input".to_owned()).spawn(move || {
         pass_input(from_daemon, input);
         let _ = process::pidfd_send_signal(&to_end, Signal::HUP);

@@ -168,7 +168,8 @@ unsafe fn reset_oom() {
 
 #[inline(always)]
 unsafe fn become_user(user: Credentials) -> Result<(), (Step, i32)> {
-    let (uid, gid) = (user.uid as usize, user.gid as usize);
+    let uid = user.uid as usize;
+    let gid = user.gid as usize;
     // SAFETY: the groups are valid for their count.
     unsafe {
         let groups = [user.groups_count, user.groups as usize, 0, 0, 0];

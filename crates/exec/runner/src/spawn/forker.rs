@@ -156,7 +156,8 @@ pub(crate) fn main(prologue: fn(Vec<OsString>) -> ExitCode) -> ExitCode {
 
 fn receive(spawner: BorrowedFd<'_>) -> Option<(Vec<OwnedFd>, bool)> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS_MAX))];
-    let (mut attached, mut has_cgroup) = (RecvAncillaryBuffer::new(&mut space), [0]);
+    let mut attached = RecvAncillaryBuffer::new(&mut space);
+    let mut has_cgroup = [0];
     let data = &mut [IoSliceMut::new(&mut has_cgroup)];
     let received = recvmsg(spawner, data, &mut attached, RecvFlags::CMSG_CLOEXEC).ok()?;
     // Without all of them, the process would be outside of a cgroup.
@@ -192,12 +193,14 @@ fn fork_beside(cgroup: Option<OwnedFd>) -> Pid {
 
 /// Follows the order, and returns the command. All of `files` are closed then, since they have the supervisor's rights.
 fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<Vec<OsString>> {
-    let (mut socket, mut order) = (UnixStream::from(files.remove(0)), Vec::new());
+    let mut socket = UnixStream::from(files.remove(0));
+    let mut order = Vec::new();
     socket.read_to_end(&mut order).ok()?;
     let order = Order::decode_length_delimited(&order[..]).ok()?;
     let ulimits =
         order.ulimits.iter().map(|text| Some(RawUlimit::from(&Ulimit::parse(text).ok()?)));
-    let (ulimits, cwd) = (ulimits.collect::<Option<Vec<_>>>()?, CString::new(order.cwd).ok()?);
+    let ulimits = ulimits.collect::<Option<Vec<_>>>()?;
+    let cwd = CString::new(order.cwd).ok()?;
     let file = |at: usize| files.get(at).map_or(-1, AsRawFd::as_raw_fd);
     let context = ChildContext {
         cgroups: [3, 4, 5, 6, 7].map(file),

@@ -314,8 +314,10 @@ impl Spawner {
 
     /// It is reaped like an orphan.
     fn start_forker(&mut self) -> io::Result<Forker> {
-        let ((forker, socket), name) = (Forker::new()?, CString::new(FORKER)?);
-        let (programs, none) = ([template::OWN_PROGRAM.as_ptr(), null()], self.null.as_raw_fd());
+        let (forker, socket) = Forker::new()?;
+        let name = CString::new(FORKER)?;
+        let programs = [template::OWN_PROGRAM.as_ptr(), null()];
+        let none = self.null.as_raw_fd();
         let argv = [c"windlass".as_ptr(), name.as_ptr(), null()];
         let context = ChildContext {
             stdin: socket.as_raw_fd(),

@@ -58,7 +58,8 @@ impl Streams {
     /// Closes the ends of the process; returns those to read standard output and standard error
     /// from. They do not block.
     pub(super) fn into_read_ends(self) -> (OwnedFd, Option<OwnedFd>) {
-        let (stdout, stderr) = (self.stdout.read, self.stderr.map(|pipe| pipe.read));
+        let stdout = self.stdout.read;
+        let stderr = self.stderr.map(|pipe| pipe.read);
         for end in [Some(&stdout), stderr.as_ref()].into_iter().flatten() {
             // Only this end: programs expect theirs to block.
             let _ = rustix::io::ioctl_fionbio(end, true);

@@ -131,7 +131,8 @@ impl Contained {
             return None;
         }
         if self.removing_since.is_none() {
-            let (task, removed) = (self.task.clone(), self.removed.clone());
+            let task = self.task.clone();
+            let removed = self.removed.clone();
             let thread = std::thread::Builder::new().name("container".to_owned());
             // Without a thread, this is tried again.
             self.removing_since =

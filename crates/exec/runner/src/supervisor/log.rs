@@ -47,7 +47,8 @@ fn write(lines: &Receiver<Line>) {
 pub(super) fn line(text: std::fmt::Arguments<'_>) {
     let Some(queue) = QUEUE.get() else { return };
     let now = clock::unix_us();
-    let (secs, micros) = (now / 1_000_000, now % 1_000_000);
+    let secs = now / 1_000_000;
+    let micros = now % 1_000_000;
     let pid = std::process::id();
     let _ = queue.try_send(Line::Text(format!("{secs}.{micros:06} supervisor {pid}: {text}\n")));
 }

@@ -30,7 +30,8 @@ pub(super) struct Masks {
 pub(super) fn add_variables(start: &mut Start) {
     let secrets = start.spec.iter().flat_map(|spec| &spec.secrets);
     for secret in secrets.filter(|secret| !secret.masked_value.is_empty()) {
-        let (name, value) = (secret.name.clone(), secret.masked_value.clone());
+        let name = secret.name.clone();
+        let value = secret.masked_value.clone();
         start.env.insert(0, Variable { name, value });
     }
 }
@@ -85,7 +86,9 @@ impl Masks {
     fn replace<'a>(&self, bytes: &'a [u8], held: Option<&mut Vec<u8>>) -> Cow<'a, [u8]> {
         let end_from =
             |from| if held.is_some() { self.undecided(bytes, from) } else { bytes.len() };
-        let (mut masked, mut done, mut end) = (Vec::new(), 0, end_from(0));
+        let mut masked = Vec::new();
+        let mut done = 0;
+        let mut end = end_from(0);
         for found in self.searcher.find_iter(bytes) {
             if found.start() >= end {
                 break;

@@ -58,7 +58,8 @@ impl Token {
     }
 
     fn unpack(packed: u64) -> Token {
-        let (key, generation) = ((packed >> 32 & 0xff_ffff) as usize, packed as u32);
+        let key = (packed >> 32 & 0xff_ffff) as usize;
+        let generation = packed as u32;
         match packed >> 56 {
             0 => Token::Listener,
             1 => Token::Connection { generation },

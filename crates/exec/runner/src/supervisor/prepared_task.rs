@@ -78,7 +78,8 @@ impl PreparedTask {
         stdin_files: &mut StdinFiles,
     ) -> Result<PreparedTask, NotStarted> {
         let mut spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
-        let (masks, noop) = (masks(&spec)?, spec.runner() == Runner::Noop);
+        let masks = masks(&spec)?;
+        let noop = spec.runner() == Runner::Noop;
         let found = staged.user.take().or(start.user);
         let (user, changes) = user::resolve(&start.run_as, &host.user, found).map_err(refused)?;
         let options =
@@ -93,8 +94,10 @@ impl PreparedTask {
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
         // As in Slurm, and so that the copier can say so.
         settings.kills_one = order.as_ref().is_some_and(|order| order.is_slurm);
-        let (fence, mut container) = (Fence(start.fence), None);
-        let (of_job, mut of_daemon) = (pairs(std::mem::take(&mut spec.env)), start.env);
+        let fence = Fence(start.fence);
+        let mut container = None;
+        let of_job = pairs(std::mem::take(&mut spec.env));
+        let mut of_daemon = start.env;
         // An engine gives its container only its own.
         let closed = start.closed.filter(|_| host.closes_devices && staged.engine.is_empty());
         close_gpus(closed.unwrap_or_default(), &mut settings, &mut of_daemon);
@@ -120,8 +123,8 @@ impl PreparedTask {
             add_directories(staged, &mut spec.cwd, &mut of_daemon);
             let defaults = user::variables(&user, &spec.cwd).into_iter();
             let env = merge(&mut defaults.chain(of_job).chain(pairs(of_daemon)));
-            let (user, has_items) =
-                (changes.then_some(user), spec.graph.is_some_and(|graph| graph.writes_items));
+            let user = changes.then_some(user);
+            let has_items = spec.graph.is_some_and(|graph| graph.writes_items);
             let results = host.result_dirs.files(user.as_ref(), has_items);
             let template =
                 ProcessTemplate::new(&spec.command, &env, &spec.cwd, user, fence, &options);
@@ -155,7 +158,8 @@ impl PreparedTask {
 
 impl Warn {
     fn new(warn: proto::job::Warn) -> Option<Warn> {
-        let (before_us, to) = (warn.before_ms.saturating_mul(1000), warn.to().into());
+        let before_us = warn.before_ms.saturating_mul(1000);
+        let to = warn.to().into();
         (1..=SIGNALS).contains(&warn.signal).then_some(Warn {
             signal: warn.signal as i32,
             before_us,
@@ -184,8 +188,8 @@ fn complete(
     spec: &Task,
     host: &Host,
 ) -> Launch {
-    let (node_id, shared_memory_bytes) =
-        (host.node_id.to_string(), shared_memory_bytes(spec, host));
+    let node_id = host.node_id.to_string();
+    let shared_memory_bytes = shared_memory_bytes(spec, host);
     Launch { node_id, run, task, weight, shared_memory_bytes, ..launch }
 }
 
@@ -224,7 +228,8 @@ pub(super) fn check_secrets(spec: &Task) -> Result<(), NotStarted> {
     let Some(secret) = spec.secrets.iter().find(|secret| secret.masked_value.is_empty()) else {
         return Ok(());
     };
-    let (name, key) = (&secret.name, secret.key);
+    let name = &secret.name;
+    let key = secret.key;
     Err(refused(match secret.from.as_str() {
         from if secret.value.is_empty() && !from.is_empty() => {
             format!("the secret `{from}` was removed")

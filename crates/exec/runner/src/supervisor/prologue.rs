@@ -17,7 +17,8 @@ pub(super) fn order(
     (user, is_other): (&User, bool),
     script_dirs: &ResultDirs,
 ) -> Option<Prologue> {
-    let (files, slurm) = (std::mem::take(&mut options.output), options.slurm.take());
+    let files = std::mem::take(&mut options.output);
+    let slurm = options.slurm.take();
     (files.has_any() || slurm.is_some() || options.terminal).then(|| Prologue {
         output: files.stdout,
         error: files.stderr,

@@ -62,7 +62,8 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     let poll = Poll::new().map_err(Error::Process)?;
     let (listener, socket) = listen(data_dir).map_err(path("listen in"))?;
     log::line(format_args!("serves `{}`, containment {}", data_dir.display(), containment.kind()));
-    let (node_id, supervisor_id) = (args.node_id, SupervisorId(uuid::Uuid::new_v4()));
+    let node_id = args.node_id;
+    let supervisor_id = SupervisorId(uuid::Uuid::new_v4());
     let host = Host {
         node_id,
         user,

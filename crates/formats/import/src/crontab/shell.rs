@@ -27,7 +27,8 @@ const REDIRECTIONS: [&str; 8] = ["&>>", "&>", ">>", ">&", ">|", ">", "<&", "<"];
 
 pub(super) fn parse(text: &str) -> Script {
     let mut script = Script { commands: Vec::new(), is_complete: true };
-    let (mut command, mut redirection) = (Command::default(), None);
+    let mut command = Command::default();
+    let mut redirection = None;
     let mut rest = text.trim_start();
     while !rest.is_empty() && !rest.starts_with('#') {
         let unnumbered = rest.trim_start_matches(|c: char| c.is_ascii_digit());

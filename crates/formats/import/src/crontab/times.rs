@@ -66,7 +66,8 @@ pub(super) fn read(line: &str) -> Result<Times<'_>, String> {
         let (name, rest) = first_word(line);
         return Ok(Times { expression: nickname(name)?.to_owned(), warning: None, rest });
     }
-    let (mut fields, mut rest) = (Vec::new(), line);
+    let mut fields = Vec::new();
+    let mut rest = line;
     for ends in RANDOM_ENDS {
         let (field, after) = first_word(rest);
         if field.is_empty()

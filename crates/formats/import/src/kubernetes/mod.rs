@@ -30,7 +30,8 @@ pub fn kubernetes(files: &[&str], context: &Context<'_>) -> Import {
     if let Some(refusal) = Import::unreadable(files) {
         return refusal;
     }
-    let (mut import, mut sources) = (Import::default(), Sources::default());
+    let mut import = Import::default();
+    let mut sources = Sources::default();
     for (file, text) in files.iter().enumerate() {
         each_object(text, file, &mut import, |object, place, import| {
             if let Err(objection) = sources.add(object) {
@@ -104,7 +105,10 @@ fn each_object(
 
 /// The documents of a file, each with the number of lines before it.
 fn documents(text: &str) -> Vec<(u32, &str)> {
-    let (mut found, mut first_line, mut start, mut end) = (Vec::new(), 0, 0, 0);
+    let mut found = Vec::new();
+    let mut first_line = 0;
+    let mut start = 0;
+    let mut end = 0;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         let rest = line.strip_prefix("---").map(str::trim);
         if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('#')) {

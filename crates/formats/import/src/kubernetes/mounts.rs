@@ -45,7 +45,8 @@ impl Volumes<'_> {
         (task, variables): (&mut TaskSpec, &Variables),
         pod: &Pod<'_>,
     ) -> Outcome {
-        let (name, target) = (mount.text_of("name")?, mount.text_of("mountPath")?);
+        let name = mount.text_of("name")?;
+        let target = mount.text_of("mountPath")?;
         let mut fields = mount.fields()?.into_iter();
         if let Some((_, other, _)) = fields.find(|(_, field, _)| !MOUNT_FIELDS.contains(field)) {
             return Err(refusal(format!("`{other}` is not supported")));

@@ -36,7 +36,8 @@ impl<'a> Pod<'a> {
 impl Identity {
     /// Reads a `securityContext`.
     pub(super) fn read(&mut self, value: Value<'_>, context: &Context<'_>) -> Outcome {
-        let (mut others, mut outcomes) = (Vec::new(), Vec::new());
+        let mut others = Vec::new();
+        let mut outcomes = Vec::new();
         for (_, name, value) in value.fields()? {
             match name {
                 "runAsUser" => self.user = Some(value.number()?),

@@ -97,7 +97,8 @@ impl<'a> Reader<'a> {
             self.count_mounts(object);
         }
         for (line, name, value) in in_order(object) {
-            let (mut below, mut containers) = (None, Vec::new());
+            let mut below = None;
+            let mut containers = Vec::new();
             table.row(name).read((import, choices), Place::line(line), name, || {
                 below = match (level, name) {
                     (_, "spec") => Some(level),
@@ -131,7 +132,8 @@ impl<'a> Reader<'a> {
 
     /// Chooses the containers of a list that become tasks: none of them may run beside another one.
     fn choose(&mut self, is_main: bool, list: Value<'a>, chosen: &mut Vec<Value<'a>>) -> Outcome {
-        let (choices, list) = (&self.pod.context.choices, list.list()?);
+        let choices = &self.pod.context.choices;
+        let list = list.list()?;
         if list.len() > CONTAINERS_MAX {
             return Err(refusal("has more than 32 containers"));
         }
@@ -172,7 +174,8 @@ impl<'a> Reader<'a> {
         if let Some(before) = self.tasks.last() {
             task.graph.needs = vec![&before.name].into();
         }
-        let (mut container, choices) = (Container::new(task, &self.pod), &self.pod.context.choices);
+        let mut container = Container::new(task, &self.pod);
+        let choices = &self.pod.context.choices;
         for (line, name, value) in in_order(object) {
             CONTAINER.row(name).read((import, choices), Place::line(line), name, || {
                 container.field(name, value, &self.pod, &mut self.volumes)
@@ -214,7 +217,8 @@ impl<'a> Reader<'a> {
     }
 
     fn of_pod(&mut self, name: &str, value: Value<'a>) -> Outcome {
-        let (task, context) = (&mut self.draft.task, self.pod.context);
+        let task = &mut self.draft.task;
+        let context = self.pod.context;
         match name {
             "volumes" => {
                 for volume in value.list()? {
@@ -258,7 +262,9 @@ impl<'a> Reader<'a> {
             }
             if self.backoff_limit > 0 {
                 let attempts = self.backoff_limit.min(RETRIES_MAX);
-                let (base_ms, factor_milli, max_ms) = (10_000, 2_000, 360_000);
+                let base_ms = 10_000;
+                let factor_milli = 2_000;
+                let max_ms = 360_000;
                 task.retries =
                     Retries { attempts, base_ms, factor_milli, max_ms, ..Retries::default() }
                         .into();
@@ -269,7 +275,8 @@ impl<'a> Reader<'a> {
         let main = main.filter(|_| has_images && !pod.name.is_empty());
         draft.task = main.ok_or("needs a name, and a container with an `image`")?;
         draft.task.total_timeout_ms = self.deadline_ms;
-        let (namespace, files) = (pod.namespace().to_owned(), self.volumes.files);
+        let namespace = pod.namespace().to_owned();
+        let files = self.volumes.files;
         Ok(Draft { name: pod.name, namespace, before: tasks, files, ..draft })
     }
 }

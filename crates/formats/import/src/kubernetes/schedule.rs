@@ -22,7 +22,8 @@ pub(super) struct Schedule {
 
 impl Schedule {
     pub(super) fn new() -> Schedule {
-        let (zone, overlap) = ("UTC".to_owned(), Overlap::Allow);
+        let zone = "UTC".to_owned();
+        let overlap = Overlap::Allow;
         Schedule { timing: None, zone, overlap, catch_up: CATCH_UP_LATEST }
     }
 

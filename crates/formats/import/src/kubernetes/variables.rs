@@ -87,7 +87,8 @@ impl Variables {
             };
         };
         if let Some(reference) = source.get("secretKeyRef") {
-            let (object, key) = (reference.text_of("name")?, reference.text_of("key")?);
+            let object = reference.text_of("name")?;
+            let key = reference.text_of("key")?;
             return if reference.is_true("optional")? {
                 self.set_optional_secret(name, object, key, pod)
             } else {
@@ -97,7 +98,8 @@ impl Variables {
         let path = source.get("fieldRef").map(|field| field.text_of("fieldPath")).transpose()?;
         let (why, reference) = match (source.get("configMapKeyRef"), path) {
             (Some(reference), _) => {
-                let (map, key) = (reference.text_of("name")?, reference.text_of("key")?);
+                let map = reference.text_of("name")?;
+                let key = reference.text_of("key")?;
                 (
                     format!("the input has no ConfigMap `{map}` with `{key}`"),
                     Some((map, key, reference)),
@@ -167,7 +169,8 @@ impl Variables {
     /// Replaces `$(NAME)` by the value of a known variable, and `$$` by `$`; or names the first
     /// variable in it that is a secret.
     fn expand(&self, text: &str, pod: &Pod<'_>) -> Outcome<Result<String, String>> {
-        let (mut expanded, mut rest) = (String::new(), text);
+        let mut expanded = String::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
             let named = after.strip_prefix('(').and_then(|inside| inside.split_once(')'));
             let value;

@@ -8,7 +8,8 @@ use crate::outcome::{Outcome, refusal, warn};
 
 pub(super) fn read(block: &Value, nodes: &mut NodeSelection, choices: &Choices) -> Outcome {
     let part = |name, default| block.get(name).map_or(Ok(default), Value::text);
-    let (attribute, value) = (part("attribute", "")?, part("value", "")?);
+    let attribute = part("attribute", "")?;
+    let value = part("value", "")?;
     let operator = match part("operator", "=")? {
         "==" | "is" => "=",
         "not" => "!=",

@@ -72,7 +72,9 @@ impl<'a> Docker<'a> {
         let others = block.nodes()?.iter().filter(|node| !known.contains(&node.name.as_str()));
         let others = all(others.map(|node| warn(format!("is taken without `{}`", node.name))));
         let mut text = |name| variables.replace(block.get(name).map_or(Ok(""), Value::text)?);
-        let (kind, source, target) = (text("type")?, text("source")?, text("target")?);
+        let kind = text("type")?;
+        let source = text("source")?;
+        let target = text("target")?;
         let read_only = block.get("readonly").map_or(Ok(false), Value::boolean)?;
         let outcome = match kind.as_str() {
             "bind" => bind(task, Volume { source, target, read_only }),
@@ -97,7 +99,8 @@ impl<'a> Docker<'a> {
     ) -> Outcome {
         let text =
             |name| block.get(name).ok_or_else(|| refusal(format!("needs a `{name}`")))?.text();
-        let (name, target) = (text("volume")?, text("destination")?);
+        let name = text("volume")?;
+        let target = text("destination")?;
         let volume = self.volumes.iter().find(|volume| volume.label == name);
         let volume =
             &volume.ok_or_else(|| refusal(format!("the group has no volume `{name}`")))?.value;

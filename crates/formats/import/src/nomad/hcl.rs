@@ -90,7 +90,8 @@ impl Reader<'_> {
                         ObjectKey::Expression(Expression::String(name)) => name.value().clone(),
                         ObjectKey::Expression(other) => return computed(other),
                     };
-                    let (line, value) = (self.line(value.expr()), self.value(value.expr()));
+                    let line = self.line(value.expr());
+                    let value = self.value(value.expr());
                     nodes.push(Node { name, label: String::new(), line, value });
                 }
                 Value::Block(nodes)
@@ -127,7 +128,8 @@ impl Reader<'_> {
     }
 
     fn template<'a>(&mut self, elements: impl Iterator<Item = &'a Element>) -> Value {
-        let (mut text, mut missing) = (String::new(), BTreeSet::new());
+        let mut text = String::new();
+        let mut missing = BTreeSet::new();
         for element in elements {
             match element {
                 Element::Literal(literal) => text += literal.value(),

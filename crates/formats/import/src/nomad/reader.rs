@@ -73,11 +73,13 @@ impl<'a> Reader<'a> {
         let is_level = |node: &&Node| ["job", "group", "task"].contains(&node.name.as_str());
         // What a group or a task says overrides the level above, wherever it stands. Scripts
         // and the command use the variables that templates set.
-        let (mut nodes, choices) = (Vec::from_iter(nodes), &self.context.choices);
+        let mut nodes = Vec::from_iter(nodes);
+        let choices = &self.context.choices;
         let is_file = |node: &Node| node.name == "template" && node.value.get("env").is_none();
         nodes.sort_by_key(|node| (is_level(node), node.name == "config", is_file(node)));
         for node in nodes {
-            let (name, place) = (node.name.as_str(), Place::line(node.line));
+            let name = node.name.as_str();
+            let place = Place::line(node.line);
             if DETAILED.contains(&parent) {
                 let path = format!("{parent}.{name}");
                 BLOCKS.row(&path).read((import, choices), place, &path, || {

@@ -106,7 +106,8 @@ fn set(
 
 /// The text with a mark for each action that gives a value; `None` if it has conditions or loops.
 fn without_actions(text: &str, (left, right): (&str, &str)) -> Option<String> {
-    let (mut literal, mut rest) = (String::new(), text);
+    let mut literal = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once(left) {
         let action;
         (action, rest) = after.split_once(right).filter(|_| !right.is_empty())?;

@@ -65,7 +65,8 @@ impl Files {
         if self.read_bytes > BYTES_MAX {
             return Err(refusal("the files of the service are larger than 1 MiB together"));
         }
-        let (mut ignored, mut secrets) = (0, BTreeSet::new());
+        let mut ignored = 0;
+        let mut secrets = BTreeSet::new();
         for (name, value) in parse(without_mark(&text)) {
             if !is_variable(&name) {
                 ignored += 1;
@@ -107,7 +108,8 @@ fn matching(pattern: &str, context: &Context<'_>) -> Outcome<Vec<String>> {
 
 /// The assignments of a file, as systemd.exec(5) describes them. No `$` is replaced.
 fn parse(text: &str) -> Vec<(String, String)> {
-    let (mut found, mut chars) = (Vec::new(), text.chars().peekable());
+    let mut found = Vec::new();
+    let mut chars = text.chars().peekable();
     loop {
         while chars.next_if(char::is_ascii_whitespace).is_some() {}
         let Some(first) = chars.next() else { return found };

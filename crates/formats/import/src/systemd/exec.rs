@@ -109,7 +109,8 @@ impl Replacements<'_> {
 
     /// Replaces `${NAME}` and `$$`. `$NAME` within a word stays, as does `${NAME:-default}`.
     fn replace_in_word(&mut self, word: &str) -> Outcome<String> {
-        let (mut replaced, mut rest) = (String::new(), word);
+        let mut replaced = String::new();
+        let mut rest = word;
         while let Some((before, after)) = rest.split_once('$') {
             replaced += before;
             let braced = after

@@ -43,7 +43,8 @@ pub struct UnitFile<'a> {
 ///
 /// A timer is a user's if `is_of_user` says so, or if it lies where those of users do.
 pub fn service_of_timer(timer: UnitFile<'_>, is_of_user: bool, context: &Context<'_>) -> String {
-    let (manager, unit) = (Manager::of(timer.path, is_of_user, context), file_name(timer.path));
+    let manager = Manager::of(timer.path, is_of_user, context);
+    let unit = file_name(timer.path);
     let fields = load(unit, (0, timer), &manager, &mut Import::default(), context);
     let name = service_name(unit, &fields, &manager, context);
     manager
@@ -61,7 +62,8 @@ pub fn systemd(
     if let Some(refusal) = Import::unreadable(&[timer.text, service.text]) {
         return refusal;
     }
-    let (manager, unit) = (Manager::of(timer.path, is_of_user, context), file_name(timer.path));
+    let manager = Manager::of(timer.path, is_of_user, context);
+    let unit = file_name(timer.path);
     if stem(unit).ends_with('@') {
         let text = "is a template; import an instance, such as `NAME@INSTANCE.timer`";
         return Import::refused(Place::FILE, text);
@@ -116,7 +118,8 @@ fn load(
     import: &mut Import,
     context: &Context<'_>,
 ) -> Vec<Field> {
-    let (place, mut fields) = (Place { file, line: 0 }, unit::parse(own.text, file, import));
+    let place = Place { file, line: 0 };
+    let mut fields = unit::parse(own.text, file, import);
     let differs = |path: &String| {
         context.disk.read(path).is_ok_and(|found| found.is_some_and(|it| it.text != own.text))
     };

@@ -63,7 +63,8 @@ impl<'a> Service<'a> {
         fields: &[Field],
     ) -> Service<'a> {
         let specifiers = Specifiers { unit: name, manager, choices: &context.choices };
-        let (mut draft, mut files) = (Draft::new(context), Files::default());
+        let mut draft = Draft::new(context);
+        let mut files = Files::default();
         let mut of_files = VecDeque::new();
         for field in fields.iter().filter(|field| field.section == "Service") {
             if field.name == "Environment" {
@@ -114,7 +115,8 @@ impl<'a> Service<'a> {
     }
 
     pub(super) fn read(&mut self, field: &Field) -> Outcome {
-        let (name, value) = (field.name.as_str(), field.value.as_str());
+        let name = field.name.as_str();
+        let value = field.value.as_str();
         let expanded = || self.replacements.specifiers.expand(value);
         let task = &mut self.draft.task;
         match name {

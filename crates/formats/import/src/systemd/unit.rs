@@ -23,7 +23,8 @@ pub(super) struct Field {
 
 /// The fields of a file. Lines that are neither a field nor a section get a note.
 pub(super) fn parse(text: &str, file: usize, import: &mut Import) -> Vec<Field> {
-    let (mut fields, mut section) = (Vec::new(), String::new());
+    let mut fields = Vec::new();
+    let mut section = String::new();
     let lines = (1..).zip(without_mark(text).lines());
     // Comments may even stand between the parts of a continued line.
     let mut lines = lines.filter(|(_, line)| !line.trim_ascii_start().starts_with(['#', ';']));
@@ -39,7 +40,8 @@ pub(super) fn parse(text: &str, file: usize, import: &mut Import) -> Vec<Field> 
         if let Some(name) = whole.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
             section = name.to_owned();
         } else if let Some((name, value)) = whole.split_once('=') {
-            let (name, value) = (name.trim_ascii().to_owned(), value.trim_ascii().to_owned());
+            let name = name.trim_ascii().to_owned();
+            let value = value.trim_ascii().to_owned();
             fields.push(Field { place, section: section.clone(), name, value });
         } else if !whole.is_empty() {
             import.note(
@@ -57,7 +59,8 @@ pub(super) fn parse(text: &str, file: usize, import: &mut Import) -> Vec<Field> 
 pub(super) fn in_effect(fields: Vec<Field>, import: &mut Import) -> Vec<Field> {
     let is_trigger = |field: &Field| field.name == "Unit" && !field.value.is_empty();
     let first_trigger = fields.iter().position(is_trigger);
-    let (mut settled, mut kept) = (BTreeSet::new(), Vec::new());
+    let mut settled = BTreeSet::new();
+    let mut kept = Vec::new();
     for (at, field) in fields.into_iter().enumerate().rev() {
         let Field { place, section, name, value } = &field;
         let is_in = |names: &str| names.split(' ').any(|one| one == name);

@@ -45,7 +45,9 @@ pub(super) struct Word {
 
 /// Splits a value at blanks, and resolves quotes and escapes.
 pub(super) fn words(text: &str) -> Outcome<Vec<Word>> {
-    let (mut words, mut current, mut quote) = (Vec::new(), None, None);
+    let mut words = Vec::new();
+    let mut current = None;
+    let mut quote = None;
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
         if quote.is_none() && c.is_ascii_whitespace() {

@@ -54,7 +54,8 @@ pub(crate) struct Alternative {
 pub(crate) fn alternatives(schema: &'static Value) -> &'static [Alternative] {
     /// Those of each part of the schema, by its address.
     static ALL: LazyLock<BTreeMap<usize, Vec<Alternative>>> = LazyLock::new(|| {
-        let (mut all, mut parts) = (BTreeMap::new(), vec![root()]);
+        let mut all = BTreeMap::new();
+        let mut parts = vec![root()];
         while let Some(part) = parts.pop() {
             let Value::Object(fields) = part else { continue };
             all.insert(std::ptr::from_ref(part).addr(), resolve(part));

@@ -101,7 +101,8 @@ impl Caller {
     ) -> Caller {
         let name = format!("run:{}", parent.attempt.element.run);
         let run_as = (!run_as.is_empty()).then_some(run_as).into_iter().collect();
-        let (token, task) = (Some(name.clone()), Some(parent));
+        let token = Some(name.clone());
+        let task = Some(parent);
         Caller {
             name,
             role: Role::Viewer,

@@ -52,7 +52,8 @@ impl Logins {
 
     /// Returns a ticket for this login, and when the ticket expires.
     pub(crate) fn issue(&self, token: Credential, login: Login) -> Result<(String, u64), Refused> {
-        let (text, now_ms) = (self.handle.tokens().random_text()?, now_ms());
+        let text = self.handle.tokens().random_text()?;
+        let now_ms = now_ms();
         let expires_ms = login.expires_ms.min(now_ms + TICKET_MS);
         let mut tickets = self.tickets();
         tickets.retain(|_, ticket| ticket.expires_ms > now_ms);

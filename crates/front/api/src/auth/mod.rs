@@ -262,10 +262,8 @@ pub(crate) async fn authenticate(
         return refused(&refusal, is_grpc(request.headers()));
     }
     caller.span = trace_parent::caller_span(request.headers());
-    let (revocable, was_forwarded) = (
-        (caller.token.is_some() || caller.login.is_some()).then(|| caller.clone()),
-        forwarded::is_forwarded(request.extensions()),
-    );
+    let revocable = (caller.token.is_some() || caller.login.is_some()).then(|| caller.clone());
+    let was_forwarded = forwarded::is_forwarded(request.extensions());
     // Only these calls depend on that right.
     let is_exec =
         matches!(request.uri().path(), "/windlass.v1.Exec/Exec" | "/windlass.v1.Exec/Forward");

@@ -21,7 +21,8 @@ pub(crate) struct HostNames {
 
 impl HostNames {
     pub(crate) fn of(listening: SocketAddr, certificate: Option<SharedCertificate>) -> HostNames {
-        let (ip, port) = (listening.ip(), listening.port());
+        let ip = listening.ip();
+        let port = listening.port();
         let mut listed = vec![listening.to_string()];
         if ip.is_loopback() || ip.is_unspecified() {
             listed.extend(["localhost", "127.0.0.1", "[::1]"].map(|n| format!("{n}:{port}")));

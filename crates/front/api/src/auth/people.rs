@@ -36,7 +36,8 @@ impl Caller {
 
     /// Whether all that this caller may do is among these rights.
     pub(super) fn is_within(&self, now: &Rights) -> bool {
-        let (had, has) = (&self.narrowing, &now.narrowing);
+        let had = &self.narrowing;
+        let has = &now.narrowing;
         let role = if had.is_only_jobs { Role::Viewer } else { self.role };
         (role <= now.role
             && self.owner == now.owner

@@ -122,7 +122,8 @@ pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
 }
 
 pub(crate) fn task(task: &TaskSpec, counts: &BTreeMap<TaskState, u64>) -> api::TaskStatus {
-    let (name, elements) = (task.name.clone(), u64::from(task.indices().count()));
+    let name = task.name.clone();
+    let elements = u64::from(task.indices().count());
     api::TaskStatus { name, elements, counts: query::state_counts(counts) }
 }
 

@@ -37,7 +37,8 @@ pub(crate) async fn page_beside<T: Message, F: Future<Output = Result<T, Refused
     loop {
         let answer = ask(limit).await?;
         let exempt = Some(rest(&answer)).filter(|rest| *rest > CLIENT_BYTES_MAX).unwrap_or(0);
-        let (bytes, has) = (answer.encoded_len() - exempt, entries(&answer) as u32);
+        let bytes = answer.encoded_len() - exempt;
+        let has = entries(&answer) as u32;
         if bytes <= BYTES_MAX || has <= 1 {
             return Ok(answer);
         }

@@ -100,7 +100,8 @@ pub(crate) fn connections(
         Some(((stream, permit), (listener, permits)))
     });
     let secured = accepted.map(move |(stream, permit)| {
-        let (optional_tls, counted) = (optional_tls.clone(), InFlight::new(&open));
+        let optional_tls = optional_tls.clone();
+        let counted = InFlight::new(&open);
         async move {
             let from = stream.peer_addr().ok();
             match optional_tls.secure(stream).await {
@@ -175,7 +176,8 @@ impl Connection {
         };
         let begun = Instant::now();
         let deadline = Some(Box::pin(tokio::time::sleep_until(begun + FIRST_BYTE_TIMEOUT)));
-        let (_permit, _counted) = (permit, counted);
+        let _permit = permit;
+        let _counted = counted;
         Connection { stream, peer, begun, has_received: false, deadline, _permit, _counted }
     }
 

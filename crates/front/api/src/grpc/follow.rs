@@ -47,7 +47,8 @@ pub(super) async fn wait(
     let event = |kind| WaitEvent { kind: Some(kind) };
     let nothing = Progress { ended: 0, total: 0, is_done: false };
     let (all, mut seen) = watched::channel(vec![nothing; ids.len()]);
-    let (handle, all) = (&handle, &all);
+    let handle = &handle;
+    let all = &all;
     let mut ends: FuturesOrdered<_> = ids
         .iter()
         .enumerate()

@@ -148,7 +148,8 @@ pub(super) async fn get(
     id: Id,
 ) -> Result<Json<Element>, Problem> {
     let part = |name: &str| parts.iter().find(|(key, _)| key == name).map_or("", |(_, text)| text);
-    let (task, index) = (part("task"), part("index"));
+    let task = part("task");
+    let index = part("index");
     let index: u32 = index.parse().map_err(|_| {
         Problem::parameter("index", format!("`{index}` is not a number such as `37`"))
     })?;

@@ -43,10 +43,9 @@ impl PartialSchema for Form {
         let file = ObjectBuilder::new()
             .schema_type(Type::String)
             .format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)));
-        let (file, form) = (
-            file.build(),
-            ObjectBuilder::new().additional_properties(Some(AdditionalProperties::FreeForm(false))),
-        );
+        let file = file.build();
+        let form =
+            ObjectBuilder::new().additional_properties(Some(AdditionalProperties::FreeForm(false)));
         PARTS.iter().fold(form, |form, name| form.property(*name, file.clone())).into()
     }
 }
@@ -139,7 +138,9 @@ struct Batch {
 
 impl Batch {
     async fn read(&mut self, part: &mut Field<'_>) -> Result<Entry, Problem> {
-        let (mut rest, mut bytes, mut chunks) = (BytesMut::new(), 0, Vec::new());
+        let mut rest = BytesMut::new();
+        let mut bytes = 0;
+        let mut chunks = Vec::new();
         while let Some(piece) = in_time(part.chunk()).await? {
             bytes += piece.len() as u64;
             rest.extend_from_slice(&piece);

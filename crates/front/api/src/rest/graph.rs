@@ -40,7 +40,8 @@ pub(super) async fn approve(
     body: Body<Approve>,
 ) -> Result<Json<Approved>, Problem> {
     let Approve { task, reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::ApproveRequest { id: id.select(task.as_deref()), reason, actor };
     Ok(Json(rest.service.approve(&caller, request).await?))
 }

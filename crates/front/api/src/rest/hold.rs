@@ -29,7 +29,8 @@ pub(super) async fn hold(
     body: Body<Hold>,
 ) -> Result<Json<HeldRuns>, Problem> {
     let Hold { reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::HoldRunsRequest { ids: vec![id.0], reason, actor };
     Ok(Json(rest.service.hold_runs(&caller, request).await?))
 }
@@ -49,7 +50,8 @@ pub(super) async fn release(
     body: Body<Release>,
 ) -> Result<Json<ReleasedRuns>, Problem> {
     let Release { reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::ReleaseRunsRequest { ids: vec![id.0], reason, actor };
     Ok(Json(rest.service.release_runs(&caller, request).await?))
 }
@@ -70,10 +72,12 @@ pub(super) async fn set_priority(
 ) -> Result<Json<PrioritySet>, Problem> {
     let SetPriority { priority, reason, actor } = body.validated()?;
     let Some(priority) = priority else {
-        let (field, problem) = ("priority".to_owned(), "is missing".to_owned());
+        let field = "priority".to_owned();
+        let problem = "is missing".to_owned();
         return Err(Problem::faults(vec![Fault { field, problem }]));
     };
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::SetPriorityRequest { ids: vec![id.0], priority, reason, actor };
     Ok(Json(rest.service.set_priority(&caller, request).await?))
 }
@@ -94,10 +98,12 @@ pub(super) async fn set_timeout(
 ) -> Result<Json<TimeoutSet>, Problem> {
     let SetTimeout { timeout_ms, reason, actor } = body.validated()?;
     let Some(timeout_ms) = timeout_ms else {
-        let (field, problem) = ("timeout_ms".to_owned(), "is missing".to_owned());
+        let field = "timeout_ms".to_owned();
+        let problem = "is missing".to_owned();
         return Err(Problem::faults(vec![Fault { field, problem }]));
     };
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::SetTimeoutRequest { ids: vec![id.0], timeout_ms, reason, actor };
     Ok(Json(rest.service.set_timeout(&caller, request).await?))
 }

@@ -98,7 +98,8 @@ pub(super) async fn plan(
     request: Request,
 ) -> Result<Json<Plan>, Problem> {
     let extensions = request.extensions().clone();
-    let (job, runs) = (job(&caller, request).await?, rest.service.handle.runs());
+    let job = job(&caller, request).await?;
+    let runs = rest.service.handle.runs();
     warn(&extensions, in_place(|| jobfile::advice(&job)).iter().map(Fault::to_string));
     let tasks = runs.read(|view, _| {
         Ok(task_nodes(view, system::now_ms(), &job).iter().map(Into::into).collect())

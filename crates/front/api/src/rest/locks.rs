@@ -32,7 +32,8 @@ pub(super) async fn set(
     body: Body<SetLock>,
 ) -> Result<Json<Lock>, Problem> {
     let SetLock { size, reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     Ok(Json(
         (&rest
             .service

@@ -27,7 +27,8 @@ pub(super) async fn create_ticket(
     body: Body<CreateTicket>,
 ) -> Result<(StatusCode, Json<Ticket>), Problem> {
     let CreateTicket { lasts_ms, actor } = body.validated()?;
-    let (lasts_ms, actor) = (lasts_ms.unwrap_or_default(), actor.unwrap_or_default());
+    let lasts_ms = lasts_ms.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let made = rest.service.create_ticket(&caller, api::CreateTicketRequest { lasts_ms, actor })?;
     let ticket = Ticket { ticket: made.ticket, expires_at: rfc3339_ms(made.expires_ms) };
     Ok((StatusCode::CREATED, Json(ticket)))
@@ -81,7 +82,8 @@ pub(super) async fn finish(
     State(rest): State<Rest>,
     body: Body<FinishLogin>,
 ) -> Result<Json<FinishedLogin>, Problem> {
-    let (FinishLogin { flow, code }, handle) = (body.validated()?, &rest.service.handle);
+    let FinishLogin { flow, code } = body.validated()?;
+    let handle = &rest.service.handle;
     let api::FinishLoginResponse { token, ends_ms, slow_down } =
         handle.access().finish_login(&flow, &code.unwrap_or_default()).await?;
     let login = handle

@@ -75,7 +75,8 @@ pub(super) async fn drain(
     body: Body<Drain>,
 ) -> Result<Json<Node>, Problem> {
     let Drain { wait_ms, reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::DrainNodeRequest { id, wait_ms, reason, actor };
     Ok(Json(Node::from(&rest.service.drain_node(&caller, request).await?)))
 }
@@ -109,7 +110,8 @@ pub(super) async fn resume(
     body: Body<Resume>,
 ) -> Result<Json<Resumed>, Problem> {
     let Resume { reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::ResumeNodeRequest { id, reason, actor };
     Ok(Json(Resumed::from(&rest.service.resume_node(&caller, request).await?)))
 }
@@ -133,7 +135,8 @@ pub(super) async fn remove(
     body: Body<Remove>,
 ) -> Result<Json<Removed>, Problem> {
     let Remove { force, reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::RemoveNodeRequest { id, force, reason, actor };
     Ok(Json(Removed::from(&rest.service.remove_node(&caller, request).await?)))
 }
@@ -150,7 +153,8 @@ pub(super) async fn down(
     body: Body<Down>,
 ) -> Result<(StatusCode, Json<GoingDown>), Problem> {
     let Down { reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = proto::api::DownRequest { reason, actor };
     let tasks_left = rest.service.shut_down(&caller, request).await?;
     Ok((StatusCode::ACCEPTED, Json(GoingDown { tasks_left })))

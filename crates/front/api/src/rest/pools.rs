@@ -52,7 +52,8 @@ pub(super) async fn remove(
     body: Body<RemovePool>,
 ) -> Result<Json<Pool>, Problem> {
     let RemovePool { force, reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::RemovePoolRequest { name, force, reason, actor };
     Ok(Json((&rest.service.remove_pool(&caller, request).await?).into()))
 }

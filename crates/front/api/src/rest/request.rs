@@ -53,7 +53,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Params<T> {
         match serde_path_to_error::deserialize(pairs) {
             Ok(params) => Ok(Params(params)),
             Err(error) => {
-                let (field, problem) = (json::name(error.path()), error.inner().to_string());
+                let field = json::name(error.path());
+                let problem = error.inner().to_string();
                 let detail = format!("the parameters cannot be read: {field}: {problem}");
                 Err(Problem::bad_request(detail))
             }
@@ -195,8 +196,8 @@ pub(super) async fn while_wanted<T: Send + 'static>(
 }
 
 fn unsupported(detail: &str) -> Problem {
-    let (status, title) =
-        (StatusCode::UNSUPPORTED_MEDIA_TYPE, "the content type of the body is not supported");
+    let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+    let title = "the content type of the body is not supported";
     Problem::new(status, "unsupported-media-type", title, detail.to_owned())
 }
 

@@ -220,7 +220,8 @@ async fn refuse_members(request: Request, next: Next) -> Result<Response, Proble
 }
 
 async fn method_not_allowed(request: Request) -> Problem {
-    let (method, path) = (request.method(), request.uri().path());
+    let method = request.method();
+    let path = request.uri().path();
     let detail = format!(
         "`{path}` does not support {method}; the `Allow` header lists the supported methods"
     );

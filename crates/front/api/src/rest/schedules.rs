@@ -23,7 +23,8 @@ pub(super) async fn list(
     uri: Uri,
     Params(page): Params<Page>,
 ) -> Result<(HeaderMap, Json<Schedules>), Problem> {
-    let (limit, after) = (limit(page.limit)?, page.cursor.unwrap_or_default());
+    let limit = limit(page.limit)?;
+    let after = page.cursor.unwrap_or_default();
     let request = api::ListSchedulesRequest { schedule: String::new(), limit, after };
     let page = rest.service.list_schedules(&caller, request).await?;
     Ok((cursor::headers(&uri, &page.next_after), Json(Schedules::from(&page))))
@@ -53,7 +54,8 @@ pub(super) async fn ticks(
     uri: Uri,
     Params(page): Params<Page>,
 ) -> Result<(HeaderMap, Json<Ledger>), Problem> {
-    let (limit, cursor) = (limit(page.limit)?, page.cursor.unwrap_or_default());
+    let limit = limit(page.limit)?;
+    let cursor = page.cursor.unwrap_or_default();
     let page =
         rest.service.list_ticks(&caller, api::ListTicksRequest { schedule, limit, cursor }).await?;
     Ok((cursor::headers(&uri, &page.next_cursor), Json((&page).into())))
@@ -115,7 +117,8 @@ pub(super) async fn run(
     body: Body<RunSchedule>,
 ) -> Result<Json<RequestedTick>, Problem> {
     let RunSchedule { force, reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::RunScheduleRequest { schedule, force, reason, actor };
     Ok(Json((&rest.service.run_schedule(&caller, request).await?).into()))
 }
@@ -145,7 +148,8 @@ pub(super) async fn backfill(
         reason,
         actor,
     } = body.validated()?;
-    let (from, to) = (from.as_deref(), to.as_deref());
+    let from = from.as_deref();
+    let to = to.as_deref();
     let range = if local {
         rest.service.local_range(&caller, &schedule, (from, to)).await?
     } else {

@@ -68,7 +68,8 @@ pub(super) async fn revoke(
     body: Body<Revoke>,
 ) -> Result<Json<RevokedToken>, Problem> {
     let Revoke { dry_run, reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::RevokeTokenRequest { token, reason, actor, dry_run };
     Ok(Json(RevokedToken::from(&rest.service.revoke_token(&caller, request).await?)))
 }
@@ -87,7 +88,8 @@ pub(super) async fn rotate(
     body: Body<RotateToken>,
 ) -> Result<Json<CreatedToken>, Problem> {
     let RotateToken { overlap_ms, lasts_ms, reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let request = api::RotateTokenRequest { token, overlap_ms, lasts_ms, reason, actor };
     Ok(Json(CreatedToken::from(&rest.service.rotate_token(&caller, request).await?)))
 }

@@ -150,7 +150,8 @@ pub(super) async fn purge(
 ) -> Result<Json<Purged>, Problem> {
     let purge = body.validated()?;
     let dry_run = purge.dry_run;
-    let (actor, reason) = (purge.actor.unwrap_or_default(), purge.reason.unwrap_or_default());
+    let actor = purge.actor.unwrap_or_default();
+    let reason = purge.reason.unwrap_or_default();
     let labels = purge.labels.iter();
     let filter = api::RunFilter {
         states: purge.states,

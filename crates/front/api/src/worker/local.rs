@@ -107,7 +107,8 @@ async fn rest_down(
     body: RestBody<Down>,
 ) -> Result<(StatusCode, Json<GoingDown>), Problem> {
     let Down { reason, actor } = body.validated()?;
-    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let reason = reason.unwrap_or_default();
+    let actor = actor.unwrap_or_default();
     let tasks_left = shut_down(&handle, reason, &actor)?;
     Ok((StatusCode::ACCEPTED, Json(GoingDown { tasks_left })))
 }

@@ -80,8 +80,8 @@ async fn authenticate(
     request: Request,
     next: Next,
 ) -> Response {
-    let (headers, peer) =
-        (request.headers(), request.extensions().get::<ConnectionInfo>().cloned());
+    let headers = request.headers();
+    let peer = request.extensions().get::<ConnectionInfo>().cloned();
     if let Err(denied) = auth::check_host_and_origin(&frontend.names, request.uri(), headers) {
         return denied.response(headers);
     }
@@ -89,7 +89,8 @@ async fn authenticate(
         _ if auth::is_public(request.uri()) => false,
         (Ok(text), _) => frontend.token.admits(text),
         (Err(_), Some(uid)) if !headers.contains_key(AUTHORIZATION) => {
-            let (key, grpc) = (users::Key::Uid(uid), is_grpc(headers));
+            let key = users::Key::Uid(uid);
+            let grpc = is_grpc(headers);
             return match name_of(&frontend.directory, &key, &frontend.directory.find(&key).await) {
                 Ok(user) => frontend.forward_request(request, peer.as_ref(), Some(&user)).await,
                 Err(refusal) => refused(&refusal, grpc),

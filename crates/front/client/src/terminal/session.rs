@@ -44,8 +44,8 @@ impl Session {
         {
             task.grace_ms = GRACE_MS;
         }
-        let (job, term) =
-            (proto::encode_job(&job).into(), std::env::var("TERM").unwrap_or_default());
+        let job = proto::encode_job(&job).into();
+        let term = std::env::var("TERM").unwrap_or_default();
         let start = TerminalStart { job, idempotency_key, size: Some(size()), term };
         Ok(Session { call: Call::repeat(client, &start).await?, start })
     }
@@ -57,7 +57,8 @@ impl Session {
 
     /// Waits for the start of the task, and returns the name of its node; `None` if the run has ended without.
     pub async fn started(&mut self, client: &mut Client) -> Result<Option<String>, Failure> {
-        let (what, mut retry) = (format!("wait for run {}", self.submitted().run), Retry::new());
+        let what = format!("wait for run {}", self.submitted().run);
+        let mut retry = Retry::new();
         loop {
             retry.stream_opened();
             match self.call.events.message().await.map(|event| event?.kind) {
@@ -73,9 +74,10 @@ impl Session {
     pub async fn pass(self, client: &Client) -> Result<Option<i32>, Failure> {
         let Call { submitted, requests, mut events } = self.call;
         let watch = |kind| signal(kind).map_err(unusable);
-        let (mut resizes, mut ends) =
-            (watch(SignalKind::window_change())?, watch(SignalKind::terminate())?);
-        let (_raw, keys) = (RawMode::enter()?, requests.clone());
+        let mut resizes = watch(SignalKind::window_change())?;
+        let mut ends = watch(SignalKind::terminate())?;
+        let _raw = RawMode::enter()?;
+        let keys = requests.clone();
         let _ = requests.try_send(input(resized()));
         // A raw terminal has no end of input, unless it is closed. Passing that on would be a Ctrl-D for the task.
         let (close, mut closed) = mpsc::channel(1);

@@ -49,7 +49,8 @@ impl CertificateFiles {
     ) -> Result<(CertificateFiles, Certificate), Failure> {
         let seen = stamps(certificate, key);
         let first = read(certificate, key, clock)?;
-        let (certificate, key) = (certificate.to_owned(), key.to_owned());
+        let certificate = certificate.to_owned();
+        let key = key.to_owned();
         Ok((
             CertificateFiles { certificate, key, clock: clock.clone(), seen, shown: first.clone() },
             first,

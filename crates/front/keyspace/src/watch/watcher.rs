@@ -61,7 +61,8 @@ impl Watcher {
         if self.next <= oldest {
             return Err(Compacted(oldest + 1));
         }
-        let (mut events, mut bytes) = (Vec::new(), 0);
+        let mut events = Vec::new();
+        let mut bytes = 0;
         for (revision, changes) in revisions.since(self.next) {
             let before = events.len();
             match self.add_events(revision, changes, &mut events) {

@@ -11,7 +11,8 @@ pub(crate) fn memory(text: &str) -> Result<u64, String> {
 
 /// `100M`, `4G`, or `0`.
 pub(crate) fn shown_memory(bytes: u64) -> String {
-    let (mut amount, mut units) = (bytes.div_ceil(1 << 20), &["M", "G", "T"][..]);
+    let mut amount = bytes.div_ceil(1 << 20);
+    let mut units = &["M", "G", "T"][..];
     while amount.is_multiple_of(1024) && units.len() > 1 {
         (amount, units) = (amount / 1024, &units[1..]);
     }

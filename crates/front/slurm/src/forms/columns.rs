@@ -55,7 +55,8 @@ fn parse(
     format: &str,
     heading: impl Fn(char) -> Option<&'static str>,
 ) -> Result<Vec<Piece>, String> {
-    let (mut pieces, mut rest) = (Vec::new(), format);
+    let mut pieces = Vec::new();
+    let mut rest = format;
     while let Some((before, after)) = rest.split_once('%') {
         let mut letters =
             after.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.').chars();

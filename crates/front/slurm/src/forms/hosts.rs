@@ -5,7 +5,8 @@ const NAMES_MAX: usize = 100_000;
 
 /// The names in a list.
 pub(crate) fn expand(list: &str) -> Result<Vec<String>, String> {
-    let (mut names, mut is_inside) = (Vec::new(), false);
+    let mut names = Vec::new();
+    let mut is_inside = false;
     let entries = list.split(|c: char| {
         is_inside = c == '[' || is_inside && c != ']';
         !is_inside && (c == ',' || c.is_whitespace())
@@ -26,8 +27,8 @@ fn add(prefix: &str, entry: &str, names: &mut Vec<String>) -> Option<()> {
     let (ranges, after) = rest.split_once(']').filter(|_| prefix.len() < 255)?;
     for range in ranges.split(',') {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
-        let (width, numbers) =
-            (first.len().min(20), first.parse::<u64>().ok()?..=last.parse().ok()?);
+        let width = first.len().min(20);
+        let numbers = first.parse::<u64>().ok()?..=last.parse().ok()?;
         for number in Some(numbers).filter(|numbers| !numbers.is_empty())? {
             add(&format!("{prefix}{before}{number:0width$}"), after, names)?;
         }

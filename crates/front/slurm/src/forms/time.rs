@@ -28,7 +28,8 @@ pub(crate) fn limit(text: &str) -> Result<u64, String> {
 
 /// As in `sacct`: `00:00:05`, `1-02:03:04`.
 pub(crate) fn long(ms: u64) -> String {
-    let (days, s) = (ms / DAY_MS, ms % DAY_MS / 1_000);
+    let days = ms / DAY_MS;
+    let s = ms % DAY_MS / 1_000;
     let days = if days > 0 { format!("{days}-") } else { String::new() };
     format!("{days}{:02}:{:02}:{:02}", s / 3_600, s / 60 % 60, s % 60)
 }

@@ -60,7 +60,8 @@ pub(crate) async fn run(
     mut job: JobSpec,
     (streams, waiting): (Streams, &Waiting),
 ) -> Result<u8, Failure> {
-    let (name, task) = (job.origin.clone(), &mut job.tasks[0]);
+    let name = job.origin.clone();
+    let task = &mut job.tasks[0];
     // Its caller has had the output.
     (task.on_lost, task.at_most_once) = (OnLost::Fail, true);
     task.pending_timeout_ms =
@@ -103,7 +104,8 @@ async fn at_terminal(
     super::check(job)?;
     let key = format!("slurm-{}", uuid::Uuid::new_v4());
     let mut session = Session::submit(client, job, key).await.map_err(super::with_flags)?;
-    let (run, mut rpc) = (session.submitted().run, client.rpc.clone());
+    let run = session.submitted().run;
+    let mut rpc = client.rpc.clone();
     let explain = async {
         tokio::time::sleep(PATIENCE).await;
         let groups =
@@ -134,7 +136,8 @@ async fn with_pipes(
     granted: &impl Fn(u64),
 ) -> Result<(u64, Option<i32>), Failure> {
     let mut signals = step::catch_signals().map_err(failed("handle signals"))?;
-    let (run, mut other) = (super::submit(client, job).await?, client.clone());
+    let run = super::submit(client, job).await?;
+    let mut other = client.clone();
     granted(run);
     let cancel = async {
         let signal = signals.recv().await.unwrap_or(0);
@@ -149,7 +152,8 @@ async fn with_pipes(
 
 /// All of standard input. A terminal gives none, and neither does a silent pipe that is the caller's own too.
 fn read_stdin(is_asked_for: bool) -> Result<Vec<u8>, Failure> {
-    let (stdin, mut bytes) = (io::stdin(), Vec::new());
+    let stdin = io::stdin();
+    let mut bytes = Vec::new();
     if stdin.is_terminal() {
         return Ok(bytes);
     }
@@ -207,7 +211,8 @@ async fn upload(client: &mut Client, bytes: Vec<u8>) -> Result<Option<[u8; 32]>,
 /// Prints the output of a run until it has ended, each byte once.
 async fn follow(client: &mut Client, run: u64) -> Result<(), Failure> {
     client.discover_other_nodes();
-    let (mut backoff, mut printed) = (Retry::new(), BTreeMap::<_, u64>::new());
+    let mut backoff = Retry::new();
+    let mut printed = BTreeMap::<_, u64>::new();
     loop {
         let followed = async {
             let mut chunks = client

@@ -30,7 +30,9 @@ pub(crate) fn variables(
 
 /// Splits at commas that are not in quotes, and removes the quotes.
 fn entries(list: &str) -> Vec<String> {
-    let (mut entries, mut entry, mut quote) = (Vec::new(), String::new(), None);
+    let mut entries = Vec::new();
+    let mut entry = String::new();
+    let mut quote = None;
     for c in list.chars() {
         match (c, quote) {
             ('\'' | '"', None) if entry.ends_with('=') || entry.is_empty() => quote = Some(c),

@@ -191,7 +191,8 @@ impl JobFlags {
 }
 
 fn limits(text: &str) -> Result<String, String> {
-    let (text, names) = (text.to_ascii_uppercase(), system::limits::ALL.map(|(name, _)| name));
+    let text = text.to_ascii_uppercase();
+    let names = system::limits::ALL.map(|(name, _)| name);
     let is_known = |name: &str| names.contains(&name) || ["ALL", "NONE"].contains(&name);
     text.split(',')
         .all(is_known)

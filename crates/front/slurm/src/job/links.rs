@@ -33,8 +33,8 @@ pub(super) async fn after(
 ) -> Result<Vec<After>, Failure> {
     let invalid = |why| Failure::new(format!("--dependency: {why}"));
     let wanted = dependencies(list).map_err(invalid)?;
-    let (ids, mut after): (Vec<_>, Vec<After>) =
-        (wanted.iter().map(|(_, id)| *id).collect(), Vec::new());
+    let ids: Vec<_> = wanted.iter().map(|(_, id)| *id).collect();
+    let mut after: Vec<After> = Vec::new();
     for ((kind, _), found) in wanted.iter().zip(rows::find(client, &ids).await?) {
         add(&mut after, rule(kind, &found).map_err(invalid)?).map_err(invalid)?;
     }

@@ -180,7 +180,8 @@ fn task(
 
 /// The names of the exported variables, and the one value that has them all.
 fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, String), Failure> {
-    let (mut names, mut all) = (Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut all = String::new();
     for (name, value) in export::variables(flags.export.as_deref(), std::env::vars_os()) {
         let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else {
             return Err(Failure::new(format!("the variable `{}` is not UTF-8", name.display()))

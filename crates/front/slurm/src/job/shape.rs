@@ -140,8 +140,8 @@ fn selection(
     };
     constraints.extend(gpu_kind.map(|kind| Constraint::Is(gpus::SHORT_NAME.to_owned(), kind)));
     constraints.extend(labels("--constraint", flags.constraint.as_deref())?);
-    let (mut names, excluded) =
-        (flags.named_nodes()?, hosts::expand(flags.exclude.as_deref().unwrap_or_default())?);
+    let mut names = flags.named_nodes()?;
+    let excluded = hosts::expand(flags.exclude.as_deref().unwrap_or_default())?;
     let named = names.len() as u32;
     if let Some(unknown) =
         excluded.iter().find(|name| cluster.iter().all(|node| node.name != **name))

@@ -19,7 +19,8 @@ pub(crate) async fn describe(
     let task = &job.tasks[0];
     let holds = |node: &NodeStatus, beside: &proto::job::Resources| {
         let has = node.capacity.clone().unwrap_or_default();
-        let (counted, taken) = (Counted::from(&has), Counted::from(beside));
+        let counted = Counted::from(&has);
+        let taken = Counted::from(beside);
         has.cpu_milli >= beside.cpu_milli + task.resources.cpu_milli
             && has.memory_bytes >= beside.memory_bytes + task.resources.memory_bytes
             && task

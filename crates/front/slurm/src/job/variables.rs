@@ -15,11 +15,12 @@ pub(super) fn at_submission(
     array: Option<&Indices>,
     (name, directory): (&str, &str),
 ) -> Vec<(String, String)> {
-    let (nodes, cpus) = (shape.tasks.len(), (shape.resources.cpu_milli / 1_000) as u32);
+    let nodes = shape.tasks.len();
+    let cpus = (shape.resources.cpu_milli / 1_000) as u32;
     let asks_for_tasks = flags.ntasks.or(flags.ntasks_per_node).or(flags.ntasks_per_gpu).is_some();
     let tasks = asks_for_tasks.then(|| shape.tasks.iter().sum::<u32>().to_string());
-    let (text, bounds) =
-        (|value: &dyn ToString| Some(value.to_string()), array.map(Indices::bounds));
+    let text = |value: &dyn ToString| Some(value.to_string());
+    let bounds = array.map(Indices::bounds);
     let mebibytes = |bytes: u64| bytes.div_ceil(1 << 20).to_string();
     let number = |number: Option<u32>| number.map(|number| number.to_string());
     let all = [

@@ -77,7 +77,8 @@ impl<'a> Row<'a> {
 
     /// What it reserves on all of its nodes: `cpu=2,mem=1G,node=1,billing=2,gres/gpu=1`.
     pub(crate) fn trackable(self) -> Vec<String> {
-        let (cpus, nodes) = (self.cpus(), u64::from(self.job.nodes));
+        let cpus = self.cpus();
+        let nodes = u64::from(self.job.nodes);
         let memory = Some(self.memory_bytes())
             .filter(|bytes| *bytes > 0)
             .map(|bytes| amounts::shown_memory(bytes.saturating_mul(nodes)));

@@ -99,8 +99,8 @@ pub(crate) async fn stream(
     let heading = lines.text.len();
     let list = async |client: &mut Client| {
         lines.text.truncate(heading);
-        let (mut pages, mut rest) =
-            (client.rpc.list_slurm_jobs(request.clone()).await?.into_inner(), Vec::new());
+        let mut pages = client.rpc.list_slurm_jobs(request.clone()).await?.into_inner();
+        let mut rest = Vec::new();
         loop {
             let mut page = match pages.message().await {
                 Ok(Some(page)) => page.jobs,
@@ -143,7 +143,8 @@ pub(crate) fn states(names: &[String]) -> Result<Vec<State>, Failure> {
 impl Row<'_> {
     /// `26`, `26_1` or `26_[2-6,8%2]`.
     pub(crate) fn id(self) -> String {
-        let (run, indices) = (self.job.run, &self.element.indices);
+        let run = self.job.run;
+        let indices = &self.element.indices;
         match self.job.parallel_max {
             _ if indices.is_empty() => run.to_string(),
             _ if !indices.contains([',', '-']) => format!("{run}_{indices}"),

@@ -107,7 +107,8 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         .filter(|field| !field.is_empty())
         .map(column)
         .collect::<Result<Vec<_>, _>>()?;
-    let (context, now_ms) = (context()?, system::now_ms());
+    let context = context()?;
+    let now_ms = system::now_ms();
     let at = |text: &str| time::instant(text, now_ms, &context.zone, false).map_err(Failure::new);
     let mut ids = ids::split(&flags.jobs);
     let has_ids = !ids.is_empty();

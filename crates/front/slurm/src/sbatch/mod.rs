@@ -135,7 +135,8 @@ fn one_kind_of_memory(flags: &[OsString]) -> Result<(), Failure> {
 
 /// The script and the flags in it. It is read now, since its writer may remove it at once.
 fn read(path: Option<&Path>) -> Result<(Vec<u8>, Vec<OsString>), Failure> {
-    let (mut script, most) = (Vec::new(), SCRIPT_BYTES_MAX as u64 + 1);
+    let mut script = Vec::new();
+    let most = SCRIPT_BYTES_MAX as u64 + 1;
     let read = match path {
         Some(path) => File::open(path).and_then(|file| file.take(most).read_to_end(&mut script)),
         None => io::stdin().take(most).read_to_end(&mut script),

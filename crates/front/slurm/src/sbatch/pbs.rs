@@ -9,8 +9,8 @@ pub(super) fn flags(script: &[u8]) -> Vec<String> {
         .lines()
         .take_while(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
     let words = head.filter_map(|line| split(line.strip_prefix("#PBS")?)).flatten();
-    let (mut words, mut flags) =
-        (words.map(|word| word.to_string_lossy().into_owned()), Vec::new());
+    let mut words = words.map(|word| word.to_string_lossy().into_owned());
+    let mut flags = Vec::new();
     while let Some(word) = words.next() {
         let Some((option @ ("-N" | "-o" | "-e" | "-t" | "-J" | "-l"), rest)) =
             word.split_at_checked(2)

@@ -43,7 +43,9 @@ pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
 
 /// Splits a line at spaces, with quotes and backslashes, up to a comment. Nothing is expanded.
 pub(super) fn split(line: &str) -> Option<Vec<OsString>> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     let mut chars = line.chars();
     while let Some(c) = chars.next() {
         match (c, quote) {

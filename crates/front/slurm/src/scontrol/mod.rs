@@ -89,7 +89,8 @@ async fn change(context: &Context, verb: &str, ids: &[&str]) -> Result<u8, Failu
     let mut client = context.connect().await?;
     for (given, id) in ids.iter().zip(rows::find(&mut client, ids).await?) {
         let id = id.to_string();
-        let (reason, actor) = (String::new(), context.actor());
+        let reason = String::new();
+        let actor = context.actor();
         let done = match verb {
             "hold" | "uhold" => client
                 .rpc

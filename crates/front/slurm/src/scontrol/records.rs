@@ -10,7 +10,8 @@ use crate::sinfo::fields::{cpus, of_node, state};
 use crate::squeue::fields::value;
 
 pub(super) fn job(row: Row<'_>, zone: &Zone) -> Vec<String> {
-    let (Row { job, element }, now_ms) = (row, system::now_ms());
+    let Row { job, element } = row;
+    let now_ms = system::now_ms();
     let field = |letter| value(row, letter, now_ms, zone);
     let array = match element.indices.as_str() {
         "" => String::new(),
@@ -63,7 +64,8 @@ pub(super) fn job(row: Row<'_>, zone: &Zone) -> Vec<String> {
 }
 
 pub(super) fn node(node: &NodeStatus) -> Vec<String> {
-    let (field, [reserved, all]) = (|letter| of_node(node, letter).unwrap_or_default(), cpus(node));
+    let field = |letter| of_node(node, letter).unwrap_or_default();
+    let [reserved, all] = cpus(node);
     let state = match state(node)[1] {
         "draining" => "MIXED+DRAIN".to_owned(),
         "drained" => "IDLE+DRAIN".to_owned(),

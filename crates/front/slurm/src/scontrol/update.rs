@@ -9,7 +9,9 @@ use crate::rows;
 
 /// `words` are `JobId=7 TimeLimit=+30`, or `job 7 TimeLimit=2:00:00`.
 pub(super) async fn execute(context: &Context, words: &[String]) -> Result<u8, Failure> {
-    let (mut id, mut limit, mut words) = (None, None, words.iter());
+    let mut id = None;
+    let mut limit = None;
+    let mut words = words.iter();
     while let Some(word) = words.next() {
         let (key, value) =
             word.split_once('=').unwrap_or_else(|| (word, words.next().map_or("", String::as_str)));

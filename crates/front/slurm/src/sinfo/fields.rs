@@ -125,8 +125,8 @@ fn same_for_all(letter: char) -> &'static str {
 /// A field that sums up these nodes.
 pub(super) fn of_all(nodes: &[&NodeStatus], letter: char) -> String {
     let count = |is: &dyn Fn(&NodeStatus) -> bool| nodes.iter().filter(|node| is(node)).count();
-    let (busy, idle) =
-        (count(&|node| cpus(node)[0] > 0), count(&|node| cpus(node)[0] == 0 && takes_work(node)));
+    let busy = count(&|node| cpus(node)[0] > 0);
+    let idle = count(&|node| cpus(node)[0] == 0 && takes_work(node));
     let sum = |of: &dyn Fn(&NodeStatus, [u64; 2]) -> u64| {
         nodes.iter().map(|node| of(node, cpus(node))).sum::<u64>()
     };
@@ -135,7 +135,8 @@ pub(super) fn of_all(nodes: &[&NodeStatus], letter: char) -> String {
         'A' => format!("{busy}/{idle}"),
         'F' => format!("{busy}/{idle}/{}/{}", nodes.len() - busy - idle, nodes.len()),
         'C' => {
-            let (reserved, all) = (sum(&|_, [reserved, _]| reserved), sum(&|_, [_, all]| all));
+            let reserved = sum(&|_, [reserved, _]| reserved);
+            let all = sum(&|_, [_, all]| all);
             let free =
                 sum(&|node, [reserved, all]| if takes_work(node) { all - reserved } else { 0 });
             format!("{reserved}/{free}/{}/{all}", all - reserved - free)

@@ -118,7 +118,8 @@ async fn show(
         .states
         .get_or_insert_with(|| if flags.start { vec![PENDING] } else { unfinished.into() });
     let has_ended = states.iter().any(|state| !unfinished.contains(state));
-    let (now_ms, ids) = (system::now_ms(), ids::split(&flags.jobs));
+    let now_ms = system::now_ms();
+    let ids = ids::split(&flags.jobs);
     let is_only_id = ids.len() == 1 && flags.name.is_empty() && flags.user.is_empty() && !flags.me;
     let request = ListSlurmJobsRequest {
         ids: rows::selectors(&ids)?,

@@ -191,10 +191,8 @@ impl Allocation {
 
     /// The first nodes that have room beside other steps, one for each entry of the step's `tasks`.
     pub(super) fn place(&self, step: &Step, taken: &[Share]) -> Option<Vec<Share>> {
-        let (cpus, gpus) = (
-            self.number("CPUS_ON_NODE").unwrap_or(1_u32),
-            self.number("GPUS_ON_NODE").unwrap_or(0),
-        );
+        let cpus = self.number("CPUS_ON_NODE").unwrap_or(1_u32);
+        let gpus = self.number("GPUS_ON_NODE").unwrap_or(0);
         let mut candidates = step.candidates.iter();
         let share = |(tasks, needed): (&u32, &u32)| {
             let wanted = tasks.checked_mul(step.cpus_per_task)?;

@@ -61,7 +61,8 @@ pub(super) async fn execute(
         Some(context()?.connect().await?)
     };
     let mut signals = step::catch_signals().map_err(failed("handle signals"))?;
-    let ((sender, mut events), mut nodes) = (mpsc::channel(16), Vec::new());
+    let (sender, mut events) = mpsc::channel(16);
+    let mut nodes = Vec::new();
     for (at, (order, (node, ..))) in orders.into_iter().zip(&shares).enumerate() {
         let ranks = order.tasks.iter().map(|task| task.rank).collect();
         let member = format!("{}/{}[{node}]", variable("WINDLASS_RUN"), variable("WINDLASS_TASK"));
@@ -139,7 +140,9 @@ impl Tasks {
         let left = |tasks: &Tasks| tasks.nodes.iter().map(|(.., ranks)| ranks.len()).sum::<usize>();
         let after =
             |ms: u64| Instant::now().checked_add(Duration::from_millis(ms)).filter(|_| ms > 0);
-        let (count, mut limit, mut kill) = (left(self), flags.job.time.and_then(after), None);
+        let count = left(self);
+        let mut limit = flags.job.time.and_then(after);
+        let mut kill = None;
         let at = |time: Option<Instant>| sleep_until(time.unwrap_or_else(Instant::now));
         let mut wait = flags.wait;
         while left(self) > 0 {
@@ -234,7 +237,8 @@ impl Tasks {
     }
 
     fn print(&self, rank: u32, is_stderr: bool, bytes: &[u8]) {
-        let (width, mut labeled) = (self.label_width, Vec::new());
+        let width = self.label_width;
+        let mut labeled = Vec::new();
         for line in bytes.split_inclusive(|byte| *byte == b'\n').filter(|_| width > 0) {
             labeled.extend(
                 [

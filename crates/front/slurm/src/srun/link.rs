@@ -54,7 +54,8 @@ impl Link {
             while frames.blocking_recv().is_some_and(|frame| input.write_all(&frame).is_ok()) {}
         })?;
         std::thread::Builder::new().name("from-step".to_owned()).spawn(move || {
-            let (mut decoder, mut buffer) = (Decoder::new(), vec![0; 64 << 10]);
+            let mut decoder = Decoder::new();
+            let mut buffer = vec![0; 64 << 10];
             while let Ok(length @ 1..) = output.read(&mut buffer) {
                 decoder.push(&buffer[..length]);
                 while let Ok(Some(message)) = decoder.next_message() {
@@ -82,7 +83,8 @@ impl Link {
         let (sender, mut frames) = unbounded_channel();
         let order = encode(to_step::Kind::Order(order));
         tokio::spawn(async move {
-            let (begun, mut pauses) = (Instant::now(), PAUSES);
+            let begun = Instant::now();
+            let mut pauses = PAUSES;
             let why = loop {
                 match exec((&client, &member), &order, &mut frames, (at, &events)).await {
                     End::NotStarted(_) if begun.elapsed() < START_TIMEOUT => {
@@ -133,7 +135,8 @@ async fn exec(
         }
     };
     write(order);
-    let (mut decoder, mut has_answered) = (Decoder::new(), false);
+    let mut decoder = Decoder::new();
+    let mut has_answered = false;
     loop {
         let output = tokio::select! {
             Some(frame) = frames.recv(), if has_answered => {

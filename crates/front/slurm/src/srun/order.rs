@@ -40,7 +40,8 @@ pub(super) fn all(
     let text = |name: &str| job.variables.get(name).map_or("", String::as_str);
     let appends =
         flags.job.open_mode.as_deref().map_or(text("OPEN_MODE") == "a", |mode| mode == "append");
-    let (id, mut orders) = (job.number("JOB_ID").unwrap_or(0), Vec::new());
+    let id = job.number("JOB_ID").unwrap_or(0);
+    let mut orders = Vec::new();
     let ranks = ranks(&step.tasks, flags.job.distribution.as_deref() == Some("cyclic"));
     for (((node, _, gpus), ranks), node_rank) in shares.iter().zip(ranks).zip(0..) {
         let mut order = Order { gpus: gpus.clone(), ..shared.clone() };
@@ -66,10 +67,8 @@ pub(super) fn all(
                 step: Some(number),
             };
             let file = |pattern| file(pattern, &values, (&cwd, appends));
-            let (output, error) = (
-                file(flags.job.output.as_ref())?,
-                file(flags.job.error.as_ref().or(flags.job.output.as_ref()))?,
-            );
+            let output = file(flags.job.output.as_ref())?;
+            let error = file(flags.job.error.as_ref().or(flags.job.output.as_ref()))?;
             let env = vec![
                 format!("SLURM_PROCID={rank}"),
                 format!("SLURM_LOCALID={local}"),
@@ -157,9 +156,10 @@ fn variables(
         exported.into_iter().map(|(name, value)| [name.into_vec(), value.into_vec()].join(&b'='));
     let hosts =
         shares.iter().map(|(node, ..)| job.hosts[*node].as_str()).collect::<Vec<_>>().join(",");
-    let (tasks, by_node) =
-        (step.tasks.iter().sum::<u32>().to_string(), amounts::by_node(&step.tasks));
-    let (number, nodes) = (number.to_string(), shares.len().to_string());
+    let tasks = step.tasks.iter().sum::<u32>().to_string();
+    let by_node = amounts::by_node(&step.tasks);
+    let number = number.to_string();
+    let nodes = shares.len().to_string();
     let of_step = [
         ("NTASKS", &tasks),
         ("NPROCS", &tasks),

@@ -78,7 +78,8 @@ const TEMPLATE: &str =
 
 /// The command line, with the groups in its help.
 pub(crate) fn with_groups(root: Command) -> Command {
-    let (short, long) = (commands(&root, false), commands(&root, true));
+    let short = commands(&root, false);
+    let long = commands(&root, true);
     let header = root.get_styles().get_header();
     let options = format!("{header}Every command:{header:#}\n{{options}}");
     root.help_template(TEMPLATE.replace("{options}", &options))
@@ -88,14 +89,16 @@ pub(crate) fn with_groups(root: Command) -> Command {
 }
 
 fn commands(root: &Command, describes_all: bool) -> String {
-    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let header = root.get_styles().get_header();
+    let literal = root.get_styles().get_literal();
     let width = root.get_subcommands().map(|one| one.get_name().len()).max().unwrap_or(0);
     let find = |names: &'static str| names.split(' ').filter_map(|name| root.find_subcommand(name));
     let mut text = String::new();
     for (heading, common, others) in COMMANDS {
         let _ = writeln!(text, "{header}{heading}:{header:#}");
         for one in find(common).chain(find(others).filter(|_| describes_all)) {
-            let (name, about) = (one.get_name(), one.get_about().cloned().unwrap_or_default());
+            let name = one.get_name();
+            let about = one.get_about().cloned().unwrap_or_default();
             let _ = write!(text, "  {literal}{name:width$}{literal:#}  {about}");
             text.extend(one.get_visible_aliases().map(|alias| format!(" [alias: {alias}]")));
             text.push('\n');

@@ -21,7 +21,8 @@ pub(crate) fn by_meaning(
         _ => return None,
     };
     let Some(ContextValue::String(unknown)) = error.get(context) else { return None };
-    let (mut command, mut path) = (root, Vec::new());
+    let mut command = root;
+    let mut path = Vec::new();
     for word in words.iter().skip(1).take_while(|word| *word != unknown.as_str()) {
         if let Some(below) = command.find_subcommand(word) {
             command = below;

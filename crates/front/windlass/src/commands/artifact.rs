@@ -77,7 +77,8 @@ async fn get(
     to: &std::path::Path,
 ) -> Result<(), Failure> {
     let has_tasks = elements.iter().any(|element| element.task != elements[0].task);
-    let (mut files, mut bytes) = (0, 0);
+    let mut files = 0;
+    let mut bytes = 0;
     for element in elements {
         let mut dir = to.to_owned();
         // The name comes from the node, and must not lead elsewhere.

@@ -91,7 +91,9 @@ async fn list(client: &mut Client, args: Args) -> Result<ChangePage, Failure> {
     // The node may return short pages.
     loop {
         let left = limit - listed.changes.len() as u32;
-        let (actor, action, before) = (actor.clone(), action.clone(), listed.next);
+        let actor = actor.clone();
+        let action = action.clone();
+        let before = listed.next;
         let request = AuditRequest { since_ms, actor, action, limit: left, before };
         let page = client.rpc.audit(request).await;
         let page = page.map_err(|status| client.failure("read the audit", &status))?.into_inner();
@@ -115,7 +117,8 @@ async fn follow(client: &mut Client, args: Args) -> Result<u8, Failure> {
     let batches = client.rpc.follow_audit(request).await;
     let mut batches =
         batches.map_err(|status| client.failure("follow the audit", &status))?.into_inner();
-    let (json, mut fresh) = (args.json, args.after.is_none());
+    let json = args.json;
+    let mut fresh = args.after.is_none();
     let mut last = args.after.unwrap_or(0);
     let mut args = Some(args);
 

@@ -111,7 +111,8 @@ fn show(tree: &Tree, layers: &Layers, args: &ShowArgs) -> Result<u8, Failure> {
                     Some((values, source)) => (values, source.to_string()),
                     None => (&setting.default, "default".to_owned()),
                 };
-                let (values, variable) = (values.clone(), setting.variable.clone());
+                let values = values.clone();
+                let variable = setting.variable.clone();
                 Setting { name: setting.name(), values, from, variable }
             })
             .collect();

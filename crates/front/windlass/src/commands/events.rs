@@ -219,8 +219,10 @@ fn line(event: &Event, colored: bool, columns: Option<usize>) -> String {
         details.push(format!("by {}{reason}", printable(&because.actor)));
     }
     let time = time::human_utc_ms(event.time_ms);
-    let (time, kind) = (time.trim_end_matches(" UTC"), &event.kind);
-    let (head, words) = (format!("{time}  {kind:<17} "), format!("{what}  {}", details.join(", ")));
+    let time = time.trim_end_matches(" UTC");
+    let kind = &event.kind;
+    let head = format!("{time}  {kind:<17} ");
+    let words = format!("{what}  {}", details.join(", "));
     match columns {
         None => format!("{}\n", format!("{head}{words}").trim_end()),
         Some(columns) => {

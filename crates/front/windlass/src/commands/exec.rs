@@ -65,14 +65,15 @@ pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Re
         terminal: is_terminal.then(terminal::size),
         term: std::env::var("TERM").unwrap_or_default(),
     };
-    let (what, (requests, sent)) = (format!("run a command in `{id}`"), mpsc::channel(4));
+    let what = format!("run a command in `{id}`");
+    let (requests, sent) = mpsc::channel(4);
     let start = ExecStart { id, command: Some(command), actor: user::actor() };
     let _ = requests.try_send(ExecRequest { kind: Some(exec_request::Kind::Start(start)) });
     let called = client.exec().exec(ReceiverStream::new(sent)).await;
     let mut outputs = called.map_err(|status| client.failure(&what, &status))?.into_inner();
     let watch = |kind| signal(kind).map_err(terminal::unusable);
-    let (mut resized, mut terminated) =
-        (watch(SignalKind::window_change())?, watch(SignalKind::terminate())?);
+    let mut resized = watch(SignalKind::window_change())?;
+    let mut terminated = watch(SignalKind::terminate())?;
     let _raw = is_terminal.then(RawMode::enter).transpose()?;
     let for_stdin = requests.clone();
     terminal::read_stdin(move |piece| for_stdin.blocking_send(input(piece)).is_ok());

@@ -50,7 +50,8 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
     let mut client = Client::connect(&target).await?;
     args.filter.resolve(&client).await?;
     let found = list(&mut client, &args).await?;
-    let (mut sums, mut shown) = (Vec::new(), Vec::new());
+    let mut sums = Vec::new();
+    let mut shown = Vec::new();
     for run in &found.runs {
         let is_small = run.elements <= u64::from(ELEMENTS_MAX);
         let elements =

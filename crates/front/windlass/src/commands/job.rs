@@ -132,7 +132,8 @@ fn note_undelivered(job: &JobSummary) {
 }
 
 fn table(jobs: &[JobSummary], now_ms: u64) -> String {
-    let (left, right) = (Align::Left, Align::Right);
+    let left = Align::Left;
+    let right = Align::Right;
     let columns = [
         ("NAME", left),
         ("VERSION", right),
@@ -145,7 +146,8 @@ fn table(jobs: &[JobSummary], now_ms: u64) -> String {
     for job in jobs {
         let version = job.version.clone().unwrap_or_default();
         let next = if job.next_ms > 0 { time::until(now_ms, job.next_ms) } else { String::new() };
-        let (number, applied) = (version.number.to_string(), time::ago(now_ms, version.applied_ms));
+        let number = version.number.to_string();
+        let applied = time::ago(now_ms, version.applied_ms);
         table.row(vec![
             job.job.clone(),
             number,
@@ -193,7 +195,8 @@ async fn show(client: &Client, args: ShowArgs) -> Result<(), Failure> {
 fn heading(version: &JobVersion) -> String {
     let because = version.because.clone().unwrap_or_default();
     let colon = if because.reason.is_empty() { "" } else { ": " };
-    let (number, at) = (version.number, time::human_utc_ms(version.applied_ms));
+    let number = version.number;
+    let at = time::human_utc_ms(version.applied_ms);
     printable(&format!(
         "version {number}, applied by {} at {at}{colon}{}",
         because.actor, because.reason
@@ -214,8 +217,8 @@ async fn versions(client: &Client, args: VersionsArgs) -> Result<(), Failure> {
             ("REASON", left),
         ]);
         for version in answer.versions {
-            let (because, at) =
-                (version.because.unwrap_or_default(), time::human_utc_ms(version.applied_ms));
+            let because = version.because.unwrap_or_default();
+            let at = time::human_utc_ms(version.applied_ms);
             table.row(vec![version.number.to_string(), at, because.actor, because.reason]);
         }
         return out::data(table.render());

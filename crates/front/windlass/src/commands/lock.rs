@@ -91,7 +91,8 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
     if json {
         return out::json(&json::Locks::from(&answer));
     }
-    let (left, right) = (Align::Left, Align::Right);
+    let left = Align::Left;
+    let right = Align::Right;
     let mut table = Table::new(&[
         ("NAME", left),
         ("SIZE", right),

@@ -31,7 +31,8 @@ const FAILURES_MAX: u32 = 6;
 pub(crate) struct Args {}
 
 pub(crate) async fn log_in(target: Target) -> Result<u8, Failure> {
-    let (path, client) = (path(&target)?, without_token(&target).await?);
+    let path = path(&target)?;
+    let client = without_token(&target).await?;
     let begun =
         client.logins().begin_login(BeginLoginRequest::default()).await.map_err(|status| {
             match status.code() {
@@ -76,7 +77,8 @@ async fn poll(
     flow: String,
     mut interval: Duration,
 ) -> Result<FinishLoginResponse, Failure> {
-    let (request, mut failures) = (FinishLoginRequest { flow, code: String::new() }, 0);
+    let request = FinishLoginRequest { flow, code: String::new() };
+    let mut failures = 0;
     loop {
         tokio::time::sleep(interval).await;
         // A node closes a connection that shows no token for long.

@@ -177,7 +177,8 @@ async fn inherited_note(client: &mut Client, id: String) -> Option<String> {
     answer.elements.iter().find_map(|element| {
         let has_output = element.attempts.last()?.outcome.as_ref()?.output_bytes > 0;
         let Actor::Run(from) = Actor::parse(&element.because.as_ref()?.actor) else { return None };
-        let (id, part) = (&element.id, element.id.split_once('/')?.1);
+        let id = &element.id;
+        let part = element.id.split_once('/')?.1;
         let there =
             if answer.elements_total == 1 { format!("'{from}/{part}'") } else { from.to_string() };
         (has_output && from.0 <= answer.rerun_of)
@@ -195,7 +196,8 @@ async fn runs_of(
     what: &str,
 ) -> Result<Vec<RunSummary>, Failure> {
     let filter = Some(RunFilter { name: name.to_owned(), since_ms, ..RunFilter::default() });
-    let (mut runs, mut before) = (Vec::<RunSummary>::new(), 0);
+    let mut runs = Vec::<RunSummary>::new();
+    let mut before = 0;
     loop {
         let request = ListRunsRequest {
             all: true,
@@ -228,7 +230,9 @@ async fn all_ids(
     } else if runs.is_empty() {
         client.resolve_id(name).await?;
     }
-    let (mut ids, mut hidden, mut lacking) = (Vec::new(), 0, 0);
+    let mut ids = Vec::new();
+    let mut hidden = 0;
+    let mut lacking = 0;
     for run in runs.iter().rev() {
         let id = request.id.replacen(name, &run.run.to_string(), 1);
         let part = GetRunRequest { id: id.clone(), limit: 1, ..Default::default() };
@@ -282,7 +286,8 @@ async fn show_all(
     output: &mut Output,
     what: &str,
 ) -> Result<(), Failure> {
-    let (mut backoff, mut queue_reporter) = (Retry::new(), QueueReporter::new());
+    let mut backoff = Retry::new();
+    let mut queue_reporter = QueueReporter::new();
     loop {
         if request.follow {
             queue_reporter.begin(client, &request.id);

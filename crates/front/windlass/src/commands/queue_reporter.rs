@@ -49,9 +49,11 @@ impl QueueReporter {
         }
         // Messages are not consumed while the user is being asked something. One buffered message is enough then.
         let (sender, words) = mpsc::channel(1);
-        let (mut rpc, id) = (client.rpc.clone(), id.to_owned());
+        let mut rpc = client.rpc.clone();
+        let id = id.to_owned();
         let task = tokio::spawn(async move {
-            let (mut pause, mut last_kind) = (FIRST_AFTER, None);
+            let mut pause = FIRST_AFTER;
+            let mut last_kind = None;
             loop {
                 tokio::time::sleep(pause).await;
                 pause = POLL_INTERVAL;

@@ -163,7 +163,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 }
 
 fn table(Quotas { default_quota, owners }: Quotas) -> String {
-    let (left, right) = (Align::Left, Align::Right);
+    let left = Align::Left;
+    let right = Align::Right;
     let mut table = Table::new(&[
         ("OWNER", left),
         ("CPUS", right),

@@ -55,9 +55,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Err(Failure::usage("this is not a member of a gang")
             .hint("`windlass run --gang N` starts one; `windlass exec` enters any running task"));
     };
-    let (client, id) =
-        (Client::connect_as(&target, token).await?, format!("{run}/{task}[{}]", args.member));
-    let (begun, mut pauses) = (Instant::now(), PAUSES);
+    let client = Client::connect_as(&target, token).await?;
+    let id = format!("{run}/{task}[{}]", args.member);
+    let begun = Instant::now();
+    let mut pauses = PAUSES;
     while has_yet_to_start(&client, &id).await && begun.elapsed() < START_TIMEOUT {
         tokio::time::sleep(pauses.failed()).await;
     }

@@ -113,7 +113,8 @@ fn page(shares: &Shares) -> String {
         "off: the older run goes first".to_owned()
     };
     let least = text::exact_duration_ms(shares.min_run_time_ms);
-    let (left, right) = (Align::Left, Align::Right);
+    let left = Align::Left;
+    let right = Align::Right;
     let mut table = Table::new(&[
         ("OWNER", left),
         ("WEIGHT", right),

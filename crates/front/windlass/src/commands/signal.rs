@@ -46,8 +46,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     client::check_id(&id)?;
     let mut client = Client::connect(&target).await?;
     client.require_level(level::SIGNALS).await?;
-    let (what, to) =
-        (format!("signal `{id}`"), proto::job::SignalTarget::from(to.unwrap_or_default()));
+    let what = format!("signal `{id}`");
+    let to = proto::job::SignalTarget::from(to.unwrap_or_default());
     let request = SignalElementsRequest {
         id,
         signal: signal.into(),

@@ -234,7 +234,8 @@ async fn revoke(client: &mut Client, args: RevokeArgs) -> Result<u8, Failure> {
     if json {
         return out::json(&json::RevokedToken::from(&gone)).map(|()| 0);
     }
-    let (token, is) = (gone.token.unwrap_or_default(), if dry_run { "would be" } else { "is" });
+    let token = gone.token.unwrap_or_default();
+    let is = if dry_run { "would be" } else { "is" };
     out::line(format!("{} ({}) {is} revoked", token.name, token.id))?;
     note_paused(&gone.paused, dry_run);
     Ok(0)
@@ -263,7 +264,8 @@ async fn list(client: &mut Client, json: bool) -> Result<u8, Failure> {
     for token in
         tokens.iter().filter(|token| token.expires_ms > 0 && !token.scheduled_jobs.is_empty())
     {
-        let (name, jobs) = (&token.name, token.scheduled_jobs.join(", "));
+        let name = &token.name;
+        let jobs = token.scheduled_jobs.join(", ");
         out::note(format!(
             "when `{name}` expires, the schedules of {jobs} pause; `windlass token rotate {name}` renews it"
         ));

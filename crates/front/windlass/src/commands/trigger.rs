@@ -103,7 +103,8 @@ async fn change(
     ChangeArgs { job, reason, json }: ChangeArgs,
     verb: Verb,
 ) -> Result<(), Failure> {
-    let (what, mut jobs) = (format!("change the triggers of `{job}`"), client.jobs());
+    let what = format!("change the triggers of `{job}`");
+    let mut jobs = client.jobs();
     let request = ChangeTriggersRequest { job, reason, actor: user::actor() };
     let (answer, done) = match verb {
         Verb::Pause => (jobs.pause_triggers(request).await, "paused"),
@@ -177,8 +178,8 @@ fn history(status: &TriggerStatus) -> Result<(), Failure> {
         &["TIME", "FROM", "ID OR KEY", "OUTCOME", "RESULT"].map(|title| (title, Align::Left)),
     );
     for event in status.events.iter().rev() {
-        let (at, id) =
-            (model::instant::rfc3339_seconds(event.at_ms), printable(&event.id).to_string());
+        let at = model::instant::rfc3339_seconds(event.at_ms);
+        let id = printable(&event.id).to_string();
         table.row(vec![at, event.sender.clone(), id, event.outcome.clone(), result(event)]);
     }
     out::data(table.render())?;

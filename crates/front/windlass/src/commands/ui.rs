@@ -83,7 +83,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 fn open(url: &str) -> io::Result<()> {
     let dir = client::token::state_home().ok_or(io::ErrorKind::NotFound)?.join("windlass");
     make_private_dir(&dir)?;
-    let (page, url) = (dir.join("dashboard.html"), url.replace('&', "&amp;").replace('"', "%22"));
+    let page = dir.join("dashboard.html");
+    let url = url.replace('&', "&amp;").replace('"', "%22");
     let text = format!("<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={url}\">\n");
     write_atomic(&page, text.as_bytes())?;
     let browser = std::env::var_os("BROWSER").filter(|name| !name.is_empty());

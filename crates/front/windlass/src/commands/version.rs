@@ -49,7 +49,9 @@ fn text(server: Option<&(GetServerResponse, String)>) -> String {
     match server {
         None => client,
         Some((server, addr)) => {
-            let (version, level, name) = (&server.version, server.level, &server.node_name);
+            let version = &server.version;
+            let level = server.level;
+            let name = &server.node_name;
             format!("{client}server  {version}, level {level}, node {name} at {addr}\n")
         }
     }

@@ -109,7 +109,8 @@ async fn wait(client: &mut Client, ids: &[String]) -> Result<Vec<RunEnd>, Failur
     let what = format!("wait for `{}`", ids.join(" "));
     client.discover_other_nodes();
     let mut backoff = Retry::new();
-    let (mut progress, mut queue_reporter) = (Progress::new(), QueueReporter::new());
+    let mut progress = Progress::new();
+    let mut queue_reporter = QueueReporter::new();
     loop {
         // With several ids there would be too many messages.
         if let [id] = ids {

@@ -24,7 +24,8 @@ pub(crate) fn text(value: String) -> String {
 pub(crate) fn data_dir(named: PathBuf) -> (PathBuf, Option<String>) {
     match expanded(&named) {
         Some(meant) if node::holds_node(&named) => {
-            let (literal, meant) = (named.display(), meant.display());
+            let literal = named.display();
+            let meant = meant.display();
             let warning = format!(
                 "`./{literal}` holds a node, and is used instead of `{meant}`; stop the node and move it there"
             );

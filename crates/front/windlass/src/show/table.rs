@@ -160,7 +160,8 @@ pub(crate) fn name_width(screen: usize) -> usize {
 
 /// Truncates a text to `room` screen columns and marks the cut with `…`.
 pub(crate) fn truncate(text: &str, room: usize) -> String {
-    let (mut kept, mut taken) = (String::with_capacity(text.len().min(room)), 0);
+    let mut kept = String::with_capacity(text.len().min(room));
+    let mut taken = 0;
     // The length that leaves space for `…`.
     let mut short = 0;
     for c in text.chars().map(printable_char) {

@@ -51,7 +51,8 @@ impl Bucket {
     }
 
     pub(super) async fn put(&self, name: &str, body: Vec<u8>) -> Result<(), String> {
-        let (path, headers) = (self.path(name), &self.encryption);
+        let path = self.path(name);
+        let headers = &self.encryption;
         let sent = self.service.rest("PutObject", Method::PUT, &path, headers, body).await;
         sent.map(drop).map_err(|error| error.to_string())
     }
@@ -64,7 +65,8 @@ impl Bucket {
     pub(super) async fn list(&self, folder: &str) -> Result<Vec<u64>, String> {
         let prefix = format!("{}{folder}", self.prefix);
         let first = format!("/{}?list-type=2&prefix={}", self.name, aws::encode(&prefix));
-        let (mut times, mut next) = (Vec::new(), first.clone());
+        let mut times = Vec::new();
+        let mut next = first.clone();
         for _ in 0..PAGES_MAX {
             let page = self.read("ListBucket", &next).await?;
             let page: Page = aws::xml(&page).map_err(|error| error.to_string())?;

@@ -16,7 +16,8 @@ const OBJECT_BYTES_MAX: u64 = 32 << 20;
 pub(super) fn put(root: &Path, name: &str, body: &[u8]) -> io::Result<()> {
     check(root)?;
     let path = root.join(name);
-    let (folder, new) = (path.parent().unwrap_or(root), path.with_extension("new"));
+    let folder = path.parent().unwrap_or(root);
+    let new = path.with_extension("new");
     let is_first = !folder.exists();
     // Output may contain secrets, so who else may read it is left to the directory's group.
     DirBuilder::new().recursive(true).mode(0o770).create(folder)?;

@@ -89,7 +89,8 @@ impl Archive {
         run: RunId,
         node: NodeId,
     ) -> BoxStream<'static, Result<Vec<Entry>, String>> {
-        let (archive, folder) = (self.clone(), folder(cluster, run, node));
+        let archive = self.clone();
+        let folder = folder(cluster, run, node);
         let listed = match &*self.0 {
             Place::Bucket(bucket) => bucket.list(&folder).await,
             Place::Directory(root) => on_disk(root, &folder, directory::list).await,
@@ -129,7 +130,8 @@ async fn on_disk<T: Send + 'static>(
     name: &str,
     work: impl FnOnce(&std::path::Path, &str) -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, String> {
-    let (path, name) = (root.to_owned(), name.to_owned());
+    let path = root.to_owned();
+    let name = name.to_owned();
     let done = blocking(move || work(&path, &name)).await.unwrap_or_else(|error| Err(error.into()));
     done.map_err(|error| format!("cannot use `{}`: {error}", root.display()))
 }

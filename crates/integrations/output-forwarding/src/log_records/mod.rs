@@ -22,10 +22,13 @@ const SEVERITY_WARN: i32 = 13;
 pub(crate) struct Otlp(pub(crate) LogCollector);
 
 pub(crate) fn encode(lines: &[Entry], origin: &Origin, names: &Names) -> Vec<Parcel> {
-    let (mut parcels, mut lines) = (Vec::new(), lines.iter().peekable());
+    let mut parcels = Vec::new();
+    let mut lines = lines.iter().peekable();
     while lines.peek().is_some() {
-        let (mut records, mut bytes) = (Vec::new(), 0);
-        let (mut firsts, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        let mut firsts = Vec::new();
+        let mut seen = BTreeSet::new();
         while let Some(line) = lines.next_if(|_| bytes < REQUEST_BYTES) {
             let record = record(line, names);
             bytes += record.encoded_len() + 4;
@@ -92,7 +95,8 @@ impl Otlp {
         let data = format!("[windlass: output may be missing from here on: {why}]").into_bytes();
         let mark = |first: &Entry| {
             // The receiver may have objected to the time.
-            let (stream, time_us) = (Stream::Mark, system::now_us());
+            let stream = Stream::Mark;
+            let time_us = system::now_us();
             let chunk = Chunk { stream, time_us, data: data.clone(), ..first.chunk };
             Entry { chunk, ..*first }
         };

@@ -105,7 +105,8 @@ impl Instance {
 
     /// Why it has left the state `running`, unless somebody has asked for that.
     pub(super) fn reason(&self) -> String {
-        let (StateReason { code, message }, id) = (&self.state_reason, &self.instance_id);
+        let StateReason { code, message } = &self.state_reason;
+        let id = &self.instance_id;
         match code.as_str() {
             _ if matches!(self.state(), "pending" | "running") => String::new(),
             "" | "Client.UserInitiatedShutdown" => String::new(),

@@ -47,7 +47,8 @@ impl Ec2 {
     ) -> Result<Ec2, String> {
         settings::check(settings)?;
         let service = aws::Service::new("ec2", &settings::access(settings, secret)?);
-        let (cluster, pool) = (cluster.to_string(), pool.to_owned());
+        let cluster = cluster.to_string();
+        let pool = pool.to_owned();
         Ok(Ec2 { service, cluster, pool, settings: settings.clone() })
     }
 
@@ -171,7 +172,8 @@ impl Ec2 {
     }
 
     async fn pages(&self, action: &str, parameters: Parameters) -> Result<Vec<Page>, CallError> {
-        let (mut pages, mut next) = (Vec::new(), None);
+        let mut pages = Vec::new();
+        let mut next = None;
         while pages.len() < PAGES_MAX {
             let mut parameters = parameters.clone();
             parameters.push(pair("MaxResults", "1000"));

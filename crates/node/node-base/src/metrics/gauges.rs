@@ -76,7 +76,8 @@ impl Gauges {
             "Size of the job specifications of unfinished runs",
             state.runs().bytes(),
         )?;
-        let (shapes, tasks) = (state.queue().shapes().count(), state.queue().len());
+        let shapes = state.queue().shapes().count();
+        let tasks = state.queue().len();
         out.gauge("queue_shapes", "Distinct resource requests among queued tasks", shapes as u64)?;
         out.gauge("queue_tasks", "Tasks with elements that are waiting for a node", tasks as u64)?;
         let now_ms = system::now_ms();
@@ -90,7 +91,8 @@ impl Gauges {
     }
 
     fn jobs(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
-        let (jobs, totals) = (view.state.jobs(), view.state.jobs().totals());
+        let jobs = view.state.jobs();
+        let totals = view.state.jobs().totals();
         out.gauge("jobs", "Registered jobs", jobs.len() as u64)?;
         let states = [("active", totals.schedules - totals.paused), ("paused", totals.paused)];
         out.by_state("schedules", "Schedules of registered jobs, by state", &states)?;
@@ -101,7 +103,10 @@ impl Gauges {
     fn nodes(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
         let mut states = model::NodeState::WITH_LEADER.map(|state| (state.name(), 0));
         let mut leased = 0;
-        let (mut capacity, mut reserved, mut memory, mut memory_reserved) = (0, 0, 0, 0);
+        let mut capacity = 0;
+        let mut reserved = 0;
+        let mut memory = 0;
+        let mut memory_reserved = 0;
         for (id, node) in view.state.nodes() {
             let state = node_state(node, view.connections.get(id));
             if let Some((_, count)) = states.iter_mut().find(|(name, _)| *name == state.name()) {

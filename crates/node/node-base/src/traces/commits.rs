@@ -65,7 +65,9 @@ impl CommitTracker {
             return;
         }
         let at = TimeRange { from_us: *from_us, to_us: now_us() };
-        let (index, commands, bytes) = (*index, *commands, record.len());
+        let index = *index;
+        let commands = *commands;
+        let bytes = record.len();
         self.commit = Some(Commit { at, index, commands, bytes });
         self.in_flight = None;
     }

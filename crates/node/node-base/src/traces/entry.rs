@@ -69,7 +69,8 @@ impl Entry<'_> {
                 }
             }
             Event::AttemptEnded(ended) => {
-                let (element, number) = (ended.attempt.element, ended.attempt.number);
+                let element = ended.attempt.element;
+                let number = ended.attempt.number;
                 let has = has_spans(element.task, ended.ordinal, number);
                 if has && self.traces.is_sampled(element.run) {
                     self.traces.send(Record::EndedAttempt(Box::new(self.ended(ended))));

@@ -33,7 +33,8 @@ pub(super) fn for_each_element(mut assignment: Assignment) -> Vec<Assignment> {
 }
 
 fn fill(task: &mut Task, sweep: &Sweep, item: &[u8]) -> Option<()> {
-    let (values, mut room) = (Values::of(item, &sweep.fields).ok()?, COMMAND_BYTES_MAX);
+    let values = Values::of(item, &sweep.fields).ok()?;
+    let mut room = COMMAND_BYTES_MAX;
     let mut replace = |text: &mut String| {
         *text = values.fill(text)?;
         room = room.checked_sub(text.len())?;

@@ -62,7 +62,8 @@ impl HistoryCopier {
     where
         D: Future<Output = ()> + Send,
     {
-        let (history, dialer) = (self.history.clone(), self.dialer.clone());
+        let history = self.history.clone();
+        let dialer = self.dialer.clone();
         let contacts = self.contacts.clone();
         self.runtime.spawn(async move {
             let copied = fetch(&history, &dialer, &contacts, through).await;

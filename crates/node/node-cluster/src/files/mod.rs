@@ -79,7 +79,8 @@ impl Files {
             keep,
             is_durable: holders.is_some(),
         };
-        let (path, what) = (data_dir.join("files"), "cannot use it for the files of jobs");
+        let path = data_dir.join("files");
+        let what = "cannot use it for the files of jobs";
         let store = Store::open(&path, limits).map_err(|source| StartError::DataDir {
             path,
             what,
@@ -111,9 +112,11 @@ impl Files {
         let not_one = || Error::Unavailable("it is not a control node".to_owned());
         let holders = self.holders.clone().ok_or_else(not_one)?;
         let stored = Arc::new(self.fetch(id)?);
-        let (files, tree) = (self.clone(), stored.clone());
+        let files = self.clone();
+        let tree = stored.clone();
         let copy = move |node| {
-            let (files, tree) = (files.clone(), tree.clone());
+            let files = files.clone();
+            let tree = tree.clone();
             on_thread(move || {
                 files::push(&tree, |hash, _| files.store.read(hash), &files.remote(node)).map(drop)
             })

@@ -26,7 +26,8 @@ impl Remote {
     }
 
     fn ask(&self, kind: Kind, values: Vec<Bytes>) -> Result<Vec<Bytes>, Error> {
-        let (dialer, node) = (self.dialer.clone(), self.node);
+        let dialer = self.dialer.clone();
+        let node = self.node;
         let request = FilesRequest { kind: kind.into(), values };
         let answer = wait(&self.runtime, async move { dialer.files(node, request).await })?;
         let reply = answer.map_err(|error| Error::Unavailable(error.to_string()))?;

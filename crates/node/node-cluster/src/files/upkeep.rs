@@ -34,7 +34,8 @@ impl Files {
     pub async fn upkeep(self: Arc<Self>, needs: Option<Needs>, age_clock: Arc<AgeClock>) {
         let mut next_ended = Instant::now();
         loop {
-            let (files, age_clock) = (self.clone(), age_clock.clone());
+            let files = self.clone();
+            let age_clock = age_clock.clone();
             let pruned = match &needs {
                 None => on_thread(move || prune(&files.store, &age_clock)).await,
                 // Only a state that the leader has confirmed names everything that is needed.
@@ -73,9 +74,11 @@ impl Needs {
         with_ended: bool,
         age_clock: Arc<AgeClock>,
     ) -> Result<(), Error> {
-        let (history, lists) = (self.history.clone(), self.lists.local.clone());
+        let history = self.history.clone();
+        let lists = self.lists.local.clone();
         let missing_lists = on_thread(move || {
-            let (mut trees, mut missing_lists) = (state.trees(), state.uploads());
+            let mut trees = state.trees();
+            let mut missing_lists = state.uploads();
             trees.extend(artifacts_of_unfinished_runs(&state, &history));
             trees.retain(|id| files::pull(*id, &Nowhere, &files.store).is_err());
             missing_lists.retain(|list| !lists.store.touch(&list.blob_sha256));

@@ -36,7 +36,8 @@ impl Rounds {
     /// Runs until it is dropped. While the node is alone it has no timer, and does not `measure`.
     pub async fn run(self, measure: impl FnOnce() -> watch::Receiver<Load>) {
         let NodeIdentity { gossip, contacts, credentials, .. } = &*self.this_node;
-        let (mut contacts, mut stored) = (contacts.watch(), self.remember());
+        let mut contacts = contacts.watch();
+        let mut stored = self.remember();
         if gossip.table().is_empty() {
             tokio::select! {
                 _ = contacts.wait_for(|contacts| !contacts.is_empty()) => {}
@@ -87,7 +88,8 @@ impl Rounds {
     /// Reads the stored addresses, and returns their text. Without them, the contacts remain.
     fn remember(&self) -> String {
         let text = std::fs::read_to_string(self.data_dir.join("peer").join(FILE));
-        let (text, mut table) = (text.unwrap_or_default(), self.this_node.gossip.table());
+        let text = text.unwrap_or_default();
+        let mut table = self.this_node.gossip.table();
         for (node, address) in text.lines().filter_map(contacts::line) {
             table.remember(node, &address, now_ms());
         }

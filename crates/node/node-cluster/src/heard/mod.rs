@@ -26,14 +26,16 @@ pub struct Gossip {
 impl Gossip {
     /// Knows nobody, and does nothing until it is called or [`Rounds`] run.
     pub fn new(credentials: Arc<Credentials>) -> Gossip {
-        let (node, version) = (credentials.node(), credentials.clock().now_s() * 1_000_000);
+        let node = credentials.node();
+        let version = credentials.clock().now_s() * 1_000_000;
         let table = Mutex::new(Table::new(node, version, journal_number(node) ^ version));
         Gossip { credentials, table, called: Notify::new() }
     }
 
     /// What was heard of each of these members; nothing if there is only one.
     pub fn heard(&self, members: &Members, leader: Option<NodeId>) -> BTreeMap<NodeId, Heard> {
-        let (table, now_ms) = (self.table(), now_ms());
+        let table = self.table();
+        let now_ms = now_ms();
         let heard = |node| {
             let news = table.news_of(node, now_ms)?;
             let partners = &news.record.partners;

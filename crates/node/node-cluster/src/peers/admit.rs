@@ -153,7 +153,8 @@ impl Joins<'_> {
         let authority = authority.ok_or_else(|| {
             ServiceRefusal::Unavailable("this node cannot issue certificates".to_owned())
         })?;
-        let (cluster, incarnation) = (this_node.cluster(), this_node.incarnation());
+        let cluster = this_node.cluster();
+        let incarnation = this_node.incarnation();
         let identity =
             Identity { cluster, incarnation, node: newcomer.node, roles: newcomer.roles };
         let life = self.certificate_life;

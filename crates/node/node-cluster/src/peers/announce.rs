@@ -112,7 +112,9 @@ impl Announcement {
             let known = views.borrow_and_update().state.members().get(self.node).cloned();
             let same = known.is_some_and(|known| {
                 // These fields are set by the cluster.
-                let (joined_ms, drain, key_hash) = (0, None, None);
+                let joined_ms = 0;
+                let drain = None;
+                let key_hash = None;
                 let announced =
                     state_machine::Member { joined_ms, drain, key_hash, ..(*known).clone() };
                 announced == self.member()

@@ -99,7 +99,8 @@ impl Joins<'_> {
         key: &PublicKey,
         after_expiry: Option<AfterExpiry>,
     ) -> Result<(), ServiceRefusal> {
-        let (node_id, key_hash) = (node.to_bytes(), key.hash().to_vec());
+        let node_id = node.to_bytes();
+        let key_hash = key.hash().to_vec();
         let set = SetMemberKey { node_id, key_hash, after_expiry };
         match self.committer.commit(Kind::SetMemberKey(set)).await {
             Ok(_) => Ok(()),
@@ -146,7 +147,9 @@ fn use_token(
     let Some((id, secret)) = &returning.token else {
         return Err(forbidden(format!("{why}\n{TOKEN_HINT}")));
     };
-    let (node, roles, key) = (identity.node, identity.roles, returning.key);
+    let node = identity.node;
+    let roles = identity.roles;
+    let key = returning.key;
     let asked = AdmissionRequest { secret, node, roles, key };
     let admitted = match view.state.members().join_token(id.0) {
         Some(token) => as_stored(*id, token).readmit(&asked, now_s),

@@ -175,7 +175,8 @@ impl PeerService {
 
     /// The control nodes, and on request the removed nodes.
     fn contacts(&self, caller: NodeId, with_removed: bool) -> response::Kind {
-        let (members, view) = (self.this_node.contacts.listed(), self.state.applied_view());
+        let members = self.this_node.contacts.listed();
+        let view = self.state.applied_view();
         let removed = view.state.members().revoked().filter(|_| with_removed);
         let removed =
             removed.map(|(node, until_ms)| Removed { node_id: node.to_bytes(), until_ms });

@@ -21,7 +21,8 @@ impl Voting {
     /// The failures that would be survived in addition to the present ones.
     pub(super) fn survives(&self) -> String {
         let voters: BTreeSet<u64> = self.sets.iter().flatten().copied().collect();
-        let (count, gone) = (voters.len(), voters.intersection(&self.gone).count());
+        let count = voters.len();
+        let gone = voters.intersection(&self.gone).count();
         let tolerated = self.tolerated_losses();
         let said = match (&self.sets[..], gone, tolerated) {
             ([], ..) => return "unknown while there is no leader".to_owned(),

@@ -114,7 +114,8 @@ impl VoterManager {
     }
 
     fn group(&self, members: &[(Member, bool)]) -> Group {
-        let (me, progress) = (self.journal.member().number(), self.journal.progress());
+        let me = self.journal.member().number();
+        let progress = self.journal.progress();
         let membership = self.journal.membership().borrow().clone();
         Group {
             replace_after_ms: self.voter_timeout.as_millis() as u64,

@@ -47,7 +47,8 @@ impl Holder {
     /// What it lacks of that which another one has.
     fn lacks_of(&self, other: &Holder) -> Option<String> {
         let none = Source::default();
-        let (source, name) = (self.source(other).unwrap_or(&none), &other.name);
+        let source = self.source(other).unwrap_or(&none);
+        let name = &other.name;
         // Whether anything is missing is unknown without an answer, and the status says that there is none.
         let is_unknown = matches!(other.answer, Answer::Down | Answer::Older);
         if source.is_copied || (is_unknown && source.missing == 0) {

@@ -93,7 +93,8 @@ impl Repair {
 
     /// Keeps a task for each other control node. These end only with it.
     async fn follow_all(self: &Arc<Self>) {
-        let (mut contacts, mut tasks) = (self.this_node.contacts.watch(), JoinSet::new());
+        let mut contacts = self.this_node.contacts.watch();
+        let mut tasks = JoinSet::new();
         let mut followed = BTreeMap::new();
         loop {
             let others: BTreeSet<NodeId> = contacts.borrow_and_update().keys().copied().collect();
@@ -190,7 +191,8 @@ impl Repair {
     ) -> Result<(), ServiceRefusal> {
         let refusal =
             |error: &dyn std::error::Error| ServiceRefusal::Unavailable(error.to_string());
-        let (repair, kind) = (self.clone(), Kind::try_from(kind).map_err(|error| refusal(&error))?);
+        let repair = self.clone();
+        let kind = Kind::try_from(kind).map_err(|error| refusal(&error))?;
         let sent = on_thread(move || {
             let mut writer = EntryWriter::new(pieces);
             let written =

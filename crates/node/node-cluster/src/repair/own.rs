@@ -21,7 +21,8 @@ const HISTORY_PAUSE_MAX: Duration = Duration::from_secs(3600);
 impl Repair {
     /// Runs for ever. A node without other control nodes keeps no tails of its own output.
     pub(super) async fn keep_own_tails(self: &Arc<Self>) {
-        let (mut contacts, mut last) = (self.this_node.contacts.watch(), Instant::now());
+        let mut contacts = self.this_node.contacts.watch();
+        let mut last = Instant::now();
         loop {
             if contacts.borrow().is_empty() {
                 self.progress().has_own_tails = false;
@@ -54,7 +55,8 @@ impl Repair {
     }
 
     fn collect_tails(&self, state: &State) -> Result<(), Error> {
-        let (outputs, history) = (&self.kept.outputs, &self.kept.history);
+        let outputs = &self.kept.outputs;
+        let history = &self.kept.history;
         let is_known = |run| {
             let has_ended = run <= state.last_run() && !state.runs().contains(run);
             !has_ended

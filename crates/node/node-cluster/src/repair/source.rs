@@ -78,13 +78,15 @@ impl Repair {
             cursor.positions[..Kind::Tails as usize].fill(0);
             cursor.last_full = Instant::now();
         }
-        let (mut copied, begun) = (Ok(()), Instant::now());
+        let mut copied = Ok(());
+        let begun = Instant::now();
         for ((kind, ours), end) in ALL.into_iter().zip(&mut cursor.positions).zip(&theirs.positions)
         {
             if ours == end {
                 continue;
             }
-            let (repair, after) = (self.clone(), if *ours < *end { *ours } else { 0 });
+            let repair = self.clone();
+            let after = if *ours < *end { *ours } else { 0 };
             let runtime = tokio::runtime::Handle::current();
             let transfer = Transfer { repair, runtime, node, kind, begun };
             // If one collection is full, the others are still copied.
@@ -152,7 +154,8 @@ impl Transfer {
                 bytes <= BATCH_BYTES
             });
             let count = batch.count().max(1);
-            let (collection, entries) = (self.kind.into(), entries.drain(..count).collect());
+            let collection = self.kind.into();
+            let entries = entries.drain(..count).collect();
             ours.receive(&mut self.ask(Wanted::Content(Content { collection, entries })))?;
         }
         Ok(())

@@ -103,7 +103,8 @@ impl SessionClient {
 
     /// Runs until the receiver of the events is gone.
     async fn run(self) {
-        let (mut pauses, mut choice) = (RETRIES, Choice::default());
+        let mut pauses = RETRIES;
+        let mut choice = Choice::default();
         loop {
             let begun = Instant::now();
             if self.run_session(&mut choice).await.is_err() {

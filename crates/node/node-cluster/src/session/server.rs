@@ -81,7 +81,8 @@ impl SessionServer {
         node: NodeId,
     ) -> Option<(DirectLink, impl Future<Output = ()> + use<>)> {
         let deposed = self.deposed()?;
-        let (is_own, mut others) = (node == self.leader.node, self.contacts.watch());
+        let is_own = node == self.leader.node;
+        let mut others = self.contacts.watch();
         if is_own && !others.borrow().is_empty() {
             return None;
         }
@@ -177,7 +178,8 @@ impl SessionServer {
     ) -> Result<(), ServiceRefusal> {
         let deposed = self.deposed().ok_or_else(|| unavailable("this node is not the leader"))?;
         let (messages, inbox) = mpsc::unbounded_channel();
-        let (mut outbox, answers) = (Outbox::new(&self.window, inbox), Notify::new());
+        let mut outbox = Outbox::new(&self.window, inbox);
+        let answers = Notify::new();
         let (session, opened) = self.open(messages.clone());
         let for_execs = messages.downgrade();
         let stops = || unavailable("the node stops");

@@ -37,7 +37,8 @@ impl Tickets {
         &self,
         node: NodeId,
     ) -> Result<(Vec<u8>, oneshot::Receiver<ExecStreams>), Refused> {
-        let (ticket, (sender, receiver)) = (random_bytes::<16>()?.to_vec(), oneshot::channel());
+        let ticket = random_bytes::<16>()?.to_vec();
+        let (sender, receiver) = oneshot::channel();
         let mut waiting = self.lock();
         waiting.retain(|_, sender| !sender.is_closed());
         if waiting.len() >= WAITING_MAX {
@@ -50,8 +51,8 @@ impl Tickets {
     /// The node's ends of the streams, if a client still waits with this ticket.
     pub fn redeem(&self, node: NodeId, ticket: Vec<u8>) -> Option<Ends> {
         let client = self.lock().remove(&(node, ticket))?;
-        let ((input, from_client), (to_client, output)) =
-            (mpsc::channel(MESSAGES_MAX), mpsc::channel(MESSAGES_MAX));
+        let (input, from_client) = mpsc::channel(MESSAGES_MAX);
+        let (to_client, output) = mpsc::channel(MESSAGES_MAX);
         client.send(ExecStreams { input, output }).ok().map(|()| (from_client, to_client))
     }
 

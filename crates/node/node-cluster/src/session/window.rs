@@ -58,7 +58,8 @@ impl Outbox {
                 Some(_) => return self.held.pop_front(),
                 None => {}
             }
-            let (wait, until) = (&mut self.wait, self.turn.as_ref().map(|(_, until)| *until));
+            let wait = &mut self.wait;
+            let until = self.turn.as_ref().map(|(_, until)| *until);
             tokio::select! {
                 biased;
                 () = answers.notified() => self.turn = None,

@@ -193,7 +193,8 @@ impl<R: Read> Reader<'_, R> {
 
     /// Calls `found` with each tree that is complete. Returns the size of the chunks of files.
     fn trees(&mut self, mut found: impl FnMut(Hash)) -> Result<u64, Fault> {
-        let (mut chunks, mut bytes) = (HashSet::new(), 0);
+        let mut chunks = HashSet::new();
+        let mut bytes = 0;
         while let Some(id) = self.take_hash(Kind::Tree)? {
             let stored = self.tree(id)?;
             while let Some((hash, chunk)) = self.chunk()? {

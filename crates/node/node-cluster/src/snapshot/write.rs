@@ -100,7 +100,8 @@ impl Parts<'_> {
     }
 
     fn history(&mut self, pieces: impl Iterator<Item = SnapshotHistory>) -> Result<(), Aborted> {
-        let (mut pieces, mut bytes) = (pieces.peekable(), Vec::new());
+        let mut pieces = pieces.peekable();
+        let mut bytes = Vec::new();
         while let Some(piece) = pieces.next() {
             bytes.extend(piece.encode_to_vec());
             if bytes.len() >= PART_MAX || pieces.peek().is_none() {

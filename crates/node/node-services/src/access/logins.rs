@@ -49,7 +49,8 @@ enum Flow {
 impl Access<'_> {
     /// Begins a login: of a browser that comes back to `redirect_uri`, or without that of a device.
     pub async fn begin_login(&self, redirect_uri: &str) -> Result<BeginLoginResponse, Refused> {
-        let ((issuer, provider), mut begun) = (self.provider()?, BeginLoginResponse::default());
+        let (issuer, provider) = self.provider()?;
+        let mut begun = BeginLoginResponse::default();
         let flow = if redirect_uri.is_empty() {
             let device = provider.begin_device_flow().await.map_err(refusal)?;
             begun.url = device.verification_uri_complete.unwrap_or(device.verification_uri);
@@ -101,7 +102,8 @@ impl Access<'_> {
         let identity = provider.identify(&tokens, nonce).await.map_err(refusal)?;
         let person = self.record_identity(issuer, identity).await?;
         let who = actor(&self.admitted(&person)?.person);
-        let (id, is_of_browser) = (hex::encode(random_bytes::<8>()?), nonce.is_some());
+        let id = hex::encode(random_bytes::<8>()?);
+        let is_of_browser = nonce.is_some();
         let token = format!("{PREFIX}{id}-{}", hex::encode(random_bytes::<32>()?));
         let ends_ms = now_ms() + if is_of_browser { OF_BROWSER_MS } else { OF_DEVICE_MS };
         let login = Login {
@@ -193,7 +195,8 @@ impl Access<'_> {
         else {
             return self.end_login(id, Cause::new(Actor::Timeout, "its time was over")).await;
         };
-        let ((issuer, provider), mut renewed) = (self.provider()?, Login::clone(login));
+        let (issuer, provider) = self.provider()?;
+        let mut renewed = Login::clone(login);
         let found = match provider.refresh(&self.unseal(REFRESH_TOKEN, sealed)?).await {
             Ok(tokens) => {
                 // The old one may be used up, whatever follows.
@@ -240,7 +243,8 @@ impl Access<'_> {
             format!("oidc:{}", hex::encode(&Sha256::digest(format!("{issuer}\0{subject}"))[..16]));
         let known =
             self.state.applied_view().state.access().person(&id).map(|known| known.user.clone());
-        let (claimed, mut user) = (name.clone().unwrap_or_default(), String::new());
+        let claimed = name.clone().unwrap_or_default();
+        let mut user = String::new();
         if !claimed.is_empty() {
             let lookup = self.directory.find(&Key::Name(claimed.clone())).await;
             user = match lookup.user {
@@ -264,9 +268,10 @@ impl Access<'_> {
             .map(plain)
             .take(40)
             .collect();
-        let (groups, aliases) =
-            (Vec::from_iter(groups), [subject].into_iter().chain(email).collect());
-        let (seen_ms, seen_by) = (now_ms(), self.node.to_bytes().to_vec());
+        let groups = Vec::from_iter(groups);
+        let aliases = [subject].into_iter().chain(email).collect();
+        let seen_ms = now_ms();
+        let seen_by = self.node.to_bytes().to_vec();
         self.record(Person {
             id: id.clone(),
             name,
@@ -285,7 +290,8 @@ impl Access<'_> {
 
 /// A login to which the provider has just agreed.
 fn agreed(login: Login, tokens: &Tokens) -> Login {
-    let (now_ms, is_renewed) = (now_ms(), login.refresh_token.is_some());
+    let now_ms = now_ms();
+    let is_renewed = login.refresh_token.is_some();
     let life_ms = tokens.life().map_or(u64::MAX, |life| life.as_secs().saturating_mul(1000));
     let life_ms = life_ms.clamp(AGREED_MS.0, if is_renewed { AGREED_MS.1 } else { UNRENEWED_MS });
     let agreed_until_ms = login.ends_ms.min(now_ms + life_ms);

@@ -79,8 +79,8 @@ impl Access<'_> {
     ) -> Result<Vec<String>, Refused> {
         check_lengths(&because)?;
         self.committer.require_level(level::NARROWING).await?;
-        let (view, command) =
-            (self.state.view().await?, self.command(kind.clone(), because.clone()));
+        let view = self.state.view().await?;
+        let command = self.command(kind.clone(), because.clone());
         let mut paused = system::blocking::in_place(|| view.state.paused_by(&command));
         paused.truncate(PAUSED_MAX);
         if !is_dry_run {
@@ -96,7 +96,8 @@ impl Access<'_> {
     }
 
     fn command(&self, kind: change_access::Kind, because: Cause) -> Kind {
-        let (because, from) = (Some(because.into()), self.committer.source());
+        let because = Some(because.into());
+        let from = self.committer.source();
         Kind::ChangeAccess(Box::new(ChangeAccess { because, from, kind: Some(kind) }))
     }
 }

@@ -46,7 +46,8 @@ impl Access<'_> {
         because: Cause,
         is_dry_run: bool,
     ) -> Result<SetProviderResponse, Refused> {
-        let (mut sign_on, mut warnings) = (SignOn::default(), Vec::new());
+        let mut sign_on = SignOn::default();
+        let mut warnings = Vec::new();
         match provider {
             Some(provider) => {
                 let provider = checked(provider, client_secret)?;

@@ -40,7 +40,8 @@ impl Access<'_> {
         is_dry_run: bool,
     ) -> Result<ChangeRuleResponse, Refused> {
         let view = self.state.view().await?;
-        let (access, mut answer) = (view.state.access(), ChangeRuleResponse::default());
+        let access = view.state.access();
+        let mut answer = ChangeRuleResponse::default();
         let kind = match change {
             RuleChange::Remove => {
                 answer.removed = access.rules_of(&subject.to_string()).cloned().collect();
@@ -53,7 +54,8 @@ impl Access<'_> {
             }
             RuleChange::Set(rule) => {
                 let (id, subject) = resolve(&view.state, subject)?;
-                let (created_ms, creator) = (system::now_ms(), because.actor.to_string());
+                let created_ms = system::now_ms();
+                let creator = because.actor.to_string();
                 let rule =
                     AccessRule { subject: subject.to_string(), id, created_ms, creator, ..*rule };
                 answer.removed = access.replaced_by(&rule).cloned().collect();
@@ -188,7 +190,8 @@ fn new_owner(
     }
     let after: Vec<_> = access.rules().filter(|old| !removed.contains(old)).chain(rule).collect();
     access.people().find_map(|person| {
-        let (old, new) = (access.rights(person).ok()?.owner, Rights::by(after.iter().copied(), person).ok()?.owner);
+        let old = access.rights(person).ok()?.owner;
+        let new = Rights::by(after.iter().copied(), person).ok()?.owner;
         (old != new).then(|| format!(
             "`{}` gets the owner `{new}`; existing runs, jobs and secrets stay with `{old}`, where only an operator can change them",
             actor(person)

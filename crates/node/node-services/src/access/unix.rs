@@ -17,7 +17,8 @@ const CHECK_PAUSE: Duration = Duration::from_millis(200);
 impl Access<'_> {
     /// The user with this id on this machine, if a rule admits her.
     pub async fn admit_uid(&self, uid: u32) -> Result<Admitted, Refused> {
-        let (key, lookup) = (Key::Uid(uid), self.directory.find(&Key::Uid(uid)).await);
+        let key = Key::Uid(uid);
+        let lookup = self.directory.find(&Key::Uid(uid)).await;
         let name = name_of(self.directory, &key, &lookup)?;
         self.admit(&name, &lookup).await
     }
@@ -75,7 +76,8 @@ impl Access<'_> {
 
     /// A person with what the directory has said about her user.
     fn as_found(&self, known: &Person, lookup: &Lookup) -> Person {
-        let (seen_ms, seen_by) = (lookup.at_ms, self.node.to_bytes().to_vec());
+        let seen_ms = lookup.at_ms;
+        let seen_by = self.node.to_bytes().to_vec();
         let mut person = Person { seen_ms, seen_by, ..known.clone() };
         match &lookup.user {
             Ok(user) if known.issuer.is_empty() => {

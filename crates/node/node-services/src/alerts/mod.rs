@@ -57,11 +57,13 @@ impl Alerts<'_> {
     ) -> Result<AlertStatus, Refused> {
         self.committer.require_level(level::ALERTS).await?;
         let test = u64::from_le_bytes(random_bytes()?) | 1;
-        let (receiver, because, from) =
-            (Some(target.into()), Some(because.into()), self.committer.source());
+        let receiver = Some(target.into());
+        let because = Some(because.into());
+        let from = self.committer.source();
         let command = record::TestAlert { test, receiver, owner, is_operator, because, from };
         self.committer.commit_done(Kind::TestAlert(Box::new(command))).await?;
-        let (mut views, mut found) = (self.state.views(), None);
+        let mut views = self.state.views();
+        let mut found = None;
         let is_test =
             |ended: &&EndedAlert| ended.alert.as_ref().is_some_and(|alert| alert.test == test);
         let has_ended = views.wait_for(|view| {
@@ -92,7 +94,8 @@ impl Alerts<'_> {
         self.committer
             .require_level(if for_cluster { level::MORE_ALERTS } else { level::ALERTS })
             .await?;
-        let (because, from) = (Some(because.into()), self.committer.source());
+        let because = Some(because.into());
+        let from = self.committer.source();
         let set = record::SetReceiver {
             name,
             receiver: target.map(Into::into),
@@ -113,7 +116,8 @@ impl Alerts<'_> {
             Refused::Invalid(Vec::from_iter(faults.iter().map(ToString::to_string)).join("; "))
         })?;
         self.committer.require_level(level::ALERTS).await?;
-        let (because, from) = (Some(because.into()), self.committer.source());
+        let because = Some(because.into());
+        let from = self.committer.source();
         let set = record::SetMailServer { server, because, from };
         self.committer.commit_done(Kind::SetMailServer(Box::new(set))).await
     }

@@ -110,8 +110,8 @@ impl Execs<'_> {
 
     /// Has the node of an attempt bring its streams here.
     async fn open(&self, node: NodeId, name: &str, open: OpenExec) -> Result<ExecStreams, Refused> {
-        let ((ticket, streams), leader) =
-            (self.sessions.tickets.issue(node)?, &self.sessions.leader);
+        let (ticket, streams) = self.sessions.tickets.issue(node)?;
+        let leader = &self.sessions.leader;
         let open = OpenExec { via: leader.node.to_bytes(), ticket, ..open };
         let silent = || Refused::Unavailable(format!("node {name} does not answer"));
         match leader.wait().await? {

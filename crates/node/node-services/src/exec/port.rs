@@ -42,8 +42,8 @@ impl Execs<'_> {
             Some(_) => return Err(Refused::Unavailable(NOT_STARTED.to_owned())),
             None => return Err(Refused::Unavailable(format!("node {name} does not answer"))),
         };
-        let (key, mut audited) =
-            ((because.actor.to_string(), attempt, port), self.forward_audit.0.lock().await);
+        let key = (because.actor.to_string(), attempt, port);
+        let mut audited = self.forward_audit.0.lock().await;
         if audited.get(&key).is_none_or(|at| at.elapsed() > AUDIT_INTERVAL) {
             because.reason = format!("port {port}");
             let on = format!("{}#{number}", element.id);

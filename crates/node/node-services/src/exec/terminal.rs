@@ -20,7 +20,8 @@ impl Execs<'_> {
         id: RunId,
         terminal: ExecCommand,
     ) -> Result<Option<(String, ExecStreams)>, Refused> {
-        let (mut views, mut pauses) = (self.state.views(), PAUSES);
+        let mut views = self.state.views();
+        let mut pauses = PAUSES;
         self.state.view().await?;
         loop {
             let view = views.borrow_and_update().clone();
@@ -35,7 +36,8 @@ impl Execs<'_> {
             };
             let attempt =
                 Some(Attempt { element: Element { run: id, task: 0, index }, number }.into());
-            let (command, name) = (Some(terminal.clone()), view.node_name(node).to_string());
+            let command = Some(terminal.clone());
+            let name = view.node_name(node).to_string();
             let open = OpenExec { attempt, command, attaches: true, ..OpenExec::default() };
             // A node that does not answer comes back, or loses the attempt.
             if let Ok(mut streams) = self.open(node, &name, open).await {

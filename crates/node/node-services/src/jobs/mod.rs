@@ -92,7 +92,8 @@ impl Jobs<'_> {
                 })
                 .collect(),
             Some(Author { because, is_operator }) => {
-                let (because, from) = (Some(because.into()), committer.source());
+                let because = Some(because.into());
+                let from = committer.source();
                 let apply = record::ApplyJobs {
                     jobs: encoded,
                     is_operator,
@@ -129,7 +130,8 @@ impl Jobs<'_> {
         jobs: &[JobToApply],
         zones: &mut Zones,
     ) -> Result<(), Refused> {
-        let (mut all, mut ids) = (Vec::new(), BTreeSet::new());
+        let mut all = Vec::new();
+        let mut ids = BTreeSet::new();
         for (at, JobToApply { definition, .. }) in jobs.iter().enumerate() {
             let mut faults = timetable::faults(definition, zones);
             let mut fault = |field: &str, problem: &str| {
@@ -203,8 +205,8 @@ impl Jobs<'_> {
             .jobs()
             .after(after)
             .map(|(id, job)| (observer.of_job(&job.owner, id), id, job));
-        let (mut rest, mut zones) =
-            (all.filter(|(sight, ..)| *sight > Sight::Nothing), Zones::default());
+        let mut rest = all.filter(|(sight, ..)| *sight > Sight::Nothing);
+        let mut zones = Zones::default();
         let summary = |(sight, id, job)| FoundJob::current(id, job).summary(&mut zones).seen(sight);
         let jobs: Vec<_> = in_place(|| rest.by_ref().take(limit).map(summary).collect());
         let last = jobs.last().filter(|_| rest.next().is_some());
@@ -228,7 +230,8 @@ impl Jobs<'_> {
     /// Removes a job that nothing needs, such as one of [`sources::gone`].
     pub async fn prune(&self, found: &FoundJob, because: Cause) -> Result<(), Refused> {
         let committer = self.submissions.committer;
-        let (job, owner) = (found.id.to_string(), found.job.owner.to_string());
+        let job = found.id.to_string();
+        let owner = found.job.owner.to_string();
         let remove = record::RemoveJob {
             job,
             owner,
@@ -304,7 +307,8 @@ fn past_times(view: &View, definition: &JobDefinition) -> Vec<Fault> {
 
 /// Adds what is registered, what would be, and where its tasks could run.
 fn with_plan(applied: api::AppliedJob, view: &View, definition: &JobDefinition) -> api::AppliedJob {
-    let (before, job) = (FoundJob::find(view, &definition.id(), None).ok(), &definition.job);
+    let before = FoundJob::find(view, &definition.id(), None).ok();
+    let job = &definition.job;
     api::AppliedJob {
         before: before.map(|before| proto::public_definition(&before.definition)),
         after: Some(proto::public_definition(definition)),

@@ -25,7 +25,8 @@ pub(super) fn outlook(
         1 => id.to_string(),
         _ => format!("{id}:{}", all[at].name),
     };
-    let (mut applied, mut next) = (api::AppliedJob::default(), Vec::new());
+    let mut applied = api::AppliedJob::default();
+    let mut next = Vec::new();
     for (position, spec) in definition.schedules.iter().enumerate() {
         if let Some(because) = succession.pause_source(position).and_then(|at| pause(&states[at])) {
             let id = label(&definition.schedules, position);

@@ -43,7 +43,8 @@ impl Schedules<'_> {
                 .after(after)
                 .filter(|(_, job)| !job.schedules.is_empty())
                 .peekable();
-            let (mut page, mut zones) = (api::ListSchedulesResponse::default(), Zones::default());
+            let mut page = api::ListSchedulesResponse::default();
+            let mut zones = Zones::default();
             while let Some((id, job)) = rest.next_if(|_| page.schedules.len() < limit) {
                 let found = FoundJob::current(id, job);
                 let status = |position| found.schedule_status(&view, history, position, &mut zones);
@@ -64,7 +65,8 @@ impl Schedules<'_> {
     ) -> Result<Vec<api::ScheduleStatus>, Refused> {
         let view = self.state.view().await?;
         let found = FoundJob::find(&view, id, None)?;
-        let (positions, mut zones) = (found.positions(name)?, Zones::default());
+        let positions = found.positions(name)?;
+        let mut zones = Zones::default();
         let status = |history: &History| {
             positions.map(|at| found.schedule_status(&view, history, at, &mut zones)).collect()
         };
@@ -150,7 +152,8 @@ impl Schedules<'_> {
         to_ms: u64,
     ) -> Result<Vec<DueTick>, Refused> {
         let invalid = |why: &str| Err(Refused::Invalid(why.to_owned()));
-        let (position, now_ms) = (found.position(name)?, now_ms());
+        let position = found.position(name)?;
+        let now_ms = now_ms();
         if from_ms == 0 || from_ms > to_ms || from_ms > now_ms {
             return invalid("a backfill needs `from`, a time in the past that is not after `to`");
         }
@@ -167,17 +170,19 @@ impl Schedules<'_> {
         name: Option<&str>,
         range: RangeInclusive<u64>,
     ) -> Result<Vec<DueTick>, Refused> {
-        let (view, position) = (self.state.view().await?, found.position(name)?);
+        let view = self.state.view().await?;
+        let position = found.position(name)?;
         self.history.require_complete()?;
         // Ticks that a wrong clock has recorded as missed run by themselves if they are still to come.
         let range = *range.start()..=now_ms().min(*range.end());
-        let (schedule, timetable) =
-            (&found.job.schedules[position], found.timetable(position, &mut Zones::default())?);
+        let schedule = &found.job.schedules[position];
+        let timetable = found.timetable(position, &mut Zones::default())?;
         let filter =
             TickFilter { job: found.id.clone(), schedule: Some(schedule.name.to_string()) };
         let mut done = BTreeSet::from_iter(schedule.backfill.iter().map(|one| one.tick.at_ms));
         let read = |history: &History| {
-            let (mut missed, mut before) = (BTreeMap::new(), None);
+            let mut missed = BTreeMap::new();
+            let mut before = None;
             loop {
                 let page = ledger_page(&view, history, &filter, before, 1_000);
                 for (_, entry) in
@@ -248,8 +253,8 @@ impl Schedules<'_> {
         ticks: &[DueTick],
         given: &[Variable],
     ) -> Result<(), Refused> {
-        let (view, schedule) =
-            (self.state.view().await?, &found.job.schedules[found.position(name)?]);
+        let view = self.state.view().await?;
+        let schedule = &found.job.schedules[found.position(name)?];
         let lacking = |history: &History, failed: &FailedTick| {
             let job = query::resolve(&view, history, &failed.run?.to_string()).ok()?.spec;
             let source = job.source.as_ref()?;

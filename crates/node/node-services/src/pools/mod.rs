@@ -53,8 +53,9 @@ impl Pools<'_> {
         }
         let level = if pool.exit_when_alone_ms > 0 { level::CLOUD_OPTIONS } else { level::POOLS };
         self.committer.require_level(level).await?;
-        let (name, because, from) =
-            (pool.name.clone(), Some(because.into()), self.committer.source());
+        let name = pool.name.clone();
+        let because = Some(because.into());
+        let from = self.committer.source();
         let set = SetPool { pool: Some(pool), replace, because, from };
         self.committer.commit_done(Kind::SetPool(Box::new(set))).await?;
         self.get(&name).await
@@ -74,7 +75,8 @@ impl Pools<'_> {
         because: Cause,
     ) -> Result<PoolStatus, Refused> {
         let before = self.get(name).await?;
-        let (because, from) = (Some(because.into()), self.committer.source());
+        let because = Some(because.into());
+        let from = self.committer.source();
         let remove = RemovePool { name: name.to_owned(), force, because, from };
         self.committer.commit_done(Kind::RemovePool(remove)).await?;
         Ok(before)

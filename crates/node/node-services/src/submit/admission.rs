@@ -66,7 +66,8 @@ impl Admission<'_> {
                 "the jobs of all unfinished runs take {most}, which is the limit"
             ));
         }
-        let (all, of_owner) = (view.state.runs().len(), view.state.owner_run_count(&spec.owner));
+        let all = view.state.runs().len();
+        let of_owner = view.state.owner_run_count(&spec.owner);
         if all >= Runs::MAX {
             return overloaded(format!("{all} runs are unfinished, which is the limit"));
         }

@@ -32,7 +32,8 @@ pub(crate) fn faults<'a>(
 
 /// A fault for each lock of which a task wants more than its size.
 pub(crate) fn lock_faults(locks: &Locks, tasks: TasksToRun<'_>) -> Vec<Fault> {
-    let (spec, mut faults) = (tasks.spec, Vec::new());
+    let spec = tasks.spec;
+    let mut faults = Vec::new();
     for (at, task) in tasks.iter() {
         let wanted = task.locks.times(task.at_once());
         for (name, amount) in wanted.iter().filter(|(name, amount)| *amount > locks.size(name)) {

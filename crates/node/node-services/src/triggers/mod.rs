@@ -104,7 +104,8 @@ impl Triggers<'_> {
             Ok(None) => ("ignored", "the condition is false".to_owned(), Vec::new()),
             Err(why) => ("refused", format!("{why:.300}"), Vec::new()),
         };
-        let (sender, id) = (verified.sender.to_owned(), format!("{:.100}", verified.id));
+        let sender = verified.sender.to_owned();
+        let id = format!("{:.100}", verified.id);
         let delivery = Delivery {
             version: found.version.number,
             key: verified.key.to_vec(),
@@ -146,7 +147,8 @@ impl Triggers<'_> {
             return Err(Refused::Invalid(format!("`{}` has no watch", found.id)));
         }
         self.committer.require_level(level::TRIGGERS).await?;
-        let (owner, because) = (found.job.owner.to_string(), Some(because.into()));
+        let owner = found.job.owner.to_string();
+        let because = Some(because.into());
         let control =
             ControlTriggers { verb: verb.into(), owner, because, from: self.committer.source() };
         self.committer.commit_done(change(found, change_triggers::Kind::Control(control))).await?;
@@ -161,7 +163,8 @@ fn has_none(id: &JobId) -> Refused {
 }
 
 fn status(view: &View, found: &FoundJob, events_max: usize) -> Option<TriggerStatus> {
-    let (id, definition) = (&found.id, &found.definition);
+    let id = &found.id;
+    let definition = &found.definition;
     let triggers = view.state.triggers().get(id).filter(|_| definition.has_triggers())?;
     let watch = &triggers.watch;
     Some(TriggerStatus {

@@ -52,7 +52,8 @@ pub(super) fn verify(
 ) -> Option<Verified> {
     let by_id = |id: &str| hash(format!("id {id}").as_bytes());
     let standard = || {
-        let (id, time) = (header("webhook-id")?, header("webhook-timestamp")?);
+        let id = header("webhook-id")?;
+        let time = header("webhook-timestamp")?;
         (time.parse::<u64>().ok()?.abs_diff(now_s) <= TOLERANCE_S).then_some(())?;
         let key = alert_sender::standard_key(secret).unwrap_or_else(|| secret.into());
         let mac = mac(&key, &[format!("{id}.{time}.").as_bytes(), body]);

@@ -76,7 +76,8 @@ impl LocalExecs {
         let at = self.asked.iter().rposition(|open| open.attempt == attempt.attempt);
         let Some(open) = at.and_then(|at| self.asked.remove(at)) else { return };
         let room = if open.port.is_some() { &self.connections } else { &self.running };
-        let (way, permit) = (self.way.clone(), room.clone().try_acquire_owned());
+        let way = self.way.clone();
+        let permit = room.clone().try_acquire_owned();
         tokio::spawn(async move {
             let Some(ends) = way.connect(&open).await else { return };
             let output = ends.1.clone();
@@ -113,7 +114,8 @@ impl Way {
         if via == self.own {
             return self.tickets?.redeem(via, open.ticket.clone());
         }
-        let ((to_command, input), (output, from_command)) = (mpsc::channel(1), mpsc::channel(1));
+        let (to_command, input) = mpsc::channel(1);
+        let (output, from_command) = mpsc::channel(1);
         output.try_send(ExecOutput { kind: Some(Kind::Ticket(open.ticket.clone())) }).ok()?;
         let called = self.dialer.exec(via, ReceiverStream::new(from_command)).await;
         let mut inputs = called

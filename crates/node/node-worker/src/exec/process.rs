@@ -47,7 +47,8 @@ pub(super) async fn attach(
     terminal: ExecCommand,
     ends: Ends,
 ) -> io::Result<()> {
-    let (address, mut pauses) = (SocketAddr::from_abstract_name(&attempt.terminal)?, PAUSES);
+    let address = SocketAddr::from_abstract_name(&attempt.terminal)?;
+    let mut pauses = PAUSES;
     for _ in 0..TRIES_MAX {
         match connect(&address, attempt.pid) {
             Ok(stream) => return pass(stream, frame::encode(&terminal), ends).await,
@@ -83,7 +84,8 @@ async fn pass(
         }
     };
     let down = async {
-        let (mut decoder, mut buffer) = (Decoder::<ExecOutput>::new(), vec![0; 64 << 10]);
+        let mut decoder = Decoder::<ExecOutput>::new();
+        let mut buffer = vec![0; 64 << 10];
         while let Ok(length @ 1..) = from_process.read(&mut buffer).await {
             decoder.push(&buffer[..length]);
             while let Ok(Some(message)) = decoder.next_message() {

@@ -102,7 +102,9 @@ impl SupervisorConnector {
         node: NodeId,
         capacity: Resources,
     ) -> SupervisorConnector {
-        let (child, launches, old_supervisor) = (None, 0, OldSupervisor::default());
+        let child = None;
+        let launches = 0;
+        let old_supervisor = OldSupervisor::default();
         SupervisorConnector { exe, data_dir, node, capacity, child, launches, old_supervisor }
     }
 
@@ -127,7 +129,8 @@ impl SupervisorConnector {
                     return Ok(connection);
                 }
                 Ok(connection) => {
-                    let (theirs, ours) = (connection.hello.version, proto::SUPERVISOR_VERSION);
+                    let theirs = connection.hello.version;
+                    let ours = proto::SUPERVISOR_VERSION;
                     return Err(ConnectError::Version { theirs, ours });
                 }
                 Err(error) => tracing::debug!(%error, "no supervisor answers yet"),

@@ -32,10 +32,13 @@ impl Cgroups {
     /// The same, with all paths relative to `root`.
     fn under(root: &Path) -> Cgroups {
         let text = |path| fs::read_to_string(root.join(path)).unwrap_or_default();
-        let (mounts, cgroups) = (text("proc/self/mountinfo"), text("proc/self/cgroup"));
+        let mounts = text("proc/self/mountinfo");
+        let cgroups = text("proc/self/cgroup");
         let own = cgroups.lines().filter_map(|line| {
             let mut fields = line.splitn(3, ':');
-            let (number, controls, path) = (fields.next()?, fields.next()?, fields.next()?);
+            let number = fields.next()?;
+            let controls = fields.next()?;
+            let path = fields.next()?;
             let controls = (number != "0").then(|| controls.to_owned());
             let (point, dir) =
                 mounts.lines().find_map(|line| find_cgroup(line, &controls, path))?;
@@ -94,9 +97,11 @@ impl Cgroups {
 fn find_cgroup(line: &str, controls: &Option<String>, own: &str) -> Option<(PathBuf, PathBuf)> {
     let (before, after) = line.split_once(" - ")?;
     let mut before = before.split(' ').skip(3);
-    let (root, point) = (before.next()?, PathBuf::from(before.next()?));
+    let root = before.next()?;
+    let point = PathBuf::from(before.next()?);
     let mut after = after.split(' ');
-    let (kind, options) = (after.next()?, after.nth(1)?);
+    let kind = after.next()?;
+    let options = after.nth(1)?;
     let wanted = match controls {
         None => kind == "cgroup2",
         Some(controls) => {
@@ -123,7 +128,8 @@ fn number(dir: &Path, file: &str) -> Option<u64> {
 
 /// Converts a quota per period to thousandths of a CPU.
 fn quota_milli(quota: &str, period: &str) -> Option<u64> {
-    let (quota, period): (u64, u64) = (quota.parse().ok()?, period.parse().ok()?);
+    let quota: u64 = quota.parse().ok()?;
+    let period: u64 = period.parse().ok()?;
     quota.saturating_mul(1000).checked_div(period)
 }
 

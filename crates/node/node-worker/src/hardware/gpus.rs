@@ -124,7 +124,8 @@ fn amd_files(dir: &Path) -> Vec<String> {
     if !dir.join("kfd").exists() {
         return Vec::new();
     }
-    let (mut renders, classes) = (numbered(&dir.join("dri"), "renderD"), dir.join("../sys/class"));
+    let mut renders = numbered(&dir.join("dri"), "renderD");
+    let classes = dir.join("../sys/class");
     if let Ok(nodes) = fs::read_dir(classes.join("kfd/kfd/topology/nodes")) {
         let render = |node: fs::DirEntry| {
             let properties = fs::read_to_string(node.path().join("properties")).ok()?;
@@ -161,8 +162,8 @@ fn nvidia_files(dir: &Path) -> Vec<String> {
             text.lines().find_map(|line| line.strip_prefix("Device Minor:"))?.trim()
         ))
     };
-    let (mut files, by_bus) =
-        (numbered(dir, "nvidia"), Vec::from_iter(cards.iter().filter_map(file)));
+    let mut files = numbered(dir, "nvidia");
+    let by_bus = Vec::from_iter(cards.iter().filter_map(file));
     files.sort_by_key(|name| by_bus.iter().position(|own| own == name));
     files
 }

@@ -67,7 +67,8 @@ fn network_cards(interfaces: &Path) -> Vec<String> {
 pub(super) fn may_differ(previous: &str, current: &str) -> bool {
     // A missing value proves nothing.
     let is_same = |name: &str| {
-        let (previous, current) = (identifier(previous, name)?, identifier(current, name)?);
+        let previous = identifier(previous, name)?;
+        let current = identifier(current, name)?;
         // One common card is enough, since cards are added and removed.
         let has = |card| previous.split(' ').any(|one| one == card);
         Some(previous == current || name == "network" && current.split(' ').any(has))

@@ -27,7 +27,8 @@ impl Conditions {
         pulls.mark_changed();
         unstored.mark_changed();
         forwarding.iter_mut().for_each(watch::Receiver::mark_changed);
-        let (loads, engine) = (local.loads.clone(), local.staging.images.enforcement());
+        let loads = local.loads.clone();
+        let engine = local.staging.images.enforcement();
         Conditions {
             loads: Some(loads),
             health: local.health.clone(),

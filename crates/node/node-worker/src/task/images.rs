@@ -120,7 +120,8 @@ impl Images {
     ) -> Result<Provided, PullError> {
         let no_engine = || PullError::Transient("this node has no container engine".to_owned());
         let (socket, images) = self.engine.as_ref().ok_or_else(no_engine)?;
-        let (image, policy) = (&wanted.container.image, wanted.container.pull);
+        let image = &wanted.container.image;
+        let policy = wanted.container.pull;
         let has_pulled = match pulls.get(&wanted.task) {
             Some((at, Err(error @ PullError::Final(_)))) if at.elapsed() < FINAL_FOR => {
                 return Err(error.clone());
@@ -168,7 +169,8 @@ impl Images {
         traits: &EngineTraits,
         wanted: &Wanted,
     ) -> Result<(), PullError> {
-        let (image, login) = (&wanted.container.image, wanted.login.as_deref());
+        let image = &wanted.container.image;
+        let login = wanted.login.as_deref();
         self.report(image, Some("it waits for the registry".to_owned()));
         engine.pull(image, login, traits, STALL, |progress| self.report(image, Some(progress)))
     }

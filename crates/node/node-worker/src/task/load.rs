@@ -27,7 +27,9 @@ struct Ticks {
 pub fn watch(data_dir: PathBuf) -> watch::Receiver<Load> {
     let (sender, loads) = watch::channel(Load::default());
     tokio::spawn(async move {
-        let (mut before, mut interval, mut same) = (ticks(), INTERVALS.0, SAME_MAX);
+        let mut before = ticks();
+        let mut interval = INTERVALS.0;
+        let mut same = SAME_MAX;
         while !sender.is_closed() {
             tokio::time::sleep(std::mem::replace(&mut interval, INTERVALS.1)).await;
             let dir = data_dir.clone();

@@ -146,7 +146,8 @@ impl LocalTasks {
     /// position of their output is stored before they are given up, since it could not be found
     /// later.
     async fn take_over(&self, wanted: BTreeSet<Attempt>) -> Vec<AttemptEnd> {
-        let (output, reported) = (self.output.clone(), self.live.extents_of(&wanted));
+        let output = self.output.clone();
+        let reported = self.live.extents_of(&wanted);
         let remains =
             tokio::task::spawn_blocking(move || output.take_over(&wanted, reported)).await;
         let remains = remains.unwrap_or_default();

@@ -171,7 +171,8 @@ impl<C: Connector> Task<C> {
     /// Tells the reactor of a new supervisor, or of another connection to the same one. Returns the
     /// first messages to it.
     async fn supervisor_up(&mut self, connection: &C::Connection) -> Vec<ToSupervisor> {
-        let (mut hello, mut recovered) = (connection.hello().clone(), Vec::new());
+        let mut hello = connection.hello().clone();
+        let mut recovered = Vec::new();
         if let Some(local) = &mut self.local {
             recovered = local.connected(connection, self.signals.down.clone()).await;
             hello = local.host_change.filter_hello(hello);

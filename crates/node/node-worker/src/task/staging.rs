@@ -94,9 +94,11 @@ impl Turn {
         stage: (Stage, Option<User>),
         wanted: Weak<()>,
     ) -> Result<std::path::PathBuf, Error> {
-        let (stage, mut is_logged) = (Arc::new(stage), false);
+        let stage = Arc::new(stage);
+        let mut is_logged = false;
         loop {
-            let (stage, wanted) = (stage.clone(), wanted.clone());
+            let stage = stage.clone();
+            let wanted = wanted.clone();
             // This is checked in the turn, or a directory could be made after its removal.
             let made = self.clone().run(move |directories, attempt| match wanted.upgrade() {
                 Some(_) => directories.make(attempt, &stage.0, stage.1.clone()),
@@ -206,7 +208,8 @@ impl Staging {
 
     fn turn(&self, attempt: Attempt, slots: &Arc<Semaphore>) -> Option<Turn> {
         let lock = self.attempts.get(&attempt)?.clone();
-        let (directories, waiting) = (self.directories.clone(), self.waiting.clone());
+        let directories = self.directories.clone();
+        let waiting = self.waiting.clone();
         Some(Turn { attempt, directories, lock, slots: slots.clone(), waiting })
     }
 
@@ -250,7 +253,8 @@ impl Staging {
     pub(super) fn stage(&mut self, mut stage: Stage) {
         let Some(attempt) = stage.attempt else { return };
         let mut is_wanted = Weak::new();
-        let (has_files, has_checkpoint) = (stage.files.is_some(), stage.checkpoint.is_some());
+        let has_files = stage.files.is_some();
+        let has_checkpoint = stage.checkpoint.is_some();
         if has_files || has_checkpoint {
             self.attempts.entry(attempt.into()).or_default();
             is_wanted = Arc::downgrade(self.wanted.entry(attempt.into()).or_default());
@@ -258,8 +262,10 @@ impl Staging {
         if stage.checkpoint.as_ref().is_some_and(|own| own.criu) {
             self.watch_dumps(attempt.into());
         }
-        let (turn, images) = (self.turn(attempt.into(), &self.starts), self.images.clone());
-        let (criu, users) = (self.criu.clone(), self.users.clone());
+        let turn = self.turn(attempt.into(), &self.starts);
+        let images = self.images.clone();
+        let criu = self.criu.clone();
+        let users = self.users.clone();
         let container = stage.container.take().filter(|container| !container.image.is_empty());
         let wanted = container.map(|container| Wanted {
             task: (attempt.run, attempt.task),

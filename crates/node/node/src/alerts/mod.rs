@@ -55,8 +55,10 @@ pub(crate) struct Alerts {
 
 impl Alerts {
     pub(crate) fn new(parts: &Parts, handle: Handle, url: String) -> Arc<Alerts> {
-        let (committer, secrets) = (parts.peers.committer.clone(), parts.stores.secrets.clone());
-        let (views, requests) = (parts.views.clone(), Semaphore::new(REQUESTS_MAX));
+        let committer = parts.peers.committer.clone();
+        let secrets = parts.stores.secrets.clone();
+        let views = parts.views.clone();
+        let requests = Semaphore::new(REQUESTS_MAX);
         Arc::new(Alerts {
             views,
             committer,
@@ -78,7 +80,8 @@ impl Alerts {
         let mut views = self.views.clone();
         // The first of each queue is being delivered.
         let mut queues: HashMap<Receiver, VecDeque<Arc<Webhook>>> = HashMap::new();
-        let (mut deliveries, mut last_id) = (JoinSet::new(), 0);
+        let mut deliveries = JoinSet::new();
+        let mut last_id = 0;
         loop {
             let added: Vec<_> =
                 views.borrow_and_update().state.webhooks().after(last_id).cloned().collect();
@@ -117,7 +120,8 @@ impl Alerts {
 
     /// Posts a webhook until it is delivered or hopeless, and commits its end.
     async fn deliver(self: Arc<Self>, webhook: Arc<Webhook>) -> Receiver {
-        let (mut reported, cause) = (None, OnceCell::new());
+        let mut reported = None;
+        let cause = OnceCell::new();
         let mut pauses = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let error = loop {
             if !self.views.borrow().state.webhooks().contains(webhook.id) {

@@ -137,7 +137,8 @@ impl Sender<'_> {
             "" => "run",
             _ => "schedule",
         };
-        let (kind, timestamp) = (format!("{of}.{kind}"), rfc3339_ms(self.alert.raised_ms));
+        let kind = format!("{of}.{kind}");
+        let timestamp = rfc3339_ms(self.alert.raised_ms);
         json!({ "type": kind, "timestamp": timestamp, "text": self.title(), "data": data })
     }
 }

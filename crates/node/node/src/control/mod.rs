@@ -307,7 +307,8 @@ impl Task {
 
     /// Asks a majority whether this node still leads.
     fn confirm(&self, number: u64) {
-        let (journal, own_inputs) = (self.journal.clone(), self.own_inputs.clone());
+        let journal = self.journal.clone();
+        let own_inputs = self.own_inputs.clone();
         let metrics = self.metrics.clone();
         metrics.leases.confirmations.inc();
         tokio::spawn(async move {

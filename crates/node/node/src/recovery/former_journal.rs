@@ -28,7 +28,8 @@ pub enum FormerJournal {
 /// whether it is closed now. The node of the directory may be running.
 pub async fn close_former_journal(dir: &Path, settings: &EtcdSettings) -> Result<bool, Error> {
     let identity = read_identity(dir)?.ok_or_else(|| Error::NoJournal(dir.to_owned()))?;
-    let (cluster, incarnation) = (identity.cluster_id.as_u128(), Incarnations::read(dir)?.highest);
+    let cluster = identity.cluster_id.as_u128();
+    let incarnation = Incarnations::read(dir)?.highest;
     let connection = settings.connection()?;
     Ok(etcd::patiently(|| journal_etcd::retire(&connection, cluster, incarnation.into())).await?)
 }

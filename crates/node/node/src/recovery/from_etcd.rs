@@ -91,7 +91,9 @@ fn is_rescue_newer(dir: &Path, found: Option<Found>) -> Result<bool, Error> {
 }
 
 async fn from_rescue(dir: &Path, etcd: EtcdSettings, by: &RequestedBy) -> Result<Recovered, Error> {
-    let (file, data_dir, etcd) = (dir.join(rescue::FILE), dir.to_owned(), Some(etcd));
+    let file = dir.join(rescue::FILE);
+    let data_dir = dir.to_owned();
+    let etcd = Some(etcd);
     let wanted = Restore { file, data_dir, etcd, replace: true, incarnation: None, by: by.clone() };
     let Restored { cluster, node, incarnation, last_run, aside, has_secrets_key, snapshot, .. } =
         restore(wanted).await?;
@@ -111,7 +113,8 @@ async fn from_rescue(dir: &Path, etcd: EtcdSettings, by: &RequestedBy) -> Result
 /// Waits for the lock of a leader that has died. One that is alive would lose what it acknowledges
 /// from now on.
 async fn find_without_leader(settings: &EtcdSettings) -> Result<Option<Found>, Error> {
-    let (connection, address) = (settings.connection()?, settings.address.clone());
+    let connection = settings.connection()?;
+    let address = settings.address.clone();
     let until = Instant::now() + settings.time_to_miss_a_node();
     loop {
         match etcd::find(&connection).await? {

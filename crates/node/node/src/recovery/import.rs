@@ -20,7 +20,8 @@ const LIMITS: StoreLimits =
 
 /// Reads a snapshot, and returns once its lists and files are on disk.
 pub(super) fn import(source: impl Read, dir: &Path) -> Result<SnapshotContents, Error> {
-    let (stored_lists, files) = (dir.join("blobs"), dir.join("files"));
+    let stored_lists = dir.join("blobs");
+    let files = dir.join("files");
     let mut importer = Importer {
         stored_lists: Arc::new(Lists::open(&stored_lists).map_err(failed("open", &stored_lists))?),
         upload: None,

@@ -131,7 +131,8 @@ async fn start_incarnation(
     before: StepHook<'_>,
 ) -> Result<(ClusterId, u16), Error> {
     let cluster = journal.state.cluster().ok_or_else(|| Error::NoCluster(dir.to_owned()))?;
-    let (id, former) = (cluster.id, cluster.incarnation);
+    let id = cluster.id;
+    let former = cluster.incarnation;
     before("begin the incarnation")?;
     let next = match recorded {
         Some(next) => next,

@@ -106,7 +106,8 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     before("be a node")?;
     let identity = data_dir.identity_or_create(checked.head.cluster_id)?;
     if identity.cluster_id != checked.head.cluster_id {
-        let (there, snapshot) = (identity.cluster_id, checked.head.cluster_id);
+        let there = identity.cluster_id;
+        let snapshot = checked.head.cluster_id;
         return Err(Error::OtherCluster { path: dir, there, snapshot });
     }
     before("begin the incarnation")?;
@@ -118,13 +119,15 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     executor::stop_former_supervisor(&dir).await?;
 
     before("take the files in")?;
-    let (into, source) = (dir.clone(), file);
+    let into = dir.clone();
+    let source = file;
     let whole = blocking(move || import(open(&source)?, &into)).await?;
     let SnapshotContents { checked: snapshot, state, ended, history } = whole;
     let facts = query::snapshot::facts(&state, ended, history);
     // Settings that cannot be read are set aside like the rest.
     let own = EtcdSettings::choose(&dir, None).ok().flatten();
-    let (now, etcd) = (etcd.as_ref(), etcd.as_ref().map(|settings| (settings, replace)));
+    let now = etcd.as_ref();
+    let etcd = etcd.as_ref().map(|settings| (settings, replace));
     let new =
         NewJournal { dir: &dir, identity: &identity, incarnation, how: "restore", by: &by, etcd };
     let (last_run, aside) = install(new, state, facts, before).await?;
@@ -179,7 +182,8 @@ pub(super) async fn install(
     facts: Vec<Fact>,
     before: StepHook<'_>,
 ) -> Result<(u64, Option<PathBuf>), Error> {
-    let (dir, restoring) = (new.dir, new.dir.join(RESTORING));
+    let dir = new.dir;
+    let restoring = new.dir.join(RESTORING);
     before("make the journal")?;
     let (last_run, upto) = make_journal(new, state).await?;
     before("make the history")?;
@@ -233,7 +237,8 @@ async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), E
     });
     let mut journal = if let Some((settings, replace)) = etcd {
         let config = etcd::config(settings, &restoring, identity, journal_etcd::Start::Join)?;
-        let (cluster, incarnation) = (config.cluster, incarnation.into());
+        let cluster = config.cluster;
+        let incarnation = incarnation.into();
         let restore = journal_etcd::Restore { cluster, incarnation, upto, term, replace };
         journal_etcd::restore(&config.connection, restore, content)
             .await
@@ -241,7 +246,8 @@ async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), E
         settings.keep(&restoring)?;
         SingleVoterJournal::open_in_etcd(config).await?
     } else {
-        let (dir, node) = (restoring.join("journal"), identity.journal_node());
+        let dir = restoring.join("journal");
+        let node = identity.journal_node();
         let config = raft::Config { dir, node, ..raft::Config::default() };
         let made = config.clone();
         blocking(move || Ok(raft::restore(&made, upto, term, content)?)).await?;

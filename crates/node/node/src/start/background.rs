@@ -31,8 +31,10 @@ fn spawn_planner(
     parts: &Parts,
     plans: mpsc::Receiver<control::PlanRequest>,
 ) -> Result<(), StartError> {
-    let (done, failed) = (parts.inputs.clone(), parts.stopped.clone());
-    let (measured, told) = (parts.metrics.clone(), parts.traces.clone());
+    let done = parts.inputs.clone();
+    let failed = parts.stopped.clone();
+    let measured = parts.metrics.clone();
+    let told = parts.traces.clone();
     let runtime = Handle::current();
     thread("planner", move || {
         let plan = AssertUnwindSafe(|| {
@@ -54,7 +56,8 @@ fn spawn_publisher(
     inbox: mpsc::Receiver<Publish>,
     history_thread: history_writer::WriterThread,
 ) -> Result<std::thread::JoinHandle<()>, StartError> {
-    let (stopped, failed) = (parts.stopped.clone(), parts.stopped.clone());
+    let stopped = parts.stopped.clone();
+    let failed = parts.stopped.clone();
     let runtime = Handle::current();
     let history_writer = thread("history", move || {
         if let Err(error) = history_thread.run() {

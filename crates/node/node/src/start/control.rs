@@ -176,7 +176,8 @@ fn spawn_alerts_and_watches(
 }
 
 fn spawn_access(parts: &Parts, handle: Handle) {
-    let (leadership, age_clock) = (parts.journal.leadership(), parts.stores.age_clock.clone());
+    let leadership = parts.journal.leadership();
+    let age_clock = parts.stores.age_clock.clone();
     spawn_until_stopped(parts, async move {
         let access = handle.access();
         tokio::join!(
@@ -211,9 +212,11 @@ async fn join_group(
     super::gossip::spawn_on_control_node(parts, &data_dir.path);
     let logs = Arc::new(processors::Logs::new(parts.views.clone(), parts.stores.secrets.clone()));
     let _ = parts.stores.outputs.processors.set(logs.clone());
-    let (state, sessions) = (parts.peers.state.clone(), parts.peers.sessions.clone());
+    let state = parts.peers.state.clone();
+    let sessions = parts.peers.sessions.clone();
     tokio::spawn(processors::Processors { state, sessions, logs }.run(parts.journal.leadership()));
-    let (leader, views) = (parts.leader.clone(), parts.views.clone());
+    let leader = parts.leader.clone();
+    let views = parts.views.clone();
     tokio::spawn(announcement.find_leader(this_node.clone(), leader, views));
     // Other nodes that missed the new incarnation could form a majority of the old cluster and
     // continue it.
@@ -308,7 +311,8 @@ fn spawn_files_upkeep(parts: &Parts) {
         parts,
         parts.stores.files.clone().upkeep(Some(needs), parts.stores.age_clock.clone()),
     );
-    let (lists, control) = (parts.stores.lists.clone(), parts.inputs.clone());
+    let lists = parts.stores.lists.clone();
+    let control = parts.inputs.clone();
     spawn_until_stopped(parts, async move { lists.fetch_awaited(control).await });
 }
 

@@ -16,7 +16,8 @@ use node_worker::task::load;
 
 /// Starts the rounds of a control node. It may need them to find the others, and so a leader.
 pub(super) fn spawn_on_control_node(parts: &Parts, data_dir: &Path) {
-    let (listener, no_session) = (&parts.peers.peer_listener, watch::channel(None).1);
+    let listener = &parts.peers.peer_listener;
+    let no_session = watch::channel(None).1;
     spawn(parts.this_node.clone(), data_dir, listener, no_session, parts.stopped.subscribe());
 }
 
@@ -28,7 +29,8 @@ pub(super) fn spawn(
     session: watch::Receiver<Option<NodeId>>,
     mut stopped: watch::Receiver<Option<StopReason>>,
 ) -> JoinHandle<()> {
-    let (data_dir, address) = (data_dir.to_owned(), listener.address());
+    let data_dir = data_dir.to_owned();
+    let address = listener.address();
     let search = search::run(this_node.clone(), session.clone());
     let rounds = Rounds { this_node, data_dir: data_dir.clone(), address, session };
     tokio::spawn(async move {

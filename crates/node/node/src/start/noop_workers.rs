@@ -38,7 +38,8 @@ pub(super) fn start(
         let worker =
             reactor::worker::Config { node, name: format!("noop-{number}"), ..like(config, life) };
         // Tells readers of output not to wait for this node.
-        let (silent, endpoints) = (remote.silent(node), ControlEndpoints::Local(sessions.clone()));
+        let silent = remote.silent(node);
+        let endpoints = ControlEndpoints::Local(sessions.clone());
         tokio::spawn(async move {
             run(worker, endpoints).await;
             drop(silent);
@@ -48,8 +49,11 @@ pub(super) fn start(
 
 /// Lets the workers of a worker-only node join, one after the other.
 pub(super) fn join(config: &Config, data_dir: &Path, life: u32) {
-    let (like, cluster) = (like(config, life), config.cluster_config.clone());
-    let (count, host, dirs) = (config.noop.count, config.name.clone(), data_dir.join("noop"));
+    let like = like(config, life);
+    let cluster = config.cluster_config.clone();
+    let count = config.noop.count;
+    let host = config.name.clone();
+    let dirs = data_dir.join("noop");
     let all = async move {
         for number in 1..=count {
             let name = format!("noop-{host}-{number}");
@@ -57,9 +61,11 @@ pub(super) fn join(config: &Config, data_dir: &Path, life: u32) {
             let this_node =
                 Arc::new(NodeIdentity::open(&dir, &name, &cluster, None, || Ok(())).await?);
             let (at, session) = watch::channel(None);
-            let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
+            let dialer = this_node.dialer.clone();
+            let contacts = this_node.contacts.clone();
             let endpoints = ControlEndpoints::Remote { dialer, contacts, local: None, at };
-            let (node, address) = (this_node.node(), watch::channel(String::new()).1);
+            let node = this_node.node();
+            let address = watch::channel(String::new()).1;
             tokio::spawn(refresh_contacts(
                 this_node.clone(),
                 name.clone(),
@@ -98,7 +104,8 @@ fn like(config: &Config, life: u32) -> reactor::worker::Config {
 }
 
 async fn run(config: reactor::worker::Config, endpoints: ControlEndpoints) {
-    let (node, connector) = (config.node, NoopConnector(config.capacity));
+    let node = config.node;
+    let connector = NoopConnector(config.capacity);
     let (session, _) = SessionClient::start(node, endpoints);
     if let Err(error) = Task::new(config, connector, session, Signals::unused(), None).run().await {
         tracing::warn!(%node, %error, "a no-op worker has ended");

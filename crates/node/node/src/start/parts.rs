@@ -74,8 +74,8 @@ pub(super) fn build_parts(
     metrics: Arc<Metrics>,
     clock: Clock,
 ) -> Result<(Arc<Parts>, BackgroundTasks, Option<TraceRecords>), StartError> {
-    let (OpenJournal { group: journal, consensus, store }, dialer) =
-        (journal, this_node.dialer.clone());
+    let OpenJournal { group: journal, consensus, store } = journal;
+    let dialer = this_node.dialer.clone();
     let leader = LeaderClient { node: this_node.node(), journal: journal.clone(), store, dialer };
     let (stores, history_thread) = open_stores(config, data_dir, &this_node, &leader, &metrics)?;
     let dropped = &metrics.traces.dropped;
@@ -147,7 +147,8 @@ pub(super) fn build_parts(
 }
 
 fn peer_listener(config: &Config, data_dir: &Path, this_node: &NodeIdentity) -> PeerListener {
-    let (credentials, contacts) = (this_node.credentials.clone(), this_node.contacts.clone());
+    let credentials = this_node.credentials.clone();
+    let contacts = this_node.contacts.clone();
     PeerListener::new(data_dir, config.cluster_config.clone(), credentials, contacts)
 }
 
@@ -353,8 +354,10 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, cl
         parts.traces.clone(),
     );
     if let Some(store) = parts.leader.store.clone() {
-        let (journal, views) = (parts.journal.clone(), parts.views.clone());
-        let (node, control) = (this_node.node(), parts.inputs.clone());
+        let journal = parts.journal.clone();
+        let views = parts.views.clone();
+        let node = this_node.node();
+        let control = parts.inputs.clone();
         tokio::spawn(Candidates { node, journal, store, control, views }.run());
     }
     let control = control.with_clock(clock);

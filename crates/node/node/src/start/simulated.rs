@@ -78,7 +78,8 @@ impl Prepared {
     /// Creates the node's identity and credentials.
     pub fn new(setup: Setup) -> Result<Prepared, StartError> {
         let now_s = (setup.clock)().unix_ms.max(system::CLOCK_MS_MIN) / 1000;
-        let (node, cluster) = (setup.node, setup.cluster);
+        let node = setup.node;
+        let cluster = setup.cluster;
         let roles = Roles { control: true, worker: false };
         let certificate = Certificate { cluster, incarnation: 1, node, roles };
         let authority = Authority::create(cluster, now_s)?;
@@ -94,7 +95,8 @@ impl Prepared {
         let joined = !setup.creates_cluster;
         let identity = Identity { node_id: node.0, cluster_id: cluster.0, joined };
         let contacts = Arc::new(contacts);
-        let (authority, gossip) = (None, Gossip::new(credentials.clone()));
+        let authority = None;
+        let gossip = Gossip::new(credentials.clone());
         let this_node = NodeIdentity {
             identity,
             roles,
@@ -147,7 +149,8 @@ impl Running {
     /// Waits until the node has caught up with the others, or has stopped waiting for that.
     pub async fn ready(&self) -> Result<Handle, StartError> {
         let view = wait_caught_up(&self.parts).await?;
-        let (config, parts) = (&self.config, &self.parts);
+        let config = &self.config;
+        let parts = &self.parts;
         let info = Info {
             node: self.setup.node,
             name: config.name.clone(),
@@ -219,7 +222,8 @@ fn spawn_tasks(background: BackgroundTasks, parts: &Parts) {
             stop(&stopped, publishing_failed(&failed));
         }
     });
-    let (inputs, metrics) = (parts.inputs.clone(), parts.metrics.clone());
+    let inputs = parts.inputs.clone();
+    let metrics = parts.metrics.clone();
     tokio::spawn(async move { planner(plans, inputs, &metrics.placement, None).await });
     let stopped = parts.stopped.clone();
     tokio::spawn(async move {

@@ -76,7 +76,8 @@ pub(super) async fn start(
     let output = Arc::new(Store::open(data_dir.path.join("output")));
     let live = Arc::new(LiveOutput::default());
     let local = Some(LocalOutput { store: output.clone(), live: live.clone() });
-    let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
+    let dialer = this_node.dialer.clone();
+    let contacts = this_node.contacts.clone();
     let (at, session) = watch::channel(None);
     let api_proxy = api_proxy(&this_node, session.clone());
     let removal_watch = spawn_removal_watch(&this_node, stopped_tx.clone());
@@ -138,7 +139,8 @@ async fn listen(
     this_node: &Arc<NodeIdentity>,
     socket: Option<TcpListener>,
 ) -> Result<PeerListener, StartError> {
-    let (config, credentials) = (&config.cluster_config, this_node.credentials.clone());
+    let config = &config.cluster_config;
+    let credentials = this_node.credentials.clone();
     let contacts = this_node.contacts.clone();
     let listener = PeerListener::new(&data_dir.path, config.clone(), credentials, contacts);
     if socket.is_some() {
@@ -150,7 +152,8 @@ async fn listen(
 }
 
 fn api_proxy(this_node: &NodeIdentity, session: watch::Receiver<Option<NodeId>>) -> ApiProxy {
-    let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
+    let dialer = this_node.dialer.clone();
+    let contacts = this_node.contacts.clone();
     ApiProxy { dialer, contacts, session, last: Mutex::default() }
 }
 
@@ -183,7 +186,8 @@ async fn prune_except(
     age_clock: &Arc<AgeClock>,
     live: Option<BTreeSet<Attempt>>,
 ) -> bool {
-    let (output, age_clock) = (output.clone(), age_clock.clone());
+    let output = output.clone();
+    let age_clock = age_clock.clone();
     let prune = move || {
         age_clock.save();
         let has_mattered = Cell::new(false);

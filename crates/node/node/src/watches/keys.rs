@@ -12,8 +12,9 @@ const HASHES_MAX: usize = 20_000;
 
 /// The parts of a look that has succeeded, and after them its last one.
 pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look>, Look) {
-    let (mut printed, mut new, mut last) =
-        (BTreeSet::<Hash>::new(), Vec::new(), Look { is_last: true, ..Look::default() });
+    let mut printed = BTreeSet::<Hash>::new();
+    let mut new = Vec::new();
+    let mut last = Look { is_last: true, ..Look::default() };
     let lines =
         output.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
     for (line, number) in lines.zip(1_u64..).filter(|(line, _)| !line.trim_ascii().is_empty()) {

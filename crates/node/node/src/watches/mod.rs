@@ -38,7 +38,8 @@ pub(crate) struct Watches {
 
 impl Watches {
     pub(crate) fn new(parts: &Parts, handle: Handle) -> Arc<Watches> {
-        let (views, committer) = (parts.views.clone(), parts.peers.committer.clone());
+        let views = parts.views.clone();
+        let committer = parts.peers.committer.clone();
         Arc::new(Watches { views, committer, handle, reads: Semaphore::new(READS_MAX) })
     }
 
@@ -48,11 +49,13 @@ impl Watches {
     }
 
     async fn lead(self: Arc<Self>) {
-        let (mut views, mut busy, mut looks) =
-            (self.views.clone(), BTreeSet::new(), JoinSet::new());
+        let mut views = self.views.clone();
+        let mut busy = BTreeSet::new();
+        let mut looks = JoinSet::new();
         loop {
             let view = views.borrow_and_update().clone();
-            let (all, mut next_ms) = (view.state.triggers().clone(), None);
+            let all = view.state.triggers().clone();
+            let mut next_ms = None;
             let now_ms = view.state.cluster_time().time_at(system::now_ms());
             drop(view);
             for (id, triggers) in &all {
@@ -111,7 +114,8 @@ impl Watches {
             Ok(attempt) => self.output(&attempt).await,
             Err(why) => Err(why),
         };
-        let (known, job) = (of().await?, self.handle.jobs().find(id, None).await?);
+        let known = of().await?;
+        let job = self.handle.jobs().find(id, None).await?;
         let watch = job.definition.watch.clone().unwrap_or_default();
         let (parts, last) = match output {
             Ok(output) => system::blocking::in_place(|| keys::parts(&output, &known, &watch)),
@@ -133,7 +137,8 @@ impl Watches {
 
     /// Waits for the end of a look. Returns the id of the attempt that has succeeded, or why none has.
     async fn last_attempt(&self, run: u64) -> Result<String, String> {
-        let (id, runs) = (run.to_string(), self.handle.runs());
+        let id = run.to_string();
+        let runs = self.handle.runs();
         let end = runs.wait(&id, |_| {}).await.map_err(|why| why.to_string())?;
         let detail = runs.get(&id, &[], 1).await.map_err(|why| why.to_string())?;
         let last = detail
@@ -161,10 +166,9 @@ impl Watches {
     async fn output(&self, attempt: &str) -> Result<Vec<u8>, String> {
         let unread = |why: &dyn std::fmt::Display| format!("its output cannot be read: {why:.300}");
         let request = LogsRequest { follow: false, streams: Streams::Stdout, grep: None };
-        let (mut logs, mut output) = (
-            self.handle.runs().logs(attempt, request).await.map_err(|why| unread(&why))?,
-            Vec::new(),
-        );
+        let mut logs =
+            self.handle.runs().logs(attempt, request).await.map_err(|why| unread(&why))?;
+        let mut output = Vec::new();
         while let Some(chunk) = logs.next().await {
             let chunk = chunk.map_err(|why| unread(&why))?;
             if chunk.stream != 1 {

@@ -375,7 +375,8 @@ impl Reader {
 
     /// Shows the retained tail of a node's output, and marks for what is missing.
     fn show_fallback(&mut self, view: &View, mut entry: PendingRead, is_gone: bool) {
-        let (node, name) = (entry.node, view.node_name(entry.node));
+        let node = entry.node;
+        let name = view.node_name(entry.node);
         let description = if is_gone {
             format!("node {name}, which is gone")
         } else {

@@ -51,7 +51,8 @@ pub(super) enum RetryAction {
 
 impl RetryQueue {
     pub(super) fn new(sources: &OutputSources) -> RetryQueue {
-        let (changes, has_others) = (sources.changes(), sources.has_others());
+        let changes = sources.changes();
+        let has_others = sources.has_others();
         RetryQueue { entries: Vec::new(), silent_since: BTreeMap::new(), changes, has_others }
     }
 

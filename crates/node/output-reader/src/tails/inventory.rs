@@ -31,7 +31,8 @@ impl Tails {
         let files = self.files().into_iter().map(|name| name.number);
         for file in files.filter(|file| position(*file + 1, 0) > from) {
             for (offset, header) in format::headers(&self.read(file)) {
-                let (position, bytes) = (position(file, offset), header.length.into());
+                let position = position(file, offset);
+                let bytes = header.length.into();
                 if position >= from {
                     each(Entry { key: header.encode().to_vec(), bytes, age_ms: 0, position })?;
                 }

@@ -119,7 +119,8 @@ impl StoredToken {
         if !(1..=USES_MAX).contains(&uses_max) || !(roles.control || roles.worker) {
             return Err(Error::Unfit { why: "a join token is for 1 to 1,000 nodes with a role" });
         }
-        let (id, secret) = (TokenId(random()?), Secret::generate()?);
+        let id = TokenId(random()?);
+        let secret = Secret::generate()?;
         let expires_s = now_s + life.as_secs();
         let secret_hash = secret.hash();
         let authority = fingerprint(authority);

@@ -48,7 +48,11 @@ pub(super) struct AttemptChange<'a> {
 
 impl AttemptChange<'_> {
     pub(super) fn new(kind: EventKind, attempt: Attempt) -> AttemptChange<'static> {
-        let (node, state, because, outcome, stop) = (None, None, None, None, None);
+        let node = None;
+        let state = None;
+        let because = None;
+        let outcome = None;
+        let stop = None;
         AttemptChange { kind, attempt, node, state, because, outcome, stop }
     }
 }

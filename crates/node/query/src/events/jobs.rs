@@ -40,7 +40,7 @@ pub(super) fn alert(alert: &RaisedAlert, time_ms: u64) -> Event {
             EventKind::ScheduleRecovered
         }
     };
-    let (name, summary) =
-        (alert.schedule.job.name().into(), format!("{}: {}", alert.schedule, alert.summary));
+    let name = alert.schedule.job.name().into();
+    let summary = format!("{}: {}", alert.schedule, alert.summary);
     Event { name, run: alert.run, summary, ..Event::new(kind, time_ms) }
 }

@@ -46,7 +46,8 @@ impl EventStream {
             )));
         }
         let backlog = ring.backlog(after).map_err(|oldest| Refused::TooOld { oldest })?;
-        let (resume_index, report_at) = (backlog.after, Instant::now() + PROGRESS_INTERVAL);
+        let resume_index = backlog.after;
+        let report_at = Instant::now() + PROGRESS_INTERVAL;
         Ok(EventStream {
             ring,
             filter,

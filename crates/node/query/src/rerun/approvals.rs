@@ -17,15 +17,17 @@ pub(super) fn ask_again(
         return true;
     }
     // For each task: the approvals before it that are carried over, and those that are given anew before it starts.
-    let (mut owed, mut given) =
-        (vec![RangeSet::new(); repeated.len()], vec![RangeSet::new(); repeated.len()]);
-    let (mut moves, mut gates) = (Vec::new(), RangeSet::new());
+    let mut owed = vec![RangeSet::new(); repeated.len()];
+    let mut given = vec![RangeSet::new(); repeated.len()];
+    let mut moves = Vec::new();
+    let mut gates = RangeSet::new();
     let add =
         |to: &mut RangeSet, more: &RangeSet| more.ranges().for_each(|range| to.insert_range(range));
     let mut fits = true;
     for task in topology.in_order() {
-        let (mut before, mut anew, own) =
-            (RangeSet::new(), RangeSet::new(), &repeated[task as usize]);
+        let mut before = RangeSet::new();
+        let mut anew = RangeSet::new();
+        let own = &repeated[task as usize];
         for parent in topology.parents(task) {
             add(&mut before, &owed[parent.task as usize]);
             let is_awaited = !parent.is_element_wise || repeated[parent.task as usize] == *own;
@@ -60,8 +62,8 @@ pub(super) fn ask_again(
         return false;
     }
     for (gate, task) in moves {
-        let (from, to) =
-            (spec.tasks[gate as usize].graph.clone(), &mut spec.tasks[task as usize].graph);
+        let from = spec.tasks[gate as usize].graph.clone();
+        let to = &mut spec.tasks[task as usize].graph;
         to.approval = to.approval.take().or_else(|| from.approval.clone());
         to.approvers.clone_from(&from.approvers);
     }

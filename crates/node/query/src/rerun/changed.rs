@@ -15,7 +15,8 @@ pub(super) fn align(
 ) -> Result<Vec<RangeSet>, Refused> {
     let positions =
         BTreeMap::from_iter(old.tasks.iter().zip(0..).map(|(task, at)| (&task.name, at)));
-    let (listed_before, listed_now) = (writers_of_lists(old), writers_of_lists(new));
+    let listed_before = writers_of_lists(old);
+    let listed_now = writers_of_lists(new);
     let mut repeated = Vec::new();
     for (at, task) in new.tasks.iter_mut().enumerate() {
         let Some(&was) = positions.get(&task.name) else {

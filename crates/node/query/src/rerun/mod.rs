@@ -101,7 +101,8 @@ fn add_downstream(spec: &mut JobSpec, topology: &Topology, repeated: &mut [Range
         }
         let of = &spec.tasks[task as usize];
         let size = |task: TaskPosition| spec.tasks[task as usize].array.map(|array| array.count());
-        let (mut all, mut paired) = (of.graph.is_finally, RangeSet::new());
+        let mut all = of.graph.is_finally;
+        let mut paired = RangeSet::new();
         for parent in topology.parents(task) {
             let of_parent = &repeated[parent.task as usize];
             if parent.is_element_wise && size(task).is_some() && size(task) == size(parent.task) {

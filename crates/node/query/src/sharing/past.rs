@@ -35,7 +35,9 @@ pub(super) fn visit(
     first: RunId,
     mut visit: impl FnMut(&SubmittedRun, &mut dyn Iterator<Item = AttemptFact>) -> bool,
 ) -> u64 {
-    let (mut damaged, mut unknown, mut last_job) = (0, 0, None);
+    let mut damaged = 0;
+    let mut unknown = 0;
+    let mut last_job = None;
     let readable =
         history.attempts_from(first).inspect(|one| damaged += u64::from(one.is_none())).flatten();
     let mut attempts = readable

@@ -123,7 +123,8 @@ pub fn series(
     (since_ms, step_ms, steps): (u64, u64, usize),
     now_ms: u64,
 ) -> BTreeMap<String, Vec<UsageRow>> {
-    let (since_us, step_us) = (since_ms.saturating_mul(1000), step_ms.max(1).saturating_mul(1000));
+    let since_us = since_ms.saturating_mul(1000);
+    let step_us = step_ms.max(1).saturating_mul(1000);
     let step_of = |us: u64| us.saturating_sub(since_us) / step_us;
     let mut owners = BTreeMap::<String, Vec<UsageRow>>::new();
     visit(view, history, (since_ms, now_ms), &mut |job, reserved| {
@@ -183,8 +184,8 @@ fn add(row: &mut UsageRow, period: &Range<u64>, attempt: &Reserved<'_>) {
         return;
     }
     let hours = within_us as f64 / 1000.0 / HOUR_MS;
-    let (reserved, all_us) =
-        (spec.resources_at(memory_limit_bytes), (time.end - time.start) as f64);
+    let reserved = spec.resources_at(memory_limit_bytes);
+    let all_us = (time.end - time.start) as f64;
     let own_cpu_milli =
         (reserved.cpu_milli as f64 - shared_cpu_ms as f64 * 1000.0 / all_us).max(0.0);
     row.attempts += 1;

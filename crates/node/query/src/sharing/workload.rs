@@ -63,7 +63,8 @@ fn tasks(
     run: &past::SubmittedRun,
     attempts: &mut dyn Iterator<Item = AttemptFact>,
 ) -> Vec<PastTask> {
-    let (mut tasks, mut last): (BTreeMap<TaskPosition, PastTask>, _) = (BTreeMap::new(), None);
+    let mut tasks: BTreeMap<TaskPosition, PastTask> = BTreeMap::new();
+    let mut last = None;
     for AttemptFact { task: position, ordinal, outcome, node, occupancy, .. } in
         attempts.filter(|one| one.outcome.started_us > 0)
     {

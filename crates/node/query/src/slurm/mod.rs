@@ -74,7 +74,8 @@ impl Listing {
 
     /// The next page; empty at the end.
     pub fn next_page(&mut self, history: &History) -> Result<Vec<SlurmJob>, Refused> {
-        let (mut page, mut elements) = (Vec::new(), 0);
+        let mut page = Vec::new();
+        let mut elements = 0;
         while elements < PAGE_ELEMENTS {
             let job = match self.begun.take() {
                 Some((resolved, rest)) => {
@@ -107,20 +108,23 @@ impl Listing {
             Err(Refused::NotFound(..)) => return Ok(None),
             resolved => resolved?,
         };
-        let (mut job, request) = (self.job(&resolved), &self.request);
+        let mut job = self.job(&resolved);
+        let request = &self.request;
         let allows = |wanted: &[String], own| wanted.is_empty() || wanted.contains(own);
         let is_in_time = request.until_ms == 0 || job.submitted_ms < request.until_ms;
         if !(is_in_time && allows(&request.owners, &job.owner) && allows(&request.names, &job.name))
         {
             return Ok(None);
         }
-        let (spec, live) = (&resolved.spec, self.view.state.run(run));
+        let spec = &resolved.spec;
+        let live = self.view.state.run(run);
         if spec.tasks.len() > 1 || spec.tasks[0].array.is_none() || spec.tasks[0].gang.is_some() {
             let whole = self.whole(history, &resolved, live.as_deref());
             job.elements.extend(Some(whole).filter(|whole| self.is_wanted(whole)));
             return Ok(Some(job));
         }
-        let (selected, task) = (&resolved.tasks[0].1, live.as_ref().map(|run| &run.tasks[0]));
+        let selected = &resolved.tasks[0].1;
+        let task = live.as_ref().map(|run| &run.tasks[0]);
         let mut rest = match request.ended_since_ms {
             Some(_) => ended_of(task, selected, 0..=u32::MAX),
             None => RangeSet::new(),
@@ -186,7 +190,8 @@ impl Listing {
 
     /// The waiting elements of an array.
     fn waiting(&self, id: RunId, run: &Run, selected: &RangeSet) -> Option<SlurmElement> {
-        let (task, array) = (&run.tasks[0], run.spec.tasks[0].indices());
+        let task = &run.tasks[0];
+        let array = run.spec.tasks[0].indices();
         let mut ordinals = RangeSet::new();
         for set in crate::live::waiting(task) {
             selected.ranges().for_each(|range| ordinals.extend_from(set, range));
@@ -234,7 +239,8 @@ impl Listing {
         let run_ended_ms =
             resolved.ended.as_ref().map_or(self.view.state.time_ms(), |head| head.ended_ms);
         for status in statuses(&self.view, history, &resolved, 0, &part) {
-            let (indices, state) = (status.element.index.to_string(), status.state.to_string());
+            let indices = status.element.index.to_string();
+            let state = status.state.to_string();
             let mut element = SlurmElement { indices, state, ..SlurmElement::default() };
             let last = status.attempts.last().filter(|_| status.state != TaskState::Queued);
             last.into_iter().for_each(|attempt| fill(&mut element, attempt));
@@ -254,7 +260,8 @@ impl Listing {
 
     fn reason(&self, id: RunId, run: &Run) -> &'static str {
         let is_blocked = !run.tasks[0].blocked.is_empty();
-        let (task, spec) = (&run.tasks[0], &run.spec.tasks[0]);
+        let task = &run.tasks[0];
+        let spec = &run.spec.tasks[0];
         let waits_for_runs =
             run.graph.as_ref().is_some_and(|graph| graph.after.len() < run.spec.graph.after.len());
         let sharing = self.view.state.sharing();

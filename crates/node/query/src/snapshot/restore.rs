@@ -93,7 +93,8 @@ impl Facts {
         }
         self.add_attempts(&mut left, kept.into_iter().flat_map(|kept| stand_ins(id, kept)));
         if !left.is_empty() {
-            let (state, ended_ms) = (TaskState::Succeeded, self.now_ms);
+            let state = TaskState::Succeeded;
+            let ended_ms = self.now_ms;
             let end = ElementsEnd { state, because: restored(), ended_ms };
             self.all.push(Fact::Elements { run, task, ordinals: left, end });
         }

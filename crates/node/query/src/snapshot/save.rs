@@ -55,9 +55,10 @@ fn unsuccessful_of(
     mut left: RangeSet,
     ended_ms: u64,
 ) -> UnsuccessfulElements {
-    let (mut found, mut beyond) =
-        (UnsuccessfulElements::default(), BTreeMap::<TaskState, RangeSet>::new());
-    let (mut at, mut older) = (id, rerun);
+    let mut found = UnsuccessfulElements::default();
+    let mut beyond = BTreeMap::<TaskState, RangeSet>::new();
+    let mut at = id;
+    let mut older = rerun;
     for _ in 0..CHAIN_MAX {
         // If all remaining elements ended in this run, the successful ones need not be read.
         let states = if older.is_none() { StateSet::NOT_SUCCEEDED } else { StateSet::FINAL };

@@ -49,7 +49,8 @@ impl Failures<'_> {
     }
 
     pub(super) fn add(&mut self, head: &RunHead) {
-        let (profile, is_recent) = (&head.profile, head.ended_ms >= self.since_ms);
+        let profile = &head.profile;
+        let is_recent = head.ended_ms >= self.since_ms;
         let has_failed = profile.state.is_unsuccessful();
         self.repeated.extend(Some(profile.rerun_of).filter(|run| *run > 0));
         // Without a name, only its rerun tells that somebody has seen to a run.

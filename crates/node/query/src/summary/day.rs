@@ -62,7 +62,8 @@ pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
         ..Day::default()
     };
     day.count_paused_ticks(view, history);
-    let (runs, ticks) = (day.count_runs(view, history), day.count_ticks(view, history));
+    let runs = day.count_runs(view, history);
+    let ticks = day.count_ticks(view, history);
     Day { is_complete: runs && ticks && !history.is_copy_pending(), ..day }
 }
 
@@ -127,7 +128,8 @@ impl Day {
 
     /// Returns whether it has seen all ticks.
     fn count_ticks(&mut self, view: &View, history: &History) -> bool {
-        let (mut before, mut damaged) = (None, 0);
+        let mut before = None;
+        let mut damaged = 0;
         for _ in 0..TICK_PAGES_MAX {
             let page = history.missed_ticks(self.since_ms, before, PAGE);
             for (_, record) in &page.records {
@@ -161,7 +163,8 @@ fn expiring(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
     let jobs =
         jobs.filter(|(_, job)| job.has_ticks_to_come() && expiring_token(view, job).is_some());
     let schedules = jobs.flat_map(|(id, job)| {
-        let (found, mut zones) = (FoundJob::current(id, job), Zones::default());
+        let found = FoundJob::current(id, job);
+        let mut zones = Zones::default();
         (0..job.schedules.len()).map(move |at| found.schedule_status(view, history, at, &mut zones))
     });
     schedules.filter(|status| status.token_expires_ms > 0).take(LISTED_MAX).collect()
@@ -183,7 +186,8 @@ fn failed_backfills(view: &View, history: &History) -> Vec<api::ScheduleStatus> 
 }
 
 fn late(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
-    let (mut late, mut zones) = (Vec::new(), Zones::default());
+    let mut late = Vec::new();
+    let mut zones = Zones::default();
     for (id, job) in view.state.jobs().after(None) {
         for (position, _) in job.schedules.iter().enumerate().filter(|(_, one)| is_overdue(one)) {
             let found = FoundJob::current(id, job);

@@ -63,7 +63,8 @@ pub fn latest(
         }
     }
     let with_ended = |(job, mut runs): (JobId, BTreeMap<RunId, RunSummary>)| {
-        let (name, namespace) = (Some(job.name().to_owned()), Some(job.namespace().to_owned()));
+        let name = Some(job.name().to_owned());
+        let namespace = Some(job.namespace().to_owned());
         let ended =
             history.list(&RunFilter { name, namespace, ..RunFilter::default() }, RunId::MAX, limit);
         // History is newer than the state: if it contains a run, that has ended.
@@ -89,7 +90,9 @@ pub fn grid(
     job: &JobId,
     limit: usize,
 ) -> Grid {
-    let (mut grid, mut rows, mut cells) = (Grid::default(), BTreeMap::<String, u32>::new(), 0);
+    let mut grid = Grid::default();
+    let mut rows = BTreeMap::<String, u32>::new();
+    let mut cells = 0;
     for summary in
         latest(view, history, observer, std::slice::from_ref(job), limit).into_values().flatten()
     {

@@ -52,7 +52,8 @@ pub fn map(
     if count == 0 {
         return Err(Refused::Invalid(format!("from: the task has {} elements", indices.count())));
     }
-    let (part, older) = (from..=from + (count - 1), older_runs(view, history, resolved));
+    let part = from..=from + (count - 1);
+    let older = older_runs(view, history, resolved);
     // Most elements succeed, and history can skip those: what nothing else accounts for has succeeded.
     let wanted = if measure.is_none() && older.is_empty() {
         StateSet::NOT_SUCCEEDED
@@ -120,7 +121,8 @@ impl Cells {
     }
 
     fn ranges(&self) -> BTreeMap<TaskState, Vec<RangeInclusive<u32>>> {
-        let (mut ranges, mut first) = (BTreeMap::<_, Vec<_>>::new(), self.from);
+        let mut ranges = BTreeMap::<_, Vec<_>>::new();
+        let mut first = self.from;
         for equal in self.states.chunk_by(|a, b| a == b) {
             let last = first + (equal.len() as u32 - 1);
             ranges.entry(equal[0]).or_default().push(first..=last);

@@ -79,7 +79,8 @@ pub struct Queue {
 
 /// Groups the queued elements.
 pub fn queue(view: &View) -> Queue {
-    let (mut queue, mut examined) = (Queue { is_complete: true, ..Queue::default() }, 0);
+    let mut queue = Queue { is_complete: true, ..Queue::default() };
+    let mut examined = 0;
     for (id, run) in view.state.runs().iter() {
         if examined >= TASKS_MAX {
             return Queue { is_complete: false, ..queue };
@@ -102,9 +103,11 @@ pub fn queue(view: &View) -> Queue {
             if queue.tasks.len() < LISTED_MAX
                 || queue.tasks.last_key_value().is_some_and(|(last, _)| key < *last)
             {
-                let (name, owner, elements) =
-                    (run.spec.name.clone(), run.spec.owner.clone(), task.waiting());
-                let (task, request) = (spec.name.clone(), request.clone());
+                let name = run.spec.name.clone();
+                let owner = run.spec.owner.clone();
+                let elements = task.waiting();
+                let task = spec.name.clone();
+                let request = request.clone();
                 queue.tasks.insert(
                     key,
                     WaitingTask { run: id, name, task, owner, request, elements, since_ms },

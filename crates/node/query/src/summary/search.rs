@@ -69,7 +69,8 @@ fn named_runs(
         let title = labels.iter().find(|(key, _)| key == TITLE).map_or("", |(_, title)| title);
         [name, title].into_iter().find(|name| matches(name)).map(str::to_owned)
     };
-    let (mut active, mut ended) = (BTreeMap::new(), BTreeMap::new());
+    let mut active = BTreeMap::new();
+    let mut ended = BTreeMap::new();
     for (id, run) in view.state.runs().before(RunId::MAX).take(RUNS_MAX) {
         if let Some(name) = matched(&run.spec.owner, &run.spec.name, &run.spec.labels)
             .filter(|_| active.len() < FOUND_MAX)

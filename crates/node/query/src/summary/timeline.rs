@@ -30,15 +30,16 @@ pub fn timeline(view: &View, history: &History, resolved: &Resolved) -> Vec<Vec<
     let mut tasks = vec![Vec::new(); specs.len()];
     let run = view.state.run(resolved.run).filter(|_| resolved.ended.is_none());
     for attempt in history.all_attempts(resolved.run) {
-        let (task, outcome) = (attempt.task as usize, &attempt.outcome);
+        let task = attempt.task as usize;
+        let outcome = &attempt.outcome;
         let live = run.as_ref().and_then(|run| run.tasks[task].live.get(&attempt.ordinal));
         // History may be newer than the state, which is read below.
         if live.is_none_or(|live| live.number > attempt.number) {
             let has_done_its_part = outcome.is_checkpointed().then_some(TaskState::Succeeded);
             let own = || outcome.state(&specs[task].success_codes).or(has_done_its_part);
             let state = attempt.state.or_else(own).unwrap_or(TaskState::Lost);
-            let (started_us, ended_us) =
-                (outcome.started_us, outcome.ended_us.max(outcome.started_us));
+            let started_us = outcome.started_us;
+            let ended_us = outcome.ended_us.max(outcome.started_us);
             add(
                 &mut tasks[task],
                 &specs[task],

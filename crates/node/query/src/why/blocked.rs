@@ -42,7 +42,8 @@ pub(super) fn children(context: &Context<'_>, run: &Run, task: TaskPosition) -> 
 }
 
 fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition) -> Reason {
-    let (id, spec) = (context.resolved.run, context.spec(task));
+    let id = context.resolved.run;
+    let spec = context.spec(task);
     if run.awaits_approval(task) {
         let asked = spec.graph.approval.as_deref().filter(|asked| !asked.is_empty());
         let text = format!(

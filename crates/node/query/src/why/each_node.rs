@@ -18,7 +18,8 @@ pub(super) fn take_absent(
     queued: &mut RangeSet,
     answers: &mut Vec<Why>,
 ) {
-    let (spec, of) = (context.spec(task), &run.tasks[task as usize]);
+    let spec = context.spec(task);
+    let of = &run.tasks[task as usize];
     let Some(each) = &spec.each_node else { return };
     let nodes = context.view.state.nodes_by_name();
     let absent = |ordinal| {
@@ -43,7 +44,8 @@ pub(super) fn take_absent(
 
 /// The nodes of the other queued elements.
 pub(super) fn present(context: &Context<'_>, run: &Run, task: TaskPosition) -> Vec<String> {
-    let (spec, nodes) = (context.spec(task), context.view.state.nodes_by_name());
+    let spec = context.spec(task);
+    let nodes = context.view.state.nodes_by_name();
     let names = run.tasks[task as usize].queued.iter().filter_map(|ordinal| spec.node_of(ordinal));
     let is_there = |name: &&str| absence(&run.spec, spec, nodes.get(name).copied()).is_none();
     names.filter(is_there).take(GROUPS_MAX).map(str::to_owned).collect()

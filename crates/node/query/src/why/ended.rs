@@ -121,8 +121,8 @@ fn unexplained(context: &Context<'_>, task: TaskPosition, ended: &mut RangeSet) 
 pub(super) fn repair(context: &Context<'_>) -> Option<RunId> {
     let Context { view, history, resolved, .. } = context;
     resolved.ended.as_ref().filter(|head| head.profile.state.is_unsuccessful())?;
-    let (job, source) =
-        (JobId::new(&resolved.spec.namespace, &resolved.spec.name), resolved.spec.source.as_ref());
+    let job = JobId::new(&resolved.spec.namespace, &resolved.spec.name);
+    let source = resolved.spec.source.as_ref();
     source
         .and_then(|source| {
             crate::occasion::repair_of(view, (&job, &source.schedule), source.tick_ms, resolved.run)
@@ -244,7 +244,8 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
         if let Some(outcome) = last.outcome.as_ref().filter(has_times) {
             let ran_ms = outcome.ended_us.saturating_sub(outcome.started_us) / 1000;
             let waited_ms = (outcome.started_us / 1000).saturating_sub(last.placed_ms);
-            let (ran, waited) = (text::duration_ms(ran_ms), text::duration_ms(waited_ms));
+            let ran = text::duration_ms(ran_ms);
+            let waited = text::duration_ms(waited_ms);
             text.push_str(&format!(" after {ran}, {waited} after it got its node"));
         }
     }

@@ -46,7 +46,9 @@ impl<'a> NextTasks<'a> {
 impl Context<'_> {
     /// The reason for a task that an older task of another owner goes before, as that one has been passed.
     pub(super) fn behind_passed_task(&self, task: TaskPosition) -> Option<Reason> {
-        let (state, spec, own) = (&self.view.state, self.spec(task), (self.resolved.run, task));
+        let state = &self.view.state;
+        let spec = self.spec(task);
+        let own = (self.resolved.run, task);
         state.sharing().settings().fair_share.then_some(())?;
         let can_ever_start = |(run, at): QueuedTask| {
             state.run(run).is_some_and(|run| {

@@ -13,7 +13,8 @@ pub(super) fn reason(
     name: &str,
     kept_for: Option<RunId>,
 ) -> Reason {
-    let (size, held) = (state.locks().size(name), state.locks().held(name));
+    let size = state.locks().size(name);
+    let held = state.locks().held(name);
     let amount = spec.locks.get(name).saturating_mul(spec.at_once());
     let raise = |size: u64| format!("`windlass lock set {name} {size}` makes the lock larger");
     if amount > size {
@@ -49,7 +50,8 @@ pub(super) fn reason(
 
 fn holder(state: &State, id: RunId, lock: &str) -> Option<Holder> {
     let run = state.run(id)?;
-    let (mut elements, mut reserved) = (0, Amounts::default());
+    let mut elements = 0;
+    let mut reserved = Amounts::default();
     for (spec, task) in
         run.spec.tasks.iter().zip(run.tasks.iter()).filter(|(spec, _)| spec.locks.get(lock) > 0)
     {

@@ -103,7 +103,8 @@ impl Context<'_> {
 
     /// Why a node cannot take an element, and what others hold of that.
     fn obstacle(&self, name: &str, node: &Node, task: &TaskSpec) -> Option<(Reason, Option<Lack>)> {
-        let (id, mut lack) = (node.id, None);
+        let id = node.id;
+        let mut lack = None;
         let reason = if let Some(drain) = &node.drain {
             let silent = if self.view.is_ready(id) { "" } else { ", and does not answer" };
             Reason::new(
@@ -164,7 +165,8 @@ impl Context<'_> {
 
     /// Explains why a node that takes work cannot take an element of the task.
     fn misfit(&self, name: &str, node: &Node, task: &TaskSpec, misfit: Misfit) -> Reason {
-        let (wants, has) = (task.resources, node.capacity);
+        let wants = task.resources;
+        let has = node.capacity;
         let headroom = task.placement.headroom_percent;
         match misfit {
             Misfit::OtherNode => Reason::new(
@@ -291,12 +293,14 @@ fn full(name: &str, node: &Node, wants: Resources) -> Reason {
     let free = node.capacity.beyond(node.allocated);
     let mut lacks = Vec::new();
     if wants.cpu_milli > free.cpu_milli {
-        let (wants, free) = (text::cpus(wants.cpu_milli), text::cpus(free.cpu_milli));
+        let wants = text::cpus(wants.cpu_milli);
+        let free = text::cpus(free.cpu_milli);
         let all = text::cpus(node.capacity.cpu_milli);
         lacks.push(format!("cpus (needs {wants}; {free} of {all} free)"));
     }
     if wants.memory_bytes > free.memory_bytes {
-        let (wants, free) = (text::size(wants.memory_bytes), text::size(free.memory_bytes));
+        let wants = text::size(wants.memory_bytes);
+        let free = text::size(free.memory_bytes);
         let all = text::size(node.capacity.memory_bytes);
         lacks.push(format!("memory (needs {wants}; {free} of {all} free)"));
     }
@@ -386,7 +390,8 @@ fn too_few(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
 
 /// The reason for a node on which too little of a counted resource is free.
 fn in_use(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
-    let (wants, all) = (task.counted.get(resource), node.counted.get(resource));
+    let wants = task.counted.get(resource);
+    let all = node.counted.get(resource);
     let free = all.saturating_sub(node.counted_in_use.get(resource));
     let split = if free >= wants { ", but split across several devices" } else { "" };
     let [wants, free, all] = [wants, free, all].map(|amount| shown_amount(resource, amount));

@@ -58,7 +58,8 @@ pub(super) fn groups(
         // It is not recorded when a node stopped responding, or when a stop began.
         let is_recorded = !matches!(state, TaskState::Unknown | TaskState::Stopping);
         group.since_ms = if is_recorded { since_us(first) / 1000 } else { 0 };
-        let (name, progress) = (context.view.node_name(node), task_run.progress.get(*ordinal));
+        let name = context.view.node_name(node);
+        let progress = task_run.progress.get(*ordinal);
         let mut reason = match state {
             _ if has_succeeded => waits_for_gang(&name),
             _ if unstored.is_some() => waits_for_copy(&name, unstored.unwrap_or_default()),
@@ -94,7 +95,8 @@ pub(super) fn groups(
             && unstored.is_none()
             && matches!(state, TaskState::Scheduled | TaskState::Running)
         {
-            let (now_ms, task) = (context.conditions.now_ms, (context.resolved.run, task));
+            let now_ms = context.conditions.now_ms;
+            let task = (context.resolved.run, task);
             group.expected = expected::of_placed(&context.view.state, now_ms, run, task, &lives);
         }
         answers.push(group);

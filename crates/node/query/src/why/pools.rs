@@ -17,7 +17,8 @@ impl Context<'_> {
 
     /// What a pool does for it, if anything. `is_served` says whether it would get a machine of any pool.
     pub(super) fn pool(&self, pool: &Pool, needs: &Needs, is_served: bool) -> Option<Reason> {
-        let (name, max) = (&pool.spec.name, pool.spec.max);
+        let name = &pool.spec.name;
+        let max = pool.spec.max;
         let starting = reactor::pools::starting(&self.view.state, pool);
         let retry_ms = reactor::pools::retry_ms(pool);
         let cannot = |text, change| Reason::new(ReasonCode::PoolCannotGrow, text, change);

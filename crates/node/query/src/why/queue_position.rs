@@ -29,15 +29,16 @@ pub(super) struct QueuePosition {
 impl Context<'_> {
     /// Whether there are nodes, and none would take the task even if it were idle.
     pub(super) fn suits_no_node(&self, job: &JobSpec, task: &TaskSpec) -> bool {
-        let (nodes, requirements) = (self.view.state.nodes(), task.requirements());
+        let nodes = self.view.state.nodes();
+        let requirements = task.requirements();
         let demand = Demand::new(job, task, requirements.as_deref());
         !nodes.is_empty() && nodes.values().all(|node| Room::empty(node).fit(&demand, 1).is_err())
     }
 
     /// Whether the task could never start, for its quota or for the nodes.
     pub(super) fn is_in_nobodys_way(&self, job: &JobSpec, task: &TaskSpec) -> bool {
-        let (quota, wanted) =
-            (self.view.state.sharing().quota(&job.owner), task.amounts().times(task.at_once()));
+        let quota = self.view.state.sharing().quota(&job.owner);
+        let wanted = task.amounts().times(task.at_once());
         quota.is_some_and(|quota| quota.fit_count(&model::Amounts::default(), &wanted).is_err())
             || self.suits_no_node(job, task)
     }

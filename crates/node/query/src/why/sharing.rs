@@ -17,7 +17,8 @@ const NAMED_MAX: usize = 3;
 impl Context<'_> {
     /// The reason for a task that other owners with the same priority are ahead of.
     pub(super) fn fair_share(&self, task: TaskPosition) -> Option<Reason> {
-        let (state, owner) = (&self.view.state, &self.resolved.spec.owner);
+        let state = &self.view.state;
+        let owner = &self.resolved.spec.owner;
         state.sharing().settings().fair_share.then_some(())?;
         let next = NextTasks::new(state, self.spec(task).priority);
         let waiting: BTreeSet<&str> = next.rivals(owner, (self.resolved.run, task)).collect();
@@ -27,7 +28,8 @@ impl Context<'_> {
         let ahead: Vec<_> =
             shares[..own].iter().filter(|share| waiting.contains(&*share.owner)).collect();
         let figures = |share: &OwnerShare| {
-            let (used, due) = (100.0 * share.used, 100.0 * share.share);
+            let used = 100.0 * share.used;
+            let due = 100.0 * share.share;
             format!(
                 "`{}` has {used:.0}% of the recent usage and a fair share of {due:.0}%",
                 share.owner
@@ -48,7 +50,8 @@ impl Context<'_> {
 
     /// The reason for a run that attempts are being stopped for.
     pub(super) fn preempts(&self) -> Option<Reason> {
-        let (state, actor) = (&self.view.state, Actor::Run(self.resolved.run));
+        let state = &self.view.state;
+        let actor = Actor::Run(self.resolved.run);
         let mut victims: BTreeMap<RunId, u64> = BTreeMap::new();
         for (id, task) in state.sharing().preemptible() {
             let Some(run) = state.run(*id) else { continue };
@@ -75,7 +78,8 @@ impl Context<'_> {
 
     /// The reason why a task does not preempt what has a lower priority and allows that.
     pub(super) fn spares(&self, spec: &TaskSpec) -> Option<Reason> {
-        let (state, owner) = (&self.view.state, &self.resolved.spec.owner);
+        let state = &self.view.state;
+        let owner = &self.resolved.spec.owner;
         let runs = state
             .sharing()
             .preemptible()

@@ -102,7 +102,8 @@ impl<'a> Turn<'a> {
     }
 
     fn kept_free(&self, other: QueuedTask, nodes: &[NodeId]) -> Reason {
-        let (run, expected) = (other.0, self.expected(other));
+        let run = other.0;
+        let expected = self.expected(other);
         let when = expected.map(|one| format!(", which is expected to start {}", self.when(one)));
         let text = format!(
             "resources on {} are reserved for run {run}{}",
@@ -128,7 +129,8 @@ impl<'a> Turn<'a> {
     }
 
     fn gang(&self, now: u64, ever: u64) -> Reason {
-        let (spec, size) = (self.spec(), self.spec().at_once());
+        let spec = self.spec();
+        let size = self.spec().at_once();
         let apart =
             if spec.gang.is_some_and(|gang| gang.share_nodes) { "" } else { " on different nodes" };
         let members = format!("its {size} members start together{apart}");
@@ -179,7 +181,8 @@ impl<'a> Turn<'a> {
     }
 
     fn next(&self, start: &Expected) -> Option<Reason> {
-        let (nodes, when) = (self.nodes(&start.nodes), self.when(start));
+        let nodes = self.nodes(&start.nodes);
+        let when = self.when(start);
         let it = if self.run.tasks[self.task.1 as usize].queued.len() > self.spec().at_once() {
             "the first of them"
         } else {

@@ -53,7 +53,8 @@ fn alone(view: &View, now_ms: u64, job: &JobSpec, task: &TaskSpec) -> Option<Vec
     let submit =
         Kind::SubmitJob(SubmitJob { job: proto::encode_job(&job), ..SubmitJob::default() });
     let mut view = view.clone();
-    let (level, incarnation) = (view.state.level(), view.state.cluster()?.incarnation.into());
+    let level = view.state.level();
+    let incarnation = view.state.cluster()?.incarnation.into();
     let header = Some(Header { level, incarnation, time_ms: now_ms, ..Header::default() });
     let batch = Batch { header, commands: vec![Command { kind: Some(submit) }] };
     let id = match view.state.apply(view.state.applied() + 1, (0, 0), &batch).answers.pop()? {
@@ -63,7 +64,8 @@ fn alone(view: &View, now_ms: u64, job: &JobSpec, task: &TaskSpec) -> Option<Vec
         }
         _ => return None,
     };
-    let (plan, run) = (crate::sharing::plan(&view, now_ms), view.state.run(id)?);
+    let plan = crate::sharing::plan(&view, now_ms);
+    let run = view.state.run(id)?;
     let mut placed = plan
         .places
         .iter()

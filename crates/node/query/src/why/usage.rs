@@ -79,10 +79,12 @@ fn cpus(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
         && ran_us >= RUN_US_MIN
         && outcome.stopped.is_none())
     .then_some(())?;
-    let (reserved, used) = (task.resources.cpu_milli, outcome.cpu_us.saturating_mul(1000) / ran_us);
+    let reserved = task.resources.cpu_milli;
+    let used = outcome.cpu_us.saturating_mul(1000) / ran_us;
     let is_far = reserved >= used.saturating_mul(FAR) || used >= reserved.saturating_mul(2);
     (is_far && reserved.abs_diff(used) >= CPU_MILLI_MIN).then(|| {
-        let (reserved, used) = (text::cpus(reserved), text::cpus(used / 100 * 100));
+        let reserved = text::cpus(reserved);
+        let used = text::cpus(used / 100 * 100);
         let text = format!("it reserved {reserved} of the CPUs, and used {used} on average");
         Reason::new(
             ReasonCode::Reservation,

@@ -78,8 +78,9 @@ pub(super) fn groups(
         context.queue_position(task, context.spec(task))
     };
     group.reasons.extend(context.preempted(run, task, &rest));
-    let (view, now_ms, queued) =
-        (context.view, context.conditions.now_ms, (context.resolved.run, task));
+    let view = context.view;
+    let now_ms = context.conditions.now_ms;
+    let queued = (context.resolved.run, task);
     let turn = Turn::new(view, now_ms, &plan.whole, run, queued);
     group.reasons.extend(obstacles(
         context,
@@ -110,7 +111,9 @@ fn obstacles(
     queue_position: &QueuePosition,
     chosen: u64,
 ) -> Vec<Reason> {
-    let (spec, run, of) = (context.spec(task), context.resolved.run, &whole.tasks[task as usize]);
+    let spec = context.spec(task);
+    let run = context.resolved.run;
+    let of = &whole.tasks[task as usize];
     let mut reasons = own_limits(context, whole, task, chosen);
     reasons.extend(context.regroups(whole, task));
     let is_in_queue = reasons.is_empty();
@@ -130,7 +133,8 @@ fn obstacles(
     if spec.each_node.is_some() {
         spec.nodes.names = super::each_node::present(context, whole, task);
     }
-    let (obstacles, pools) = (context.obstacles(&spec), context.suitable_pools(&spec));
+    let obstacles = context.obstacles(&spec);
+    let pools = context.suitable_pools(&spec);
     if context.view.state.nodes().is_empty() && pools.is_empty() {
         let text = "there is no node that could run it";
         reasons.push(Reason::new(ReasonCode::NoNode, text, "start one with `windlass up`"));
@@ -190,7 +194,8 @@ fn beside_room(reasons: &[Reason], chosen: u64) -> Option<Reason> {
 
 /// What keeps a task out of the queue, or stops all placement.
 fn own_limits(context: &Context<'_>, whole: &Run, task: TaskPosition, chosen: u64) -> Vec<Reason> {
-    let (spec, run) = (context.spec(task), context.resolved.run);
+    let spec = context.spec(task);
+    let run = context.resolved.run;
     let mut reasons = context.global_obstacles();
     if let Some(because) = &whole.held {
         let colon = if because.reason.is_empty() { "" } else { ": " };

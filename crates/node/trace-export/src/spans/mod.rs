@@ -252,7 +252,8 @@ impl SpanBuilder {
     }
 
     fn link_to_run(&self, run: RunId) -> Link {
-        let (trace, span) = (self.ids.trace(run), self.root(run));
+        let trace = self.ids.trace(run);
+        let span = self.root(run);
         link_to_span(SpanRef { trace, span, flags: SAMPLED as u8 })
     }
 
@@ -274,7 +275,8 @@ fn job_attributes(name: &str, owner: &str, namespace: &str) -> [KeyValue; 3] {
 
 fn link_to_span(span: SpanRef) -> Link {
     let SpanRef { trace, span, flags } = span;
-    let (trace_id, span_id) = (trace.to_vec(), span.to_vec());
+    let trace_id = trace.to_vec();
+    let span_id = span.to_vec();
     Link { trace_id, span_id, attributes: Vec::new(), flags: flags.into() }
 }
 

@@ -92,7 +92,8 @@ pub struct List {
 impl List {
     /// Reads the whole list once to build its index and check its hash.
     pub(crate) fn open(mut file: File, items: Items) -> Result<List, Fault> {
-        let (mut indexer, mut hash) = (Indexer::new(items.kind), Sha256::new());
+        let mut indexer = Indexer::new(items.kind);
+        let mut hash = Sha256::new();
         let mut piece = vec![0; PIECE_BYTES];
         loop {
             match file.read(&mut piece) {

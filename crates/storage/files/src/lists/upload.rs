@@ -65,7 +65,8 @@ impl Upload {
     /// Moves the complete list to its final place, durably.
     pub fn finish(self) -> Result<StoredList, Fault> {
         let Upload { lists, kind, incoming, indexer, .. } = self;
-        let (index, written) = (indexer.finish()?, incoming.end());
+        let index = indexer.finish()?;
+        let written = incoming.end();
         let items = Items { blob_sha256: written.hash, kind };
         lists.store.commit(vec![written])?;
         lists.store.sync()?;

@@ -161,7 +161,8 @@ impl Sink for Store {
 
 impl Source for Store {
     fn get(&self, hashes: &[Hash]) -> Result<Vec<Bytes>, Error> {
-        let (mut chunks, mut bytes) = (Vec::new(), 0);
+        let mut chunks = Vec::new();
+        let mut bytes = 0;
         for hash in hashes {
             let chunk = self.read(hash)?;
             bytes += chunk.len();

@@ -40,7 +40,8 @@ impl Table for Heads {
         let mut profiles: Vec<Vec<u8>> = Vec::new();
         let mut numbers: HashMap<Vec<u8>, u64> = HashMap::new();
         let mut body = Encoder::default();
-        let (mut run, mut submitted_ms) = (0, 0);
+        let mut run = 0;
+        let mut submitted_ms = 0;
         for row in rows {
             let mut profile = Encoder::default();
             write_profile(&mut profile, &row.profile);
@@ -72,7 +73,8 @@ impl Table for Heads {
         let profiles: Vec<Arc<Profile>> = (0..count)
             .map(|_| Some(Arc::new(read_profile(bytes.bytes()?)?)))
             .collect::<Option<_>>()?;
-        let (mut run, mut submitted_ms) = (0u64, 0);
+        let mut run = 0u64;
+        let mut submitted_ms = 0;
         let mut found = Vec::with_capacity(rows);
         for _ in 0..rows {
             let profile = profiles.get(usize::try_from(bytes.number()?).ok()?)?.clone();
@@ -137,8 +139,11 @@ fn write_profile(out: &mut Encoder, profile: &Profile) {
 
 fn read_profile(bytes: &[u8]) -> Option<Profile> {
     let mut bytes = Decoder(bytes);
-    let (namespace, owner, name) = (bytes.text()?, bytes.text()?, bytes.text()?);
-    let (command, summary) = (bytes.text()?, bytes.text()?);
+    let namespace = bytes.text()?;
+    let owner = bytes.text()?;
+    let name = bytes.text()?;
+    let command = bytes.text()?;
+    let summary = bytes.text()?;
     let label = |bytes: &mut Decoder<'_>| Some((bytes.text()?, bytes.text()?));
     let labels = (0..bytes.count()?).map(|_| label(&mut bytes)).collect::<Option<_>>()?;
     let state = codes::state(bytes.number()?)?;

@@ -31,7 +31,8 @@ pub(super) fn read(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<
             0 => Some(None),
             _ => Some(Some(column.str()?.into())),
         };
-        let (result, items) = (text()?, text()?);
+        let result = text()?;
+        let items = text()?;
         row.outcome.results =
             Results { result, items, fault: column.text()?, ..Results::default() }.into();
     }

@@ -44,7 +44,8 @@ impl Table for Spans {
 
     fn encode(rows: &[&Span]) -> Vec<u8> {
         let mut out = Encoder::default();
-        let (mut run, mut at) = (0, 0);
+        let mut run = 0;
+        let mut at = 0;
         let mut latest: Option<&Cause> = None;
         for row in rows {
             out.number(row.run.wrapping_sub(run));
@@ -63,7 +64,8 @@ impl Table for Spans {
 
     fn decode(bytes: &[u8], rows: usize) -> Option<Vec<Span>> {
         let mut bytes = Decoder(bytes);
-        let (mut run, mut at) = (0u64, 0);
+        let mut run = 0u64;
+        let mut at = 0;
         let mut latest: Option<Arc<Cause>> = None;
         let mut found = Vec::with_capacity(rows);
         for _ in 0..rows {

@@ -11,7 +11,8 @@ const VALUES: usize = 7;
 
 /// The column; empty if no row has any usage.
 pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
-    let (mut column, mut last) = (Encoder::default(), [0; VALUES]);
+    let mut column = Encoder::default();
+    let mut last = [0; VALUES];
     if rows.iter().any(|row| row.outcome.usage.get().is_some()) {
         for values in rows.iter().map(|row| values(&row.outcome.usage)) {
             let changed = || (0..VALUES).filter(|at| values[*at] != last[*at]);

@@ -11,7 +11,8 @@ impl Part {
     /// The approximate size of a run in this part.
     pub(crate) fn bytes_of_run(&self, head: &RunHead) -> u64 {
         let run = head.run.0;
-        let (from, to) = (Key::of_run(run), Key { run, ..Key::MAX });
+        let from = Key::of_run(run);
+        let to = Key { run, ..Key::MAX };
         let share = |kind: Kind, rows_max: u64| -> u64 {
             let blocks = &self.blocks(kind)[self.within(kind, from, to)];
             let of = |meta: &Meta| {
@@ -37,7 +38,8 @@ impl Part {
         let kinds = [Kind::Attempts, Kind::Spans, Kind::Heads, Kind::Jobs];
         let metas = kinds.into_iter().flat_map(|kind| self.blocks(kind));
         let dead = metas.map(|meta| {
-            let (first, last) = (meta.first.run, meta.last.run);
+            let first = meta.first.run;
+            let last = meta.last.run;
             let all = (last - first).saturating_add(1);
             meta.bytes() * deleted.count_in(first, last) / all
         });

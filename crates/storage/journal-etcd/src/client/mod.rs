@@ -263,7 +263,8 @@ impl Client {
         message: M,
         send: impl Fn(Link, M) -> F,
     ) -> Result<T, Failure> {
-        let (begun, doublings) = (Instant::now(), self.doublings.load(Ordering::Relaxed));
+        let begun = Instant::now();
+        let doublings = self.doublings.load(Ordering::Relaxed);
         let answer = self.call_within(TIMEOUT * (1 << doublings), message, send).await;
         match &answer {
             Err(Failure::Slow) => {
@@ -282,7 +283,8 @@ impl Client {
         message: M,
         send: impl Fn(Link, M) -> F,
     ) -> Result<T, Failure> {
-        let (first, count) = (self.current(), self.links.len());
+        let first = self.current();
+        let count = self.links.len();
         let mut greatest = None;
         for endpoint in (first..count).chain(0..first) {
             match self.call_at(endpoint, timeout, message.clone(), &send).await {

@@ -20,9 +20,11 @@ use crate::error::Error;
 pub(super) fn channel(connection: &Arc<Connection>, endpoint: &str) -> Channel {
     let scheme = if uses_tls(connection) { "https" } else { "http" };
     let target = Endpoint::from_shared(format!("{scheme}://{endpoint}"));
-    let (connection, endpoint) = (connection.clone(), endpoint.to_owned());
+    let connection = connection.clone();
+    let endpoint = endpoint.to_owned();
     let connector = tower::service_fn(move |_: http::Uri| {
-        let (connection, endpoint) = (connection.clone(), endpoint.clone());
+        let connection = connection.clone();
+        let endpoint = endpoint.clone();
         async move {
             let stream = TcpStream::connect(&endpoint).await?;
             stream.set_nodelay(true)?;

@@ -16,7 +16,8 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn renew_lease(shared: &Shared) {
     let ttl = shared.config.lock_ttl;
     loop {
-        let (next, lease) = (Instant::now() + ttl / 5, shared.known().lease);
+        let next = Instant::now() + ttl / 5;
+        let lease = shared.known().lease;
         if let Some(lease) = lease
             && let Err(failure) = shared.client.renew(lease, ttl / 4).await
         {

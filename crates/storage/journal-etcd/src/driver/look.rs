@@ -36,7 +36,8 @@ impl Look {
                 Err(Error::Missing { .. } | Error::Restored(_))
             )
         };
-        let (look, count) = (Look::at(client, None, seen).await?, address.endpoints().len());
+        let look = Look::at(client, None, seen).await?;
+        let count = address.endpoints().len();
         if count == 1 || !lacks(&look) {
             return Ok(look);
         }
@@ -62,7 +63,8 @@ impl Look {
     }
 
     async fn at(client: &Client, endpoint: Option<usize>, seen: &Head) -> Result<Look, Error> {
-        let (sent, keys) = (Instant::now(), &client.keys);
+        let sent = Instant::now();
+        let keys = &client.keys;
         let ranges = [
             get(keys.head()),
             get(keys.lock()),
@@ -123,7 +125,8 @@ impl Look {
         let Some(head) = self.head.filter(|head| head.condition == Condition::Open) else {
             return Ok(true);
         };
-        let (keys, marked) = (&client.keys, head.with(Condition::LostEntries));
+        let keys = &client.keys;
+        let marked = head.with(Condition::LostEntries);
         let unchanged = keys::has(keys.head(), Some(format::encode(&head)));
         let changes =
             vec![keys::put(keys.head(), format::encode(&marked)), keys::delete(keys.lock())];

@@ -125,13 +125,15 @@ impl Driver {
             1.. = self.proposals.recv_many(&mut proposals, PROPOSALS_MAX) => {}
             () = sleep_until(self.next_look) => {}
         }
-        let (leading, current) = (self.shared.leading(), self.shared.leadership.borrow().leader());
+        let leading = self.shared.leading();
+        let current = self.shared.leadership.borrow().leader();
         for late in proposals.extract_if(.., |proposal| Some(proposal.leader) != leading) {
             let _ =
                 late.reply.send(Err(ProposeError::NotLeader { requested: late.leader, current }));
         }
         if let Some(leader) = leading.filter(|_| !proposals.is_empty()) {
-            let (keys, head) = (&self.shared.client.keys, self.shared.known().head);
+            let keys = &self.shared.client.keys;
+            let head = self.shared.known().head;
             self.append = Some(Append::of_proposals(keys, head, leader, proposals));
         }
     }
@@ -164,7 +166,8 @@ impl Driver {
 
     /// Shows that this node is alive, releases a lock that it does not use, and prepares to take a free one.
     async fn contend(&mut self, look: &Look) -> Result<(), Error> {
-        let (shared, client) = (&self.shared, &self.shared.client);
+        let shared = &self.shared;
+        let client = &self.shared.client;
         if shared.leading().is_some() {
             return Ok(());
         }

@@ -82,7 +82,8 @@ impl Log {
         #[cfg(test)]
         let disruptions = options.disk.disruptions.clone();
         let disk_full_retry = Arc::new(DiskFullRetry::default());
-        let (files, failure_sender) = (recovered.files, failure.clone());
+        let files = recovered.files;
+        let failure_sender = failure.clone();
         let writer = writer::Writer::new(
             options,
             files,

@@ -55,7 +55,8 @@ pub(crate) fn open(options: &Options) -> Result<Recovered, OpenError> {
     };
     let expected = Member { node: options.node, life: state.life }.number();
     if state.node != expected {
-        let (found, requested) = (state.node, expected);
+        let found = state.node;
+        let requested = expected;
         return Err(OpenError::WrongNode { dir: dir.clone(), found, requested });
     }
     let mut found = check_and_repair(options, &state).map_err(|error| match error {
@@ -111,7 +112,8 @@ fn create(options: &Options) -> Result<State, OpenError> {
     }
     let file = Segment::preallocate(disk, dir, *segment_bytes)?;
     Segment::activate(disk, dir, file, 0)?;
-    let (node, life) = (*node, *life);
+    let node = *node;
+    let life = *life;
     let node = Member { node, life }.number();
     let state = State { node, life, vote: None, purged: None };
     state.save(disk, dir)?;
@@ -264,7 +266,8 @@ fn report_tail(segment: &Segment, scan: &Scan) {
 
 fn split((segment, scan): (Segment, Scan)) -> (Segment, SegmentOffsets) {
     let Segment { first, path, file, .. } = &segment;
-    let (path, file) = (path.clone(), file.clone());
+    let path = path.clone();
+    let file = file.clone();
     let segment_offsets =
         SegmentOffsets { first: *first, path, file, offsets: scan.offsets, end: scan.end };
     (segment, segment_offsets)

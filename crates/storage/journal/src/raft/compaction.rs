@@ -54,7 +54,8 @@ impl Compactions {
         snapshot: Snapshot,
         _guard: OwnedMutexGuard<()>,
     ) -> Result<(), JournalError> {
-        let (this, blocking) = (self.clone(), self.core.log.blocking());
+        let this = self.clone();
+        let blocking = self.core.log.blocking();
         let written = blocking.run(move || this.write(upto, snapshot)).await;
         written
             .map_err(|error| failed(upto, format!("what writes it has failed: {error}")))?

@@ -196,7 +196,8 @@ impl Elections {
         for number in others {
             let address = membership.get_node(&number).map_or("", |node| &node.addr);
             let target = Member::decode(number, address);
-            let (link, deadline) = (self.core.link.clone(), self.core.link.timing.election_min);
+            let link = self.core.link.clone();
+            let deadline = self.core.link.timing.election_min;
             pre_votes.spawn(async move {
                 (number, link.call(target, &Message::PreVote(pre_vote), deadline).await)
             });

@@ -147,7 +147,8 @@ impl Raft {
 
         let contact = LeaderContact::new(timing.election_min);
         let age = Arc::new(Age::new(timing.heartbeat * 3));
-        let (log, snapshots) = (core.log.clone(), core.snapshots.clone());
+        let log = core.log.clone();
+        let snapshots = core.snapshots.clone();
         let in_flight_max = (config.in_flight_bytes.max(RECORD_BYTES_MAX) >> 10) as u32 + 1;
         let journal = Self {
             files: Arc::new(JournalFiles { log, snapshots }),

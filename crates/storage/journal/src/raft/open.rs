@@ -35,7 +35,8 @@ pub(crate) struct Opened {
 
 /// Opens the log and the snapshots, and reads how far they are committed. Blocks.
 pub(crate) fn open_files(options: Options) -> Result<Opened, OpenError> {
-    let (disk, dir) = (options.disk.clone(), options.dir.clone());
+    let disk = options.disk.clone();
+    let dir = options.dir.clone();
     let log = Log::open(options)?;
     let positions = log.positions();
     let bounds = LogBounds { purged: positions.purged, last: positions.last };

@@ -33,7 +33,8 @@ impl Core {
         link: Arc<Link>,
     ) -> Result<Self, OpenError> {
         let Opened { log, snapshots, committed, memberships } = opened;
-        let (log, snapshots) = (Arc::new(log), Arc::new(snapshots));
+        let log = Arc::new(log);
+        let snapshots = Arc::new(snapshots);
         let number = link.me.number();
         let shared = Arc::new(Shared::new(committed.map_or(0, |id| id.index), memberships));
         let (alive, applied) = oneshot::channel();

@@ -108,7 +108,8 @@ impl RaftStateMachine<Types> for StateMachine {
         self.shared.note_membership(meta.last_membership.clone());
         self.last = Some(last);
         self.shared.committed(last.index);
-        let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
+        let log = self.log.clone();
+        let snapshots = self.snapshots.clone();
         let remove_purged_files = move || {
             snapshots.remove_old();
             log.remove_purged_files();

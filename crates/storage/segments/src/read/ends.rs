@@ -20,7 +20,8 @@ pub struct FoundEnd {
 
 /// At most `limit` ends from `next` on, which is moved past them.
 pub(super) fn list(dir: &Path, next: &mut OutputRef, limit: usize) -> Vec<FoundEnd> {
-    let (mut found, all) = (Vec::new(), segments(dir));
+    let mut found = Vec::new();
+    let all = segments(dir);
     if all.first().is_some_and(|newest| *newest < next.segment) {
         // The directory was emptied, and the numbers have begun again.
         *next = OutputRef { segment: 0, offset: 0 };

@@ -160,7 +160,8 @@ impl Reading<'_> {
             // What was deleted before the first read is no gap.
             if (1..number).contains(&expected) && Removed::read(self.dir).has_any(expected..number)
             {
-                let (words, time_us) = (GapReason::Overtaken.mark_unknown(), self.cursor.last_us);
+                let words = GapReason::Overtaken.mark_unknown();
+                let time_us = self.cursor.last_us;
                 self.add(UNKNOWN, Stream::Mark, time_us, words.into(), 0);
                 self.end(UNKNOWN);
             }
@@ -183,7 +184,8 @@ impl Reading<'_> {
 
     fn own_files(&mut self, attempt: Attempt) -> io::Result<bool> {
         for number in numbers(&attempt_dir(self.dir, attempt), own_number)? {
-            let (id, mut place) = (FileId::PerAttempt(attempt, number), self.progress(attempt).own);
+            let id = FileId::PerAttempt(attempt, number);
+            let mut place = self.progress(attempt).own;
             if number < place.number {
                 continue;
             }

@@ -20,7 +20,8 @@ pub(super) fn search_back(dir: &Path, attempt: Attempt, last: u32) -> Vec<Extent
     let all = segments(dir).into_iter().filter(|segment| *segment <= last);
     for segment in all.take(SEGMENTS_MAX) {
         let id = FileId::Segment(segment);
-        let (mut found, mut begins) = (Extents::default(), false);
+        let mut found = Extents::default();
+        let mut begins = false;
         // Unreadable segments are skipped; the reader marks what is missing.
         let _ = scan_frames(dir, id, |_, offset, header| {
             if header.attempt == attempt {

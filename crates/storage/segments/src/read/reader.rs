@@ -301,7 +301,8 @@ impl AttemptReader {
     }
 
     fn mark(&self, text: String, time_us: u64) -> NextItem {
-        let (attempt, data) = (self.attempt, text.into_bytes());
+        let attempt = self.attempt;
+        let data = text.into_bytes();
         NextItem::Chunk(Chunk { attempt, stream: Stream::Mark, time_us, data })
     }
 

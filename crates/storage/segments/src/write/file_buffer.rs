@@ -122,7 +122,8 @@ impl FileBuffer {
         let offset = self.length();
         self.buffer.extend_from_slice(&header.encode(self.id, offset));
         self.buffer.extend_from_slice(payload);
-        let (attempt, length) = (header.attempt, header.frame_length());
+        let attempt = header.attempt;
+        let length = header.frame_length();
         self.entries.push(BufferedFrame { attempt, offset, length, content });
         offset
     }

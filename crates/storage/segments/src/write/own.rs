@@ -44,7 +44,8 @@ impl BatchWriter {
         }
         let (_, file_buffer) = self.own.as_mut().expect("it was just opened");
         let offset = file_buffer.push(&header, payload, content);
-        let (id, large) = (file_buffer.id, file_buffer.pending() >= FLUSH_BYTES);
+        let id = file_buffer.id;
+        let large = file_buffer.pending() >= FLUSH_BYTES;
         let live = self.live(attempt);
         live.extents.push(id.extent(offset, frame_bytes));
         if let (FileId::PerAttempt(_, number), true) = (id, header.kind != Kind::Mark) {
@@ -64,7 +65,8 @@ impl BatchWriter {
         let newest = own.files.back().map_or(0, |file| file.number);
         let length = own.length.filter(|length| length + frame_bytes <= max);
         let buffer = std::mem::take(&mut self.spare_own);
-        let (disk, dir) = (&*self.disk, &self.config.dir);
+        let disk = &*self.disk;
+        let dir = &self.config.dir;
         if let Some(length) = length {
             return FileBuffer::reopen(
                 disk,

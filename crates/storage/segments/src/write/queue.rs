@@ -106,7 +106,8 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn new(cost_max: usize) -> io::Result<Queue> {
         let signal = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        let (work, end) = (Condvar::new(), Condvar::new());
+        let work = Condvar::new();
+        let end = Condvar::new();
         Ok(Queue { state: Mutex::default(), work, end, signal, cost_max })
     }
 
@@ -114,7 +115,8 @@ impl Queue {
     pub(super) fn append(&self, attempt: Attempt, stream: Stream, time_us: u64, bytes: &[u8]) {
         let mut guard = self.lock();
         let state = &mut *guard;
-        let (length, cost) = (bytes.len(), bytes.len() + ITEM_COST);
+        let length = bytes.len();
+        let cost = bytes.len() + ITEM_COST;
         if state.cost + cost <= self.cost_max {
             state.dropping.remove(&attempt);
             let start = state.batch.bytes.len();

@@ -28,8 +28,10 @@ pub(super) struct Syncer {
 
 impl Syncer {
     pub(super) fn start(dir: PathBuf) -> io::Result<Syncer> {
-        let (unsynced, (wake, woken)) = (Unsynced::default(), sync_channel(1));
-        let (of_thread, top) = (unsynced.clone(), dir.clone());
+        let unsynced = Unsynced::default();
+        let (wake, woken) = sync_channel(1);
+        let of_thread = unsynced.clone();
+        let top = dir.clone();
         let thread = std::thread::Builder::new().name("syncer".to_owned());
         let thread = thread.spawn(move || run(&top, &of_thread, &woken))?;
         Ok(Syncer { dir, unsynced, wake, thread })

@@ -8,7 +8,8 @@ impl Faults {
     pub(super) fn limits(&mut self, task: &TaskSpec) {
         let Some(limits) = task.limits.get() else { return };
         let Limits { memory_bytes, cpu_milli, pids, on_oom, io: _, is_required: _ } = *limits;
-        let (memory, cpus) = ("limits.memory_bytes", "limits.cpu_milli");
+        let memory = "limits.memory_bytes";
+        let cpus = "limits.cpu_milli";
         let is_size =
             memory_bytes == 0 || (Limits::MEMORY_BYTES_MIN..=1 << 60).contains(&memory_bytes);
         self.check(is_size, memory, "must be at least 4 MiB; a number without a unit counts bytes");

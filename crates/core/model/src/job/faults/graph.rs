@@ -50,7 +50,10 @@ impl Faults {
         self.check(after.len() <= limits::AFTER_MAX, "after", "names more than 1,000 runs");
         let has_main = job.tasks.first().is_none_or(|task| !task.graph.is_finally);
         self.check(has_main, "tasks", "a job needs at least one task besides `finally`");
-        let (mut fan_outs, mut edges, mut first_finally, mut is_sorted) = (0, 0, None, true);
+        let mut fan_outs = 0;
+        let mut edges = 0;
+        let mut first_finally = None;
+        let mut is_sorted = true;
         for (task, position) in job.tasks.iter().zip(0..) {
             fan_outs += usize::from(task.graph.each.is_some());
             edges += task.graph.needs.len();
@@ -178,7 +181,8 @@ impl Node<'_> {
         if !edge.is_element_wise && self.first_finally.is_none_or(|first| edge.task < first) {
             return None;
         }
-        let (task, parent) = (self.task, &self.job.tasks[edge.task as usize]);
+        let task = self.task;
+        let parent = &self.job.tasks[edge.task as usize];
         if parent.graph.is_finally && !task.graph.is_finally {
             return Some("is a task of `finally`, which runs after this one");
         }

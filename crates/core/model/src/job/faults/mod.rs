@@ -93,7 +93,8 @@ impl JobSpec {
         if self.tasks.len() > limits::TASKS_MAX {
             return Vec::new();
         }
-        let (mut faults, mut names) = (Faults::default(), BTreeSet::new());
+        let mut faults = Faults::default();
+        let mut names = BTreeSet::new();
         let repeated = self.tasks.iter().enumerate().filter(|(_, task)| !names.insert(&task.name));
         for (at, task) in repeated.take(limits::FAULTS_MAX) {
             let problem = format!("`{}` is the name of an earlier task", task.name);

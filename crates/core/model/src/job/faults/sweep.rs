@@ -98,7 +98,8 @@ impl Faults {
 
     /// A value is one argument or one variable, and never becomes a command.
     fn replaced_texts(&mut self, task: &TaskSpec, sweep: &Sweep) {
-        let (script, process) = (script_position(&task.command), &*task.process);
+        let script = script_position(&task.command);
+        let process = &*task.process;
         let problem = "cannot be combined with names such as `{item}`, which do the same";
         self.check(process.replace.is_empty(), "process.replace", problem);
         let refers = |text: &str| task.graph.reads_results() && text.contains(reference::OPENING);
@@ -144,7 +145,8 @@ impl Faults {
 impl TaskSpec {
     /// A warning about a word of its command that looks as if a value were filled in, while none is.
     pub fn stray_name(&self) -> Option<String> {
-        let (sweep, script) = (&*self.sweep, script_position(&self.command));
+        let sweep = &*self.sweep;
+        let script = script_position(&self.command);
         let names = Vec::from_iter(sweep.names().take(10).map(|name| format!("`{{{name}}}`")));
         let is_json = self.items.is_some_and(|items| items.kind == ItemsKind::Json);
         let is_stray = |name: &&str| {

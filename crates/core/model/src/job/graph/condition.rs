@@ -161,7 +161,8 @@ fn next_token(text: &str) -> Result<(usize, Token<'_>), String> {
 fn quoted(text: &str) -> Result<(usize, Token<'_>), String> {
     let mut chars = text.char_indices();
     let quote = chars.next().map(|(_, quote)| quote);
-    let (mut value, mut has_reference) = (String::new(), false);
+    let mut value = String::new();
+    let mut has_reference = false;
     while let Some((at, c)) = chars.next() {
         if Some(c) != quote {
             has_reference |= text[at..].starts_with("${");

@@ -55,7 +55,8 @@ impl Edges {
         let mut starts = vec![0; self.starts.len()];
         self.all.iter().for_each(|edge| starts[edge.task as usize + 1] += 1);
         (1..starts.len()).for_each(|at| starts[at] += starts[at - 1]);
-        let (mut next, mut all) = (starts.clone(), vec![Edge::default(); self.all.len()]);
+        let mut next = starts.clone();
+        let mut all = vec![Edge::default(); self.all.len()];
         for task in 0..self.starts.len() as u32 - 1 {
             for edge in self.of(task) {
                 all[next[edge.task as usize] as usize] = Edge { task, ..*edge };
@@ -73,7 +74,8 @@ impl Topology {
         for (task, position) in job.tasks.iter().zip(0..) {
             positions.entry(Box::from(task.name.as_str())).or_insert(position);
         }
-        let (mut parents, mut unknown) = (Edges { starts: vec![0], all: Vec::new() }, Vec::new());
+        let mut parents = Edges { starts: vec![0], all: Vec::new() };
+        let mut unknown = Vec::new();
         for (child, position) in job.tasks.iter().zip(0..) {
             for (name, is_element_wise) in child.graph.parents() {
                 match positions.get(name) {
@@ -157,7 +159,8 @@ impl Topology {
 
     /// A task and all that it needs, directly or not.
     pub fn with_ancestors(&self, task: TaskPosition) -> RangeSet {
-        let (mut found, mut open) = (RangeSet::new(), vec![task]);
+        let mut found = RangeSet::new();
+        let mut open = vec![task];
         while let Some(task) = open.pop() {
             if found.insert(task) {
                 open.extend(self.parents(task).iter().map(|parent| parent.task));
@@ -221,7 +224,8 @@ fn ranks(parents: &Edges, children: &Edges) -> Result<Vec<u32>, TopologyError> {
     let is_left = |task: &u32| missing[*task as usize] > 0;
     let Some(mut task) = tasks.into_iter().find(is_left) else { return Ok(ranks) };
     // Each task that is left has a parent that is left, so following them leads into a cycle.
-    let (mut path, mut visited) = (Vec::new(), vec![None; missing.len()]);
+    let mut path = Vec::new();
+    let mut visited = vec![None; missing.len()];
     loop {
         if let Some(at) = visited[task as usize].replace(path.len()) {
             return Err(TopologyError::Cycle(path.split_off(at)));

@@ -25,7 +25,8 @@ pub(super) struct Applicant {
 
 /// Why the machine that has sent this hello may not be registered now; `None` if it may.
 pub(super) fn obstacle(state: &State, node: NodeId, hello: &Hello) -> Option<Reason> {
-    let (registered, predecessors) = (state.node(node)?, hello.predecessors.as_ref()?);
+    let registered = state.node(node)?;
+    let predecessors = hello.predecessors.as_ref()?;
     let supervisor = registered.supervisor.to_bytes();
     let is_same_machine =
         hello.supervisor_id == supervisor || predecessors.proved.contains(&supervisor);

@@ -47,7 +47,8 @@ pub(super) fn send(
             }
             continue;
         }
-        let (of, element) = ((at.run, at.task, live.fence), (attempt.element.index, live.number));
+        let of = (at.run, at.task, live.fence);
+        let element = (attempt.element.index, live.number);
         match unseen.last_mut() {
             Some((last, first, all)) if *last == of && *first + all.len() as u64 == seq => {
                 all.push(element)

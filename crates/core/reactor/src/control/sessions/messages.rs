@@ -63,9 +63,11 @@ pub(super) fn assignments(
         || run.reads_element_wise(task)
         || run.gets_artifacts_element_wise(task);
     let mut assignments = Vec::new();
-    let (mut rest, mut seq) = (elements, seq);
+    let mut rest = elements;
+    let mut seq = seq;
     while let Some(&(index, number)) = rest.first() {
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         while let Some(&(index, attempt)) = rest.get(items.len())
             && (items.is_empty() || !(differ || bytes >= ITEMS_BYTES_MAX))
         {

@@ -244,7 +244,8 @@ impl Sessions {
         if let Some(old) = self.by_node.insert(node, id).filter(|old| *old != id) {
             self.by_id.remove(&old);
         }
-        let (degraded, leaving) = (hello.degraded.clone(), hello.leaving);
+        let degraded = hello.degraded.clone();
+        let leaving = hello.leaving;
         let end_rate =
             self.by_id.get(&id).map_or_else(EndRate::default, |session| session.end_rate);
         let mut session = Session {
@@ -405,7 +406,8 @@ impl Sessions {
                     (session.sent_seq, session.has_offer) = (last, false);
                     self.availability_cache.mark_changed(*node);
                     let Some(run_state) = state.run(*run) else { continue };
-                    let (of_run, first) = ((*run, &*run_state), (*node, *first_seq));
+                    let of_run = (*run, &*run_state);
+                    let first = (*node, *first_seq);
                     let all = assignments(state, of_run, first, *task, *fence, items);
                     assign(id, *epoch, all, effects);
                 }

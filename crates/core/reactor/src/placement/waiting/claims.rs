@@ -36,12 +36,14 @@ pub(super) fn all_running<'a>(candidates: &Candidates<'a>) -> Vec<Rc<[Leaving<'a
 
 /// `None` if it has them now.
 pub(super) fn wait<'a>(picks: &mut Picks<'a>, waiter: &Waiter<'a>) -> Option<Wait> {
-    let (request, now_ms) = (waiter.least(), picks.candidates.now_ms);
+    let request = waiter.least();
+    let now_ms = picks.candidates.now_ms;
     let held = picks
         .limits
         .held_or_claimed(&request, now_ms)
         .filter(|held| held.fit_count(&request) == 0)?;
-    let (candidates, running) = (&picks.candidates, all_running(&picks.candidates));
+    let candidates = &picks.candidates;
+    let running = all_running(&picks.candidates);
     let all = running.iter().flat_map(|node| node.iter()).chain(candidates.planned(None));
     let helps = all.filter(|one| held.is_eased_by(&request, one));
     let mut leaving: Vec<Leaving> =
@@ -83,7 +85,8 @@ fn needed<'l, 'a>(
     request: &Request<'_>,
     leaving: impl IntoIterator<Item = &'l Leaving<'a>>,
 ) -> Option<Vec<&'l Leaving<'a>>> {
-    let (mut held, mut needed) = (held.clone(), Vec::new());
+    let mut held = held.clone();
+    let mut needed = Vec::new();
     for one in leaving {
         held.remove(one);
         needed.push(one);
@@ -100,7 +103,8 @@ fn guesses_from_ms(
     waiter: &Waiter<'_>,
     is_young: impl Fn(u64) -> bool,
 ) -> u64 {
-    let (now_ms, waited_ms) = (candidates.now_ms, waiter.waited_ms(candidates));
+    let now_ms = candidates.now_ms;
+    let waited_ms = waiter.waited_ms(candidates);
     if !candidates.state.has_guesses() {
         u64::MAX
     } else if waited_ms < PATIENCE_MS {
@@ -119,7 +123,8 @@ pub(super) fn gate_without_reservation<'a>(
     waiter: &Waiter<'a>,
     limited: Option<Wait>,
 ) -> Option<Rc<Gate>> {
-    let (candidates, count) = (&picks.candidates, waiter.request.shape.at_once());
+    let candidates = &picks.candidates;
+    let count = waiter.request.shape.at_once();
     let on_nodes = waiter.room_on_nodes(candidates, count);
     let in_pools = waiter.room_in_pools(picks.state, true);
     match &limited {
@@ -135,7 +140,8 @@ pub(super) fn gate_without_reservation<'a>(
     }
     let openings = Openings::of(candidates, waiter, false);
     let chosen = openings.earliest((count - in_pools) as usize)?;
-    let ((until_ms, is_firm), counts) = (openings::start(&chosen), openings::by_node(&chosen));
+    let (until_ms, is_firm) = openings::start(&chosen);
+    let counts = openings::by_node(&chosen);
     let on_each = || counts.iter().map(|(slot, count)| (&openings.forecasts[slot], *count));
     let is_young =
         |begun_ms| on_each().all(|(node, count)| node.fits_without_those_after(begun_ms, count));

@@ -55,8 +55,8 @@ pub(in crate::placement) struct Growth {
 impl Supply {
     /// How many of the requested elements one of its machines would take.
     fn room(&self, request: &Request<'_>) -> u64 {
-        let (demand, most) =
-            (&request.demand, request.shape.gang.map_or(1, |gang| gang.per_node_max()));
+        let demand = &request.demand;
+        let most = request.shape.gang.map_or(1, |gang| gang.per_node_max());
         // What a real machine of the pool cannot take, such as a limit that it cannot enforce, more
         // of them could not take either.
         let mut real =

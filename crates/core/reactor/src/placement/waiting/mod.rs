@@ -179,7 +179,8 @@ impl<'a> Waiting<'a> {
     pub(super) fn settle(&mut self, picks: &mut Picks<'a>, loans: &Loans<'a>) {
         let mut pending = std::mem::take(&mut self.pending);
         for (queued, request) in pending.drain(..) {
-            let (shape, is_plain) = (queued.shape, request.is_none() && !picks.input.explains);
+            let shape = queued.shape;
+            let is_plain = request.is_none() && !picks.input.explains;
             let is_like_another = || self.tried.contains(&(Demand::of(shape), shape.gang));
             if is_plain && is_like_another() && picks.limits.held(&Request::one(shape)).is_none() {
                 continue;
@@ -194,7 +195,9 @@ impl<'a> Waiting<'a> {
     }
 
     fn keep_for(&mut self, picks: &mut Picks<'a>, waiter: Waiter<'a>) {
-        let (request, least, now_ms) = (waiter.request, waiter.least(), picks.candidates.now_ms);
+        let request = waiter.request;
+        let least = waiter.least();
+        let now_ms = picks.candidates.now_ms;
         if picks.input.explains && !self.obstacles.contains_key(request.shape) {
             self.obstacles.insert(request.shape.clone(), obstacles::of(picks, &waiter));
         }

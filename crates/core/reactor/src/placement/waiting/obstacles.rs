@@ -15,7 +15,8 @@ use super::openings::Waiter;
 
 /// All of them, at the turn of the task in a plan.
 pub(super) fn of<'a>(picks: &mut Picks<'a>, waiter: &Waiter<'a>) -> Vec<Obstacle> {
-    let (request, candidates) = (&waiter.request, &picks.candidates);
+    let request = &waiter.request;
+    let candidates = &picks.candidates;
     let mut obstacles = of_limits(&mut picks.limits, request, candidates.now_ms);
     let mut kept: BTreeMap<QueuedTask, Vec<NodeId>> = BTreeMap::new();
     for (slot, hold) in candidates.holds.iter() {

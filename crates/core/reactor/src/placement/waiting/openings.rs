@@ -64,7 +64,8 @@ impl<'a> Waiter<'a> {
 
     /// The node of its parent, and what it needs there if it borrows.
     pub(super) fn beside_parent(&self) -> Option<(NodeId, Request<'a>)> {
-        let (least, (node, _)) = (self.least(), self.loan?);
+        let least = self.least();
+        let (node, _) = self.loan?;
         Some((node, Request { demand: least.demand.on(node), ..least }))
     }
 
@@ -106,7 +107,8 @@ impl<'a> Waiter<'a> {
 
     /// How many of its elements would fit at once on the nodes if they ran nothing.
     pub(super) fn room_on_nodes(&self, candidates: &Candidates<'_>, enough: u64) -> u64 {
-        let (none, mut count) = (state_machine::Taken::default(), 0);
+        let none = state_machine::Taken::default();
+        let mut count = 0;
         for (_, node) in candidates.all() {
             count +=
                 node.room_with(&none).fit(&self.request.demand, self.per_node_max()).unwrap_or(0);

@@ -73,7 +73,8 @@ impl<'a> Preemption<'a> {
         picks: &mut Picks<'a>,
         request: &Request<'a>,
     ) -> Result<(), u64> {
-        let (at_once, allowed) = (request.shape.at_once(), picks.allowed(request));
+        let at_once = request.shape.at_once();
+        let allowed = picks.allowed(request);
         let for_limits = if allowed > 0 {
             Vec::new()
         } else {
@@ -97,12 +98,14 @@ impl<'a> Preemption<'a> {
             self.sites = (!may_fail_halfway).then_some((picks.left, sites));
             return Err(at_once - rooms.len() as u64);
         }
-        let (task, gate) = (request.queued(), Rc::new(Gate::closed(picks.candidates.now_ms)));
+        let task = request.queued();
+        let gate = Rc::new(Gate::closed(picks.candidates.now_ms));
         rooms
             .iter()
             .for_each(|slot| self.promised.entry(*slot).or_default().push((task, request.demand)));
         for slot in BTreeSet::from_iter(rooms.iter().copied()) {
-            let (then, gate) = (sites[&slot].then.clone(), gate.clone());
+            let then = sites[&slot].then.clone();
+            let gate = gate.clone();
             let margin = picks.candidates.nodes.candidates[slot].room().margin(&request.demand);
             let (beyond, scarce) = Default::default();
             picks.candidates.holds.add(slot, Hold { task, gate, then, margin, beyond, scarce });
@@ -146,7 +149,8 @@ impl<'a> Preemption<'a> {
         let all = |sites: &Sites<'_>, rooms: &[Slot]| -> BTreeSet<_> {
             sites.iter().filter_map(|(slot, site)| choose(*slot, site, rooms)).collect()
         };
-        let (mut choices, mut rooms) = (all(sites, &[]), Vec::new());
+        let mut choices = all(sites, &[]);
+        let mut rooms = Vec::new();
         while (rooms.len() as u64) < most
             && let Some((choice, _, slot)) = choices.pop_first()
         {
@@ -170,7 +174,8 @@ impl<'a> Preemption<'a> {
     /// The attempts to stop so that the quota and the locks allow one more element, or the gang.
     fn for_limits(&self, picks: &mut Picks<'a>, request: &Request<'a>) -> Option<Vec<Preemptible>> {
         let mut held = picks.limits.held_or_claimed(request, picks.candidates.now_ms)?;
-        let (running, mut victims) = (all_running(&picks.candidates), Vec::new());
+        let running = all_running(&picks.candidates);
+        let mut victims = Vec::new();
         let helping: Vec<&Leaving> = running
             .iter()
             .flat_map(|node| node.iter())
@@ -184,7 +189,8 @@ impl<'a> Preemption<'a> {
             }
         }
         let fits = |chosen: &mut dyn Iterator<Item = &usize>| {
-            let (mut held, chosen) = (held.clone(), Vec::from_iter(chosen.map(|at| &victims[*at])));
+            let mut held = held.clone();
+            let chosen = Vec::from_iter(chosen.map(|at| &victims[*at]));
             let (gangs, single): (Vec<&Victim>, Vec<&Victim>) =
                 chosen.into_iter().partition(|one| one.own.attempts > 1);
             let members = victims

@@ -72,7 +72,8 @@ impl<'a> Reservations<'a> {
         waiter: &Waiter<'a>,
         limited: Option<&Wait>,
     ) -> Option<Rc<Gate>> {
-        let (stored, request) = (waiter.stored(picks), &waiter.request);
+        let stored = waiter.stored(picks);
+        let request = &waiter.request;
         let is_alone = !self.rivals.could_take_room_of(&picks.candidates, waiter);
         self.rivals.note_waiting(waiter, stored.is_some());
         let has_budget = self.expected.len() < RESERVATIONS_MAX && self.examined < EXAMINED_MAX;
@@ -187,7 +188,8 @@ fn choose(
     openings: &Openings<'_, '_>,
     stored: Option<&Reservation>,
 ) -> Option<(Vec<Opening>, bool)> {
-    let (all, now_ms) = (waiter.request.shape.at_once(), candidates.now_ms);
+    let all = waiter.request.shape.at_once();
+    let now_ms = candidates.now_ms;
     let ready = openings.all.partition_point(|opening| opening.at_ms <= now_ms) as u64;
     let on_machines = if all > 1 {
         waiter.room_in_pools(candidates.state, true).min(all.saturating_sub(ready))
@@ -199,8 +201,8 @@ fn choose(
     let Some(stored) = stored else { return Some((best, on_machines > 0)) };
     // A machine that has joined for a gang has to wait for the others.
     let kept = openings.on(&stored.nodes, count, if on_machines > 0 { now_ms } else { 0 });
-    let ((best_ms, best_is_firm), (kept_ms, kept_is_firm)) =
-        (openings::start(&best), openings::start(&kept));
+    let (best_ms, best_is_firm) = openings::start(&best);
+    let (kept_ms, kept_is_firm) = openings::start(&kept);
     let stays_ms = stored.chosen_ms.saturating_sub(stored.since_ms).max(STAYS_MS_MIN);
     let moves_from_ms = stored.chosen_ms.saturating_add(stays_ms);
     let moves = if best_is_firm {
@@ -225,8 +227,8 @@ fn kept(
 ) -> Reservation {
     let mut nodes: Vec<NodeId> = chosen.iter().map(|opening| opening.node).collect();
     nodes.sort_unstable();
-    let (now_ms, since_ms) =
-        (candidates.now_ms, stored.map_or(candidates.now_ms, |stored| stored.since_ms));
+    let now_ms = candidates.now_ms;
+    let since_ms = stored.map_or(candidates.now_ms, |stored| stored.since_ms);
     let Some(stored) =
         stored.filter(|stored| nodes.iter().any(|node| stored.nodes.binary_search(node).is_ok()))
     else {
@@ -288,7 +290,9 @@ fn hold<'a>(
     gate: &Rc<Gate>,
     Site { forecast, count, then, .. }: Site<'_, 'a>,
 ) -> Hold<'a> {
-    let (node, demand, mut taken) = (forecast.node, &forecast.demand, then.taken);
+    let node = forecast.node;
+    let demand = &forecast.demand;
+    let mut taken = then.taken;
     // Headroom is meant for others. It is kept from them only while the task has nothing running.
     let margin = if has_begun { Default::default() } else { node.room().margin(demand) };
     taken.add(&node.node, demand, count);

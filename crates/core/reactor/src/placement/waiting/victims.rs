@@ -56,7 +56,8 @@ pub(super) fn choose(
 impl Victim<'_> {
     /// The sum of the parts of each wanted resource that it frees, in thousandths.
     fn frees(&self, demand: &Demand<'_>, locks: &Counted) -> u128 {
-        let (has, wants) = (&self.leaving.amounts, demand.wants);
+        let has = &self.leaving.amounts;
+        let wants = demand.wants;
         let counted = demand.counted().iter().map(|(name, wanted)| (has.counted.get(name), wanted));
         let locks = locks.iter().map(|(name, wanted)| (self.leaving.locks.get(name), wanted));
         let own = [

@@ -21,7 +21,8 @@ use crate::timers::Timer;
 use crate::token::Token;
 
 pub(crate) fn apply(state: &mut State, context: &mut Context, command: &ShiftTime) -> Answer {
-    let (from_ms, to_ms) = (context.now_ms, command.to_ms);
+    let from_ms = context.now_ms;
+    let to_ms = command.to_ms;
     let undoes_leap = to_ms < from_ms && to_ms < state.cluster_time.leapt_to_ms;
     let shift = Shift { from_ms, to_ms, right_until_ms: if undoes_leap { to_ms } else { 0 } };
 

@@ -120,7 +120,8 @@ impl ResourceGroup {
             } else {
                 ("memory.max_usage_in_bytes", "memory.oom_control")
             };
-            let (peak, events) = (ControlFile::new(&dir, peak), ControlFile::new(&dir, events));
+            let peak = ControlFile::new(&dir, peak);
+            let events = ControlFile::new(&dir, events);
             let is_limited = !is_v2 && self.settings.limits.memory_bytes > 0;
             let notified = is_limited.then(|| notify_of_oom(&dir, &events.path).ok()).flatten();
             self.memory = Some(MemoryCounters { peak, events, is_v2, notified });

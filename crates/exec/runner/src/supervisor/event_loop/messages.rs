@@ -123,7 +123,8 @@ impl EventLoop {
         for key in self.running.keys() {
             let Some(running) = self.running.get(key) else { continue };
             if running.start_failure.is_none() {
-                let (attempt, started_us) = (running.attempt, running.started_us);
+                let attempt = running.attempt;
+                let started_us = running.started_us;
                 let pid = running.main_pid.unsigned_abs();
                 self.daemon.send(Event::Started(Started {
                     attempt: Some(attempt.into()),
@@ -260,7 +261,8 @@ impl EventLoop {
 
     /// The new attempts of a message, without the first `skip`.
     fn new_attempts(&self, start: &mut Start, skip: usize) -> Vec<NewAttempt> {
-        let (run, task) = (RunId(start.run), start.task);
+        let run = RunId(start.run);
+        let task = start.task;
         let numbered = (start.seq..).zip(std::mem::take(&mut start.items)).skip(skip);
         let attempts = numbered.map(|(seq, item)| {
             let element = Element { run, task, index: item.index };

@@ -34,7 +34,8 @@ impl EventLoop {
     pub(super) fn staged(&mut self, staged: Staged) {
         let Some(attempt) = staged.attempt.map(Attempt::from) else { return };
         let Some(State::Staging { start, seq, item }) = self.held.get_mut(&attempt) else { return };
-        let (start, attempts) = (Start::clone(start), vec![(*seq, attempt, item.take())]);
+        let start = Start::clone(start);
+        let attempts = vec![(*seq, attempt, item.take())];
         if !staged.fault.is_empty() {
             let why = match staged {
                 Staged { is_postponed: true, .. } => NotStarted::Postponed,

@@ -68,7 +68,8 @@ impl EventLoop {
                 self.slots.remove(attempt);
                 continue;
             };
-            let (prepared, item) = (Arc::clone(prepared), item.take());
+            let prepared = Arc::clone(prepared);
+            let item = item.take();
             if prepared.noop {
                 self.end_noop(attempt);
                 noops += 1;
@@ -106,7 +107,8 @@ impl EventLoop {
         prepared: Arc<PreparedTask>,
         (tree, group): (Tree, ResourceGroup),
     ) -> SpawnRequest {
-        let (started_us, made_at) = (clock::unix_us(), clock::boot_us());
+        let started_us = clock::unix_us();
+        let made_at = clock::boot_us();
         let start = Arc::new(start);
         let until = prepared.start_timeout_us.map(|timeout| made_at.saturating_add(timeout));
         let id = self.pending_starts.begin(Arc::clone(&start), made_at, until);
@@ -220,7 +222,8 @@ impl EventLoop {
         if let Some(timeout_ms) = self.new_timeouts_ms.get(&running.attempt) {
             running.set_timeout(*timeout_ms);
         }
-        let (main_pid, wake) = (running.main_pid, running.next_timeout());
+        let main_pid = running.main_pid;
+        let wake = running.next_timeout();
         self.set_wake(key, wake);
         if let Some(cause) = stop {
             self.stop(key, cause);

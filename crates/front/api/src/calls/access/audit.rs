@@ -44,7 +44,8 @@ impl Service {
     ) -> Result<ChangeStream, Refused> {
         caller.require_role(Role::Admin, "follow the audit")?;
         let text = |text: &String| (!text.is_empty()).then(|| text.clone());
-        let (actor, action) = (text(&request.actor), text(&request.action));
+        let actor = text(&request.actor);
+        let action = text(&request.action);
         let filter = ChangeFilter { since_ms: 0, actor, action };
         self.handle.activity().changes_after(filter, request.after).await
     }

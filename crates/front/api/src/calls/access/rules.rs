@@ -69,7 +69,8 @@ impl Service {
         caller: &Caller,
         claimed: &str,
     ) -> Result<WhoAmIResponse, Refused> {
-        let (actor, person) = (caller.resolve_actor(claimed)?, caller.person.as_deref());
+        let actor = caller.resolve_actor(claimed)?;
+        let person = caller.person.as_deref();
         let admitted =
             person.map(|person| self.handle.access().admitted(&person.id)).transpose()?;
         Ok(WhoAmIResponse {

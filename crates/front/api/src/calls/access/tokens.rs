@@ -68,7 +68,8 @@ impl Service {
     ) -> Result<CreateTokenResponse, Refused> {
         caller.require_role(Role::Admin, "rotate a token")?;
         let RotateTokenRequest { token, overlap_ms, lasts_ms, reason, actor } = request;
-        let (cause, handle) = (caller.cause(&actor, reason)?, self.handle_for(caller));
+        let cause = caller.cause(&actor, reason)?;
+        let handle = self.handle_for(caller);
         let old = handle.tokens().named(&token).await?;
         require_rights(caller, &old.run_as, old.allow_exec)?;
         let (text, token) = handle.tokens().rotate(&old.id, overlap_ms, lasts_ms, cause).await?;

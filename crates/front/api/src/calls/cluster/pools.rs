@@ -22,7 +22,8 @@ impl Service {
         let AddPoolRequest { pool, replace, reason, actor } = request;
         // Its machines cost money, and are trusted with the tasks of all users.
         caller.require_role(Role::Admin, "add a pool")?;
-        let (handle, cause) = (self.handle_for(caller), caller.cause(&actor, reason)?);
+        let handle = self.handle_for(caller);
+        let cause = caller.cause(&actor, reason)?;
         handle.pools().add(pool.unwrap_or_default(), replace, cause).await
     }
 
@@ -47,7 +48,8 @@ impl Service {
     ) -> Result<PoolStatus, Refused> {
         let RemovePoolRequest { name, force, reason, actor } = request;
         caller.require_role(Role::Admin, "remove a pool")?;
-        let (handle, cause) = (self.handle_for(caller), caller.cause(&actor, reason)?);
+        let handle = self.handle_for(caller);
+        let cause = caller.cause(&actor, reason)?;
         handle.pools().remove(&name, force, cause).await
     }
 }

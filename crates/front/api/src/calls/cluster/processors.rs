@@ -23,7 +23,8 @@ impl Service {
         let mut labels: Vec<_> =
             labels.into_iter().map(|(key, value)| Label { key, value }).collect();
         labels.sort_by(|a, b| a.key.cmp(&b.key));
-        let (handle, cause) = (self.handle_for(caller), caller.cause(&actor, reason)?);
+        let handle = self.handle_for(caller);
+        let cause = caller.cause(&actor, reason)?;
         let id =
             handle.processors().add(name, processor.unwrap_or_default(), labels, cause).await?;
         self.get_node(caller, GetNodeRequest { id: id.to_string() }).await

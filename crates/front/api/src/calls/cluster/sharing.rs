@@ -57,7 +57,8 @@ impl Service {
     ) -> Result<Quotas, Refused> {
         let SetQuotaRequest { owner, quota, reset, reason, actor } = request;
         caller.require_role(Role::Operator, "set a quota")?;
-        let (quota, cause) = (quota.unwrap_or_default().into(), caller.cause(&actor, reason)?);
+        let quota = quota.unwrap_or_default().into();
+        let cause = caller.cause(&actor, reason)?;
         self.handle_for(caller).sharing().set_quota(owner, quota, reset, cause).await
     }
 

@@ -87,8 +87,8 @@ impl Service {
         let SetMailServerRequest { mut server, reason, actor } = request;
         caller.require_role(Role::Operator, "set the mail server")?;
         if let Some(password) = server.as_mut().and_then(|server| server.password.as_mut()) {
-            let (view, mut secret) =
-                (self.handle.state().view().await?, SecretRef::new(&password.name));
+            let view = self.handle.state().view().await?;
+            let mut secret = SecretRef::new(&password.name);
             authorize_secrets(caller, &view, vec![("password".to_owned(), &mut secret)])
                 .map_err(of_request)?;
             *password = (&secret).into();

@@ -103,7 +103,8 @@ impl Receivers<'_> {
 
     /// The fault of a job that would be started again by the jobs that it starts.
     fn circle(&self, definition: &JobDefinition) -> Option<Fault> {
-        let (own, mut visited) = (definition.id(), BTreeSet::new());
+        let own = definition.id();
+        let mut visited = BTreeSet::new();
         let from_here = |(field, next): (String, JobId)| (field, format!("`{own}`"), next);
         let mut open = Vec::from_iter(successors(definition).map(from_here));
         while let Some((field, path, id)) = open.pop().filter(|_| visited.len() < VISITED_MAX) {

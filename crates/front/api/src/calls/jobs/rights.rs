@@ -92,7 +92,8 @@ pub(super) fn instance_as_it_is(
     request: &RegisteredRun,
     params: &[(String, String)],
 ) -> Result<JobSpec, Refused> {
-    let (id, who) = (&found.id, caller.who());
+    let id = &found.id;
+    let who = caller.who();
     if found.version.number != found.job.current().number {
         return Err(Refused::Forbidden(format!(
             "{who} may start only the current version of `{id}`"

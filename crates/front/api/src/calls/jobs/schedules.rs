@@ -57,7 +57,8 @@ impl Service {
         let (job, name) = JobId::parse_with_schedule(&request.schedule).map_err(invalid)?;
         let sight = self.sight_of_job(caller, job.as_str());
         let filter = TickFilter { job, schedule: name.map(str::to_owned) };
-        let (before, limit) = (position("cursor", &request.cursor)?, page_limit(request.limit));
+        let before = position("cursor", &request.cursor)?;
+        let limit = page_limit(request.limit);
         let (ticks, next, damaged) = self.handle.schedules().ticks(filter, before, limit).await?;
         Ok(ListTicksResponse {
             ticks: ticks.seen(sight),
@@ -91,8 +92,8 @@ impl Service {
     ) -> Result<RunScheduleResponse, Refused> {
         let RunScheduleRequest { schedule, force, reason, actor } = request;
         let (id, name) = JobId::parse_with_schedule(&schedule).map_err(invalid)?;
-        let (found, because) =
-            (self.startable_job(caller, &id).await?, caller.cause(&actor, reason)?);
+        let found = self.startable_job(caller, &id).await?;
+        let because = caller.cause(&actor, reason)?;
         let record = self.handle_for(caller).schedules().run(&found, name, force, because).await?;
         Ok(RunScheduleResponse { record: record.as_ref().map(Into::into) })
     }
@@ -119,10 +120,11 @@ impl Service {
             return Err(invalid("parallel: must be at most 100"));
         }
         let (id, name) = JobId::parse_with_schedule(&schedule).map_err(invalid)?;
-        let (found, because) =
-            (self.startable_job(caller, &id).await?, caller.cause(&actor, reason)?);
+        let found = self.startable_job(caller, &id).await?;
+        let because = caller.cause(&actor, reason)?;
         let handle = self.handle_for(caller);
-        let (schedules, mut ticks) = (handle.schedules(), Vec::new());
+        let schedules = handle.schedules();
+        let mut ticks = Vec::new();
         if !(cancel || missed || failed) {
             ticks = schedules.past_ticks(&found, name, from_ms, to_ms)?;
         }

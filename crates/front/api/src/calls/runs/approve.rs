@@ -17,7 +17,8 @@ impl Service {
     ) -> Result<ApproveResponse, Refused> {
         let ApproveRequest { id, reason, actor } = request;
         caller.require_role(Role::Submitter, "approve a task")?;
-        let (cause, handle) = (caller.cause(&actor, reason)?, self.handle_for(caller));
+        let cause = caller.cause(&actor, reason)?;
+        let handle = self.handle_for(caller);
         let found = handle.run_control().find_approval(&self.locate(caller, &id).await?.1).await;
         let pinned = found.as_ref().map_or(id, |found| found.run.to_string());
         match found.as_ref().ok().and_then(|found| Some((approvers(found)?, &found.job))) {

@@ -16,7 +16,8 @@ impl Service {
         request: GetGraphRequest,
     ) -> Result<GetGraphResponse, Refused> {
         caller.require_role(Role::Viewer, "look at a run")?;
-        let (observer, (_, id)) = (caller.observer(), self.locate(caller, &request.id).await?);
+        let observer = caller.observer();
+        let (_, id) = self.locate(caller, &request.id).await?;
         let runs = self
             .handle
             .runs()

@@ -70,8 +70,9 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let ids =
             self.locate_all_own(caller, ids, "change the timeout of another user's run").await?;
-        let (handle, may_raise, mut runs) =
-            (self.handle_for(caller), caller.may_change_all(), Vec::new());
+        let handle = self.handle_for(caller);
+        let may_raise = caller.may_change_all();
+        let mut runs = Vec::new();
         for id in ids {
             runs.push(
                 handle

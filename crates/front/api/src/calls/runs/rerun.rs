@@ -51,8 +51,8 @@ impl Service {
         let memory_bytes = Some(request.memory_bytes).filter(|bytes| *bytes > 0);
         let mut narrowing = model::Narrowing::clone(&old.narrowing);
         narrowing.is_own_details |= caller.narrowing.is_own_details;
-        let (handle, changes) =
-            (self.handle_for(caller), Changes { job, has_new_files, memory_bytes, narrowing });
+        let handle = self.handle_for(caller);
+        let changes = Changes { job, has_new_files, memory_bytes, narrowing };
         let key = &request.idempotency_key;
         handle.reruns().rerun(&id, &states, changes, actor, key).await.map(submit_response)
     }

@@ -18,7 +18,8 @@ impl Service {
         let SignalElementsRequest { id, signal, to, reason, actor } = request;
         let to = proto::job::SignalTarget::try_from(to)
             .map_err(|_| invalid("to: must be one of ALL, MAIN, STEPS"))?;
-        let (id, cause) = (self.own(caller, &id, "signal").await?, caller.cause(&actor, reason)?);
+        let id = self.own(caller, &id, "signal").await?;
+        let cause = caller.cause(&actor, reason)?;
         let (run, signaled) =
             self.handle_for(caller).run_control().signal(&id, (signal, to.into()), cause).await?;
         Ok(SignalElementsResponse { run: run.0, signaled })
@@ -30,7 +31,8 @@ impl Service {
         request: RequeueElementsRequest,
     ) -> Result<RequeueElementsResponse, Refused> {
         let RequeueElementsRequest { id, reason, actor } = request;
-        let (id, cause) = (self.own(caller, &id, "requeue").await?, caller.cause(&actor, reason)?);
+        let id = self.own(caller, &id, "requeue").await?;
+        let cause = caller.cause(&actor, reason)?;
         let (run, requeued) = self.handle_for(caller).run_control().requeue(&id, cause).await?;
         Ok(RequeueElementsResponse { run: run.0, requeued })
     }

@@ -28,10 +28,8 @@ impl Service {
         if request.mine {
             request.owners.push(caller.owner_acting_as(&caller.resolve_actor(&request.actor)?));
         }
-        let (mut listing, handle) = (
-            self.handle.runs().slurm_listing(caller.observer(), request).await?,
-            self.handle.clone(),
-        );
+        let mut listing = self.handle.runs().slurm_listing(caller.observer(), request).await?;
+        let handle = self.handle.clone();
         Ok(stream_response(|responses| async move {
             loop {
                 let jobs = handle

@@ -39,7 +39,10 @@ impl Service {
                 request.id
             ))
         };
-        let (mut elements, mut after, mut seen, mut files) = (Vec::new(), None, 0, 0);
+        let mut elements = Vec::new();
+        let mut after = None;
+        let mut seen = 0;
+        let mut files = 0;
         loop {
             let page = self.handle.runs().elements(&found, &[], after, PAGE).await?;
             seen += page.elements.len();
@@ -49,7 +52,8 @@ impl Service {
             for element in page.elements {
                 let Some((artifacts, left_out)) = last_artifacts(&element) else { continue };
                 let index = element.id.ends_with(']').then_some(element.element.index);
-                let (id, task) = (element.id, element.task);
+                let id = element.id;
+                let task = element.task;
                 let mut listed = ElementArtifacts {
                     id,
                     task,

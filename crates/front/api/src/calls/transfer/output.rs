@@ -33,7 +33,8 @@ pub(crate) async fn skip_to_last(
     since_ms: u64,
     lines: u32,
 ) -> Result<LineSkipper, Status> {
-    let (mut counter, mut offsets) = (LineCounter::default(), Offsets::default());
+    let mut counter = LineCounter::default();
+    let mut offsets = Offsets::default();
     while let Some(chunk) = logs.next().await {
         let chunk = offsets.message(&logs, chunk.map_err(|refused| status(&refused))?);
         if is_since(&chunk, since_ms) {

@@ -124,7 +124,8 @@ pub(super) async fn log(
     let _permit = rest.streams.acquire()?;
     let id = rest.service.locate_output(&caller, &run.to_string()).await?;
     let mut logs = rest.service.handle.runs().logs(&id, LogsRequest::default()).await?;
-    let (mut skip, mut part) = (offset, Vec::new());
+    let mut skip = offset;
+    let mut part = Vec::new();
     while part.len() < LOG_BYTES_MAX
         && let Some(chunk) = logs.next().await.transpose()?
     {

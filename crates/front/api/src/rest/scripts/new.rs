@@ -139,7 +139,9 @@ async fn read_parts(
     mut parts: Multipart,
     task: &mut TaskSpec,
 ) -> Result<Form, Problem> {
-    let (mut form, mut uploads, mut room) = (Form::default(), None, TEXT_BYTES_MAX);
+    let mut form = Form::default();
+    let mut uploads = None;
+    let mut room = TEXT_BYTES_MAX;
     while let Some(mut part) = files::in_time(parts.next_field()).await? {
         let name = part.name().unwrap_or_default().to_owned();
         if part.file_name().is_some() && name != "job" {

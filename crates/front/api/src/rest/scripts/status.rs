@@ -67,7 +67,8 @@ pub(super) async fn find(
     id: &str,
 ) -> Result<Option<u64>, Refused> {
     caller.require_role(Role::Viewer, "look at a job")?;
-    let (owner, name) = (caller.resolve_owner(""), format!("{PREFIX}{id}"));
+    let owner = caller.resolve_owner("");
+    let name = format!("{PREFIX}{id}");
     let by_key = service.handle.state().view().await?.state.run_by_idempotency_key(&owner, &name);
     if by_key.is_some() || !driver_http::is_request_id(id) || id == driver_http::PROBE_ID {
         return Ok(by_key.map(|run| run.0));

@@ -23,7 +23,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 #[utoipa::path(get, path = "/v1/changes", tag = "events", operation_id = "watch_changes",
     responses((status = 200, description = "The changes", body = sse::ServerSentEvent, content_type = "text/event-stream")))]
 pub(in crate::rest) async fn watch(State(rest): State<Rest>) -> Result<Response, Problem> {
-    let (permit, state) = (rest.streams.acquire()?, rest.service.handle.state().clone());
+    let permit = rest.streams.acquire()?;
+    let state = rest.service.handle.state().clone();
     let events = unfold(Some((state, None, permit)), async |watching| {
         let (state, seen, permit) = watching?;
         if seen.is_some() {

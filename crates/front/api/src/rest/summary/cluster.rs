@@ -152,7 +152,8 @@ pub(in crate::rest) async fn usage(
     State(rest): State<Rest>,
     Params(Periods { since, step_ms }): Params<Periods>,
 ) -> Result<Json<UsageSeries>, Problem> {
-    let (since_ms, now_ms) = (instant("since", Some(&since))?, now_ms());
+    let since_ms = instant("since", Some(&since))?;
+    let now_ms = now_ms();
     let steps =
         now_ms.saturating_sub(since_ms).checked_div(step_ms).filter(|steps| *steps < STEPS_MAX);
     let too_short = || {

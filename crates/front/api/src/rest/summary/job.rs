@@ -47,8 +47,9 @@ pub(in crate::rest) async fn grid(
     caller: Caller,
     Params(wanted): Params<OfJob>,
 ) -> Result<Json<Grid>, Problem> {
-    let (job, limit, runs) =
-        (job_id(&wanted.job)?, limit(wanted.limit)? as usize, rest.service.handle.runs());
+    let job = job_id(&wanted.job)?;
+    let limit = limit(wanted.limit)? as usize;
+    let runs = rest.service.handle.runs();
     let grid = runs
         .read(|view, history| Ok(summary::grid(view, history, &caller.observer(), &job, limit)))
         .await?;
@@ -136,7 +137,8 @@ pub(in crate::rest) async fn changed_files(
             hash.ok_or_else(|| Problem::parameter(name, "is not a hash of 64 hexadecimal digits"))?;
         Ok(rest.service.handle.files().tree(hash).await?)
     };
-    let (from, to) = (load("from", from).await?, load("to", to).await?);
+    let from = load("from", from).await?;
+    let to = load("to", to).await?;
     Ok(Json(system::blocking::in_place(|| difference(&from, &to))))
 }
 

@@ -52,8 +52,8 @@ pub(in crate::rest) async fn map(
     id: Id,
     Params(MapOf { from, values }): Params<MapOf>,
 ) -> Result<Json<ElementMap>, Problem> {
-    let ((_, id), runs) =
-        (rest.service.locate(&caller, &id.select(Some(&task))).await?, rest.service.handle.runs());
+    let (_, id) = rest.service.locate(&caller, &id.select(Some(&task))).await?;
+    let runs = rest.service.handle.runs();
     let measure = values.map(|values| match values {
         Values::Time => Measure::Time,
         Values::Memory => Measure::Memory,
@@ -63,7 +63,8 @@ pub(in crate::rest) async fn map(
             summary::map(view, history, &resolve(view, history, &id)?, from, measure)?;
         let states =
             states.iter().map(|(state, ranges)| (state.to_string(), text(ranges))).collect();
-        let (elements, model::ArraySpec { first, step, .. }) = (indices.count(), indices.bounds());
+        let elements = indices.count();
+        let model::ArraySpec { first, step, .. } = indices.bounds();
         let indices = indices.list().map(ToString::to_string);
         Ok(ElementMap { elements, first, step, indices, from, count, states, values })
     });
@@ -171,7 +172,8 @@ pub(in crate::rest) async fn output_end(
     Params(OutputOf { select, stream }): Params<OutputOf>,
 ) -> Result<Json<OutputEnd>, Problem> {
     let id = rest.service.locate_output(&caller, &id.select(select.as_deref())).await?;
-    let (_permit, runs) = (rest.streams.acquire()?, rest.service.handle.runs());
+    let _permit = rest.streams.acquire()?;
+    let runs = rest.service.handle.runs();
     let end = runs.end_of_output(&id, Streams::from(stream), END_BYTES_MAX).await?;
     Ok(Json(OutputEnd {
         text: String::from_utf8_lossy(&end).into_owned(),

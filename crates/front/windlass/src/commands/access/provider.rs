@@ -136,14 +136,12 @@ pub(super) async fn execute(client: &Client, command: Command) -> Result<u8, Fai
 fn read(path: Option<&Path>) -> Result<String, Failure> {
     let Some(path) = path else { return Ok(String::new()) };
     let read = || {
-        let (file, mut bytes) = (
-            std::fs::File::open(if path == Path::new("-") {
-                Path::new("/dev/stdin")
-            } else {
-                path
-            })?,
-            Vec::new(),
-        );
+        let file = std::fs::File::open(if path == Path::new("-") {
+            Path::new("/dev/stdin")
+        } else {
+            path
+        })?;
+        let mut bytes = Vec::new();
         if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
             return Err(std::io::Error::other("it has more than 256 KiB"));
         }

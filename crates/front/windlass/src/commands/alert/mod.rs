@@ -105,7 +105,8 @@ async fn list(client: &Client, ListArgs { job, limit, json }: ListArgs) -> Resul
     if json {
         return out::json(&json::Alerts::from(&answer));
     }
-    let (left, right) = (Align::Left, Align::Right);
+    let left = Align::Left;
+    let right = Align::Right;
     let columns = [("AGE", right), ("STATE", left), ("KIND", left), ("JOB", left), ("RUN", right)];
     let columns = [&columns[..], &[("RECEIVER", left), ("ERROR", left)]].concat();
     let mut table = Table::new(&columns).with_state_column(1).without_truncation();

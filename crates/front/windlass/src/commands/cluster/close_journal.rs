@@ -37,7 +37,8 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     })?;
     let closed = close_former_journal(&dir, &settings).await;
     if !closed.map_err(|error| Failure::new(chain(&error)))? {
-        let (address, dir) = (&settings.address, dir.display());
+        let address = &settings.address;
+        let dir = dir.display();
         let message = format!("`{address}` has no earlier incarnation of the cluster in `{dir}`");
         return Err(
             Failure::new(message).hint("nothing was changed; check the prefix and `--data-dir`")

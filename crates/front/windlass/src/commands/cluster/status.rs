@@ -68,7 +68,8 @@ fn hook_failure(cluster: &GetClusterResponse) -> String {
 fn etcd(etcd: &EtcdStatus) -> String {
     let mut lines = vec![("journal", etcd.address.clone())];
     for endpoint in &etcd.endpoints {
-        let (version, size) = (&endpoint.version, text::size(endpoint.size_bytes));
+        let version = &endpoint.version;
+        let size = text::size(endpoint.size_bytes);
         let health = match endpoint.error.as_str() {
             "" if endpoint.learner => "is a learner, and does not vote".to_owned(),
             "" if version.is_empty() => {

@@ -55,7 +55,8 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Ok(0);
     }
     out::line(&made.text)?;
-    let (nodes, until) = (made.uses_max, time::human_utc_ms(made.expires_ms));
+    let nodes = made.uses_max;
+    let until = time::human_utc_ms(made.expires_ms);
     let nodes = if nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
     // If the token goes to a file or a program, stderr often goes to a log.
     let token = if std::io::stdout().is_terminal() { &made.text } else { "@FILE" };

@@ -21,7 +21,8 @@ pub(super) async fn listener(address: &str, pid: u32) -> Option<Process> {
     // Open the pidfd first, so that the pid cannot be reused during the checks.
     let process = Process::open(pid)?;
     let stream = TcpStream::connect(address).await.ok()?;
-    let (from, at) = (stream.local_addr().ok()?, stream.peer_addr().ok()?);
+    let from = stream.local_addr().ok()?;
+    let at = stream.peer_addr().ok()?;
     // A connection within one machine has the same address at both ends.
     let is_here = at.ip().is_loopback() || at.ip() == from.ip();
     (is_here && owns_socket(pid, &sockets_at(at))).then_some(process)

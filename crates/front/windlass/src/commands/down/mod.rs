@@ -83,7 +83,8 @@ pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failur
     }
     progress.clear();
     if !process.is_none_or(|process| process.exits_within(EXIT_TIMEOUT)) {
-        let (pid, seconds) = (server.pid, EXIT_TIMEOUT.as_secs());
+        let pid = server.pid;
+        let seconds = EXIT_TIMEOUT.as_secs();
         let message = format!("the node's process {pid} is still running after {seconds} s");
         return Err(Failure::new(message).hint("its log says what it waits for"));
     }

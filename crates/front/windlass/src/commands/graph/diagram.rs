@@ -100,8 +100,8 @@ pub(super) fn dot(graph: &Graph) -> String {
     for (at, (label, nodes)) in diagram.runs.iter().enumerate() {
         lines.push(format!("  subgraph cluster_{at} {{\n    label=\"{}\"", quoted(label)));
         lines.extend(nodes.iter().map(|node| {
-            let (label, fill) =
-                (quoted(&node.label), node.color().map_or("white", |color| color.2));
+            let label = quoted(&node.label);
+            let fill = node.color().map_or("white", |color| color.2);
             format!("    t{} [label=\"{label}\\n{}\", fillcolor=\"{fill}\"]", node.id, node.state)
         }));
         lines.push("  }".to_owned());

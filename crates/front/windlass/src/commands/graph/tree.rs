@@ -43,8 +43,10 @@ pub(super) fn text(graph: &Graph) -> String {
     let labels = lines.iter().map(|(label, _)| width(label)).max().unwrap_or(0);
     let states = lines.iter().map(|(_, branch)| branch.state.len()).max().unwrap_or(0);
     let line = |(label, branch): &(String, &Branch)| {
-        let (gap, notes) = (labels - width(label), printable(&branch.notes.join("; ")));
-        let (state, rest) = (color::state(&branch.state), states - branch.state.len());
+        let gap = labels - width(label);
+        let notes = printable(&branch.notes.join("; "));
+        let state = color::state(&branch.state);
+        let rest = states - branch.state.len();
         format!("{label}{:gap$}  {state}{:rest$}  {notes}", "", "").trim_end().to_owned() + "\n"
     };
     lines.iter().map(line).collect()
@@ -58,7 +60,8 @@ fn branches(graph: &Graph) -> Vec<Branch> {
     for run in &graph.runs {
         let root = of_run.get(&run.run.run).copied().unwrap_or_else(|| {
             let notes = run.parent.iter().map(|of| format!("child of run {}", of.run)).collect();
-            let (label, state) = (label_of(&run.run), run.run.state.clone());
+            let label = label_of(&run.run);
+            let state = run.run.state.clone();
             branches.push(Branch { label, state, notes, below: Vec::new() });
             branches.len() - 1
         });
@@ -69,7 +72,8 @@ fn branches(graph: &Graph) -> Vec<Branch> {
         branches[root].notes.extend(after);
         let of_task = add_tasks(&mut branches, run, root);
         for child in &run.children {
-            let (at, label) = (branches.len(), run_label(child.run, child.name.as_deref()));
+            let at = branches.len();
+            let label = run_label(child.run, child.name.as_deref());
             branches.push(Branch { label, state: child.state.clone(), ..Branch::default() });
             branches[of_task.get(child.task.as_str()).copied().unwrap_or(root)].below.push(at);
             of_run.insert(child.run, at);

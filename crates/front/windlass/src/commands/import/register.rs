@@ -107,8 +107,9 @@ async fn pin(client: &Client, report: &mut Report) -> Result<(), Failure> {
                 .hint("name one with `--on NODE`; nothing is registered")
         })?;
         set_node(&mut jobs[at], &node);
-        let (line, subject, text) =
-            (jobs[at].line, "job".into(), format!("`{id}` is pinned to `{node}`"));
+        let line = jobs[at].line;
+        let subject = "job".into();
+        let text = format!("`{id}` is pinned to `{node}`");
         notes.push(Note { file: 0, line, subject, verdict: Verdict::Warning, text, flag: None });
     }
     notes.sort_by_key(|note| (note.file, note.line));

@@ -70,7 +70,8 @@ impl Report {
     /// One message with all refusals that a flag settles.
     fn decisions(&self) -> Option<String> {
         let decision = |note: &Note| {
-            let (flag, place) = (note.flag.as_ref()?, self.place(note));
+            let flag = note.flag.as_ref()?;
+            let place = self.place(note);
             Some(format!("\n  {place}: {}\n      {flag}", note.text))
         };
         let list: String = self.import.notes.iter().filter_map(decision).collect();

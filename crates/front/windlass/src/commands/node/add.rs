@@ -151,7 +151,8 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         .iter()
         .any(|host| processor.url.starts_with(&format!("http://{host}")));
     let is_exposed = processor.url.starts_with("http://") && !is_local;
-    let (client, what) = (Client::connect(&target).await?, format!("add `{}`", args.name));
+    let client = Client::connect(&target).await?;
+    let what = format!("add `{}`", args.name);
     let labels = args.labels.into_iter().collect();
     let request = AddProcessorRequest {
         name: args.name,

@@ -83,7 +83,8 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         unforwarded::warn(&node, 1);
     }
     if let Some(drain) = node.drain.as_ref().filter(|drain| !drain.keeps_data.is_empty()) {
-        let (name, why) = (printable(&node.name), printable(&drain.keeps_data));
+        let name = printable(&node.name);
+        let why = printable(&drain.keeps_data);
         out::note(format!("files, history and output that only {name} has stay there: {why}"));
     }
     if args.json {
@@ -98,10 +99,14 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
     let what = format!("wait until nothing is left on `{id}`");
     client.discover_other_nodes();
-    let (mut backoff, mut progress) = (Retry::new(), Progress::new());
-    let (mut named, mut most, mut stops) = (RemainingTasks::default(), 0, false);
+    let mut backoff = Retry::new();
+    let mut progress = Progress::new();
+    let mut named = RemainingTasks::default();
+    let mut most = 0;
+    let mut stops = false;
     let mut gives_data = false;
-    let (mut handover_since, mut empty_since) = (None::<Instant>, None::<Instant>);
+    let mut handover_since = None::<Instant>;
+    let mut empty_since = None::<Instant>;
     loop {
         let node = match client.rpc.get_node(GetNodeRequest { id: id.to_owned() }).await {
             Ok(answer) => answer.into_inner(),
@@ -132,7 +137,8 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
         if remaining == 0 && !forwards && !drain.gives_data && (late || !drain.gives_vote) {
             progress.clear();
             if late {
-                let (name, seconds) = (printable(&node.name), HANDOVER_TIMEOUT.as_secs());
+                let name = printable(&node.name);
+                let seconds = HANDOVER_TIMEOUT.as_secs();
                 out::note(format!(
                     "{name} still votes: no other node took over its vote within {seconds} s"
                 ));

@@ -36,15 +36,16 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let answer = client.rpc.get_node(GetNodeRequest { id }).await;
     let node = answer.map_err(|status| client.failure("show a node", &status))?;
-    let (mut node, owner) =
-        (node.into_inner(), crate::commands::whoami::owner_if(args.me, &client).await?);
+    let mut node = node.into_inner();
+    let owner = crate::commands::whoami::owner_if(args.me, &client).await?;
     node.elements.retain(|element| !args.me || element.owner == owner);
     if args.json {
         out::json(&json::NodeDetail::from(&node))?;
         return Ok(0);
     }
     out::data(page(&node, system::now_ms()))?;
-    let (shown, placed) = (node.elements.len() as u64, node.running + node.waiting);
+    let shown = node.elements.len() as u64;
+    let placed = node.running + node.waiting;
     if shown < placed {
         let note = format!("{shown} of {placed} elements there; `windlass ps` shows the runs");
         out::note(note);
@@ -210,7 +211,8 @@ fn machine(load: &Load) -> String {
 
 /// The counted resources, as `license 3 of 4 free`; `None` if there are none.
 fn counted(has: &Resources, taken: &Resources) -> Option<String> {
-    let (has, taken) = (Counted::from(has), Counted::from(taken));
+    let has = Counted::from(has);
+    let taken = Counted::from(taken);
     let free = |name: &str, amount: u64| amount.saturating_sub(taken.get(name));
     let one = |(name, amount)| {
         let [free, all] = [free(name, amount), amount].map(|amount| shown_amount(name, amount));

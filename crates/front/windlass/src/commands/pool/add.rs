@@ -172,11 +172,13 @@ fn request(args: Args) -> Result<AddPoolRequest, Failure> {
                 .hint("a program gets its settings with `--option KEY=VALUE`"));
         }
         (name, _) => {
-            let (name, options) = (name.to_owned(), distinct("--option", args.options)?);
+            let name = name.to_owned();
+            let options = distinct("--option", args.options)?;
             settings.program = Some(ProviderProgram { name, options });
         }
     }
-    let (reason, actor) = (Some(args.reason), Some(user::actor()));
+    let reason = Some(args.reason);
+    let actor = Some(user::actor());
     Ok(AddPool { name: args.name, settings, replace: args.replace, reason, actor }.into())
 }
 

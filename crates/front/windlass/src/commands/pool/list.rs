@@ -54,7 +54,8 @@ fn render(statuses: &[PoolStatus], now_ms: u64) -> String {
         let idle = text::exact_duration_ms(pool.idle_ms);
         pools.row(vec![pool.name.clone(), provider, count, min, max, idle, machine(&pool)]);
         for one in status.machines.iter().cloned() {
-            let (age, placed) = (time::ago(now_ms, one.requested_ms), one.placed.to_string());
+            let age = time::ago(now_ms, one.requested_ms);
+            let placed = one.placed.to_string();
             machines.row(vec![one.id, one.state, age, placed, one.instance, one.reason]);
         }
         notes.extend(self::notes(status, now_ms).map(|note| format!("{}: {note}\n", pool.name)));
@@ -66,7 +67,8 @@ fn render(statuses: &[PoolStatus], now_ms: u64) -> String {
 
 fn notes(status: &PoolStatus, now_ms: u64) -> impl Iterator<Item = String> {
     let failed = (status.failures > 0).then(|| {
-        let (count, when) = (status.failures, time::until(now_ms, status.retry_ms));
+        let count = status.failures;
+        let when = time::until(now_ms, status.retry_ms);
         let starts =
             if count == 1 { "a start has".to_owned() } else { format!("{count} starts have") };
         format!("{starts} failed, and the next may follow {when}: {}", status.failure)

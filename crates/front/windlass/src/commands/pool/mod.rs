@@ -76,7 +76,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 async fn remove(args: RemoveArgs, target: &Target) -> Result<(), Failure> {
     let RemoveArgs { name, force, reason, json } = args;
-    let (client, what) = (Client::connect(target).await?, format!("remove the pool `{name}`"));
+    let client = Client::connect(target).await?;
+    let what = format!("remove the pool `{name}`");
     let request = RemovePoolRequest { name: name.clone(), force, reason, actor: user::actor() };
     let pool = client.pools().remove_pool(request).await;
     let pool = pool.map_err(|status| client.failure(&what, &status))?.into_inner();

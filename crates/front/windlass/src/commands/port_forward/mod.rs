@@ -116,7 +116,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 /// Waits while the task has yet to start.
 async fn open_first(client: &mut Client, start: &ForwardStart) -> Result<Connection, Failure> {
-    let (what, mut retry) = (format!("forward a port of `{}`", start.id), Retry::new());
+    let what = format!("forward a port of `{}`", start.id);
+    let mut retry = Retry::new();
     loop {
         let was_waiting = is_waiting(client, &start.id).await;
         match Connection::open(client, start.clone()).await {
@@ -170,7 +171,8 @@ async fn accept(listener: TcpListener, client: Client, start: ForwardStart) -> F
             Ok((stream, _)) => stream,
             Err(error) => return Failure::new(format!("cannot accept a connection: {error}")),
         };
-        let (client, start) = (client.clone(), start.clone());
+        let client = client.clone();
+        let start = start.clone();
         tokio::spawn(async move {
             if let Err(failure) = serve(stream, &client, start).await {
                 out::note(printable(&failure.message));

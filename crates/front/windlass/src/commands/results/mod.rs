@@ -81,9 +81,13 @@ async fn fetch(client: &mut Client, args: &Args) -> Result<Vec<Row>, Failure> {
     // `last` could be another run for the next page.
     let id = client.resolve_id(&args.id).await?;
     let wanted = args.limit.filter(|_| args.sort.is_none()).unwrap_or(u32::MAX);
-    let (mut rows, mut bytes, mut after) = (Vec::new(), 0, String::new());
+    let mut rows = Vec::new();
+    let mut bytes = 0;
+    let mut after = String::new();
     loop {
-        let (id, states, limit) = (id.clone(), args.states.clone(), wanted.min(PAGE));
+        let id = id.clone();
+        let states = args.states.clone();
+        let limit = wanted.min(PAGE);
         let page = client.rpc.list_elements(ListElementsRequest { id, limit, states, after }).await;
         let failure =
             |status| client.failure(&format!("show the results of `{}`", args.id), &status);

@@ -33,7 +33,8 @@ pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
     }
     let is_colored = color::on_stdout();
     let line = |cells: Vec<String>| {
-        let (mut line, mut gap) = (String::new(), 0);
+        let mut line = String::new();
+        let mut gap = 0;
         for ((cell, room), name) in cells.iter().zip(&widths).zip(&columns) {
             line.extend(std::iter::repeat_n(' ', gap));
             if is_colored && name == STATE {
@@ -94,7 +95,10 @@ pub(super) fn json(rows: &[Row]) -> Result<(), Failure> {
         text.as_ref().map_or(Value::Null, parsed)
     };
     let line = |Row { id, state, took_ms, item, result }: &Row| {
-        let (id, state, item, result) = (id.clone(), state.clone(), value(item), value(result));
+        let id = id.clone();
+        let state = state.clone();
+        let item = value(item);
+        let result = value(result);
         let row = ResultRow { id, item, state, took_ms: *took_ms, result };
         format!("\n  {}", serde_json::to_string(&row).expect("all keys are strings"))
     };

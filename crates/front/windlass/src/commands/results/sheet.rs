@@ -64,7 +64,8 @@ pub(super) struct Sheet {
 
 impl Sheet {
     pub(super) fn new(rows: Vec<Row>) -> Sheet {
-        let (mut names, mut has_more_fields) = ([Vec::new(), Vec::new()], false);
+        let mut names = [Vec::new(), Vec::new()];
+        let mut has_more_fields = false;
         for row in &rows {
             for (names, text) in names.iter_mut().zip([&row.item, &row.result]) {
                 for (name, _) in cells(text.as_deref()) {
@@ -101,8 +102,8 @@ impl Sheet {
             Vec::from_iter(names.iter().map(take))
         };
         let own = [Some(row.state.clone()), row.took_ms.map(|ms| ms.to_string())];
-        let (items, results) =
-            (pick(&self.of_items, &row.item), pick(&self.of_results, &row.result));
+        let items = pick(&self.of_items, &row.item);
+        let results = pick(&self.of_results, &row.result);
         [Some(row.id.clone())].into_iter().chain(items).chain(own).chain(results).collect()
     }
 

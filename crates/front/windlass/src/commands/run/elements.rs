@@ -131,7 +131,8 @@ impl ElementArgs {
 }
 
 fn suspicious(name: &str, values: &[String]) -> Option<String> {
-    let (first, last) = (values.first()?, values.last()?);
+    let first = values.first()?;
+    let last = values.last()?;
     let number = |text: &str| text.parse::<u32>().ok();
     let range = first
         .split_once("..")

@@ -100,7 +100,8 @@ fn own_variables() -> Vec<(String, String)> {
 fn inherited(
     variables: impl Iterator<Item = (OsString, OsString)>,
 ) -> (Vec<(String, String)>, Vec<String>) {
-    let (mut taken, mut skipped) = (Vec::new(), Vec::new());
+    let mut taken = Vec::new();
+    let mut skipped = Vec::new();
     for (name, value) in variables.filter(|(name, _)| !is_of_session(name)) {
         match (name.into_string(), value.into_string()) {
             (Ok(name), Ok(value)) => taken.push((name, value)),

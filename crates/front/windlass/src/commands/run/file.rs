@@ -45,7 +45,8 @@ pub(crate) fn job(
 /// Removes all tasks of a valid job but those with these names and what they need. Without names, it keeps all.
 pub(super) fn keep_only(job: &mut JobSpec, names: &[String]) -> Result<(), Failure> {
     let Some(Ok(topology)) = names.first().map(|_| Topology::new(job)) else { return Ok(()) };
-    let (main, mut kept) = (&job.tasks[..job.main_tasks()], RangeSet::new());
+    let main = &job.tasks[..job.main_tasks()];
+    let mut kept = RangeSet::new();
     for name in names {
         let Some(at) = main.iter().position(|task| task.name == *name) else {
             let some =

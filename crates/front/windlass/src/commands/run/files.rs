@@ -85,7 +85,8 @@ impl FileArgs {
         for element in
             transfer::list(client, &run.to_string(), false).await.map_err(later)?.elements
         {
-            let (gets, index) = ([&self.get[..], &self.get_optional].concat(), element.index);
+            let gets = [&self.get[..], &self.get_optional].concat();
+            let index = element.index;
             let place = move |all: Tree| gets.iter().map(|get| get.place(&all, index)).collect();
             transfer::download(client, &element, place).await.map_err(later)?;
         }

@@ -90,7 +90,8 @@ fn unreadable(name: &str, error: &io::Error) -> Failure {
 /// Reads the file on a thread of its own, because reads may block.
 fn read(path: &Path, kind: ItemsKind, content: Option<&str>) -> Receiver<io::Result<Vec<u8>>> {
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
-    let (path, content) = (path.to_owned(), content.map(str::to_owned));
+    let path = path.to_owned();
+    let content = content.map(str::to_owned);
     std::thread::spawn(move || {
         let mut file = match open(&path, kind, content) {
             Ok(file) => file,

@@ -26,7 +26,8 @@ pub(super) struct RepeatArgs {
 
 impl RepeatArgs {
     pub(super) fn fill(&self, task: &mut TaskSpec, repeat_lost: bool) {
-        let (usual, allow_absent) = (EachNode::default(), self.allow_absent);
+        let usual = EachNode::default();
+        let allow_absent = self.allow_absent;
         let wait_ms = self.absent_wait.unwrap_or(usual.wait_ms);
         task.each_node = self
             .each_node

@@ -52,8 +52,8 @@ pub(super) async fn run(
     key: String,
 ) -> Result<(u8, Option<u64>), Failure> {
     client.discover_other_nodes();
-    let (mut session, mut reporter) =
-        (Session::submit(client, &job, key).await?, QueueReporter::new());
+    let mut session = Session::submit(client, &job, key).await?;
+    let mut reporter = QueueReporter::new();
     let run = session.submitted().run;
     session.submitted().warnings.iter().for_each(out::note);
     reporter.begin(client, &run.to_string());

@@ -100,7 +100,8 @@ pub(super) fn no_job(flags: &[&str], command: &[&str]) -> Failure {
     let first = command.first().copied().unwrap_or_default();
     if [".yaml", ".yml", ".json"].iter().any(|ending| first.ends_with(ending)) {
         let line = ["windlass", "run"].iter().chain(flags).chain(&["--file"]).chain(command);
-        let (run, apply) = (shell_line(line.copied()), shell_line(["windlass", "apply", first]));
+        let run = shell_line(line.copied());
+        let apply = shell_line(["windlass", "apply", first]);
         return Failure::usage(format!("`{first}` is not a registered job"))
             .hint(format!("`{apply}` registers the job of a file; to run it once: {run}"));
     }
@@ -117,7 +118,8 @@ pub(super) fn no_job(flags: &[&str], command: &[&str]) -> Failure {
 fn flags<'a>(command: &'a Command, words: &[&str]) -> Option<(Vec<&'a Arg>, usize)> {
     // The value of `--stdin=FILE` is never a word of its own.
     let takes = |arg: &Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
-    let (mut flags, mut at) = (Vec::new(), 0);
+    let mut flags = Vec::new();
+    let mut at = 0;
     while let Some(word) = words.get(at) {
         at += 1;
         if let Some(long) = word.strip_prefix("--") {

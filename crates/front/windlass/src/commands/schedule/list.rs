@@ -53,7 +53,8 @@ pub(super) async fn fetch(client: &Client, schedule: &str) -> Result<Vec<Schedul
 
 /// All pages as one.
 async fn fetch_all(client: &Client, schedule: &str) -> Result<ListSchedulesResponse, Failure> {
-    let (mut schedules, mut after) = (Vec::new(), String::new());
+    let mut schedules = Vec::new();
+    let mut after = String::new();
     loop {
         let request = ListSchedulesRequest { schedule: schedule.to_owned(), limit: PAGE, after };
         let page = client.jobs().list_schedules(request).await;
@@ -123,8 +124,8 @@ fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
                 status.id
             ));
         } else if status.token_expires_ms > 0 {
-            let (token, when) =
-                (&status.expiring_token, time::until(now_ms, status.token_expires_ms));
+            let token = &status.expiring_token;
+            let when = time::until(now_ms, status.token_expires_ms);
             notes.push_str(&format!(
                 "{} will pause {when}, when the token `{token}` expires; `windlass token rotate {token}` renews it\n",
                 status.id

@@ -89,7 +89,8 @@ fn written(args: &Args) -> Result<Preview, Failure> {
     if expression.has_choice() && args.name.is_none() {
         out::note("`H` depends on the name of the job: give it with `--name`");
     }
-    let (name, zone) = (args.name.as_deref(), args.zone.clone());
+    let name = args.name.as_deref();
+    let zone = args.zone.clone();
     Ok(Preview::of_expression(&expression, name.unwrap_or_default(), zone.unwrap_or_default()))
 }
 
@@ -114,7 +115,8 @@ fn refusal(text: &str, seconds: bool, error: &SyntaxError) -> Failure {
     let field = error.field.map(|field| format!("{field}: ")).unwrap_or_default();
     let [before, wrong] =
         [&text[..error.span.start], &text[error.span.clone()]].map(|part| width(&printable(part)));
-    let (before, mark) = (" ".repeat(before), "^".repeat(wrong.max(1)));
+    let before = " ".repeat(before);
+    let mark = "^".repeat(wrong.max(1));
     let problem = &error.problem;
     let failure =
         Failure::usage(format!("{field}{problem}\n  {}\n  {before}{mark}", printable(text)));
@@ -147,7 +149,8 @@ fn table(ticks: &[Tick]) -> String {
     let mut table = Table::new(&columns);
     for tick in ticks {
         let local = tick.to_string();
-        let (date, offset) = (tick.local.date(), &local[19..]);
+        let date = tick.local.date();
+        let offset = &local[19..];
         let note = match tick.clock_change {
             Some(ClockChange::Moved { from }) => {
                 let from = short(&from.to_string());

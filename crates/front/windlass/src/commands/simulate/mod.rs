@@ -94,7 +94,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 async fn history(client: &Client, since_ms: u64) -> Result<Recorded, Failure> {
     let failed = |status: tonic::Status| client.failure("read the history", &status);
-    let (mut recorded, mut from_run, mut elements) = (Recorded::default(), 0, 0);
+    let mut recorded = Recorded::default();
+    let mut from_run = 0;
+    let mut elements = 0;
     let mut past = Past::default();
     loop {
         let page = client.sharing().get_workload(GetWorkloadRequest { since_ms, from_run }).await;

@@ -36,7 +36,8 @@ impl Nodes {
             }
             _ => return Err(form.to_owned()),
         };
-        let (mut memory_bytes, mut counted) = (None, Vec::new());
+        let mut memory_bytes = None;
+        let mut counted = Vec::new();
         for part in parts {
             match part.strip_prefix("memory=") {
                 Some(size) => {

@@ -54,11 +54,9 @@ pub(super) fn page(workload: &Workload, report: &Report, real: Option<&Report>) 
         0 => String::new(),
         count => format!(", with {count} preemption(s)"),
     };
-    let (nodes, cpus, span) = (
-        workload.nodes.iter().filter(|node| node.stay.is_none()).count(),
-        text::cpus(workload.cpu_milli()),
-        time(report.span_s),
-    );
+    let nodes = workload.nodes.iter().filter(|node| node.stay.is_none()).count();
+    let cpus = text::cpus(workload.cpu_milli());
+    let span = time(report.span_s);
     format!(
         "{span} on {nodes} node(s) with {cpus} CPUs{preempted}\n\n{}\n{}{more}",
         all.render(),

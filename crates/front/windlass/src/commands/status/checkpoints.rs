@@ -31,7 +31,8 @@ pub(super) fn facts(attempts: &[AttemptStatus]) -> Vec<(&'static str, String)> {
     );
     for (from, to) in &moves[skipped..] {
         let why = Some(because(from.because.as_ref())).filter(|why| !why.is_empty());
-        let (why, when) = (why.unwrap_or(from.summary.clone()), time::human_utc_ms(to.placed_ms));
+        let why = why.unwrap_or(from.summary.clone());
+        let when = time::human_utc_ms(to.placed_ms);
         facts.push(("moved", format!("from {} to {} at {when} ({why})", from.node, to.node)));
     }
     facts

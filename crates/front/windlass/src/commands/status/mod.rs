@@ -81,7 +81,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         elements::shrink(&mut answer.elements, end.len() + expected.len());
     }
     out::data(text(&answer, expected, system::now_ms()))?;
-    let (shown, total) = (answer.elements.len() as u64, answer.elements_total);
+    let shown = answer.elements.len() as u64;
+    let total = answer.elements_total;
     let limit = u64::from(room.unwrap_or(u32::MAX));
     if !args.states.is_empty() {
         if shown >= limit.min(u64::from(elements::DEFAULT_LIMIT)) {

@@ -52,7 +52,8 @@ impl NodePoller {
         if self.poll.as_ref().is_some_and(|poll| !poll.is_finished()) {
             return;
         }
-        let (mut client, sender) = (self.client.clone(), self.sender.clone());
+        let mut client = self.client.clone();
+        let sender = self.sender.clone();
         let filter = RunFilter { owner: self.owner.clone(), ..RunFilter::default() };
         self.poll = Some(tokio::spawn(async move {
             let input = match poll(&mut client, filter, run).await {
@@ -66,7 +67,8 @@ impl NodePoller {
 
     fn follow(&mut self, id: String) {
         end(self.follow.take());
-        let (mut client, sender) = (self.client.clone(), self.sender.clone());
+        let mut client = self.client.clone();
+        let sender = self.sender.clone();
         self.follow = Some(tokio::spawn(async move {
             let request = LogsRequest { id: id.clone(), follow: true, ..LogsRequest::default() };
             let ended = match client.rpc.logs(request).await {
@@ -98,9 +100,11 @@ impl NodePoller {
     }
 
     fn cancel(&self, id: String) {
-        let (mut client, sender) = (self.client.clone(), self.sender.clone());
+        let mut client = self.client.clone();
+        let sender = self.sender.clone();
         tokio::spawn(async move {
-            let (reason, actor) = ("asked for in top".to_owned(), user::actor());
+            let reason = "asked for in top".to_owned();
+            let actor = user::actor();
             let request = CancelRequest { ids: vec![id.clone()], reason, actor, force: false };
             let message = match client.rpc.cancel(request).await {
                 Ok(_) => format!("`{id}` is being canceled"),

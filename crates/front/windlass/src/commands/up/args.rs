@@ -230,7 +230,8 @@ impl Args {
         })?;
         let capacity =
             Resources { cpu_milli: self.cpus.unwrap_or(0), memory_bytes: self.memory.unwrap_or(0) };
-        let (runtimes, mut labels) = (self.runtimes.find(&exe)?, self.all_labels());
+        let runtimes = self.runtimes.find(&exe)?;
+        let mut labels = self.all_labels();
         for (key, value) in runtimes.labels {
             if labels.len() < LABELS_MAX && labels.iter().all(|(given, _)| given != key) {
                 labels.push((key.to_owned(), value));

@@ -7,7 +7,8 @@ use crate::show::out;
 
 /// Says where the node is, and what to try next.
 pub(super) fn banner(ready: &Ready) -> String {
-    let (name, dir) = (&ready.node_name, ready.data_dir.display());
+    let name = &ready.node_name;
+    let dir = ready.data_dir.display();
     let api = ready.api;
     let local_address = local_address(api);
     let node =

@@ -159,14 +159,16 @@ impl Patience {
         is_told: impl Fn(&Key) -> bool,
         (now_ms, wait_ms): (u64, u64),
     ) -> Vec<NoteTrouble> {
-        let (earlier, mut changes) = (std::mem::take(&mut self.since_ms), Vec::new());
+        let earlier = std::mem::take(&mut self.since_ms);
+        let mut changes = Vec::new();
         for (key, finding) in findings.into_iter().filter(|(key, it)| it.is_err() != is_told(key)) {
             let since_ms = earlier.get(&key).copied().unwrap_or(now_ms);
             if now_ms - since_ms < wait_ms && key.0 != Trouble::NodeLost {
                 self.since_ms.insert(key, since_ms);
                 continue;
             }
-            let (is_over, Ok(summary) | Err(summary)) = (finding.is_ok(), finding);
+            let is_over = finding.is_ok();
+            let (Ok(summary) | Err(summary)) = finding;
             changes.push(NoteTrouble {
                 trouble: key.0.to_string(),
                 subject: key.1,

@@ -24,7 +24,8 @@ pub(crate) async fn run(parts: Arc<Parts>, handle: Handle, lease_ms: u64) {
 }
 
 async fn watch(parts: &Parts, handle: &Handle, lease_ms: u64) {
-    let (mut patience, begun) = (Patience::default(), Instant::now());
+    let mut patience = Patience::default();
+    let begun = Instant::now();
     loop {
         tokio::time::sleep(Duration::from_millis(lease_ms / LOOKS_PER_LEASE)).await;
         if parts.views.borrow().state.alerts().for_cluster().is_empty() {

@@ -71,7 +71,9 @@ impl Writer {
         failed: watch::Sender<Option<Arc<str>>>,
         disk_full_retry: Arc<DiskFullRetry>,
     ) -> Self {
-        let (batch, warned, spare_retry_in) = (Batch::default(), false, 0);
+        let batch = Batch::default();
+        let warned = false;
+        let spare_retry_in = 0;
         Self { options, files, memory, failed, batch, disk_full_retry, warned, spare_retry_in }
     }
 
@@ -198,7 +200,8 @@ impl Writer {
         let disk = self.options.disk.clone();
         let Batch { bytes, starts, .. } = &mut self.batch;
         let last = self.files.segments.last_mut().expect("a log has a segment");
-        let (begin, from) = (last.mark.end, last.mark.next);
+        let begin = last.mark.end;
+        let from = last.mark.next;
         disk.write(&last.file, &last.path, bytes, begin)?;
         let begun = Instant::now();
         last.sync(&disk)?;
@@ -232,7 +235,8 @@ impl Writer {
         self.retry_while_full(Self::sync_dir)?;
         self.memory().truncate_offsets(from);
         self.retry_while_full(|writer| {
-            let (disk, segment) = (&writer.options.disk, writer.last());
+            let disk = &writer.options.disk;
+            let segment = writer.last();
             disk.wipe(&segment.file, &segment.path, end, segment.capacity)?;
             segment.sync(disk)
         })?;

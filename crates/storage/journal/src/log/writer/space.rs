@@ -23,7 +23,8 @@ impl Writer {
         if !self.options.disk.waits_for_space() {
             return work(self);
         }
-        let (disk_full_retry, disk) = (self.disk_full_retry.clone(), self.options.disk.clone());
+        let disk_full_retry = self.disk_full_retry.clone();
+        let disk = self.options.disk.clone();
         let mut is_retry = false;
         disk_full_retry.run(|| {
             if std::mem::replace(&mut is_retry, true) {
@@ -35,7 +36,8 @@ impl Writer {
 
     /// Starts a new segment with `entry`. All earlier entries are already on disk.
     pub(super) fn rotate(&mut self, entry: &Entry) -> Result<(), DiskError> {
-        let (first, room) = (entry.id.index, RECORDS_OFFSET + entry.size());
+        let first = entry.id.index;
+        let room = RECORDS_OFFSET + entry.size();
         self.retry_while_full(|writer| writer.begin_segment(first, room))?;
         let at = self.files.segments.len() - 2;
         let old = &self.files.segments[at];
@@ -50,7 +52,8 @@ impl Writer {
             }
             return self.retry_while_full(Self::sync_dir);
         }
-        let (end, next) = (old.mark.end, old.mark.next);
+        let end = old.mark.end;
+        let next = old.mark.next;
         self.mark(at, end, next, Phase::Sealed)
     }
 
@@ -83,7 +86,8 @@ impl Writer {
         };
         let segment = Segment::activate(disk, dir, file, first)?;
         let Segment { path, file, .. } = &segment;
-        let (path, file) = (path.clone(), file.clone());
+        let path = path.clone();
+        let file = file.clone();
         let segment_offsets =
             SegmentOffsets { first, path, file, offsets: Vec::new(), end: RECORDS_OFFSET };
         self.memory().begin_segment(segment_offsets);

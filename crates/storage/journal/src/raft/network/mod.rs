@@ -78,11 +78,13 @@ impl RaftNetwork<Types> for Connection {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcFailure> {
-        let (vote, prev) = (request.vote, request.prev_log_id);
+        let vote = request.vote;
+        let prev = request.prev_log_id;
         let last = request.entries.last().map(|entry| *entry.get_log_id());
         let Some(last) = last else {
             let was_acknowledged = self.was_acknowledged(&vote, prev);
-            let (at, message) = (Instant::now(), Message::Append(request));
+            let at = Instant::now();
+            let message = Message::Append(request);
             let reply = self.link.call(self.target, &message, option.hard_ttl()).await;
             self.note_followed(&vote, at, &reply);
             return self
@@ -96,7 +98,9 @@ impl RaftNetwork<Types> for Connection {
         let sent = self.in_flight.as_mut().expect("it was set above");
         // Openraft may drop this future here. The task continues, and the next call waits for it.
         let reply = (&mut sent.task).await;
-        let (upto, was_acknowledged, at) = (Some(sent.last), sent.was_acknowledged, sent.at);
+        let upto = Some(sent.last);
+        let was_acknowledged = sent.was_acknowledged;
+        let at = sent.at;
         self.in_flight = None;
         self.timeouts =
             if matches!(reply, Ok(Ok(_))) { 0 } else { self.timeouts.saturating_add(1) };
@@ -159,8 +163,10 @@ impl RaftNetwork<Types> for Connection {
 
 impl Connection {
     fn send(&self, request: AppendEntriesRequest<Types>, last: LogId<u64>) -> InFlightAppend {
-        let (vote, prev) = (request.vote, request.prev_log_id);
-        let (link, target) = (self.link.clone(), self.target);
+        let vote = request.vote;
+        let prev = request.prev_log_id;
+        let link = self.link.clone();
+        let target = self.target;
         let bytes: usize = request.entries.iter().map(Entry::bytes).sum();
         // Start with a short timeout, so that lost messages are soon repeated. It grows with the size, and
         // after each timeout, to allow for large records and slow disks.
@@ -168,7 +174,8 @@ impl Connection {
         let deadline =
             backoff::Backoff::new(base, link.timing.append_timeout).after(self.timeouts.min(8) + 1);
         let was_acknowledged = self.was_acknowledged(&vote, prev);
-        let (at, message) = (Instant::now(), Message::Append(request));
+        let at = Instant::now();
+        let message = Message::Append(request);
         let task = tokio::spawn(async move { link.call(target, &message, deadline).await });
         InFlightAppend { vote, prev, last, was_acknowledged, at, task }
     }
@@ -238,7 +245,8 @@ impl Connection {
     }
 
     fn was_acknowledged(&self, vote: &Vote<u64>, id: Option<LogId<u64>>) -> bool {
-        let (member, term) = (self.target.number(), vote.leader_id().term);
+        let member = self.target.number();
+        let term = vote.leader_id().term;
         id.is_some_and(|id| self.link.has_matched(member, term, id.index))
     }
 

@@ -40,7 +40,9 @@ impl Reader {
     }
 
     pub(crate) fn vote(&mut self) -> Option<Vote<u64>> {
-        let (term, node, flags) = (self.u64()?, self.u64()?, self.u8()?);
+        let term = self.u64()?;
+        let node = self.u64()?;
+        let flags = self.u8()?;
         match flags {
             0 if term == 0 && node == 0 => Some(Vote::default()),
             1 => Some(Vote::new(term, node)),
@@ -51,7 +53,8 @@ impl Reader {
 
     pub(crate) fn log_id(&mut self) -> Option<Option<LogId<u64>>> {
         let is_some = self.flag()?;
-        let (index, term) = (self.u64()?, self.u64()?);
+        let index = self.u64()?;
+        let term = self.u64()?;
         Some(is_some.then(|| LogId::new(CommittedLeaderId::new(term, 0), index)))
     }
 

@@ -161,7 +161,9 @@ fn put_append(out: &mut BytesMut, request: &AppendEntriesRequest<Types>) {
 }
 
 fn append(reader: &mut Reader) -> Option<AppendEntriesRequest<Types>> {
-    let (vote, prev_log_id, leader_commit) = (reader.vote()?, reader.log_id()?, reader.log_id()?);
+    let vote = reader.vote()?;
+    let prev_log_id = reader.log_id()?;
+    let leader_commit = reader.log_id()?;
     let count = reader.u32()? as usize;
     if count > reader.0.len() / ENTRY_HEADER_BYTES {
         return None;
@@ -191,7 +193,9 @@ fn append(reader: &mut Reader) -> Option<AppendEntriesRequest<Types>> {
 }
 
 fn head(reader: &mut Reader) -> Option<InstallSnapshot> {
-    let (vote, last_log_id, since) = (reader.vote()?, reader.log_id()?, reader.log_id()?);
+    let vote = reader.vote()?;
+    let last_log_id = reader.log_id()?;
+    let since = reader.log_id()?;
     let voters = serde_json::from_slice(&reader.bytes()?).ok()?;
     let last_membership = openraft::StoredMembership::new(since, voters);
     let last = last_log_id?;

@@ -34,7 +34,8 @@ impl Service {
         caller: &Caller,
         ExecStart { id, command, actor }: ExecStart,
     ) -> Result<ExecStreams, Refused> {
-        let (what, command) = ("run a command inside of a task", command.unwrap_or_default());
+        let what = "run a command inside of a task";
+        let command = command.unwrap_or_default();
         if let Some(own) = caller.task.filter(|_| caller.is_member || caller.is_slurm_job) {
             // It learns nothing about other runs, not even whether they exist.
             if model::Selector::parse(&id)?.run != model::RunSelector::Id(own.attempt.element.run) {

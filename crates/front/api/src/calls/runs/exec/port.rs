@@ -61,8 +61,8 @@ impl Service {
         if caller.token.is_some() {
             caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;
         }
-        let (wanted, cause) =
-            (OpenPort { number: port, is_probe }, caller.cause(&actor, String::new())?);
+        let wanted = OpenPort { number: port, is_probe };
+        let cause = caller.cause(&actor, String::new())?;
         let (opened, ExecStreams { input, output }) =
             self.handle_for(caller).execs().forward(&id, wanted, cause).await?;
         tokio::spawn(async move {

@@ -61,7 +61,8 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     let restored = restore(wanted).await.map_err(|error| Failure::new(chain(&error)))?;
     out::data(words(&restored, &journal, &data_dir))?;
     if let Some(FormerJournal::Open { settings, why }) = &restored.former_journal {
-        let (address, why) = (printable(&settings.address), printable(why));
+        let address = printable(&settings.address);
+        let why = printable(why);
         out::note(format!(
             "warning: the former journal at `{address}` is still open ({why}): a control node that starts on it continues as the old cluster, and schedules run twice\nhint: unless that cluster should continue, run `{}`",
             printable(&close_journal::command(&data_dir, settings))

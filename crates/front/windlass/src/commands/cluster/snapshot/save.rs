@@ -56,7 +56,8 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             "no node that answered has those files; see `windlass cluster status`"
         });
     }
-    let (head, runs) = (&checked.head, checked.runs);
+    let head = &checked.head;
+    let runs = checked.runs;
     let s = if runs == 1 { "" } else { "s" };
     out::note(format!(
         "cluster {} at index {} with {runs} run{s}, {}; keep DATA_DIR/secrets.key beside it",

@@ -219,7 +219,8 @@ impl Follow {
     async fn send_cancel(&mut self) -> Option<Stop> {
         let (Cancel::Wanted, Some(run)) = (self.cancel, self.run) else { return None };
         let mut rpc = self.client.rpc.clone();
-        let (reason, actor) = ("Ctrl-C".to_owned(), user::actor());
+        let reason = "Ctrl-C".to_owned();
+        let actor = user::actor();
         let call =
             rpc.cancel(CancelRequest { ids: vec![run.to_string()], reason, actor, force: false });
         tokio::select! {

@@ -79,7 +79,8 @@ impl Rows {
         let heading = heading.map_err(|error| error.to_string())?;
         let mut rows = separator::records(text, separator).map_while(Result::ok).skip(1);
         let columns = Columns::of(&heading, || rows.any(|row| !row[0].is_empty()));
-        let (mut json, mut doubt) = (String::from("["), doubt(&heading, text));
+        let mut json = String::from("[");
+        let mut doubt = doubt(&heading, text);
         for row in records {
             let row = row.map_err(|error| error.to_string())?;
             if doubt.is_none() && row.len() > 1 && row == heading {
@@ -128,7 +129,8 @@ impl Columns {
     fn object(&self, row: &StringRecord, line: impl Fn() -> usize) -> Result<String, String> {
         let Columns { names, needed } = self;
         if row.len() < *needed || separator::filled(row) > names.len() {
-            let (found, line) = (row.len(), line());
+            let found = row.len();
+            let line = line();
             let is_of_r = line == 2 && found == needed + 1;
             let advice =
                 if is_of_r { "; R's `write.table` does that with `col.names = NA`" } else { "" };

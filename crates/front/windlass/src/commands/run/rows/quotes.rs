@@ -12,7 +12,8 @@ pub(super) fn tidy(text: &str, separator: u8, trims: bool) -> Result<Cow<'_, str
     }
     let ends = [char::from(separator), '\r', '\n'];
     let is_space = |c: char| c == ' ' && separator != b' ';
-    let (mut tidy, mut rest) = (String::with_capacity(text.len()), text);
+    let mut tidy = String::with_capacity(text.len());
+    let mut rest = text;
     while !rest.is_empty() {
         let found = quoted(rest.trim_start_matches(is_space));
         let found = found.map(|(value, after)| (value, after.trim_start_matches(is_space)));

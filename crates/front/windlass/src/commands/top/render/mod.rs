@@ -102,7 +102,8 @@ fn output_view(output: &OutputView, area: Rect, buffer: &mut Buffer) {
 }
 
 fn help(area: Rect, buffer: &mut Buffer) {
-    let (width, height) = (58.min(area.width), 11.min(area.height));
+    let width = 58.min(area.width);
+    let height = 11.min(area.height);
     let area = Rect {
         x: area.x + (area.width - width) / 2,
         y: area.y + (area.height - height) / 2,
