@@ -126,11 +126,16 @@ pub struct MailServer {
 impl From<job::MailServer> for MailServer {
     fn from(server: job::MailServer) -> MailServer {
         let job::MailServer { host, port, tls, from, domains, user, password, ca } = server;
-        let tls = text(&tls);
-        let user = text(&user);
-        let ca = text(&ca);
-        let password_secret = password.map(|secret| secret.name);
-        MailServer { host, port: Some(port), tls, from, domains, user, password_secret, ca }
+        MailServer {
+            host,
+            port: Some(port),
+            tls: text(&tls),
+            from,
+            domains,
+            user: text(&user),
+            password_secret: password.map(|secret| secret.name),
+            ca: text(&ca),
+        }
     }
 }
 

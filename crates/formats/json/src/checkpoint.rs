@@ -23,9 +23,11 @@ pub struct Checkpoint {
 
 impl From<&model::Checkpoint> for Checkpoint {
     fn from(&model::Checkpoint { signal, criu, every_ms }: &model::Checkpoint) -> Checkpoint {
-        let signal = (signal > 0).then_some(signal);
-        let every_ms = (every_ms > 0).then_some(every_ms);
-        Checkpoint { signal, criu, every_ms }
+        Checkpoint {
+            signal: (signal > 0).then_some(signal),
+            criu,
+            every_ms: (every_ms > 0).then_some(every_ms),
+        }
     }
 }
 

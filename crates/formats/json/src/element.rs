@@ -154,6 +154,8 @@ impl From<&job::Outcome> for Outcome {
     fn from(outcome: &job::Outcome) -> Outcome {
         use job::outcome::Ending;
         let ending = outcome.ending.as_ref();
+        let results = outcome.results.as_ref();
+
         Outcome {
             exit_code: ending.and_then(|ending| match ending {
                 Ending::Exited(code) => Some(*code),
@@ -189,20 +191,9 @@ impl From<&job::Outcome> for Outcome {
             usage: outcome.usage.map(Usage::from),
             remote_id: outcome.remote.as_ref().map(|job| job.id.clone()),
             interruption: outcome.remote.as_ref().and_then(|job| text(&job.interruption)),
-            artifacts: outcome
-                .results
-                .as_ref()
-                .and_then(|results| results.artifacts.as_deref())
-                .map(Tree::from),
-            artifacts_left_out: outcome
-                .results
-                .as_ref()
-                .and_then(|results| text(&results.left_out)),
-            checkpoint: outcome
-                .results
-                .as_ref()
-                .and_then(|results| results.checkpoint.as_deref())
-                .map(Tree::from),
+            artifacts: results.and_then(|results| results.artifacts.as_deref()).map(Tree::from),
+            artifacts_left_out: results.and_then(|results| text(&results.left_out)),
+            checkpoint: results.and_then(|results| results.checkpoint.as_deref()).map(Tree::from),
         }
     }
 }

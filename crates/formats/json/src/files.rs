@@ -37,9 +37,11 @@ impl Upload {
             }
             hash
         };
-        let tree = hash("tree", self.tree);
-        let attributes = hash("attributes", self.attributes);
-        model::Upload { path: self.path, tree, attributes }
+        model::Upload {
+            path: self.path,
+            tree: hash("tree", self.tree),
+            attributes: hash("attributes", self.attributes),
+        }
     }
 }
 

@@ -144,6 +144,8 @@ impl Job {
         if !faults.is_empty() {
             return Err(faults);
         }
+
+        let title = self.title.map(|title| (TITLE.to_owned(), title));
         let mut spec = JobSpec {
             narrowing: Default::default(),
             namespace: self.namespace,
@@ -153,11 +155,7 @@ impl Job {
             origin: self.origin.unwrap_or_default(),
             name: self.name.unwrap_or_default(),
             description: self.description.unwrap_or_default(),
-            labels: self
-                .labels
-                .into_iter()
-                .chain(self.title.map(|title| (TITLE.to_owned(), title)))
-                .collect(),
+            labels: self.labels.into_iter().chain(title).collect(),
             retention: self.retention.map(model::Retention::from),
             tasks,
             source: None,

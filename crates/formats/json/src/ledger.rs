@@ -115,9 +115,14 @@ impl From<&api::UndeliveredAlert> for UndeliveredAlert {
     fn from(sent: &api::UndeliveredAlert) -> UndeliveredAlert {
         let api::UndeliveredAlert { schedule, alert, job, error, failed_ms, retried } =
             sent.clone();
-        let job = text(&job);
-        let failed_at = at_ms(failed_ms);
-        UndeliveredAlert { schedule, alert, job, error, failed_at, retried }
+        UndeliveredAlert {
+            schedule,
+            alert,
+            job: text(&job),
+            error,
+            failed_at: at_ms(failed_ms),
+            retried,
+        }
     }
 }
 

@@ -236,16 +236,14 @@ impl crate::RequestBody for AddNode {}
 impl From<AddNode> for api::AddProcessorRequest {
     fn from(add: AddNode) -> api::AddProcessorRequest {
         let secret = add.secret.map(|name| proto::job::SecretRef { name, owner: String::new() });
-        let slots = add.slots.unwrap_or(1);
-        let ca = add.ca.unwrap_or_default();
         api::AddProcessorRequest {
             name: add.name,
             processor: Some(proto::job::Processor {
                 url: add.url,
-                slots,
+                slots: add.slots.unwrap_or(1),
                 memory_bytes: add.memory_bytes,
                 secret,
-                ca,
+                ca: add.ca.unwrap_or_default(),
                 ecs: add.ecs.map(|ecs| Box::new(ecs.into())),
             }),
             labels: add.labels.into_iter().collect(),

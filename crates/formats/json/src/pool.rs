@@ -187,6 +187,7 @@ impl From<job::Pool> for PoolSettings {
         let map = |all: Vec<job::Label>| all.into_iter().map(|one| (one.key, one.value)).collect();
         let job::Resources { cpu_milli, memory_bytes, counted } =
             pool.resources.unwrap_or_default();
+
         let mut program = None;
         let mut ec2 = None;
         match pool.provider {
@@ -208,6 +209,7 @@ impl From<job::Pool> for PoolSettings {
             }
             None => {}
         }
+
         PoolSettings {
             min: pool.min,
             max: pool.max,
@@ -230,6 +232,7 @@ impl From<AddPool> for api::AddPoolRequest {
         let list = |all: BTreeMap<String, String>| {
             all.into_iter().map(|(key, value)| job::Label { key, value }).collect()
         };
+
         let program = settings.program.map(|ProviderProgram { name, options }| {
             Provider::Program(job::ProviderProgram { name, options: list(options) })
         });
@@ -246,6 +249,7 @@ impl From<AddPool> for api::AddPoolRequest {
                 endpoint: from.endpoint.unwrap_or_default(),
             })
         });
+
         let counted =
             settings.counted.into_iter().map(|(name, amount)| job::Counted { name, amount });
         let PoolSettings { min, max, idle_ms, start_timeout_ms, cpu_milli, memory_bytes, .. } =
@@ -262,8 +266,12 @@ impl From<AddPool> for api::AddPoolRequest {
             setup: settings.setup.unwrap_or_default(),
             provider: program.or(ec2),
         };
-        let reason = reason.unwrap_or_default();
-        let actor = actor.unwrap_or_default();
-        api::AddPoolRequest { pool: Some(pool), replace, reason, actor }
+
+        api::AddPoolRequest {
+            pool: Some(pool),
+            replace,
+            reason: reason.unwrap_or_default(),
+            actor: actor.unwrap_or_default(),
+        }
     }
 }

@@ -153,6 +153,7 @@ impl Process {
             let mask = parse_umask(&digits);
             mask.map_err(|problem| fault("process.umask", &problem.to_string())).ok()
         });
+
         ProcessOptions {
             stdin,
             merge_output: self.merge_output,

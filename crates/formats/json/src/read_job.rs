@@ -17,6 +17,7 @@ pub fn read_job(text: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Parsed<JobS
     let mut tasks =
         Tasks { lists: Default::default(), open: 0, tally: Tally::default(), is_wanted };
     let (rest, duplicates) = tree::read(text, Some(&mut tasks))?;
+
     let mut faults = Vec::new();
     let head = convert::<Job>(rest, "", &mut faults);
     let [mut main, mut finally] = tasks.lists;
@@ -25,10 +26,14 @@ pub fn read_job(text: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Parsed<JobS
     let head =
         head.map(Job::into_spec).and_then(|head| head.map_err(|more| faults.extend(more)).ok());
     let Some(head) = head else { return Err(ParseError::Faults(faults)) };
-    finally.specs.iter_mut().for_each(|task| task.graph.is_finally = true);
+
+    for task in &mut finally.specs {
+        task.graph.is_finally = true;
+    }
     main.specs.append(&mut finally.specs);
     let mut job = JobSpec { tasks: main.specs, ..head };
     job.give_directories();
+
     if !faults.is_empty() {
         // A value that was left out must not be reported as missing.
         let is_new = |more: &Fault| {
@@ -61,7 +66,8 @@ impl LongLists for Tasks<'_> {
     fn begin(&mut self, name: &str) -> bool {
         let Some(open) = LISTS.iter().position(|list| *list == name) else { return false };
         // If a name is given twice, the last one counts.
-        (self.open, self.lists[open]) = (open, List::default());
+        self.lists[open] = List::default();
+        self.open = open;
         true
     }
 
@@ -97,7 +103,8 @@ mod tests {
     fn it_is_the_job_that_is_read_as_a_whole() {
         let text = br#"{"tasks":[{"name":"lost"}],"finally":[{"name":"z","command":["c"]}],
             "tasks":[{"name":"a","command":["b"],"artifacts":["out"]}],"name":"n"}"#;
-        let (read, whole) = (read_job(text, &|| true).unwrap(), crate::read::<Job>(text).unwrap());
+        let read = read_job(text, &|| true).unwrap();
+        let whole = crate::read::<Job>(text).unwrap();
         assert_eq!((read.faults, read.duplicates), (Vec::new(), vec!["tasks".to_owned()]));
         assert_eq!(Ok(read.value), whole.value.into_spec());
     }

@@ -110,7 +110,8 @@ impl From<&AlertTarget> for Receiver {
                 one.output = Some(*output).filter(|output| *output != format.has_output());
             }
             AlertTarget::Mail { address, output } => {
-                (one.mail, one.output) = (Some(address.clone()), (!output).then_some(false));
+                one.mail = Some(address.clone());
+                one.output = if *output { None } else { Some(false) };
             }
             AlertTarget::Receiver(name) => one.receiver = Some(name.clone()),
             AlertTarget::Job(id) => one.job = Some(id.to_string()),
@@ -133,22 +134,30 @@ impl Receiver {
     /// The receiver in the field `at`, or why it cannot be converted.
     pub fn into_spec(mut self, at: &str) -> Result<AlertTarget, Vec<Fault>> {
         let fault = |field: &str, problem: &str| vec![Fault::new(&format!("{at}{field}"), problem)];
+
         let webhook =
             |format: &Format| Some(Webhook::new(*format, self.url(*format).take()?.into()));
         let mut all =
             Vec::from_iter(Format::ALL.iter().filter_map(webhook).map(AlertTarget::Webhook));
         all.extend(self.mail.as_deref().map(AlertTarget::mail));
         all.extend(self.receiver.map(AlertTarget::Receiver));
-        let job = self.job.map(|id| id.parse::<model::JobId>()).transpose();
-        all.extend(
-            job.map_err(|invalid| fault(".job", &invalid.to_string()))?.map(AlertTarget::Job),
-        );
+        if let Some(id) = self.job {
+            let job = id
+                .parse::<model::JobId>()
+                .map_err(|invalid| fault(".job", &invalid.to_string()))?;
+            all.push(AlertTarget::Job(job));
+        }
+
         let problem = "needs exactly one of `mail`, `receiver`, `job`, `webhook`, `slack`, `discord`, `teams` and `ntfy`";
-        let mut target = all.pop().filter(|_| all.is_empty()).ok_or_else(|| fault("", problem))?;
+        if all.len() != 1 {
+            return Err(fault("", problem));
+        }
+        let mut target = all.remove(0);
+
         match &mut target {
             AlertTarget::Webhook(webhook) => {
                 webhook.headers =
-                    self.headers.into_iter().map(|(name, it)| (name, it.into())).collect();
+                    self.headers.into_iter().map(|(name, value)| (name, value.into())).collect();
                 webhook.secret = self.secret.as_deref().map(SecretRef::new);
                 webhook.output = self.output.unwrap_or(webhook.output);
             }

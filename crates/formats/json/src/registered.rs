@@ -86,9 +86,12 @@ pub struct JobVersion {
 impl From<&api::JobVersion> for JobVersion {
     fn from(version: &api::JobVersion) -> JobVersion {
         let job::Because { actor, reason } = version.because.clone().unwrap_or_default();
-        let reason = text(&reason);
-        let applied_at = at_ms(version.applied_ms);
-        JobVersion { version: version.number, author: actor, reason, applied_at }
+        JobVersion {
+            version: version.number,
+            author: actor,
+            reason: text(&reason),
+            applied_at: at_ms(version.applied_ms),
+        }
     }
 }
 

@@ -39,10 +39,14 @@ impl SchedulePreview {
                 calendar::ClockChange::Second => ClockChange::Second,
             }),
         };
-        let zone = calendar.zone.name().into();
-        let zone_data = calendar::Zone::data_version().into();
-        let ticks = ticks.iter().map(tick).collect();
-        SchedulePreview { expression, resolved, description, zone, zone_data, ticks }
+        SchedulePreview {
+            expression,
+            resolved,
+            description,
+            zone: calendar.zone.name().into(),
+            zone_data: calendar::Zone::data_version().into(),
+            ticks: ticks.iter().map(tick).collect(),
+        }
     }
 }
 

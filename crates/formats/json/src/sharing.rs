@@ -121,16 +121,14 @@ impl From<SetShares> for api::SetSharesRequest {
             reason,
             actor,
         } = set;
-        let reason = reason.unwrap_or_default();
-        let actor = actor.unwrap_or_default();
         api::SetSharesRequest {
             fair_share,
             half_life_ms,
             min_run_time_ms,
             guesses,
             weights,
-            reason,
-            actor,
+            reason: reason.unwrap_or_default(),
+            actor: actor.unwrap_or_default(),
         }
     }
 }
@@ -249,24 +247,14 @@ pub struct SetQuota {
 
 impl From<SetQuota> for api::SetQuotaRequest {
     fn from(set: SetQuota) -> api::SetQuotaRequest {
-        let SetQuota {
-            cpu_milli,
-            memory_bytes,
-            counted,
-            runs,
-            priority,
-            may_preempt,
-            max_time_ms,
-            ..
-        } = set;
         let mut quota = job::Quota {
-            cpu_milli,
-            memory_bytes,
-            counted,
-            runs,
-            priority,
-            may_preempt,
-            max_time_ms,
+            cpu_milli: set.cpu_milli,
+            memory_bytes: set.memory_bytes,
+            counted: set.counted,
+            runs: set.runs,
+            priority: set.priority,
+            may_preempt: set.may_preempt,
+            max_time_ms: set.max_time_ms,
         };
         for name in set.unlimited {
             match name.as_str() {
@@ -277,6 +265,7 @@ impl From<SetQuota> for api::SetQuotaRequest {
                 _ => _ = quota.counted.insert(name, model::Quota::NO_LIMIT),
             }
         }
+
         api::SetQuotaRequest {
             owner: set.owner.unwrap_or_default(),
             quota: Some(quota),

@@ -43,17 +43,23 @@ pub(crate) fn matrix(sweep: &Sweep) -> Option<Matrix> {
 }
 
 pub(crate) fn list(sweep: &Sweep) -> Option<Each> {
-    let item =
-        |item: &String| match model::results::fields(item).filter(|_| !sweep.fields.is_empty()) {
-            Some(all) => ListItem::Fields(
-                all.into_iter().map(|(name, it)| (name, ParamValue::Text(it))).collect(),
-            ),
-            None => ListItem::Value(ParamValue::Text(item.clone())),
-        };
-    (!sweep.list.is_empty()).then(|| Each::List(sweep.list.iter().map(item).collect()))
+    if sweep.list.is_empty() {
+        return None;
+    }
+
+    let item = |item: &String| {
+        if !sweep.fields.is_empty()
+            && let Some(fields) = model::results::fields(item)
+        {
+            let fields = fields.into_iter().map(|(name, value)| (name, ParamValue::Text(value)));
+            return ListItem::Fields(fields.collect());
+        }
+        ListItem::Value(ParamValue::Text(item.clone()))
+    };
+    Some(Each::List(sweep.list.iter().map(item).collect()))
 }
 
-/// Without `fields`, a list of maps has those of all its items.
+/// Converts a matrix and a list. If `fields` is empty, it becomes the names in all items of the list.
 pub(crate) fn into_spec(
     matrix: Option<Matrix>,
     list: Option<Vec<ListItem>>,
@@ -66,11 +72,13 @@ pub(crate) fn into_spec(
     if list.as_ref().is_some_and(Vec::is_empty) {
         fault("each", "has no items");
     }
+
     let mut names = std::collections::BTreeSet::new();
     let item = |item| match item {
         ListItem::Value(value) => String::from(value),
         ListItem::Fields(all) => {
-            let all = Vec::from_iter(all.into_iter().map(|(name, it)| (name, String::from(it))));
+            let all =
+                Vec::from_iter(all.into_iter().map(|(name, value)| (name, String::from(value))));
             names.extend(all.iter().map(|(name, _)| name.clone()));
             object(all.iter().map(|(name, value)| (name.as_str(), value.as_str())))
         }
@@ -79,6 +87,7 @@ pub(crate) fn into_spec(
     if fields.is_empty() {
         fields.extend(names);
     }
+
     let texts = |(name, all): (String, Vec<ParamValue>)| {
         (name, all.into_iter().map(String::from).collect())
     };

@@ -216,6 +216,19 @@ impl From<&TaskSpec> for Task {
         let graph = &*task.graph;
         let (limits, on_oom) = Limits::new(task.limits.get());
         let (artifacts, optional_artifacts) = task.files.required_and_optional();
+
+        // The arrays and lists that follow from other fields are not written.
+        let is_array_derived =
+            graph.each.is_some() || task.gang.is_some() || task.each_node.is_some();
+        let array = if is_array_derived { None } else { task.array_indices() };
+        let (each, max_parallel) = if let Some(each) = &graph.each {
+            (Some(Each::Written(dependencies::each_text(&each.task))), each.parallel_max)
+        } else if let Some(each_node) = &task.each_node {
+            (None, each_node.parallel_max)
+        } else {
+            (sweep::list(&task.sweep), 0)
+        };
+
         Task {
             name: task.name.clone(),
             command: task.command.clone(),
@@ -226,10 +239,7 @@ impl From<&TaskSpec> for Task {
                 .collect(),
             locks: task.locks.iter().map(|(name, amount)| (name.to_owned(), amount)).collect(),
             cwd: text(&task.cwd),
-            array: task
-                .array_indices()
-                .filter(|_| graph.each.is_none() && task.gang.is_none() && task.each_node.is_none())
-                .map(Array::from),
+            array: array.map(Array::from),
             matrix: sweep::matrix(&task.sweep),
             fields: task.sweep.fields.clone(),
             items: task.items.map(Items::from),
@@ -266,15 +276,8 @@ impl From<&TaskSpec> for Task {
             rule: (graph.rule != model::Rule::default()).then(|| graph.rule.into()),
             condition: text(&graph.condition),
             allow_failure: graph.allow_failure,
-            each: (graph.each.as_ref())
-                .map(|each| Each::Written(dependencies::each_text(&each.task)))
-                .or_else(|| sweep::list(&task.sweep).filter(|_| task.each_node.is_none())),
-            max_parallel: graph
-                .each
-                .as_ref()
-                .map(|each| each.parallel_max)
-                .or(task.each_node.as_ref().map(|each| each.parallel_max))
-                .filter(|most| *most > 0),
+            each,
+            max_parallel: (max_parallel > 0).then_some(max_parallel),
             approval: Approval::of(graph),
             children: graph.children,
         }
@@ -287,6 +290,7 @@ impl Task {
         let mut fault = |field: &str, problem: &str| {
             faults.push(Fault { field: format!("{at}.{field}"), problem: problem.to_owned() });
         };
+
         let each_node = self.each_node.take().map(|each| each.into_spec(self.max_parallel.take()));
         let (sweep, indices) = self.take_sweep(&mut fault);
         let graph = self.take_graph(indices.is_some(), &mut fault).into();
@@ -294,19 +298,20 @@ impl Task {
         let uploads = self.files.into_iter().map(|upload| upload.into_spec(&mut fault)).collect();
         let files = model::TaskFiles::new(uploads, self.artifacts, self.optional_artifacts);
         let (resources, counted) = self.resources.into_spec(&limits);
+
+        let mut secrets = Vec::new();
+        for (name, Hidden(value)) in self.secrets {
+            match value {
+                Some(value) => secrets.push(model::Secret { name, key: 0, value: value.into() }),
+                None => fault("secrets", &format!("`{name}` has no value")),
+            }
+        }
+
         let mut spec = TaskSpec {
             name: self.name,
             command: self.command,
             env: self.env.into_iter().collect(),
-            secrets: (self.secrets.into_iter())
-                .filter_map(|(name, Hidden(value))| match value {
-                    Some(value) => Some(model::Secret { name, key: 0, value: value.into() }),
-                    None => {
-                        fault("secrets", &format!("`{name}` has no value"));
-                        None
-                    }
-                })
-                .collect(),
+            secrets,
             named_secrets: (self.named_secrets.into_iter())
                 .map(|(variable, name)| (variable, model::SecretRef::new(&name)))
                 .collect(),
@@ -344,7 +349,10 @@ impl Task {
             checkpoint: self.checkpoint.map(|checkpoint| Box::new(checkpoint.into())),
             graph,
         };
-        indices.into_iter().for_each(|indices| spec.set_indices(indices));
+
+        if let Some(indices) = indices {
+            spec.set_indices(indices);
+        }
         spec.fill_gang();
         spec
     }
@@ -374,6 +382,7 @@ impl Task {
             }
             _ => None,
         };
+
         match each {
             Some(None) => fault(
                 "each",
@@ -390,6 +399,7 @@ impl Task {
         if self.condition.as_ref().is_some_and(|text| text.trim().is_empty()) {
             fault("if", "is empty");
         }
+
         TaskGraph {
             needs: std::mem::take(&mut self.needs).into(),
             rule: self.rule.unwrap_or_default().into(),

@@ -189,6 +189,7 @@ impl<'de> Visitor<'de> for Reader<'_, '_> {
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
         let Reader { at: outer, state, .. } = self;
         state.count::<A::Error>(OBJECT_VALUES - 1, outer)?;
+
         let mut object = Map::new();
         let mut reported = HashSet::new();
         while let Some(key) = fields.next_key::<String>()? {
@@ -196,11 +197,13 @@ impl<'de> Visitor<'de> for Reader<'_, '_> {
                 let fault = Fault::new(&outer.to_string(), "has a name of more than 4,096 bytes");
                 return Err(state.refuse(vec![fault]));
             }
+
             let at = JsonPath::Key(outer, &key);
             state.count::<A::Error>(1, &at)?;
-            let lists = state.lists.as_mut().filter(|_| matches!(outer, JsonPath::Top));
-            let is_long = lists.is_some_and(|lists| lists.begin(&key));
+            let is_long = matches!(outer, JsonPath::Top)
+                && state.lists.as_mut().is_some_and(|lists| lists.begin(&key));
             let value = fields.next_value_seed(Reader { at: &at, is_long, state: &mut *state })?;
+
             let is_duplicate = object.contains_key(&key) && state.duplicates.len() < FAULTS_MAX;
             if is_duplicate && reported.insert(key.clone()) {
                 state.duplicates.push(at.to_string());

@@ -99,13 +99,11 @@ impl From<&job::TriggerEvent> for TriggerEvent {
     fn from(
         job::TriggerEvent { at_ms, sender, id, outcome, run, detail }: &job::TriggerEvent,
     ) -> TriggerEvent {
-        let sender = sender.clone();
-        let outcome = outcome.clone();
         TriggerEvent {
             at: at_second(*at_ms),
-            sender,
+            sender: sender.clone(),
             id: text(id),
-            outcome,
+            outcome: outcome.clone(),
             run: *run,
             detail: text(detail),
         }
