@@ -36,7 +36,11 @@ fn target(field: &str, receiver: &Value, faults: &mut Faults) -> Option<AlertTar
     match read.ok()?.into_spec(field) {
         Ok(target) => return Some(target),
         Err(_) if KINDS.iter().any(|key| faults.is_left_out(&format!("{field}.{key}"))) => {}
-        Err(found) => found.iter().for_each(|fault| faults.add(&fault.field, &fault.problem)),
+        Err(found) => {
+            for fault in found {
+                faults.add(&fault.field, &fault.problem);
+            }
+        }
     }
     None
 }

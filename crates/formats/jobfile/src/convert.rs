@@ -72,64 +72,59 @@ impl<'a, 'b> Converter<'a, 'b> {
         let mut expected: Vec<String> = all.iter().filter_map(expected).collect();
         expected.dedup();
         let expected = expected.join(" or ");
+        let problem = match node {
+            Node::Empty => format!("has no value; it must be {expected}"),
+            Node::Value(_) => format!("must be {expected}, not a single value"),
+            Node::List(_) => format!("must be {expected}, not a list"),
+            Node::Map(_) => format!("must be {expected}, not a map"),
+        };
+
+        let hint = self.common_mistake(node, all);
+        let hint = hint.map(str::to_owned).or_else(|| example::of(&self.path, node, all));
+        self.faults.add_with_hint(&self.path, &problem, hint);
+    }
+
+    /// The hint for a value of the wrong type, if that mistake is common in this field.
+    fn common_mistake(&self, node: &Node, all: &[Alternative]) -> Option<&'static str> {
         let wants_text = all.iter().any(|one| one.allows("string") && one.allows("boolean"));
         // A matrix often comes from a program, whose author has written no YAML.
         let quotes = |in_yaml| {
             let in_matrix = "each value of a matrix is passed as one text, so write it in quotes";
             wants_text.then_some(if self.path.contains(".matrix.") { in_matrix } else { in_yaml })
         };
-        let (problem, hint) = match node {
-            Node::Empty => (
-                format!("has no value; it must be {expected}"),
-                quotes("an empty text, `~` and `null` need quotes"),
-            ),
-            Node::Value(_) => (
-                format!("must be {expected}, not a single value"),
-                match self.path.rsplit("].").next() {
-                    Some("command") => Some(
-                        "write a list such as `[echo, hello]`, or use `script` to have a shell run it",
-                    ),
-                    Some(path) if path.starts_with("matrix.") => {
-                        Some("write a list such as `[1, 2]`")
-                    }
-                    Some("needs") => Some("write a list such as `[fetch]`"),
-                    _ => None,
-                },
-            ),
-            Node::List(_) => (
-                format!("must be {expected}, not a list"),
-                match self.path.rsplit('.').next() {
-                    Some("env") => Some("write a map such as `{NAME: value}`"),
-                    Some("approval") => {
-                        Some("name who approves with `approval: {by: [\"user:ann\"]}`")
-                    }
-                    Some("mail") => Some(
-                        "list the receivers instead: `failed: [ann@example.org, bob@example.org]`",
-                    ),
-                    Some("on") => Some(
-                        "this field lists who is notified, as in `on: {failed: ann@example.org}`; `schedule` or `windlass run NAME` starts a job",
-                    ),
-                    _ => quotes("a text that begins with `[` needs quotes"),
-                },
-            ),
-            Node::Map(_) => (
-                format!("must be {expected}, not a map"),
-                match self.path.as_str() {
-                    "tasks" | "finally" => {
-                        Some("begin each task with a line such as `- name: build`")
-                    }
-                    path if path.contains(".matrix.") => Some(
-                        "a matrix has all combinations of its values; list chosen ones instead: `each: [{os: linux, version: 3}]`",
-                    ),
-                    path if path.contains(".artifacts[") => Some(
-                        "write its path alone; one that may be missing is in `optional_artifacts`",
-                    ),
-                    _ => quotes("a text that begins with `{` or contains `: ` needs quotes"),
-                },
-            ),
-        };
-        let hint = hint.map(str::to_owned).or_else(|| example::of(&self.path, node, all));
-        self.faults.add_with_hint(&self.path, &problem, hint);
+
+        match node {
+            Node::Empty => quotes("an empty text, `~` and `null` need quotes"),
+            Node::Value(_) => match self.path.rsplit("].").next() {
+                Some("command") => Some(
+                    "write a list such as `[echo, hello]`, or use `script` to have a shell run it",
+                ),
+                Some(path) if path.starts_with("matrix.") => Some("write a list such as `[1, 2]`"),
+                Some("needs") => Some("write a list such as `[fetch]`"),
+                _ => None,
+            },
+            Node::List(_) => match self.path.rsplit('.').next() {
+                Some("env") => Some("write a map such as `{NAME: value}`"),
+                Some("approval") => Some("name who approves with `approval: {by: [\"user:ann\"]}`"),
+                Some("mail") => {
+                    Some("list the receivers instead: `failed: [ann@example.org, bob@example.org]`")
+                }
+                Some("on") => Some(
+                    "this field lists who is notified, as in `on: {failed: ann@example.org}`; `schedule` or `windlass run NAME` starts a job",
+                ),
+                _ => quotes("a text that begins with `[` needs quotes"),
+            },
+            Node::Map(_) => match self.path.as_str() {
+                "tasks" | "finally" => Some("begin each task with a line such as `- name: build`"),
+                path if path.contains(".matrix.") => Some(
+                    "a matrix has all combinations of its values; list chosen ones instead: `each: [{os: linux, version: 3}]`",
+                ),
+                path if path.contains(".artifacts[") => {
+                    Some("write its path alone; one that may be missing is in `optional_artifacts`")
+                }
+                _ => quotes("a text that begins with `{` or contains `: ` needs quotes"),
+            },
+        }
     }
 
     fn scalar(&mut self, text: &str, wanted: Alternative) -> Option<Value> {
@@ -141,11 +136,13 @@ impl<'a, 'b> Converter<'a, 'b> {
         } else {
             number(text, wanted).map(Value::Number)
         };
+
         if value.is_none() && !self.faults.is_full() {
             let names = names.into_iter().flatten().filter_map(Value::as_str);
             let names: Vec<String> = names.map(str::to_owned).collect();
             // Rules that are spelled alike may mean the opposite: `on_failure`, `none_failed`.
-            let meant = closest(&text.to_lowercase(), &names).filter(|_| wanted.name != "Rule");
+            let meant =
+                if wanted.name == "Rule" { None } else { closest(&text.to_lowercase(), &names) };
             let hint = meant.map(|name| format!("did you mean `{name}`?"));
             let problem = format!("`{text}` is not {}", expected(&wanted).unwrap_or_default());
             self.faults.add_with_hint(&self.path, &problem, hint);
@@ -179,29 +176,36 @@ impl<'a, 'b> Converter<'a, 'b> {
         for (_, key, _, node) in entries {
             self.path.push_str(if length == 0 { "" } else { "." });
             self.path.push_str(key);
-            fields.extend(self.entry(key, node, object).map(|value| (key.clone(), value)));
+            if let Some(value) = self.entry(key, node, object) {
+                fields.insert(key.clone(), value);
+            }
             self.path.truncate(length);
         }
+
         let path = &self.path;
         let faults = &mut *self.faults;
         // A map of names that has lost all its entries was not written empty.
         if object.properties.is_none() && fields.is_empty() && !entries.is_empty() {
             faults.leave_out(path);
         }
+
         let field =
             |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
-        if object.name == "Task" && fields.contains_key("script") {
-            fields.insert(HAS_SCRIPT.to_owned(), true.into());
-        }
         if object.name == "Task" {
+            if fields.contains_key("script") {
+                fields.insert(HAS_SCRIPT.to_owned(), true.into());
+            }
             expand_each_node(&mut fields);
         }
         spelling::expand(object.name, &mut fields, &mut |key, problem| {
             faults.add(&field(key), problem)
         });
+
         let required = object.required().map(|key| (key, key)).chain(object.either);
         let missing: Vec<_> = required.filter(|(_, long)| !fields.contains_key(*long)).collect();
-        missing.iter().for_each(|(key, _)| faults.add(&field(key), "is missing"));
+        for (key, _) in &missing {
+            faults.add(&field(key), "is missing");
+        }
         missing.is_empty().then(|| fields.into())
     }
 
@@ -213,9 +217,14 @@ impl<'a, 'b> Converter<'a, 'b> {
             self.unknown_key(key, object);
             return None;
         };
+
+        let value = self.value(node, schema);
         // Other values may refer to the names in a map, so those stay.
         let is_name = object.properties.is_none();
-        self.value(node, schema).or_else(|| placeholder(schema).filter(|_| is_name))
+        if value.is_none() && is_name {
+            return placeholder(schema);
+        }
+        value
     }
 
     fn unknown_key(&mut self, key: &str, object: Alternative) {

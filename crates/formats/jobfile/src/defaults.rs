@@ -64,29 +64,11 @@ impl Defaults {
 
     /// Completes the converted task at a path, and gives its script to its shell.
     pub(crate) fn apply(&self, task: &mut Map<String, Value>, at: &str, faults: &mut Faults) {
-        let own_shell = task.remove("shell");
-        let has_command = task.contains_key("command");
-        // The variables come last, when it is known which secrets the task has.
-        let others = self.fields.iter().filter(|(key, _)| *key != "env");
-        for (key, default) in others.chain(self.fields.get_key_value("env")) {
-            if key == "shell" || (key == HAS_SCRIPT && has_command) {
-                continue;
-            }
-            let mut merged = default.clone();
-            if let (Value::Object(variables), "env") = (&mut merged, key.as_str()) {
-                variables.retain(|name, _| !is_secret(task, name));
-            }
-            match (task.remove(key), &mut merged) {
-                (Some(Value::Object(own)), Value::Object(all)) if COMPLETED.contains(&&**key) => {
-                    all.extend(own)
-                }
-                (Some(own), _) => merged = own,
-                (None, _) => {}
-            }
-            task.insert(key.clone(), merged);
-        }
+        let task_shell = task.remove("shell");
+        self.merge_into(task);
+
         let has_script = task.remove(HAS_SCRIPT).is_some();
-        let Some(Value::String(shell)) = own_shell.as_ref().or(self.fields.get("shell")) else {
+        let Some(Value::String(shell)) = task_shell.as_ref().or(self.fields.get("shell")) else {
             return;
         };
         let problem = script::shell_problem(shell).or_else(|| match task.get_mut("command") {
@@ -94,8 +76,37 @@ impl Defaults {
             _ => Some("only applies to a `script`; a `command` is run without a shell"),
         });
         // The shell of the job is for those tasks that can use it.
-        if let Some(problem) = problem.filter(|_| own_shell.is_some()) {
+        if task_shell.is_some()
+            && let Some(problem) = problem
+        {
             faults.add(&format!("{at}.shell"), problem);
+        }
+    }
+
+    /// Adds the defaults other than `shell` to a task, whose own values take precedence.
+    fn merge_into(&self, task: &mut Map<String, Value>) {
+        let has_command = task.contains_key("command");
+        // The variables come last, when it is known which secrets the task has.
+        let others = self.fields.iter().filter(|(key, _)| *key != "env");
+        for (key, default) in others.chain(self.fields.get_key_value("env")) {
+            if key == "shell" || (key == HAS_SCRIPT && has_command) {
+                continue;
+            }
+
+            let mut merged = default.clone();
+            if key == "env"
+                && let Value::Object(variables) = &mut merged
+            {
+                variables.retain(|name, _| !is_secret(task, name));
+            }
+            match (task.remove(key), &mut merged) {
+                (Some(Value::Object(given)), Value::Object(all)) if COMPLETED.contains(&&**key) => {
+                    all.extend(given)
+                }
+                (Some(given), _) => merged = given,
+                (None, _) => {}
+            }
+            task.insert(key.clone(), merged);
         }
     }
 }

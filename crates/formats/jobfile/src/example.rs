@@ -35,10 +35,14 @@ pub(crate) fn of(path: &str, given: &Node, wanted: &[Alternative]) -> Option<Str
         Node::List(items) => items.first().and_then(|(_, first)| word(first)),
         one => word(one),
     };
+
     let Some(map) = wanted.iter().find(|one| one.allows("object")) else {
-        let is_list = wanted.iter().any(|one| one.allows("array"));
-        return value.filter(|_| is_list).map(|value| format!("write a list such as `[{value}]`"));
+        if !wanted.iter().any(|one| one.allows("array")) {
+            return None;
+        }
+        return value.map(|value| format!("write a list such as `[{value}]`"));
     };
+
     if let Some((_, form)) = MAPS.iter().find(|(name, _)| *name == key) {
         let value = value.as_deref().unwrap_or("…");
         return Some(match key {
@@ -52,6 +56,7 @@ pub(crate) fn of(path: &str, given: &Node, wanted: &[Alternative]) -> Option<Str
             _ => format!("write `{key}: {}`", form.replace("VALUE", value)),
         });
     }
+
     let fields = map.schema["properties"].as_object()?;
     let names = Vec::from_iter(fields.keys().map(String::as_str).take(FIELDS_MAX));
     let which = if fields.len() > FIELDS_MAX { "fields such as" } else { "the fields" };

@@ -78,9 +78,11 @@ impl<'a> Place<'a> {
     /// the place, the fault points to that word.
     pub(crate) fn fault(&self, problem: &str) -> Fault {
         let word = problem.strip_prefix('`').and_then(|rest| rest.split('`').next());
-        let word = word.filter(|_| self.exists).and_then(|word| position_of(self.node, word));
+        let word =
+            if self.exists { word.and_then(|word| position_of(self.node, word)) } else { None };
         let is_scalar = matches!(self.node, Node::Value(_));
         let position = word.unwrap_or(if is_scalar { self.value } else { self.key });
+
         let path = if self.path.is_empty() { "job" } else { &self.path };
         Fault { field: Some(abridged(path)), ..Fault::at(position, abridged(problem)) }
     }

@@ -30,6 +30,7 @@ pub(crate) fn variable(written: &str) -> Option<&str> {
 fn at_start(text: &str) -> Option<(&str, &'static str)> {
     let up_to = |closing: &str| Some(&text[..text.find(closing)? + closing.len()]);
     let is_of_environment = |name: &str| name.starts_with("SLURM_") || name.starts_with("GITHUB_");
+
     let (written, name) = if let Some(inside) = text.trim_start_matches('$').strip_prefix("{{") {
         (up_to("}}")?, first_name(inside.trim_start()))
     } else if let Some(inside) = text.strip_prefix("${") {
@@ -39,9 +40,15 @@ fn at_start(text: &str) -> Option<(&str, &'static str)> {
             '.' => !["params", "tasks"].contains(&name),
             _ => name == "item" || is_of_environment(name),
         };
-        (up_to("}").filter(|_| is_foreign)?, name)
+        if !is_foreign {
+            return None;
+        }
+        (up_to("}")?, name)
     } else {
-        let name = Some(first_name(text.strip_prefix('$')?)).filter(|it| is_of_environment(it))?;
+        let name = first_name(text.strip_prefix('$')?);
+        if !is_of_environment(name) {
+            return None;
+        }
         (&text[..=name.len()], name)
     };
     Some((written, synonyms::hint(Place::Placeholder, name)?))

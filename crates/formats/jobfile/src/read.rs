@@ -69,11 +69,13 @@ fn read_all(
 ) -> Result<JobDefinition, Vec<document::Fault>> {
     let Draft { definition, noted, mut unplaced } =
         read_draft(text, options, is_wanted, read_file).map_err(|fault| vec![fault])?;
-    unplaced
-        .extend(definition.iter().flat_map(|read| timetable::faults(read, &mut Zones::default())));
-    if let Some(definition) = definition.filter(|_| noted.is_empty() && unplaced.is_empty()) {
-        return Ok(definition);
+    if let Some(definition) = definition {
+        unplaced.extend(timetable::faults(&definition, &mut Zones::default()));
+        if noted.is_empty() && unplaced.is_empty() {
+            return Ok(definition);
+        }
     }
+
     let document = (!unplaced.is_empty()).then(|| document_for(text, &unplaced, is_wanted));
     let mut faults = Faults::new(Place::top(document.as_ref().unwrap_or(&Node::Empty)), noted);
     faults.add_from_model(&unplaced);

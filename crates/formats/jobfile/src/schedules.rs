@@ -22,15 +22,10 @@ pub(crate) fn read(
     let [schedules, on, deadline] =
         ["schedule", "on", "deadline"].map(|key| job.remove(key).unwrap_or_default());
     let schedules = items(&schedules);
-    let has_none = schedules.is_empty() && !faults.is_left_out("schedule");
-    let of_schedules =
-        ["missed", "late", "recovered"].map(|key| (format!("on.{key}"), !on[key].is_null()));
-    let others =
-        [("deadline".into(), !deadline.is_null()), ("on.runs".into(), on["runs"] == "ticks")];
-    for (key, _) in of_schedules.iter().chain(&others).filter(|(_, is_given)| *is_given && has_none)
-    {
-        faults.add_at_key(key, "is for schedules, and the job has no `schedule`", None);
+    if schedules.is_empty() && !faults.is_left_out("schedule") {
+        refuse_schedule_settings(&on, &deadline, faults);
     }
+
     let covers_all = schedules.is_empty()
         || on["runs"] == "all"
         || on["runs"].is_null() && crate::triggers::are_in(job);
@@ -39,12 +34,14 @@ pub(crate) fn read(
     };
     let (of_runs, of_ticks): (Vec<_>, _) =
         alerts::read("", &on, &[], faults).into_iter().partition(is_of_runs);
+
     let mut top = Reader { path: String::new(), faults };
     let defaults = ScheduleSpec {
         deadline: top.parse("deadline", &deadline, Deadline::parse),
         alerts: of_ticks,
         ..ScheduleSpec::new(ANY_TIMING)
     };
+
     // With one too many, the model reports the limit.
     let schedules = schedules.iter().take(SCHEDULES_MAX + 1).enumerate();
     let schedule = |(at, value): (usize, &Value)| {
@@ -54,9 +51,8 @@ pub(crate) fn read(
         if !value["on"]["runs"].is_null() {
             reader.fault("on.runs", "is for the `on` at the top of the job");
         }
-        for alert in
-            of_runs.iter().filter(|alert| value["on"][alert.on.name()] == json!([])).take(1)
-        {
+        let is_emptied = |alert: &&Alert| value["on"][alert.on.name()] == json!([]);
+        if let Some(alert) = of_runs.iter().find(is_emptied) {
             reader.fault(
                 &format!("on.{}", alert.on),
                 "cannot be empty while the job has `runs: all`",
@@ -65,6 +61,25 @@ pub(crate) fn read(
         reader.schedule(value, defaults)
     };
     (schedules.map(schedule).collect(), of_runs)
+}
+
+/// Adds a fault for each setting that needs a schedule, in a job that has none.
+fn refuse_schedule_settings(on: &Value, deadline: &Value, faults: &mut Faults) {
+    let mut refuse = |key: &str| {
+        faults.add_at_key(key, "is for schedules, and the job has no `schedule`", None);
+    };
+
+    for key in ["missed", "late", "recovered"] {
+        if !on[key].is_null() {
+            refuse(&format!("on.{key}"));
+        }
+    }
+    if !deadline.is_null() {
+        refuse("deadline");
+    }
+    if on["runs"] == "ticks" {
+        refuse("on.runs");
+    }
 }
 
 struct Reader<'a, 'b> {
@@ -79,6 +94,7 @@ impl Reader<'_, '_> {
         let zone = value["zone"].as_str().and_then(|name| self.zone(name));
         let zone = zone.or_else(|| Zone::find(&defaults.zone)).expect("UTC is a zone");
         let params = value["params"].as_object().into_iter().flatten();
+
         let schedule = ScheduleSpec {
             name: value.get("name").map_or(defaults.name, text),
             timing: self.timing(value, &zone).unwrap_or(defaults.timing),
@@ -104,8 +120,9 @@ impl Reader<'_, '_> {
             from_ms: self.time("from", value, |text| timetable::parse_time(text, &zone)),
             until_ms: self.time("until", value, |text| timetable::parse_end(text, &zone)),
         };
-        let waits = schedule.alerts.iter().any(|alert| alert.on == AlertKind::Late);
-        if waits && schedule.deadline.is_none() && !self.is_left_out("deadline") {
+
+        let has_late_alert = schedule.alerts.iter().any(|alert| alert.on == AlertKind::Late);
+        if has_late_alert && schedule.deadline.is_none() && !self.is_left_out("deadline") {
             let problem =
                 format!("needs a `deadline`, which schedule `{}` does not have", schedule.name);
             self.faults.add_at_key(&format!("{}on.late", self.path), &problem, None);

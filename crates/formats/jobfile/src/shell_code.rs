@@ -31,7 +31,10 @@ impl ShellScript<'_> {
 
     /// The first word of bash, if the script is for `sh`.
     pub(crate) fn word_of_bash(&self) -> Option<&'static str> {
-        ["sh", "dash"].contains(&self.shell).then_some(())?;
+        if !["sh", "dash"].contains(&self.shell) {
+            return None;
+        }
+
         let mut commands = self.commands().filter_map(|mut words| words.next());
         let command = commands.find_map(|name| BASH_COMMANDS.into_iter().find(|one| *one == name));
         command.or_else(|| BASH_SIGNS.into_iter().find(|sign| self.code.contains(sign)))
@@ -63,6 +66,7 @@ fn code(script: &str) -> String {
     let mut code = String::new();
     let mut rest = script;
     let mut here_end = None;
+
     while let Some(first) = rest.chars().next() {
         rest = &rest[first.len_utf8()..];
         match first {
@@ -77,7 +81,7 @@ fn code(script: &str) -> String {
             '<' if rest.starts_with('<') && !rest.starts_with("<<") && !code.ends_with('<') => {
                 let word = rest[1..].trim_start_matches(['-', ' ', '\'', '"', '\\']);
                 let mut names = word.split(|c: char| !c.is_alphanumeric() && c != '_');
-                // Before a number it is a shift.
+                // `<<` before a number is a shift, and begins no here-document.
                 here_end = names.next().filter(|name| name.starts_with(|c: char| !c.is_numeric()));
                 code.push(first);
             }

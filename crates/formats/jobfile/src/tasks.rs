@@ -33,16 +33,13 @@ pub(crate) struct Tasks<'a> {
 
 impl<'a> Tasks<'a> {
     pub(crate) fn new(options: &'a Options, defaults: Defaults) -> Tasks<'a> {
-        let specs = Vec::new();
-        let directories = Vec::new();
-        let tally = Tally::default();
         Tasks {
             options,
             defaults,
-            specs,
-            directories,
+            specs: Vec::new(),
+            directories: Vec::new(),
             lacks_one: false,
-            tally,
+            tally: Tally::default(),
             are_too_large: false,
         }
     }
@@ -77,14 +74,18 @@ impl<'a> Tasks<'a> {
 
     fn add_at(&mut self, at: &str, mut task: Value, faults: &mut Faults) -> &mut TaskSpec {
         // Nothing more is copied into the tasks of a job that is refused for its size.
-        if let Some(task) = task.as_object_mut().filter(|_| !self.are_too_large) {
+        if !self.are_too_large
+            && let Some(task) = task.as_object_mut()
+        {
             self.defaults.apply(task, at, faults);
         } else {
             task = json!({});
         }
+
         let cwd = task.as_object_mut().and_then(|task| task.remove("cwd"));
         self.directories.push((cwd.map(Box::new), !task["container"].is_null()));
         remove_secrets_without_value(&mut task, at, self.options, faults);
+
         let spec = spec(task, at, faults);
         self.lacks_one |= spec.is_none();
         let spec = self.specs.push_mut(spec.unwrap_or_else(|| TaskSpec::new(Vec::new())));
@@ -106,17 +107,21 @@ impl<'a> Tasks<'a> {
             Some(Value::Array(tasks)) => tasks,
             _ => Vec::new(),
         });
-        main.into_iter().for_each(|task| self.add(task, faults));
+        for task in main {
+            self.add(task, faults);
+        }
         for (at, task) in finally.into_iter().enumerate() {
             self.add_at(&format!("finally[{at}]"), task, faults).graph.is_finally = true;
             self.count_last(faults);
         }
+
         let shared = ["files", "locks"].into_iter().filter_map(|key| job.remove_entry(key));
         let shared = spec(shared.collect::<Map<_, _>>().into(), "", faults)?;
         let head = deserialize::<json::Job>(&job.into(), "", faults)?.into_spec().ok()?;
         if self.are_too_large || !self.have_room_for(&shared, faults) {
             return None;
         }
+
         let mut job = JobSpec { tasks: self.specs, ..head };
         add_shared(&mut job.tasks, &shared);
         job.give_directories();
@@ -144,7 +149,9 @@ impl<'a> Tasks<'a> {
 /// Adds what the options have for every task.
 fn add_options(task: &mut TaskSpec, options: &Options) {
     add_secrets(task, options);
-    if let (Some(_), Some(directory)) = (task.container.get(), &options.directory) {
+    if task.container.get().is_some()
+        && let Some(directory) = &options.directory
+    {
         task.container.make_absolute(directory);
     }
 }
@@ -157,7 +164,9 @@ fn add_shared(tasks: &mut [TaskSpec], shared: &TaskSpec) {
         }
     }
     if !shared.locks.is_empty() {
-        tasks.iter_mut().for_each(|task| task.locks = larger_amounts(&task.locks, &shared.locks));
+        for task in tasks {
+            task.locks = larger_amounts(&task.locks, &shared.locks);
+        }
     }
 }
 
@@ -176,13 +185,14 @@ fn set_directories(
     faults: &mut Vec<Fault>,
 ) {
     let has_references = has_references || job.tasks.iter().any(|task| task.graph.reads_results());
-    let has_own = job.tasks.first().is_some_and(|task| task.files.has_directory);
-    let directory = options.directory.as_deref().filter(|_| !has_own);
+    let has_task_directories = job.tasks.first().is_some_and(|task| task.files.has_directory);
+    let directory = if has_task_directories { None } else { options.directory.as_deref() };
     let directory =
         directory.map(|path| if has_references { escape(path) } else { path.to_owned() });
+
     for (at, (given, has_container)) in given.iter().enumerate() {
         // The directory of the file is not that of a container.
-        let directory = directory.as_deref().filter(|_| !has_container);
+        let directory = if *has_container { None } else { directory.as_deref() };
         match cwd(given.as_deref(), directory, has_references) {
             Ok(cwd) => job.tasks[at].cwd = cwd,
             Err(_) if faults.len() >= FAULTS_MAX => {}
@@ -204,9 +214,14 @@ fn cwd(
     if path == "~" || path.starts_with("~/") {
         return Err("`~` is not expanded; write the whole path");
     }
+
     let is_filled_in = ["${params.", "${tasks."].iter().any(|opening| path.starts_with(opening));
     let is_absolute = path.starts_with('/') || (has_references && is_filled_in);
-    let Some(directory) = directory.filter(|_| !is_absolute) else { return Ok(path.into()) };
+    if is_absolute {
+        return Ok(path.into());
+    }
+    let Some(directory) = directory else { return Ok(path.into()) };
+
     // `..` stays, because its meaning depends on the symbolic links of the node.
     let parts =
         directory.split('/').chain(path.split('/')).filter(|part| !["", "."].contains(part));

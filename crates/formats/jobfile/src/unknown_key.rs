@@ -24,31 +24,40 @@ pub(crate) fn advice(key: &str, object: Alternative) -> Advice {
         hint: Some(format!("did you mean `{meant}`?")),
         meant: vec![meant.to_owned()],
     };
+
     if let Some(meant) = known.iter().find(|one| synonyms::is_same(one, key)) {
         return spelled(meant);
     }
     if let Some(place) = other_place(key, object.name) {
         return Advice { hint: Some(format!("it is a field of {place}")), meant: Vec::new() };
     }
-    let synonym =
-        synonyms::hint(Place::Field, key).filter(|_| WITH_SYNONYMS.contains(&object.name));
-    // In `on`, a word such as `start` or `retry` names an event, and no setting.
-    let synonym = synonym.filter(|hint| {
-        object.name != "Alerts"
-            || hint.contains("`on:")
-            || hint.contains("`webhook:")
-            || hint.contains("`schedule: \"")
-    });
-    if let Some(hint) = synonym {
+    if let Some(hint) = synonym_hint(key, object.name) {
         let meant = known.into_iter().filter(|one| hint.contains(&format!("`{one}:"))).collect();
         return Advice { hint: Some(hint.to_owned()), meant };
     }
     if let Some(meant) = closest(&key.to_lowercase(), &known) {
         return spelled(meant);
     }
+
     let all =
         (known.len() <= LISTED_MAX).then(|| format!("the fields are `{}`", known.join("`, `")));
     Advice { hint: all, meant: Vec::new() }
+}
+
+/// The hint for a key that is another word for one of our fields.
+fn synonym_hint(key: &str, object: &str) -> Option<&'static str> {
+    if !WITH_SYNONYMS.contains(&object) {
+        return None;
+    }
+    let hint = synonyms::hint(Place::Field, key)?;
+
+    // In `on`, a word such as `start` or `retry` names an event, and no setting.
+    let is_about_event =
+        ["`on:", "`webhook:", "`schedule: \""].iter().any(|field| hint.contains(field));
+    if object == "Alerts" && !is_about_event {
+        return None;
+    }
+    Some(hint)
 }
 
 /// Where a key belongs that stands in a neighbouring object.

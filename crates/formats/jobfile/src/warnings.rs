@@ -17,39 +17,58 @@ pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
     let mut zones = Zones::default();
     let of_schedules = definition.schedules.iter().enumerate().filter_map(|(at, schedule)| {
         let timetable = Timetable::new(schedule, &job.name, now_ms, &mut zones).ok()?;
-        let has_passed = matches!(schedule.timing, Timing::At(ms) if ms <= now_ms);
-        (!has_passed && timetable.ticks(now_ms).next().is_none()).then(|| {
-            if schedule.exclude.is_empty() {
-                Fault::new(&format!("schedule[{at}]"), "never runs: it has no further tick")
-            } else {
-                Fault::new(
-                    &format!("schedule[{at}].exclude"),
-                    "excludes every tick, so the schedule never runs",
-                )
-            }
-        })
+        never_runs(at, schedule, &timetable, now_ms)
     });
+
     let has_references = definition.has_references();
     let of_tasks = job.tasks.iter().enumerate().flat_map(|(at, task)| {
-        let mut found = Vec::from_iter(of_script(task));
-        found.extend(of_shell(task));
-        found.extend(task.stray_name().map(|problem| Fault::new("command", &problem)));
-        found.extend(of_placeholders(definition, task, has_references).take(WARNINGS_MAX));
-        if has_references {
-            found.extend(of_references(definition, task).take(WARNINGS_MAX));
-        }
         let at_task = move |fault: Fault| Fault {
             field: format!("{}.{}", job.task_field(at), fault.field),
             ..fault
         };
-        found.into_iter().map(at_task)
+        of_task(definition, task, has_references).into_iter().map(at_task)
     });
+
     let remedy = "give the task a `pending_timeout`, or the job `on: {missed: …}`";
     of_schedules
         .chain(tied_task_warning(definition, remedy))
         .chain(of_tasks)
         .take(WARNINGS_MAX)
         .collect()
+}
+
+/// The warning for the schedule at this position, if it has no tick left.
+fn never_runs(
+    at: usize,
+    schedule: &ScheduleSpec,
+    timetable: &Timetable,
+    now_ms: u64,
+) -> Option<Fault> {
+    let has_passed = matches!(schedule.timing, Timing::At(ms) if ms <= now_ms);
+    if has_passed || timetable.ticks(now_ms).next().is_some() {
+        return None;
+    }
+
+    Some(if schedule.exclude.is_empty() {
+        Fault::new(&format!("schedule[{at}]"), "never runs: it has no further tick")
+    } else {
+        Fault::new(
+            &format!("schedule[{at}].exclude"),
+            "excludes every tick, so the schedule never runs",
+        )
+    })
+}
+
+/// The warnings about one task, with fields that are relative to it.
+fn of_task(definition: &JobDefinition, task: &TaskSpec, has_references: bool) -> Vec<Fault> {
+    let mut found = Vec::from_iter(of_script(task));
+    found.extend(of_shell(task));
+    found.extend(task.stray_name().map(|problem| Fault::new("command", &problem)));
+    found.extend(of_placeholders(definition, task, has_references).take(WARNINGS_MAX));
+    if has_references {
+        found.extend(of_references(definition, task).take(WARNINGS_MAX));
+    }
+    found
 }
 
 /// A task that waits for its node without a limit holds up all later ticks. `remedy` ends the warning.
@@ -106,13 +125,14 @@ fn of_placeholders(
     let check = move |text: &str, field: &dyn Fn() -> String| {
         let is_set = |name: &str| {
             let setters = ["item=", "for item ", "read item", "read -r item"];
-            task.env.iter().any(|(own, _)| own == name)
+            task.env.iter().any(|(variable, _)| variable == name)
                 || name == "item" && setters.iter().any(|setter| text.contains(setter))
         };
+
         let mut found = Vec::from_iter(placeholders::find(text).take(WARNINGS_MAX));
         found.sort_unstable();
         found.dedup();
-        // One that is close to a reference of this job gets a better warning.
+        // A placeholder that resembles a reference of this job gets a better warning elsewhere.
         found.retain(|(written, _)| {
             !(placeholders::variable(written).is_some_and(is_set)
                 || has_references && mistyped_reference(definition, task, written).is_some())
@@ -122,6 +142,7 @@ fn of_placeholders(
         };
         found.into_iter().map(fault).collect::<Vec<_>>()
     };
+
     let words = task.command.iter().enumerate();
     let words = words.flat_map(move |(at, word)| check(word, &|| format!("command[{at}]")));
     let variables =

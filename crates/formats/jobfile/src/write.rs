@@ -20,15 +20,21 @@ pub fn to_value(definition: &JobDefinition) -> Value {
         ..json::Job::from(&definition.job)
     };
     let lists = [&mut job.tasks, &mut job.finally].map(|tasks| write_tasks(take(tasks)));
+
     let mut job = json!(job);
     job["params"] = params::write(&definition.params);
     job["schedule"] = schedules::write(&definition.schedules);
-    definition.webhook.iter().for_each(|webhook| job["webhook"] = triggers::write_webhook(webhook));
-    definition.watch.iter().for_each(|watch| job["watch"] = triggers::write_watch(watch));
+    if let Some(webhook) = &definition.webhook {
+        job["webhook"] = triggers::write_webhook(webhook);
+    }
+    if let Some(watch) = &definition.watch {
+        job["watch"] = triggers::write_watch(watch);
+    }
     if !definition.job.alerts.is_empty() {
         job["on"] = alerts::write(&definition.job.alerts);
         job["on"]["runs"] = (!definition.schedules.is_empty()).then_some("all").into();
     }
+
     simplify(&mut job, schema::root());
     for (key, tasks) in tasks::LISTS.into_iter().zip(lists).filter(|(_, tasks)| !tasks.is_empty()) {
         job[key] = tasks.into();
@@ -41,16 +47,19 @@ pub fn to_value(definition: &JobDefinition) -> Value {
     job
 }
 
-/// The tasks of a large job differ in few fields, so the many others are simplified only where they change.
+/// Writes the tasks. Those of a large job differ in few fields, so the other fields are simplified
+/// only when they differ from those of the previous task.
 fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
     let schema = schema::task();
     let mut last: Option<(json::Task, Value)> = None;
-    let write = |mut task: json::Task| {
+    let mut written = Vec::with_capacity(tasks.len());
+    for mut task in tasks {
         // A copy of the file gets more elements when somebody adds a value.
         if task.matrix.is_some() || task.each.is_some() {
             task.max_parallel = task.array.take().map_or(task.max_parallel, |all| all.parallel_max);
         }
-        let mut own = Value::from_iter([
+
+        let mut fields = Value::from_iter([
             ("name", Value::from(take(&mut task.name))),
             ("command", take(&mut task.command).into()),
             ("env", Value::from_iter(take(&mut task.env))),
@@ -59,20 +68,23 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
         last.take_if(|(other, _)| *other != task);
         let (_, rest) = last.get_or_insert_with(|| {
             let mut rest = json!(task);
-            rest.as_object_mut()
-                .into_iter()
-                .for_each(|rest| rest.retain(|key, _| own.get(key).is_none()));
+            if let Some(rest) = rest.as_object_mut() {
+                rest.retain(|key, _| fields.get(key).is_none());
+            }
             simplify(&mut rest, schema);
             // Without `cwd`, a task would run wherever the file is read.
             rest["cwd"] = rest["cwd"].take();
             keep_resource_requests(&mut rest, &task);
             (task, rest)
         });
-        simplify(&mut own, schema);
-        rest.as_object().into_iter().flatten().for_each(|(key, value)| own[key] = value.clone());
-        own
-    };
-    tasks.into_iter().map(write).collect()
+
+        simplify(&mut fields, schema);
+        for (key, value) in rest.as_object().into_iter().flatten() {
+            fields[key] = value.clone();
+        }
+        written.push(fields);
+    }
+    written
 }
 
 /// A task with a limit reserves as much unless it says otherwise, even if that is the usual default.
@@ -114,7 +126,9 @@ fn simplify(value: &mut Value, schema: &'static Value) {
     match value {
         Value::Array(items) => {
             let Some(list) = with("array") else { return };
-            items.iter_mut().for_each(|item| simplify(item, list.items));
+            for item in items {
+                simplify(item, list.items);
+            }
         }
         Value::Object(fields) => {
             let Some(object) = with("object") else { return };
@@ -125,7 +139,9 @@ fn simplify(value: &mut Value, schema: &'static Value) {
                 !is_default || object.required().any(|required| required == key)
             });
             for (key, value) in fields.iter_mut() {
-                object.property(key).into_iter().for_each(|property| simplify(value, property));
+                if let Some(property) = object.property(key) {
+                    simplify(value, property);
+                }
             }
             spelling::shorten(object.name, fields);
         }

@@ -27,9 +27,12 @@ pub fn zone_hint(text: &str) -> Option<String> {
 /// Whether `GMT+2`, `UTC-05:00` or `+0100` is ahead of UTC, and by how many whole hours.
 fn offset(text: &str) -> Option<(bool, u8)> {
     let (name, offset) = text.split_at(text.find(['+', '-'])?);
-    ["", "gmt", "utc"].iter().any(|known| name.trim().eq_ignore_ascii_case(known)).then_some(())?;
+    if !["", "gmt", "utc"].iter().any(|known| name.trim().eq_ignore_ascii_case(known)) {
+        return None;
+    }
+
     let digits = offset[1..].trim();
-    let hours = digits.strip_suffix("00").filter(|_| digits.len() > 2).unwrap_or(digits);
+    let hours = digits.strip_suffix("00").filter(|hours| !hours.is_empty()).unwrap_or(digits);
     Some((offset.starts_with('+'), hours.trim_end_matches(':').parse().ok()?))
 }
 
@@ -41,9 +44,12 @@ fn similar(text: &str) -> Option<&'static str> {
         Some((_, city)) if !wanted.contains('/') => city.to_lowercase(),
         _ => name.to_lowercase(),
     };
+
     let known: Vec<String> = Zone::names().map(comparable).collect();
     let meant = closest(&wanted, &known)?;
-    (wanted.len() > ABBREVIATION_BYTES_MAX || meant == wanted).then_some(())?;
+    if wanted.len() <= ABBREVIATION_BYTES_MAX && meant != wanted {
+        return None;
+    }
     Zone::names().find(|name| comparable(name) == meant)
 }
 

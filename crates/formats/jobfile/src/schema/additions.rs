@@ -118,6 +118,7 @@ fn deadline(description: &str) -> Value {
 fn job(types: &mut Value) {
     types["Job"]["description"] = "A job with its parameters and schedules.".into();
     types["Job"]["patternProperties"] = json!({ format!("^{EXTENSION}"): {} });
+
     let locks = types["Task"]["properties"]["locks"].clone();
     let files = &mut types["Task"]["properties"]["files"];
     files["items"] =
@@ -126,6 +127,7 @@ fn job(types: &mut Value) {
         files.clone(),
         "Files and directories that every task gets, before the task's own `files`.",
     );
+
     let job = &mut types["Job"]["properties"];
     job["$schema"] = text("The schema for editors; ignored.");
     for key in ["actor", "origin"] {
@@ -133,6 +135,7 @@ fn job(types: &mut Value) {
             "Ignored, so that the `job` of `status --json` is a valid file.".into();
     }
     job["name"]["description"] = "The name of the job. It is required to register the job.".into();
+
     let param = json!({ "anyOf": [{ "type": ["string", "null"] }, reference("Param")] });
     job["params"] = json!({
         "type": "object",
@@ -140,6 +143,7 @@ fn job(types: &mut Value) {
         "default": {},
         "description": "The parameters of the job, by name. A plain text declares a string parameter with that default.",
     });
+
     let cron = json!({ "title": "cron expression", "type": "string" });
     let schedule = json!({ "anyOf": [cron, reference("Schedule")] });
     job["schedule"] = one_or_list(schedule, "The schedules on which the job runs.");
@@ -148,6 +152,7 @@ fn job(types: &mut Value) {
         reference("Alerts"),
         "The receivers of alerts about the job's runs. With schedules, the alerts are about their ticks, unless `runs: all` is set or a schedule names its own receivers.",
     );
+
     job["locks"] = described(locks, "Locks that every task holds, in addition to its own.");
     job["files"] = files;
 }
@@ -193,6 +198,7 @@ fn schedule(types: &mut Value) {
          `queue_one`, `queue_all`, `queue_all(10)` with a limit, `replace` or `terminate`.",
     );
     overlap["examples"] = overlaps.into();
+
     let properties = json!({
         "name": text("Its name, unique within the job; its position, counted from 1, if omitted."),
         "cron": text("A cron expression with five fields, or a name such as `@daily`."),
@@ -253,7 +259,9 @@ fn alerts(types: &mut Value) {
         "runs": one_of(&["ticks", "all"], "Whether `failed` and `succeeded` are about the runs of ticks, or about all. If omitted, `ticks` in a job with a schedule and without a webhook or a watch."),
     });
     types["Alerts"] = object("The receivers for each kind of alert.", properties);
-    types.as_object_mut().into_iter().for_each(|types| _ = types.remove("RunAlerts"));
+    if let Some(types) = types.as_object_mut() {
+        types.remove("RunAlerts");
+    }
 }
 
 fn param(types: &mut Value) {
@@ -277,6 +285,7 @@ fn triggers(types: &mut Value) {
         reference("Watch"),
         "Runs one task regularly, and starts a run of the other tasks for each new line that it prints.",
     );
+
     let params =
         "Values of its parameters, which may refer to `${body.PATH}` and `${header.NAME}`.";
     let properties = json!({
@@ -286,6 +295,7 @@ fn triggers(types: &mut Value) {
     });
     types["IncomingWebhook"] = object("How requests from outside start a job.", properties);
     types["IncomingWebhook"]["required"] = json!(["secret"]);
+
     let failures = count(
         "The number of consecutive failed looks (executions of the task) that raises the alert `failed`.",
     );

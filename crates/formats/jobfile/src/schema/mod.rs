@@ -112,10 +112,10 @@ impl Alternative {
 fn build() -> Value {
     let mut types = API_TYPES.clone();
     additions::add(&mut types);
-    SPELLINGS
-        .iter()
-        .filter(|spelling| spelling.form != Form::Counted)
-        .for_each(|spelling| add_spelling(&mut types, spelling));
+    for spelling in SPELLINGS.iter().filter(|spelling| spelling.form != Form::Counted) {
+        add_spelling(&mut types, spelling);
+    }
+
     let timeout = &mut types["Task"]["properties"]["timeout"];
     let description = timeout["description"].take();
     let alternatives = [Form::Duration.schema(), additions::reference(TIMEOUTS)];
@@ -139,7 +139,9 @@ fn add_spelling(types: &mut Value, spelling: &Spelling) {
         let default = other.remove("default");
         other.remove("description");
         property = json!({ "anyOf": [property, other] });
-        default.into_iter().for_each(|default| property["default"] = default);
+        if let Some(default) = default {
+            property["default"] = default;
+        }
     } else if let Some(default) = crate::spelling::default(form, &of_long["default"]) {
         property["default"] = default;
     }
@@ -178,14 +180,17 @@ fn adapt_keywords(fields: &mut Map<String, Value>) {
         fields.insert("examples".to_owned(), json!([example]));
     }
     fields.remove("propertyNames");
+
     // Short spellings may overlap with long ones.
     if !fields.contains_key("type")
         && let Some(alternatives) = fields.remove("oneOf")
     {
         fields.insert("anyOf".to_owned(), alternatives);
     }
-    let is_free = !fields.contains_key("enum");
-    if let Some(types) = fields.get_mut("type").filter(|_| is_free) {
+
+    if !fields.contains_key("enum")
+        && let Some(types) = fields.get_mut("type")
+    {
         if *types == "string" {
             *types = json!(["string", "number", "boolean"]);
         } else if *types == json!(["string", "null"]) {

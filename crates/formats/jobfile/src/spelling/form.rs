@@ -52,6 +52,7 @@ impl Form {
     pub(crate) fn schema(self) -> Value {
         let scalar = |title: &str, number: &str, example: Value| json!({ "title": title, "type": ["string", number], "examples": [example] });
         let list = |example: Value| json!({ "type": "array", "items": { "type": "string" }, "examples": [example] });
+
         match self {
             Form::Duration => json!({
                 "title": "duration",
@@ -123,43 +124,20 @@ impl Form {
     /// The short spelling of a value whose defaults are left out, if it has one.
     pub(super) fn shorten(self, value: &Value) -> Option<Value> {
         let only = |key: &str| {
-            value.get(key).filter(|_| value.as_object().is_some_and(|all| all.len() == 1))
+            if value.as_object()?.len() == 1 { value.get(key) } else { None }
         };
+
         Some(match self {
             Form::Duration => text::exact_duration_ms(value.as_u64()?).into(),
             Form::Size => size(value.as_u64()?),
             Form::Cpus => text::cpus(value.as_u64()?).parse().ok()?,
             Form::Factor => format!("x{}", text::cpus(value.as_u64()?)).into(),
-            Form::Counted => {
-                let shown = |(name, amount): (&String, &Value)| {
-                    let amount = counted::shown_amount(name, amount.as_u64()?);
-                    Some((
-                        counted::shown_name(name).to_owned(),
-                        amount.parse().unwrap_or(Value::from(amount)),
-                    ))
-                };
-                Value::Object(value.as_object()?.iter().map(shown).collect::<Option<_>>()?)
-            }
+            Form::Counted => short_counted(value)?,
             Form::Percent => format!("{value}%").into(),
             Form::Signal => signal_name(value)?.into(),
             Form::Criu => only("criu").map(|_| "criu")?.into(),
             Form::Script => script::of(&Vec::from_iter(texts(value).map(str::to_owned)))?.into(),
-            Form::Array => {
-                let part =
-                    |sign: &str, key: &str| value.get(key).map(|number| format!("{sign}{number}"));
-                if let Some(list) = value["indices"].as_str() {
-                    return Some(
-                        (list.to_owned() + &part("%", "parallel_max").unwrap_or_default()).into(),
-                    );
-                }
-                let parts = [
-                    part("", "first"),
-                    part("-", "last"),
-                    part(":", "step"),
-                    part("%", "parallel_max"),
-                ];
-                parts.into_iter().flatten().collect::<String>().into()
-            }
+            Form::Array => short_array(value).into(),
             Form::MaxFailed => match only("percent") {
                 Some(percent) => format!("{percent}%").into(),
                 None => only("count")?.clone(),
@@ -167,15 +145,7 @@ impl Form {
             Form::Attempts => only("attempts")?.clone(),
             Form::Members => only("size")?.clone(),
             Form::Policy(_) => only("policy")?.clone(),
-            Form::Conditions => {
-                let list = |key: &str| value[key].as_array().into_iter().flatten();
-                let signals = list("signals").map(|signal| signal_name(signal).map(Value::from));
-                let codes = list("codes").cloned().map(Some);
-                codes
-                    .chain(signals)
-                    .chain(list("reasons").cloned().map(Some))
-                    .collect::<Option<_>>()?
-            }
+            Form::Conditions => short_conditions(value)?,
             Form::Locks => (value.as_object()?.iter())
                 .map(
                     |(name, amount)| {
@@ -191,6 +161,39 @@ impl Form {
                 .collect(),
         })
     }
+}
+
+fn short_counted(value: &Value) -> Option<Value> {
+    let mut shown = serde_json::Map::new();
+    for (name, amount) in value.as_object()? {
+        let amount = counted::shown_amount(name, amount.as_u64()?);
+        let amount = amount.parse().unwrap_or(Value::from(amount));
+        shown.insert(counted::shown_name(name).to_owned(), amount);
+    }
+    Some(Value::Object(shown))
+}
+
+/// An array as a range such as `1-500:2%40`, or as its list of indices.
+fn short_array(value: &Value) -> String {
+    let part = |sign: &str, key: &str| {
+        value.get(key).map(|number| format!("{sign}{number}")).unwrap_or_default()
+    };
+    let indices = match value["indices"].as_str() {
+        Some(list) => list.to_owned(),
+        None => [part("", "first"), part("-", "last"), part(":", "step")].concat(),
+    };
+    indices + &part("%", "parallel_max")
+}
+
+/// Exit codes, signals and reasons as one list; `None` if a signal has no name.
+fn short_conditions(value: &Value) -> Option<Value> {
+    let list = |key: &str| value[key].as_array().into_iter().flatten();
+    let mut conditions: Vec<Value> = list("codes").cloned().collect();
+    for signal in list("signals") {
+        conditions.push(signal_name(signal)?.into());
+    }
+    conditions.extend(list("reasons").cloned());
+    Some(conditions.into())
 }
 
 fn invalid(text: &str, expected: &'static str) -> InvalidAmount {

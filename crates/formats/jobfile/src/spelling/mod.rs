@@ -126,8 +126,10 @@ pub(crate) fn expand(
 /// Replaces the long spellings in an object by the short ones, where those mean exactly the same.
 pub(crate) fn shorten(object: &str, fields: &mut Map<String, Value>) {
     for Spelling { short, long, form, .. } in of(object) {
-        let is_free = short == long || !fields.contains_key(*short);
-        let Some(value) = fields.get(*long).filter(|_| is_free) else { continue };
+        if short != long && fields.contains_key(*short) {
+            continue;
+        }
+        let Some(value) = fields.get(*long) else { continue };
         if let Some(shortened) = form.shorten(value) {
             fields.remove(*long);
             fields.insert((*short).to_owned(), shortened);

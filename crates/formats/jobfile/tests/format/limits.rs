@@ -54,7 +54,8 @@ fn a_fault_among_many_tasks_with_merge_keys_has_its_line() {
 
 #[test]
 fn reading_ends_when_nobody_waits() {
-    let (text, asked) = (format!("tasks:\n{}", "- script: a\n".repeat(5_000)), Cell::new(0));
+    let text = format!("tasks:\n{}", "- script: a\n".repeat(5_000));
+    let asked = Cell::new(0);
     let is_wanted = || asked.replace(asked.get() + 1) < 10;
     assert!(jobfile::read_while(&text, &Options::default(), &is_wanted).is_err());
     assert!(asked.get() < 20);

@@ -44,7 +44,8 @@ fn any_text_is_read_as_it_was_written() {
 
 #[test]
 fn a_diff_shows_the_lines_that_changed() {
-    let (before, after) = (read(&task("timeout: 1m")), read(&task("timeout_ms: 120000")));
+    let before = read(&task("timeout: 1m"));
+    let after = read(&task("timeout_ms: 120000"));
     assert_eq!(jobfile::diff(Some(&before), &before), "");
     let expected = "@@ -1,4 +1,4 @@\n tasks:\n   - command: [x]\n     cwd: null\n-    timeout: 1m\n+    timeout: 2m\n";
     assert_eq!(jobfile::diff(Some(&before), &after), expected);
