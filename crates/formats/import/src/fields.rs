@@ -59,7 +59,8 @@ impl Row {
     /// Reads a field unless it is refused anyway, and writes its notes.
     pub(crate) fn read(
         &self,
-        (import, choices): (&mut Import, &Choices),
+        import: &mut Import,
+        choices: &Choices,
         place: Place,
         subject: &str,
         read: impl FnOnce() -> Outcome,
@@ -82,7 +83,9 @@ impl Objection {
             Objection::Refusal(text) => import.note(place, subject, Verdict::Refused, text),
             Objection::Decision(text, flag) => import.ask(place, subject, text, &flag),
             Objection::Several(all) => {
-                all.into_iter().for_each(|one| one.note(import, place, subject));
+                for objection in all {
+                    objection.note(import, place, subject);
+                }
             }
         }
     }

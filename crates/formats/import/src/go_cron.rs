@@ -28,7 +28,8 @@ pub(crate) enum Dialect {
 /// The ticks of an expression, and the warnings about it.
 pub(crate) fn timing(text: &str, dialect: Dialect) -> Outcome<(Timing, Outcome)> {
     let mut short = text.trim().to_lowercase();
-    if let Some(interval) = short.strip_prefix("@every ").filter(|_| dialect == Dialect::Kubernetes)
+    if dialect == Dialect::Kubernetes
+        && let Some(interval) = short.strip_prefix("@every ")
     {
         let warning = warn("becomes a fixed interval that counts from the import");
         return Ok((Timing::Every(go_duration_ms(interval)?), warning));
@@ -37,6 +38,7 @@ pub(crate) fn timing(text: &str, dialect: Dialect) -> Outcome<(Timing, Outcome)>
         Expression::parse(&short, false).map_err(refusal)?;
         return Ok((Timing::cron(&short), Ok(())));
     }
+
     for name in LONG_NAMES.split(' ') {
         short = short.replace(name, &name[..3]);
     }
@@ -61,6 +63,7 @@ pub(crate) fn timing(text: &str, dialect: Dialect) -> Outcome<(Timing, Outcome)>
             "Nomad reads the last field, `{year}`, as the year, and a schedule has no years"
         )));
     }
+
     let seconds = !["0", "00"].contains(&words[0]);
     let words = words.iter().enumerate().take(6).skip(usize::from(!seconds));
     let expression = words.map(|(at, word)| reader.field(at, word)).collect::<Vec<_>>().join(" ");
@@ -122,6 +125,7 @@ impl Reader {
                 range.to_owned()
             }
         };
+
         let Some(step) = step else { return range };
         let is_star = range == "*" || range == "?";
         if step.parse::<u32>().is_ok_and(|step| step > highest - lowest + 1) {
@@ -131,13 +135,15 @@ impl Reader {
             self.warnings.push(warn(text));
             return first.to_owned();
         }
-        match () {
-            () if is_star && (at == DAY_OF_MONTH || at == DAY_OF_WEEK) => {
-                format!("{lowest}-{highest}/{step}")
-            }
-            () if is_star => format!("*/{step}"),
-            () if range.contains('-') => format!("{range}/{step}"),
-            () => format!("{range}-{highest}/{step}"),
+
+        if is_star && (at == DAY_OF_MONTH || at == DAY_OF_WEEK) {
+            format!("{lowest}-{highest}/{step}")
+        } else if is_star {
+            format!("*/{step}")
+        } else if range.contains('-') {
+            format!("{range}/{step}")
+        } else {
+            format!("{range}-{highest}/{step}")
         }
     }
 

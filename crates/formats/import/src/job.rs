@@ -70,6 +70,7 @@ impl Draft {
         let stdin = self.stdin.take();
         let files = std::mem::take(&mut self.files);
         let definition = self.definition(!files.is_empty(), context);
+
         let zones = &mut Zones::default();
         let faults = timetable::faults(&definition, zones);
         if !faults.is_empty() {
@@ -77,17 +78,23 @@ impl Draft {
             import.note(place, "job", Verdict::Refused, faults.join("; "));
             return false;
         }
+
         let JobDefinition { job, schedules, .. } = &definition;
         let timetable =
             |spec| Timetable::new(spec, &job.name, now_ms, zones).expect("it has no faults");
         let timetables: Vec<_> = schedules.iter().map(timetable).collect();
-        let times: Vec<_> = schedules.iter().zip(&timetables).map(describe).collect();
+        let times: Vec<_> = schedules
+            .iter()
+            .zip(&timetables)
+            .map(|(schedule, timetable)| describe(schedule, timetable))
+            .collect();
         let user =
             if job.run_as.is_empty() { String::new() } else { format!(" as `{}`", job.run_as) };
         let input = if stdin.is_some() { ", with the text after `%` as its input" } else { "" };
         let runs = if is_paused { "is paused, and once it is resumed runs" } else { "runs" };
         let text = format!("`{}` {runs}{user} {}{input}", definition.id(), times.join(", and "));
         import.note(place, "job", Verdict::Taken, text);
+
         if have_common_tick(&timetables, now_ms) {
             let text = "its schedules have ticks in common, and each of them starts a run then";
             import.note(place, "job", Verdict::Warning, text);
@@ -102,6 +109,7 @@ impl Draft {
             let text = "has its data on one node, so it is pinned to one when it is registered; `--on NODE` chooses which";
             import.note(place, "job", Verdict::Warning, text);
         }
+
         import.jobs.push(ImportedJob { line, definition, stdin, files, is_paused, needs_node });
         true
     }
@@ -115,15 +123,18 @@ impl Draft {
                 schedule.zone = zone.name().to_owned();
             }
         }
+
         // A policy for overlap concerns one schedule, but systemd and Nomad mean the whole job.
         if schedules.len() > 1 && schedules[0].overlap != Overlap::Allow && task.array.is_none() {
             task.locks = [(name.clone(), 1)].into_iter().collect();
         }
+
         let mut job = JobSpec { namespace, name, run_as, tasks: before, ..JobSpec::default() };
         if !job.tasks.is_empty() && task.total_timeout_ms > 0 {
             job.graph.timeout_ms = std::mem::take(&mut task.total_timeout_ms);
         }
         job.tasks.push(task);
+
         let has_directory = has_files || job.tasks.iter().any(|task| task.files.names_any());
         for task in &mut job.tasks {
             let values = task.env.iter_mut().map(|(_, value)| value);
@@ -137,6 +148,7 @@ impl Draft {
                 give_directory(task, has_files);
             }
         }
+
         JobDefinition { schedules, ..JobDefinition::new(job) }
     }
 }
@@ -148,9 +160,11 @@ fn give_directory(task: &mut TaskSpec, has_files: bool) {
     }
     // With all of the directory in `/work`, it would lose the user and the directory of its image.
     if !task.container.image.is_empty() && !task.container.mounts_parts() {
-        let source = volumes::part("nothing");
-        let target = "/.windlass".to_owned();
-        task.container.volumes.push(Volume { source, target, read_only: true });
+        task.container.volumes.push(Volume {
+            source: volumes::part("nothing"),
+            target: "/.windlass".to_owned(),
+            read_only: true,
+        });
     }
 }
 
@@ -162,7 +176,7 @@ pub(crate) fn ask_for_secrets(names: &[String]) -> Outcome {
     warn(format!("needs secrets, which `windlass secret set` stores: `{}`", names.join("`, `")))
 }
 
-fn describe((schedule, timetable): (&ScheduleSpec, &Timetable)) -> String {
+fn describe(schedule: &ScheduleSpec, timetable: &Timetable) -> String {
     let excluded = schedule.exclude.iter().filter_map(|text| Expression::parse(text, false).ok());
     let excluded = excluded.map(|days| days.describe().replacen("every minute", "", 1));
     let excluded: String =

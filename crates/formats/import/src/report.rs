@@ -128,10 +128,15 @@ impl Import {
         verdict: Verdict,
         text: impl Into<String>,
     ) {
-        let subject = printable(subject);
-        let text = printable(&text.into());
         let Place { file, line } = place;
-        self.notes.push(Note { file, line, subject, verdict, text, flag: None });
+        self.notes.push(Note {
+            file,
+            line,
+            subject: printable(subject),
+            verdict,
+            text: printable(&text.into()),
+            flag: None,
+        });
     }
 
     /// Notes a refusal that this flag settles.

@@ -4,56 +4,65 @@
 
 use super::shell::{self, Command, base_name};
 
-/// The advice on a command that this shell runs.
+/// Advice about a command line that `shell` runs.
 pub(super) fn on(text: &str, shell: &str) -> Vec<String> {
     let commands = shell::parse(text).commands;
-    let mut advice: Vec<String> = Vec::new();
-    let mut add = |applies: bool, text: &str| advice.extend(applies.then(|| text.to_owned()));
-    let any = |is: &dyn Fn(&Command) -> bool| commands.iter().any(is);
-    add(
-        any(&|command| {
-            runs(command, "flock") && command.words.iter().any(|word| is_nonblocking(word))
-        }),
-        "`flock -n` prevents overlap on one machine; `overlap: skip` does so on all, and records the skipped ticks",
-    );
-    add(
-        commands.windows(2).any(|pair| locks_one_command(&pair[0]) && pair[0].operator == "&&"),
-        "`flock` holds its lock only up to the `&&`; what follows runs without it",
-    );
-    add(
-        any(&|command| runs(command, "timeout")),
-        "`timeout` is a time limit; the job's own `timeout` also shows it as the reason for the end",
-    );
-    add(
-        any(&|command| command.outputs.iter().any(|file| file == "/dev/null")),
-        "output is discarded; without `> /dev/null` Windlass keeps it, and mails nothing",
-    );
-    let is_relative = |file: &&String| !file.starts_with(['/', '~', '$']);
-    if let Some(file) = commands.iter().flat_map(|command| &command.outputs).find(is_relative) {
-        let base = if any(&|command| runs(command, "cd")) {
+    let has_program = |program: &str| commands.iter().any(|command| runs(command, program));
+    let mut advice: Vec<&str> = Vec::new();
+
+    let skips_if_locked = |command: &Command| {
+        runs(command, "flock") && command.words.iter().any(|word| is_nonblocking(word))
+    };
+    if commands.iter().any(skips_if_locked) {
+        advice.push(
+            "`flock -n` prevents overlap on one machine; `overlap: skip` does so on all, and records the skipped ticks",
+        );
+    }
+    if commands.windows(2).any(|pair| locks_one_command(&pair[0]) && pair[0].operator == "&&") {
+        advice.push("`flock` holds its lock only up to the `&&`; what follows runs without it");
+    }
+    if has_program("timeout") {
+        advice.push(
+            "`timeout` is a time limit; the job's own `timeout` also shows it as the reason for the end",
+        );
+    }
+
+    let outputs = || commands.iter().flat_map(|command| &command.outputs);
+    if outputs().any(|file| file == "/dev/null") {
+        advice.push(
+            "output is discarded; without `> /dev/null` Windlass keeps it, and mails nothing",
+        );
+    }
+    let relative_output = outputs().find(|file| !file.starts_with(['/', '~', '$'])).map(|file| {
+        let base = if has_program("cd") {
             "the directory of the `cd` before it; the job itself starts in the home directory"
         } else {
             "the home directory, where the job starts"
         };
-        add(true, &format!("`{file}` is relative to {base}"));
-    }
+        format!("`{file}` is relative to {base}")
+    });
+    advice.extend(relative_output.as_deref());
+
     let is_posix_shell = matches!(base_name(shell), "sh" | "dash");
-    add(
-        is_posix_shell
-            && ["$RANDOM", "${RANDOM", "(RANDOM", "( RANDOM"]
-                .iter()
-                .any(|word| text.contains(word)),
-        "`RANDOM` needs bash, and is empty or 0 where `/bin/sh` is dash; `H` in a schedule spreads jobs",
-    );
-    add(
-        is_posix_shell && any(&|command| command.redirects_both),
-        "`&>` needs bash; where `/bin/sh` is dash, it puts the command in the background",
-    );
-    add(
-        any(&|command| command.operator == "&") && !any(&|command| runs(command, "wait")),
-        "`&` puts the command in the background, so the job ends at once, and Windlass then stops what is left of it; remove the `&`",
-    );
-    advice
+    let uses_random =
+        ["$RANDOM", "${RANDOM", "(RANDOM", "( RANDOM"].iter().any(|word| text.contains(word));
+    if is_posix_shell && uses_random {
+        advice.push(
+            "`RANDOM` needs bash, and is empty or 0 where `/bin/sh` is dash; `H` in a schedule spreads jobs",
+        );
+    }
+    if is_posix_shell && commands.iter().any(|command| command.redirects_both) {
+        advice.push(
+            "`&>` needs bash; where `/bin/sh` is dash, it puts the command in the background",
+        );
+    }
+    if commands.iter().any(|command| command.operator == "&") && !has_program("wait") {
+        advice.push(
+            "`&` puts the command in the background, so the job ends at once, and Windlass then stops what is left of it; remove the `&`",
+        );
+    }
+
+    advice.into_iter().map(str::to_owned).collect()
 }
 
 /// Whether the command is this program, or has it among the wrappers before the real one.

@@ -23,17 +23,21 @@ impl Entry {
     ) -> Result<Entry, String> {
         let Times { expression, warning, rest } = times::read(line)?;
         let mut warnings: Vec<_> = warning.into_iter().map(str::to_owned).collect();
+        if rest.is_empty() {
+            return Err("has no command".to_owned());
+        }
+
         let (first, after) = first_word(rest);
-        let (user, rest) = match is_system {
-            _ if rest.is_empty() => return Err("has no command".to_owned()),
-            true if first.contains('/') => {
+        let (user, rest) = if is_system {
+            if first.contains('/') {
                 return Err(format!("has `{first}` where a system crontab has the user"));
             }
-            true if after.is_empty() => {
+            if after.is_empty() {
                 return Err(format!("has the user `{first}`, but no command"));
             }
-            true => (Some(context.known_user(first)?), after),
-            false => (None, rest),
+            (Some(context.known_user(first)?), after)
+        } else {
+            (None, rest)
         };
         // `mail` and `backup` are users as well as programs, so the next word must be a program too.
         let is_user =
@@ -43,6 +47,7 @@ impl Entry {
                 "runs the program `{first}`; if that is a user, import the file with `--system`"
             ));
         }
+
         if rest.starts_with('-') {
             let option = first_word(rest).0;
             return Err(format!(
@@ -57,14 +62,20 @@ impl Entry {
         if input.is_some() && seems_cut(&command) {
             warnings.push(format!("the command ends at the first `%`, after `{command}`, and the rest is its input; `\\%` was probably meant"));
         }
+
+        let input = input.filter(|input| !input.is_empty()).map(Entry::unescape_input);
+        Ok(Entry { expression, user, command, input, warnings })
+    }
+
+    /// Turns the text after the first `%` into lines, each of which ends with a newline.
+    fn unescape_input(text: &str) -> String {
         // In the input, even a backslash that follows another one escapes a `%`.
-        let parts = input.unwrap_or_default().split("\\%").map(|part| part.replace('%', "\n"));
+        let parts = text.split("\\%").map(|part| part.replace('%', "\n"));
         let mut input = parts.collect::<Vec<_>>().join("%");
-        if !input.is_empty() && !input.ends_with('\n') {
+        if !input.ends_with('\n') {
             input.push('\n');
         }
-        let input = Some(input).filter(|input| !input.is_empty());
-        Ok(Entry { expression, user, command, input, warnings })
+        input
     }
 
     /// Reads what the crons disagree about as this one does, and says so.

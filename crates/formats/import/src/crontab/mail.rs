@@ -9,11 +9,12 @@ use crate::report::Verdict;
 /// The alerts for a value of `MAILTO`, and the note for its line.
 pub(super) fn alerts(value: &str, context: &Context<'_>) -> (Vec<Alert>, (Verdict, String)) {
     let addresses = Vec::from_iter(value.split(',').map(str::trim).filter(|one| !one.is_empty()));
+    if addresses.is_empty() {
+        return (Vec::new(), (Verdict::Taken, "no mail is sent".into()));
+    }
+
     let warning = |text: &str| (Vec::new(), (Verdict::Warning, text.to_owned()));
     let domains = match context.mail_domains.as_deref() {
-        _ if addresses.is_empty() => {
-            return (Vec::new(), (Verdict::Taken, "no mail is sent".into()));
-        }
         None => {
             return warning("failures are mailed if the cluster has a mail server; output is kept");
         }
@@ -24,6 +25,7 @@ pub(super) fn alerts(value: &str, context: &Context<'_>) -> (Vec<Alert>, (Verdic
         }
         Some(domains) => domains,
     };
+
     let (mut taken, mut others): (Vec<_>, Vec<_>) =
         addresses.into_iter().partition(|one| is_mail_address(one) && is_in_domains(one, domains));
     others.extend(taken.drain(taken.len().min(ALERTS_MAX)..));
@@ -34,6 +36,7 @@ pub(super) fn alerts(value: &str, context: &Context<'_>) -> (Vec<Alert>, (Verdic
             (Verdict::Warning, format!("`{other:.100}` gets no mail: {rule}"))
         }
     };
+
     let alert = |address| Alert::new(AlertKind::Failed, AlertTarget::mail(address));
     (taken.into_iter().map(alert).collect(), note)
 }

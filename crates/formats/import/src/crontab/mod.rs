@@ -97,6 +97,7 @@ impl Reader<'_> {
         let line = whole.trim_matches([' ', '\t', '\r', '\n']);
         let continued = self.continued.take();
         let continues = line.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1;
+
         if line.contains('\r') {
             let text = "has a CR in its middle; save the file with LF";
             return self.import.note(place, "line", Verdict::Refused, text);
@@ -104,27 +105,24 @@ impl Reader<'_> {
         if line.trim().is_empty() || line.starts_with('#') {
             return;
         }
-        if let Some(first) = continued.filter(|_| times::read(line).is_err()) {
+        if let Some(first) = continued
+            && times::read(line).is_err()
+        {
             self.continued = continues.then_some(first);
             let text = format!("is not a job, but seems to continue line {first}");
             return self.import.note(place, "line", Verdict::Refused, text);
         }
+
         if let Some((name, value)) = variables::assignment(line) {
-            let (mut verdict, mut text) = self.variables.set(name, value, number);
-            if name == "MAILTO" {
-                (self.alerts, (verdict, text)) = mail::alerts(value, self.context);
-            }
-            if (name, verdict, self.cron) == ("CRON_TZ", Verdict::Taken, Cron::Debian) {
-                text += ", as under cronie; Debian's cron ignores `CRON_TZ`";
-                verdict = Verdict::Warning;
-            }
-            return self.import.note(place, name, verdict, text);
+            return self.assign(number, name, value);
         }
+
         if continues {
             self.continued = Some(number);
             let text = "ends in `\\`, but a crontab has no continuation lines; join the lines";
             return self.import.note(place, "job", Verdict::Refused, text);
         }
+
         match self.job(number, line) {
             Err(text) => {
                 let subject = if times::begins(line) { "job" } else { "line" };
@@ -139,12 +137,26 @@ impl Reader<'_> {
         }
     }
 
+    /// Reads a line that sets a variable.
+    fn assign(&mut self, number: u32, name: &str, value: &str) {
+        let (mut verdict, mut text) = self.variables.set(name, value, number);
+        if name == "MAILTO" {
+            (self.alerts, (verdict, text)) = mail::alerts(value, self.context);
+        }
+        if name == "CRON_TZ" && verdict == Verdict::Taken && self.cron == Cron::Debian {
+            text += ", as under cronie; Debian's cron ignores `CRON_TZ`";
+            verdict = Verdict::Warning;
+        }
+        self.import.note(Place::line(number), name, verdict, text);
+    }
+
     fn job(&mut self, number: u32, line: &str) -> Result<(), String> {
         let mut entry = Entry::parse(line, self.is_system, self.context)?;
         let zone = self.variables.zone()?.to_owned();
         if self.import.jobs.len() == JOBS_MAX {
             return Err("a file may have at most 1,000 jobs".to_owned());
         }
+
         let user = entry.user.clone().unwrap_or_else(|| self.context.user.clone());
         let mut draft = Draft::new(self.context);
         draft.env = self.variables.env()?.clone();
@@ -157,6 +169,7 @@ impl Reader<'_> {
         if entry.user.is_some() {
             draft.run_as = user.name.clone();
         }
+
         entry.follow(self.cron);
         draft.env.entry("PATH".to_owned()).or_insert_with(|| PATH.to_owned());
         let shell = draft.env["SHELL"].clone();
@@ -166,9 +179,11 @@ impl Reader<'_> {
         // Debian gives this home to users who have none, and its cron starts their jobs anyway.
         draft.task.cwd = if home == "/nonexistent" { "/".to_owned() } else { home.clone() };
         draft.stdin = entry.input.map(String::into_bytes);
+
         let schedule = ScheduleSpec { alerts: self.alerts.clone(), ..schedule(&entry.expression) };
         draft.schedules =
             vec![ScheduleSpec { zone, overlap: Overlap::Allow, catch_up: NO_CATCH_UP, ..schedule }];
+
         if draft.finish(&mut self.import, number, self.context) {
             let warnings = entry.warnings.into_iter().map(|text| ("job", text));
             for (subject, text) in warnings.chain(advice.into_iter().map(|text| ("advice", text))) {

@@ -30,11 +30,13 @@ pub(super) fn parse(text: &str) -> Script {
     let mut command = Command::default();
     let mut redirection = None;
     let mut rest = text.trim_start();
+
     while !rest.is_empty() && !rest.starts_with('#') {
         let unnumbered = rest.trim_start_matches(|c: char| c.is_ascii_digit());
         if let Some(sign) = REDIRECTIONS.into_iter().find(|sign| unnumbered.starts_with(sign)) {
             command.redirects_both |= sign.starts_with('&');
-            (redirection, rest) = (Some(sign), &unnumbered[sign.len()..]);
+            redirection = Some(sign);
+            rest = &unnumbered[sign.len()..];
         } else if let Some(operator) = OPERATORS.into_iter().find(|sign| rest.starts_with(sign)) {
             script.commands.push(Command { operator, ..std::mem::take(&mut command) });
             rest = &rest[operator.len()..];
@@ -51,6 +53,7 @@ pub(super) fn parse(text: &str) -> Script {
         }
         rest = rest.trim_start();
     }
+
     if !command.words.is_empty() {
         script.commands.push(command);
     }

@@ -61,31 +61,34 @@ pub(super) fn read(line: &str) -> Result<Times<'_>, String> {
     if !begins(line) {
         return Err("is neither a job, a variable nor a comment".to_owned());
     }
+
     let line = without_dash(line);
     if line.starts_with('@') {
         let (name, rest) = first_word(line);
         return Ok(Times { expression: nickname(name)?.to_owned(), warning: None, rest });
     }
+
     let mut fields = Vec::new();
     let mut rest = line;
-    for ends in RANDOM_ENDS {
+    for (lowest, highest) in RANDOM_ENDS {
         let (field, after) = first_word(rest);
-        if field.is_empty()
-            || field.starts_with(['/', '.', '$', '['])
-            || field.starts_with("~/") && field.contains(char::is_alphabetic)
-        {
+        let is_command = field.starts_with(['/', '.', '$', '['])
+            || field.starts_with("~/") && field.contains(char::is_alphabetic);
+        if field.is_empty() || is_command {
             return Err(format!("has {} time fields instead of 5", fields.len()));
         }
-        fields
-            .push(field.split(',').map(|item| with_ends(item, ends)).collect::<Vec<_>>().join(","));
+        let items: Vec<_> = field.split(',').map(|item| with_ends(item, lowest, highest)).collect();
+        fields.push(items.join(","));
         rest = after;
     }
+
     let (sixth, _) = first_word(rest);
     if is_time_field(sixth) {
         return Err(format!(
             "seems to have six time fields; cron reads five, and would try to run `{sixth}`"
         ));
     }
+
     let expression = fields.join(" ");
     Expression::parse(&expression, false).map_err(|error| error.to_string())?;
     Ok(Times { expression, warning: difference(&fields), rest })
@@ -113,7 +116,7 @@ fn nickname(name: &str) -> Result<&'static str, String> {
 }
 
 /// Completes cronie's `~30` and `30~`, which `calendar` does not read.
-fn with_ends(item: &str, (lowest, highest): (u32, u32)) -> String {
+fn with_ends(item: &str, lowest: u32, highest: u32) -> String {
     let (range, step) = item.split_at(item.find('/').unwrap_or(item.len()));
     match range.split_once('~') {
         Some(("", last)) if !last.is_empty() => format!("{lowest}~{last}{step}"),

@@ -53,7 +53,8 @@ impl Variables {
         self.zone.as_deref().map_err(|line| format!("its time zone, from line {line}, is unknown"))
     }
 
-    /// Sets a variable, and returns the note for its line. Values may be passwords, so it has none.
+    /// Sets a variable, and returns the note for its line. The note omits the value, which may be a
+    /// password.
     pub(super) fn set(&mut self, name: &str, value: &str, line: u32) -> (Verdict, String) {
         match name {
             "CRON_TZ" => return self.set_zone(value, line),
@@ -62,8 +63,10 @@ impl Variables {
             }
             _ => {}
         }
+
         self.env_bytes += name.len() + value.len();
         self.env.insert(name.to_owned(), value.to_owned());
+
         let is_variable =
             |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphabetic() || "_{(".contains(c));
         let (verdict, text) = match name {

@@ -54,7 +54,11 @@ impl Container {
                 let words = value.list()?.into_iter();
                 let words = words.map(|word| self.variables.word(word.text()?, pod));
                 let words = words.collect::<Outcome<_>>()?;
-                *(if name == "command" { &mut self.command } else { &mut self.args }) = words;
+                if name == "command" {
+                    self.command = words;
+                } else {
+                    self.args = words;
+                }
             }
             "env" | "envFrom" => return self.variables.read(name, value, pod),
             "workingDir" => task.cwd = value.text()?.to_owned(),
@@ -75,7 +79,7 @@ impl Container {
         if items.len() > model::Container::VOLUMES_MAX {
             return Err(refusal("a container has at most 32 volumes"));
         }
-        let mount = |item| volumes.mount(item, (&mut self.task, &self.variables), pod);
+        let mount = |item| volumes.mount(item, &mut self.task, &self.variables, pod);
         let outcome = all(items.into_iter().map(mount));
         if self.identity.user.is_none() && self.task.container.volumes.iter().any(Volume::is_path) {
             let text = "unless `runAsUser` is set, the container runs as the job's user and not as the image's";
@@ -101,17 +105,15 @@ impl Container {
 
 fn resources(task: &mut TaskSpec, value: Value<'_>) -> Outcome {
     let mut outcome = Ok(());
-    // What has only a limit reserves as much, so the requests come last.
+    // A resource with only a limit reserves that much, so the requests are read last.
     for (kind, is_limit) in [("limits", true), ("requests", false)] {
         for (_, name, amount) in value.get(kind).map_or(Ok(Vec::new()), Value::fields)? {
             let (reserved, limit, parts) = match name {
                 "cpu" => (&mut task.resources.cpu_milli, &mut task.limits.cpu_milli, 1000.0),
                 "memory" => (&mut task.resources.memory_bytes, &mut task.limits.memory_bytes, 1.0),
                 "nvidia.com/gpu" | "amd.com/gpu" => {
-                    task.counted = Counted::from_iter([(
-                        model::gpus::NAME.to_owned(),
-                        amount.quantity(1000.0)?,
-                    )]);
+                    let gpu_milli = amount.quantity(1000.0)?;
+                    task.counted = Counted::from_iter([(model::gpus::NAME.to_owned(), gpu_milli)]);
                     continue;
                 }
                 "ephemeral-storage" => {
@@ -124,8 +126,11 @@ fn resources(task: &mut TaskSpec, value: Value<'_>) -> Outcome {
                     )));
                 }
             };
+
             *reserved = amount.quantity(parts)?;
-            *limit = if is_limit { *reserved } else { *limit };
+            if is_limit {
+                *limit = *reserved;
+            }
         }
     }
     outcome

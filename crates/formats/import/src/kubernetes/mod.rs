@@ -30,6 +30,7 @@ pub fn kubernetes(files: &[&str], context: &Context<'_>) -> Import {
     if let Some(refusal) = Import::unreadable(files) {
         return refusal;
     }
+
     let mut import = Import::default();
     let mut sources = Sources::default();
     for (file, text) in files.iter().enumerate() {
@@ -39,15 +40,27 @@ pub fn kubernetes(files: &[&str], context: &Context<'_>) -> Import {
             }
         });
     }
-    let mut room = JOBS_MAX;
-    each_object(files.first().unwrap_or(&""), 0, &mut import, |object, place, import| match object
-        .get("kind")
-        .and_then(|kind| kind.text().ok())
-    {
-        Some("CronJob") if room > 0 => {
-            room -= 1;
+
+    let mut jobs_left = JOBS_MAX;
+    each_object(files.first().unwrap_or(&""), 0, &mut import, |object, place, import| {
+        let kind = object.get("kind").and_then(|kind| kind.text().ok());
+        if kind == Some("CronJob") && jobs_left > 0 {
+            jobs_left -= 1;
             Reader::read(object, place, &sources, import, context);
+        } else {
+            note_other_object(import, place, kind);
         }
+    });
+
+    if import.jobs.is_empty() && !import.has_refusal() {
+        import.note(Place::FILE, "file", Verdict::Refused, "has no CronJob");
+    }
+    import.finish(&context.choices)
+}
+
+/// Adds the note for an object that does not become a job.
+fn note_other_object(import: &mut Import, place: Place, kind: Option<&str>) {
+    match kind {
         Some("CronJob") => {
             import.note(place, "job", Verdict::Refused, "a file has at most 1,000 jobs");
         }
@@ -66,11 +79,7 @@ pub fn kubernetes(files: &[&str], context: &Context<'_>) -> Import {
             let text = "is not an object of Kubernetes: it has no `kind`";
             import.note(place, "file", Verdict::Refused, text);
         }
-    });
-    if import.jobs.is_empty() && !import.has_refusal() {
-        import.note(Place::FILE, "file", Verdict::Refused, "has no CronJob");
     }
-    import.finish(&context.choices)
 }
 
 /// Calls `read` for each object of a file, with an empty import whose lines count within its document.
@@ -95,8 +104,13 @@ fn each_object(
             let line = object.fields().ok().and_then(|fields| Some(fields.first()?.0)).unwrap_or(1);
             let mut found = Import::default();
             read(object, Place { file, line }, &mut found);
-            found.notes.iter_mut().for_each(|note| note.line += lines_before);
-            found.jobs.iter_mut().for_each(|job| job.line += lines_before);
+
+            for note in &mut found.notes {
+                note.line += lines_before;
+            }
+            for job in &mut found.jobs {
+                job.line += lines_before;
+            }
             import.notes.append(&mut found.notes);
             import.jobs.append(&mut found.jobs);
         }
@@ -113,7 +127,8 @@ fn documents(text: &str) -> Vec<(u32, &str)> {
         let rest = line.strip_prefix("---").map(str::trim);
         if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('#')) {
             found.push((first_line, &text[start..end]));
-            (first_line, start) = (number, end + line.len());
+            first_line = number;
+            start = end + line.len();
         }
         end += line.len();
     }

@@ -42,7 +42,8 @@ impl Volumes<'_> {
     pub(super) fn mount(
         &mut self,
         mount: Value<'_>,
-        (task, variables): (&mut TaskSpec, &Variables),
+        task: &mut TaskSpec,
+        variables: &Variables,
         pod: &Pod<'_>,
     ) -> Outcome {
         let name = mount.text_of("name")?;
@@ -51,6 +52,7 @@ impl Volumes<'_> {
         if let Some((_, other, _)) = fields.find(|(_, field, _)| !MOUNT_FIELDS.contains(field)) {
             return Err(refusal(format!("`{other}` is not supported")));
         }
+
         let expanded = variables.word(mount.text_or("subPathExpr", "")?, pod)?;
         let below = normal_path(mount.text_or("subPath", &expanded)?);
         let below = below.ok_or_else(|| refusal("a `subPath` must stay within its volume"))?;
@@ -63,6 +65,7 @@ impl Volumes<'_> {
                 "nothing is mounted on `{target}`: the container has only what its image has there"
             ));
         };
+
         let mut read_only = mount.is_true("readOnly")?;
         for (kind, details) in volume.entries()? {
             read_only |= ["configMap", "secret", "projected"].contains(&kind);
@@ -70,6 +73,7 @@ impl Volumes<'_> {
         }
         let target = format!("/{}", target.trim_start_matches('/'));
         task.container.volumes.push(Volume { source, target, read_only });
+
         match mount.text_or("mountPropagation", "None")? {
             "None" => warnings,
             _ => all([warnings, warn("is taken without `mountPropagation`")]),
@@ -90,6 +94,7 @@ impl Volumes<'_> {
         if let Some(source) = volumes::chosen(&[claim, name], below, pod.context) {
             return Ok((Some(source), Ok(())));
         }
+
         let maps: Vec<_> = match kind {
             "hostPath" => return host_path(details, below),
             "emptyDir" | "ephemeral" => return Ok((self.shared(name, below, task), Ok(()))),
@@ -107,6 +112,7 @@ impl Volumes<'_> {
             );
             return Err(decision(text, Flag::Volume.with(name)));
         };
+
         let top = format!("volumes/{}", name_part(name));
         self.files.insert(top.clone(), Entry::Directory);
         let mode = details.get("defaultMode").map_or(Ok(0o644), Value::mode)?;
@@ -165,11 +171,14 @@ impl Volumes<'_> {
             Some((holder, path)) if *holder == task.name => path.clone(),
             Some((holder, path)) => {
                 let mut needs = task.graph.needs.to_vec();
-                needs.extend((!needs.contains(holder)).then(|| holder.clone()));
+                if !needs.contains(holder) {
+                    needs.push(holder.clone());
+                }
                 task.graph.needs = needs.into();
                 format!("needs/{holder}/{path}")
             }
         };
+
         if is_passed_on && !task.files.artifacts.contains(&path) {
             task.files.artifacts.push(path.clone());
         }

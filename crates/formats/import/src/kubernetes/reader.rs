@@ -96,10 +96,11 @@ impl<'a> Reader<'a> {
         if level == Level::Pod {
             self.count_mounts(object);
         }
+
         for (line, name, value) in in_order(object) {
             let mut below = None;
             let mut containers = Vec::new();
-            table.row(name).read((import, choices), Place::line(line), name, || {
+            table.row(name).read(import, choices, Place::line(line), name, || {
                 below = match (level, name) {
                     (_, "spec") => Some(level),
                     (Level::CronJob, "jobTemplate") => Some(Level::Job),
@@ -113,6 +114,7 @@ impl<'a> Reader<'a> {
                 };
                 value.fields().map(drop)
             });
+
             if let Some(level) = below {
                 self.walk(import, level, value);
             }
@@ -177,7 +179,7 @@ impl<'a> Reader<'a> {
         let mut container = Container::new(task, &self.pod);
         let choices = &self.pod.context.choices;
         for (line, name, value) in in_order(object) {
-            CONTAINER.row(name).read((import, choices), Place::line(line), name, || {
+            CONTAINER.row(name).read(import, choices, Place::line(line), name, || {
                 container.field(name, value, &self.pod, &mut self.volumes)
             });
         }
@@ -230,7 +232,8 @@ impl<'a> Reader<'a> {
             "activeDeadlineSeconds" => task.timeout_ms = value.seconds_in_ms()?,
             "nodeName" => task.nodes.names = vec![value.text()?.to_owned()],
             "nodeSelector" => {
-                return all(value.entries()?.into_iter().map(|label| select(task, label)));
+                let labels = value.entries()?.into_iter();
+                return all(labels.map(|(key, wanted)| select(task, key, wanted)));
             }
             "hostNetwork" if value.boolean()? => task.container.network = "host".to_owned(),
             "hostPID" | "hostIPC" if value.boolean()? => {
@@ -250,6 +253,7 @@ impl<'a> Reader<'a> {
     fn finish(self) -> Result<Draft, &'static str> {
         let Reader { mut draft, mut tasks, pod, .. } = self;
         draft.schedules = vec![self.schedule.spec().ok_or("has no `schedule`")?];
+
         let count = self.completions.unwrap_or(self.parallelism);
         let parallel_max = if self.parallelism < count { self.parallelism } else { 0 };
         for task in &mut tasks {
@@ -261,23 +265,32 @@ impl<'a> Reader<'a> {
                 task.graph.needs = task.graph.needs.iter().map(each).collect::<Vec<_>>().into();
             }
             if self.backoff_limit > 0 {
-                let attempts = self.backoff_limit.min(RETRIES_MAX);
-                let base_ms = 10_000;
-                let factor_milli = 2_000;
-                let max_ms = 360_000;
-                task.retries =
-                    Retries { attempts, base_ms, factor_milli, max_ms, ..Retries::default() }
-                        .into();
+                task.retries = Retries {
+                    attempts: self.backoff_limit.min(RETRIES_MAX),
+                    base_ms: 10_000,
+                    factor_milli: 2_000,
+                    max_ms: 360_000,
+                    ..Retries::default()
+                }
+                .into();
             }
         }
+
         let has_images = tasks.iter().all(|task| !task.container.image.is_empty());
         let main = tasks.pop().filter(|last| last.name == draft.task.name);
-        let main = main.filter(|_| has_images && !pod.name.is_empty());
-        draft.task = main.ok_or("needs a name, and a container with an `image`")?;
+        draft.task = match main {
+            Some(main) if has_images && !pod.name.is_empty() => main,
+            _ => return Err("needs a name, and a container with an `image`"),
+        };
         draft.task.total_timeout_ms = self.deadline_ms;
-        let namespace = pod.namespace().to_owned();
-        let files = self.volumes.files;
-        Ok(Draft { name: pod.name, namespace, before: tasks, files, ..draft })
+
+        Ok(Draft {
+            namespace: pod.namespace().to_owned(),
+            name: pod.name,
+            before: tasks,
+            files: self.volumes.files,
+            ..draft
+        })
     }
 }
 
@@ -294,7 +307,7 @@ fn mounted(container: Value<'_>) -> BTreeSet<&str> {
 }
 
 /// Reads a label of `nodeSelector`.
-fn select(task: &mut TaskSpec, (key, wanted): (&str, Value<'_>)) -> Outcome {
+fn select(task: &mut TaskSpec, key: &str, wanted: Value<'_>) -> Outcome {
     match (key, wanted.text()?) {
         ("kubernetes.io/os" | "beta.kubernetes.io/os", "linux") => {}
         ("kubernetes.io/hostname", node) => task.nodes.names = vec![node.to_owned()],

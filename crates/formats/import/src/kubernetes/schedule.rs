@@ -22,25 +22,18 @@ pub(super) struct Schedule {
 
 impl Schedule {
     pub(super) fn new() -> Schedule {
-        let zone = "UTC".to_owned();
-        let overlap = Overlap::Allow;
-        Schedule { timing: None, zone, overlap, catch_up: CATCH_UP_LATEST }
+        Schedule {
+            timing: None,
+            zone: "UTC".to_owned(),
+            overlap: Overlap::Allow,
+            catch_up: CATCH_UP_LATEST,
+        }
     }
 
     /// Reads a field. `startingDeadlineSeconds` must come last.
     pub(super) fn field(&mut self, name: &str, value: Value<'_>, now_ms: u64) -> Outcome {
         match name {
-            "schedule" => {
-                let mut text = value.text()?.trim();
-                let zoned = text.strip_prefix("CRON_TZ=").or(text.strip_prefix("TZ="));
-                if let Some((zone, rest)) = zoned.and_then(|zoned| zoned.split_once(' ')) {
-                    self.set_zone(zone)?;
-                    text = rest;
-                }
-                let (timing, warnings) = go_cron::timing(text, Dialect::Kubernetes)?;
-                self.timing = Some(timing);
-                return warnings;
-            }
+            "schedule" => return self.set_timing(value.text()?.trim()),
             "timeZone" => self.set_zone(value.text()?)?,
             "concurrencyPolicy" => {
                 self.overlap = match value.text()? {
@@ -65,6 +58,19 @@ impl Schedule {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Reads an expression, which may begin with a time zone.
+    fn set_timing(&mut self, mut text: &str) -> Outcome {
+        let zoned = text.strip_prefix("CRON_TZ=").or(text.strip_prefix("TZ="));
+        if let Some((zone, rest)) = zoned.and_then(|zoned| zoned.split_once(' ')) {
+            self.set_zone(zone)?;
+            text = rest;
+        }
+
+        let (timing, warnings) = go_cron::timing(text, Dialect::Kubernetes)?;
+        self.timing = Some(timing);
+        warnings
     }
 
     fn set_zone(&mut self, name: &str) -> Outcome {

@@ -57,9 +57,12 @@ impl Sources {
     /// `kubectl`, so it is taken to be the same as the other's.
     pub(super) fn find(&self, kind: &str, name: &str, namespace: &str) -> Option<&Data> {
         let named = self.objects.get(&(kind.to_owned(), name.to_owned()))?;
-        let only = || named.values().next().filter(|_| namespace.is_empty() && named.len() == 1);
-        let own = if namespace.is_empty() { "default" } else { namespace };
-        named.get(own).or(named.get("")).or_else(only)
+        if namespace.is_empty() && named.len() == 1 {
+            return named.values().next();
+        }
+
+        let namespace = if namespace.is_empty() { "default" } else { namespace };
+        named.get(namespace).or(named.get(""))
     }
 
     /// Counts something that is about to be copied.

@@ -34,6 +34,7 @@ impl Variables {
         all([outcome, ask_for_secrets(&std::mem::take(&mut self.new_secrets))])
     }
 
+    /// Reads an item of `envFrom`: all keys of a ConfigMap or a Secret.
     fn many(&mut self, item: Value<'_>, pod: &Pod<'_>) -> Outcome {
         let prefix = item.text_or("prefix", "")?;
         if let Some(reference) = item.get("configMapRef") {
@@ -44,14 +45,16 @@ impl Variables {
             }
             return Ok(());
         }
+
         let reference = item.get("secretRef");
         let reference =
             reference.ok_or_else(|| refusal("needs a `configMapRef` or a `secretRef`"))?;
         let name = reference.text_of("name")?;
-        let why = format!("the Secret `{name}` is not in the input");
         let stored = pod.context.secrets.iter().flatten();
         let stored = stored.filter_map(|secret| secret.strip_prefix(name)?.strip_prefix('.'));
         let stored: Vec<_> = stored.filter(|key| is_variable(key)).collect();
+
+        let why = format!("the Secret `{name}` is not in the input");
         let needed = format!("{why}, and no secret `{name}.KEY` is set, so its keys are not known");
         let chosen = pod.context.choices.need(Flag::SecretKeys, name, &needed);
         let keys: Vec<&str> = match (chosen, pod.find("Secret", name)) {
@@ -69,12 +72,14 @@ impl Variables {
             }
             (Err(objection), None) => return Err(objection),
         };
+
         all(keys.into_iter().map(|key| match format!("{prefix}{key}") {
             variable if is_variable(&variable) => self.set_secret(variable, name, key, pod),
             variable => warn(format!("`{variable}` is left out: a secret cannot have this name")),
         }))
     }
 
+    /// Reads an item of `env`.
     fn one(&mut self, item: Value<'_>, pod: &Pod<'_>) -> Outcome {
         let name = item.text_of("name")?.to_owned();
         let Some(source) = item.get("valueFrom") else {
@@ -86,6 +91,7 @@ impl Variables {
                 }
             };
         };
+
         if let Some(reference) = source.get("secretKeyRef") {
             let object = reference.text_of("name")?;
             let key = reference.text_of("key")?;
@@ -95,18 +101,19 @@ impl Variables {
                 self.set_secret(name, object, key, pod)
             };
         }
+
         let path = source.get("fieldRef").map(|field| field.text_of("fieldPath")).transpose()?;
-        let (why, reference) = match (source.get("configMapKeyRef"), path) {
-            (Some(reference), _) => {
-                let map = reference.text_of("name")?;
-                let key = reference.text_of("key")?;
-                (
-                    format!("the input has no ConfigMap `{map}` with `{key}`"),
-                    Some((map, key, reference)),
-                )
+        let reference = match source.get("configMapKeyRef") {
+            Some(reference) => {
+                Some((reference.text_of("name")?, reference.text_of("key")?, reference))
             }
-            _ => (format!("only Kubernetes knows the value of `{name}`"), None),
+            None => None,
         };
+        let why = match reference {
+            Some((map, key, _)) => format!("the input has no ConfigMap `{map}` with `{key}`"),
+            None => format!("only Kubernetes knows the value of `{name}`"),
+        };
+
         let found = reference.and_then(|(map, key, _)| pod.find("ConfigMap", map)?.get(key));
         match (pod.context.choices.need(Flag::Set, &name, &why), found, path) {
             (Ok(value), ..) => self.set(name, value.to_owned(), pod),
@@ -116,7 +123,7 @@ impl Variables {
                 let text = format!("`{name}` is the name of the job, and the same in each run");
                 self.set(name, pod.name.clone(), pod).and(warn(text))
             }
-            _ if reference.map_or(Ok(false), |(.., it)| it.is_true("optional"))? => {
+            _ if reference.map_or(Ok(false), |(.., fields)| fields.is_true("optional"))? => {
                 warn(format!("{why}; `{name}` is optional, and is not set"))
             }
             (Err(objection), ..) => Err(objection),

@@ -15,6 +15,7 @@ pub(super) fn read(block: &Value, nodes: &mut NodeSelection, choices: &Choices) 
         "not" => "!=",
         other => other,
     };
+
     let unsupported = || {
         choices.unless_ignored(
             "constraint",
@@ -25,10 +26,12 @@ pub(super) fn read(block: &Value, nodes: &mut NodeSelection, choices: &Choices) 
         .nodes()?
         .iter()
         .all(|node| ["attribute", "operator", "value"].contains(&node.name.as_str()));
-    let attribute = attribute.strip_prefix("${").and_then(|rest| rest.strip_suffix('}'));
-    let Some(attribute) = attribute.filter(|_| is_simple && !value.contains("${")) else {
+    if !is_simple || value.contains("${") {
         return unsupported();
-    };
+    }
+    let attribute = attribute.strip_prefix("${").and_then(|rest| rest.strip_suffix('}'));
+    let Some(attribute) = attribute else { return unsupported() };
+
     let key = match (attribute, operator) {
         ("attr.kernel.name", "=") if value == "linux" => return Ok(()),
         ("node.unique.name" | "attr.unique.hostname", "=") => {
@@ -46,6 +49,7 @@ pub(super) fn read(block: &Value, nodes: &mut NodeSelection, choices: &Choices) 
             None => return unsupported(),
         },
     };
+
     let constraint = match operator {
         "=" | "!=" => format!("{key}{operator}{value}"),
         "is_set" => key.to_owned(),

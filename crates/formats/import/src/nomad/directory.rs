@@ -40,43 +40,54 @@ pub(super) fn within(path: &str) -> Outcome<String> {
 /// Gives a process its directory, or says that its program is missing there.
 pub(super) fn for_process(draft: &mut Draft, names_directories: bool) -> Result<(), String> {
     add_parts(&mut draft.files);
+    locate_program(draft)?;
+
     let task = &mut draft.task;
-    // Nomad looks for the program there first, and makes it executable.
-    let program = task.command[0].clone();
-    let path = within(&program).ok().filter(|_| !program.starts_with('/'));
-    let mut paths = path.into_iter().flat_map(|path| [format!("local/{path}"), path]);
-    match paths.find(|path| matches!(draft.files.get(path), Some(Entry::File { .. }))) {
-        Some(path) => {
-            if let Some(Entry::File { is_executable, .. }) = draft.files.get_mut(&path) {
-                *is_executable = true;
-            }
-            task.command[0] = format!("./{path}");
-        }
-        None if program.contains('/') && !program.starts_with('/') => {
-            let program = program.trim_start_matches([TOP, '/']);
-            return Err(format!(
-                "no template makes its program `{program}`; write an absolute path"
-            ));
-        }
-        None => {}
-    }
     if task.cwd.starts_with(TOP) {
         task.cwd = task.cwd.trim_start_matches([TOP, '/']).to_owned();
     }
-    if !names_directories && !task.command.iter().any(|word| word.contains(TOP)) {
+    if names_directories || task.command.iter().any(|word| word.contains(TOP)) {
+        wrap_in_shell(draft);
+    }
+    Ok(())
+}
+
+/// Looks for the program among the job's files first, and makes it executable, as Nomad does.
+fn locate_program(draft: &mut Draft) -> Result<(), String> {
+    let program = draft.task.command[0].clone();
+    if program.starts_with('/') {
         return Ok(());
     }
+
+    for path in within(&program).into_iter().flat_map(|path| [format!("local/{path}"), path]) {
+        if let Some(Entry::File { is_executable, .. }) = draft.files.get_mut(&path) {
+            *is_executable = true;
+            draft.task.command[0] = format!("./{path}");
+            return Ok(());
+        }
+    }
+
+    if program.contains('/') {
+        let program = program.trim_start_matches([TOP, '/']);
+        return Err(format!("no template makes its program `{program}`; write an absolute path"));
+    }
+    Ok(())
+}
+
+/// Runs the command through a shell, which fills in the path of the task's directory.
+fn wrap_in_shell(draft: &mut Draft) {
     let (late, early) = std::mem::take(&mut draft.env)
         .into_iter()
         .partition::<BTreeMap<_, _>, _>(|(name, value)| value.contains(TOP) && is_variable(name));
     draft.env = early;
+
+    let task = &mut draft.task;
     let late = variables(false).map(|(name, path)| (name.to_owned(), path)).chain(late);
     let mut script: Vec<_> =
         late.map(|(name, value)| format!("export {name}={}", quoted(&value))).collect();
     let words: Vec<_> = task.command.iter().map(|word| quoted(word)).collect();
     script.push(format!("exec {}", words.join(" ")));
     task.command = vec!["/bin/sh".to_owned(), "-c".to_owned(), script.join("\n")];
-    Ok(())
 }
 
 /// Mounts the parts in a container, if it seems to use any.

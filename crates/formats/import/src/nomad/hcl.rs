@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hcl_edit::expr::{Expression, FuncCall, ObjectKey};
+use hcl_edit::expr::{Expression, FuncCall, Object, ObjectKey};
 use hcl_edit::structure::{Body, Structure};
 use hcl_edit::template::Element;
 use hcl_edit::{Decorate, Span};
@@ -82,20 +82,7 @@ impl Reader<'_> {
             Expression::Array(items) => {
                 Value::List(items.iter().map(|item| self.value(item)).collect())
             }
-            Expression::Object(object) => {
-                let mut nodes = Vec::new();
-                for (key, value) in object.iter() {
-                    let name = match key {
-                        ObjectKey::Ident(name) => name.as_str().to_owned(),
-                        ObjectKey::Expression(Expression::String(name)) => name.value().clone(),
-                        ObjectKey::Expression(other) => return computed(other),
-                    };
-                    let line = self.line(value.expr());
-                    let value = self.value(value.expr());
-                    nodes.push(Node { name, label: String::new(), line, value });
-                }
-                Value::Block(nodes)
-            }
+            Expression::Object(object) => self.object(object),
             Expression::StringTemplate(template) => self.template(template.iter()),
             Expression::HeredocTemplate(heredoc) => self.template(heredoc.template.iter()),
             Expression::Variable(_) | Expression::Traversal(_) => {
@@ -107,12 +94,33 @@ impl Reader<'_> {
         }
     }
 
+    fn object(&mut self, object: &Object) -> Value {
+        let mut nodes = Vec::new();
+        for (key, value) in object.iter() {
+            let name = match key {
+                ObjectKey::Ident(name) => name.as_str().to_owned(),
+                ObjectKey::Expression(Expression::String(name)) => name.value().clone(),
+                ObjectKey::Expression(other) => return computed(other),
+            };
+            nodes.push(Node {
+                name,
+                label: String::new(),
+                line: self.line(value.expr()),
+                value: self.value(value.expr()),
+            });
+        }
+        Value::Block(nodes)
+    }
+
     /// The text for a call of `file`; `None` for any other.
     fn file(&mut self, call: &FuncCall) -> Option<Value> {
-        let is_file = call.name.name.as_str() == "file" && call.args.len() == 1;
-        let Value::Text(path) = self.value(call.args.get(0).filter(|_| is_file)?) else {
+        if call.name.name.as_str() != "file" || call.args.len() != 1 {
+            return None;
+        }
+        let Value::Text(path) = self.value(call.args.get(0)?) else {
             return None;
         };
+
         let content = if self.inserted_bytes > BYTES_MAX {
             Err("the job is larger than 1 MiB with its files".to_owned())
         } else {

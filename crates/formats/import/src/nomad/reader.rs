@@ -48,7 +48,8 @@ impl<'a> Reader<'a> {
     /// A reader with Nomad's defaults for batch jobs.
     pub(super) fn new(context: &'a Context<'a>, job: &'a Node) -> Reader<'a> {
         let mut draft = Draft { name: kept_name(&job.label, context), ..Draft::new(context) };
-        (draft.task.grace_ms, draft.task.on_lost) = (5_000, OnLost::Requeue);
+        draft.task.grace_ms = 5_000;
+        draft.task.on_lost = OnLost::Requeue;
         let docker = Docker::of(job, context);
         Reader {
             context,
@@ -82,13 +83,13 @@ impl<'a> Reader<'a> {
             let place = Place::line(node.line);
             if DETAILED.contains(&parent) {
                 let path = format!("{parent}.{name}");
-                BLOCKS.row(&path).read((import, choices), place, &path, || {
+                BLOCKS.row(&path).read(import, choices, place, &path, || {
                     let outcome = self.detail(&path, &node.value);
                     self.variables.with_remarks(outcome)
                 });
                 continue;
             }
-            JOB.row(name).read((import, choices), place, name, || {
+            JOB.row(name).read(import, choices, place, name, || {
                 let outcome = self.field(parent, name, &node.value);
                 self.variables.with_remarks(outcome)
             });
@@ -113,6 +114,7 @@ impl<'a> Reader<'a> {
             ("task", "config" | "resources") | (_, "restart" | "reschedule") => {
                 _ = value.nodes()?
             }
+
             ("job", "id") => self.draft.name = kept_name(value.text()?, self.context),
             ("job", "namespace") => self.draft.namespace = value.text()?.to_owned(),
             ("job", "type") if value.text()? == "batch" => {}
@@ -125,6 +127,7 @@ impl<'a> Reader<'a> {
                 return Err(refusal("only `batch` and `sysbatch` jobs can be imported"));
             }
             ("job", "priority") => task.priority = value.number()?,
+
             ("group", "count") => {
                 let last = value
                     .number()?
@@ -135,6 +138,7 @@ impl<'a> Reader<'a> {
             ("task", "driver" | "user" | "env" | "kill_timeout" | "template" | "volume_mount")
             | (_, "meta") => return self.of_task(name, value),
             (_, "constraint") => constraint::read(value, &mut task.nodes, &self.context.choices)?,
+
             (
                 _,
                 "job" | "group" | "task" | "periodic" | "config" | "resources" | "namespace"
@@ -207,6 +211,7 @@ impl<'a> Reader<'a> {
             "periodic.spec_type" if value.text()? != "cron" => {
                 return Err(refusal("must be `cron`"));
             }
+
             "config.command" => self.program = Some(self.word(value.text()?)?),
             "config.args" => {
                 let words = value.texts()?.into_iter().map(|word| self.word(word));
@@ -226,16 +231,18 @@ impl<'a> Reader<'a> {
             "config.privileged" if value.boolean()? => {
                 return self.context.choices.unless_ignored(path, "is not supported");
             }
+            "config.work_dir" => self.draft.task.cwd = self.word(value.text()?)?,
+
             "resources.memory_max" => match &mut self.docker {
                 Some(docker) => docker.memory_max_bytes = u64::from(value.number()?) << 20,
                 None => return warn("is not applied"),
             },
-            "config.work_dir" => self.draft.task.cwd = self.word(value.text()?)?,
             "resources.cpu" => {
                 task.resources.cpu_milli = u64::from(value.number()?) * 1_000 / MHZ_PER_CPU
             }
             "resources.cores" => task.resources.cpu_milli = u64::from(value.number()?) * 1_000,
             "resources.memory" => task.resources.memory_bytes = u64::from(value.number()?) << 20,
+
             "restart.attempts" => self.restarts = value.number()?,
             "restart.delay" => self.delay_ms = value.duration_ms()?,
             "reschedule.attempts" => self.reschedules = value.number()?,
@@ -279,6 +286,7 @@ impl<'a> Reader<'a> {
             let text = "has no task with a `driver` and a `command`, or for `docker` an `image`";
             return Err(text.to_owned());
         }
+
         draft.task.command.splice(..0, self.program);
         let names_directories = self.variables.names_directories;
         draft.env = self.variables.values;
@@ -289,6 +297,7 @@ impl<'a> Reader<'a> {
             }
             None => directory::for_process(&mut draft, names_directories)?,
         }
+
         // Nomad restarts a task on its node, and then as often again on each node that it moves to.
         let moves = if draft.task.each_node.is_some() { 0 } else { self.reschedules };
         let attempts = self.restarts.saturating_add(1).saturating_mul(moves.saturating_add(1)) - 1;
@@ -298,6 +307,7 @@ impl<'a> Reader<'a> {
                 Retries { attempts, base_ms: delay_ms, max_ms: delay_ms, ..Retries::default() }
                     .into();
         }
+
         let changes_clocks = zone != "UTC";
         let schedule = |timing| ScheduleSpec {
             zone: zone.clone(),

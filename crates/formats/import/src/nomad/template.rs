@@ -32,15 +32,19 @@ pub(super) fn read(
     context: &Context<'_>,
 ) -> Outcome<(bool, Outcome)> {
     let text = |name, default| block.get(name).map_or(Ok(default), Value::text);
-    let others = block.nodes()?.iter().filter(|node| KNOWN.split(' ').all(|it| it != node.name));
+    let is_known = |name: &str| KNOWN.split(' ').any(|known| known == name);
+    let others = block.nodes()?.iter().filter(|node| !is_known(&node.name));
     let mut outcomes: Vec<_> =
         others.map(|node| warn(format!("is taken without `{}`", node.name))).collect();
+
     let destination = block.get("destination").ok_or_else(|| refusal("needs a `destination`"))?;
     let named_before = variables.names_directories;
     let path = directory::within(&variables.replace(destination.text()?)?)?;
     variables.names_directories = named_before;
+
     let is_env = block.get("env").map_or(Ok(false), Value::boolean)?;
-    let delimiters = (text("left_delimiter", "{{")?, text("right_delimiter", "}}")?);
+    let left = text("left_delimiter", "{{")?;
+    let right = text("right_delimiter", "}}")?;
     let flag = Flag::File.with(&path);
     let data = match (context.choices.get(Flag::File, &path), block.get("data")) {
         (Some(file), _) => {
@@ -48,9 +52,9 @@ pub(super) fn read(
             content.ok_or_else(|| refusal(format!("`{file}` does not exist")))?.text
         }
         (None, None) => return Err(decision(format!("`{path}` has no `data`"), flag)),
-        (None, Some(data)) if !data.text()?.contains(delimiters.0) => data.text()?.to_owned(),
+        (None, Some(data)) if !data.text()?.contains(left) => data.text()?.to_owned(),
         (None, Some(data)) if is_env => {
-            let lines = without_actions(data.text()?, delimiters);
+            let lines = without_actions(data.text()?, left, right);
             let values = match lines.and_then(|lines| parse(&lines).ok()) {
                 Some(values) => values,
                 None => {
@@ -70,11 +74,13 @@ pub(super) fn read(
     if data.contains(FETCHED) {
         return Err(refusal("must not contain a NUL"));
     }
+
     if is_env {
         outcomes.push(set(parse(&data)?, draft, variables));
     } else {
         variables.search(&data);
     }
+
     let mode = u32::from_str_radix(text("perms", "644")?, 8);
     let is_executable = mode.map_err(|_| refusal("`perms` must be octal digits"))? & 0o111 != 0;
     draft.files.insert(path, Entry::File { bytes: data.into_bytes(), is_executable });
@@ -105,12 +111,16 @@ fn set(
 }
 
 /// The text with a mark for each action that gives a value; `None` if it has conditions or loops.
-fn without_actions(text: &str, (left, right): (&str, &str)) -> Option<String> {
+fn without_actions(text: &str, left: &str, right: &str) -> Option<String> {
     let mut literal = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once(left) {
-        let action;
-        (action, rest) = after.split_once(right).filter(|_| !right.is_empty())?;
+        if right.is_empty() {
+            return None;
+        }
+        let (action, after_action) = after.split_once(right)?;
+        rest = after_action;
+
         // Trimming is left out: it may join lines, but no working template joins two variables.
         literal += before;
         let action = action.trim_matches(|c: char| c == '-' || c.is_whitespace());

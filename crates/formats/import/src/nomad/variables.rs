@@ -45,6 +45,7 @@ impl<'a> Variables<'a> {
         let group = children(job, "group").next();
         let task = children(group.unwrap_or(job), "task").next();
         let of_task = |name| task?.value.get(name);
+
         let user = match of_task("user").and_then(|user| user.text().ok()) {
             Some(name) => (context.find_user)(name),
             None => Some(context.user.clone()),
@@ -53,9 +54,12 @@ impl<'a> Variables<'a> {
         // A container gets no variables of the client.
         if !is_container {
             substitutes.insert("PATH", NODE_PATH.to_owned());
-            substitutes
-                .extend(user.into_iter().flat_map(|it| [("HOME", it.home), ("USER", it.name)]));
+            if let Some(user) = user {
+                substitutes.insert("HOME", user.home);
+                substitutes.insert("USER", user.name);
+            }
         }
+
         let args = of_task("config").and_then(|config| config.get("args")?.texts().ok());
         let is_script =
             |word: &&str| word.starts_with('-') && word.len() < 5 && word.ends_with('c');
@@ -71,6 +75,7 @@ impl<'a> Variables<'a> {
             names_directories: false,
             inserted_bytes: 0,
         };
+
         for (variable, node) in [("NOMAD_GROUP_NAME", group), ("NOMAD_TASK_NAME", task)] {
             variables.values.extend(node.map(|node| (variable.to_owned(), node.label.clone())));
         }
@@ -82,6 +87,7 @@ impl<'a> Variables<'a> {
                 variables.values.extend(names.map(|name| (name, value.clone())));
             }
         }
+
         // A value in `env` cannot use another one of them.
         let blocks = task.into_iter().flat_map(|task| children(task, "env"));
         let env: Vec<_> = blocks.flat_map(|block| variables.pairs(&block.value)).collect();
@@ -155,10 +161,13 @@ impl<'a> Variables<'a> {
         if let Some(value) = self.values.get(name) {
             return Some(value.clone());
         }
-        if let Some((_, path)) = directory::variables(self.is_container).find(|it| it.0 == name) {
+        let directory =
+            directory::variables(self.is_container).find(|(variable, _)| *variable == name);
+        if let Some((_, path)) = directory {
             self.names_directories = true;
             return Some(path);
         }
+
         let why = format!("uses `{name}`, whose value only Nomad knows");
         let chosen = self.context.choices.need(Flag::Set, name, why);
         let flag = Flag::Set.with(name);
@@ -175,7 +184,7 @@ impl<'a> Variables<'a> {
                 );
                 (Some(value.clone()), warn(text))
             }
-            (Err(objection), _) if OF_NOMAD.iter().any(|it| name.starts_with(it)) => {
+            (Err(objection), _) if OF_NOMAD.iter().any(|prefix| name.starts_with(prefix)) => {
                 (None, Err(objection))
             }
             _ if self.is_container => (None, Ok(())),
@@ -187,10 +196,14 @@ impl<'a> Variables<'a> {
             }
         };
         self.remarks.push(remark);
+
         // A shell may read it too, and the node sets only what a client of Nomad would.
         let is_given = self.context.choices.get(Flag::Set, name).is_some();
-        if is_variable(name) && (is_given || name.starts_with("NOMAD_")) {
-            self.values.extend(value.clone().map(|value| (name.to_owned(), value)));
+        if is_variable(name)
+            && (is_given || name.starts_with("NOMAD_"))
+            && let Some(value) = &value
+        {
+            self.values.insert(name.to_owned(), value.clone());
         }
         value
     }

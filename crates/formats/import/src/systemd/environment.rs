@@ -43,15 +43,19 @@ impl Files {
             None if named.starts_with('/') => matching(named, context)?,
             None => return warn("is not an absolute path, and is ignored as by systemd"),
         };
+
         let mut outcomes = Vec::new();
         for path in paths {
             let content = context.disk.read(&path);
             let content = content.map_err(|why| decision(why, Flag::File.with(named)))?;
-            outcomes.extend(content.map(|content| self.add(&path, content)));
+            if let Some(content) = content {
+                outcomes.push(self.add(&path, content));
+            }
         }
         if !outcomes.is_empty() {
             return all(outcomes);
         }
+
         let text = format!("`{}` does not exist", chosen.unwrap_or(named));
         if whole.starts_with('-') && chosen.is_none() {
             warn(format!("{text}, and will not be read if it appears"))

@@ -84,24 +84,27 @@ impl Replacements<'_> {
         if program.contains('$') {
             return Err(refusal("the program must not be a variable"));
         }
+
         let mut line = vec![self.specifiers.expand(program)?];
         if !line[0].contains('/') && self.variables.contains_key("PATH") {
             let text =
                 "is looked up in the `PATH` of the service, whereas systemd has one of its own";
             self.remarks.push(warn(format!("`{}` {text}", line[0])));
         }
+
         for argument in arguments {
             let text = if argument.text == "\\;" {
                 ";".to_owned()
             } else {
                 self.specifiers.expand(&argument.text)?
             };
-            match text.strip_prefix('$').filter(|name| !name.starts_with(['{', '$'])) {
-                _ if prefixes.contains(':') => line.push(text),
-                Some(name) => {
-                    line.extend(words(self.variable(name)?)?.into_iter().map(|word| word.text))
-                }
-                None => line.push(self.replace_in_word(&text)?),
+            let variable = text.strip_prefix('$').filter(|name| !name.starts_with(['{', '$']));
+            if prefixes.contains(':') {
+                line.push(text);
+            } else if let Some(name) = variable {
+                line.extend(words(self.variable(name)?)?.into_iter().map(|word| word.text));
+            } else {
+                line.push(self.replace_in_word(&text)?);
             }
         }
         Ok(Line { words: line, may_fail: prefixes.contains('-') })

@@ -63,17 +63,23 @@ impl Manager {
             Some((above, last)) if last.ends_with(".wants") => above,
             _ => &whole,
         };
-        let mut user = context.user.clone();
+
         let before = |known: &&str| whole.strip_suffix(known.trim_start_matches('~'));
-        if let Some(root) = OF_SYSTEM.iter().find_map(before).filter(|_| !is_of_user) {
+        if !is_of_user && let Some(root) = OF_SYSTEM.iter().find_map(before) {
             let user = User { name: "root".to_owned(), home: "/root".to_owned() };
             let directories = OF_SYSTEM.map(|known| format!("{root}{known}")).into();
             return Manager { kind: Kind::System, user, directories };
         }
+
+        let mut user = context.user.clone();
         let (root, home) = match OF_USER.iter().find_map(|known| Some((known, before(known)?))) {
             Some((known, home)) if known.starts_with('~') => {
-                let owner = (context.find_user)(file_name(home)).filter(|it| it.home == home);
-                user = owner.filter(|_| context.run_as.is_none()).unwrap_or(user);
+                if let Some(owner) = (context.find_user)(file_name(home))
+                    && owner.home == home
+                    && context.run_as.is_none()
+                {
+                    user = owner;
+                }
                 ("", home)
             }
             Some((_, root)) => (root, user.home.as_str()),
@@ -86,6 +92,7 @@ impl Manager {
                 return Manager { kind, user, directories: vec![beside.display().to_string()] };
             }
         };
+
         let place = |known: &str| match known.strip_prefix('~') {
             Some(below) => format!("{home}{below}"),
             None => format!("{root}{known}"),
@@ -116,8 +123,10 @@ impl Manager {
         let shorter = shorter.map(|(at, _)| format!("{}{instance}.{kind}", &prefix[..=at]));
         let mut names = Vec::new();
         for name in [unit.to_owned()].into_iter().chain(shorter) {
-            names.extend([name.clone()].into_iter().chain(template(&name)));
+            names.push(name.clone());
+            names.extend(template(&name));
         }
+
         let beside = Path::new(loaded).parent().unwrap_or(Path::new("")).display().to_string();
         let tops = || self.directories.iter().chain([&beside]);
         let of_names = tops().flat_map(|top| names.iter().map(move |name| (top, name.as_str())));
@@ -132,6 +141,7 @@ impl Manager {
                 }
             }
         }
+
         if found.len() > DROP_INS_MAX {
             return Err(format!("`{unit}` has more than {DROP_INS_MAX} drop-ins"));
         }

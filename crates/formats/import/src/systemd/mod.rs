@@ -45,7 +45,7 @@ pub struct UnitFile<'a> {
 pub fn service_of_timer(timer: UnitFile<'_>, is_of_user: bool, context: &Context<'_>) -> String {
     let manager = Manager::of(timer.path, is_of_user, context);
     let unit = file_name(timer.path);
-    let fields = load(unit, (0, timer), &manager, &mut Import::default(), context);
+    let fields = load(unit, 0, timer, &manager, &mut Import::default(), context);
     let name = service_name(unit, &fields, &manager, context);
     manager
         .find(&name, context)
@@ -68,21 +68,24 @@ pub fn systemd(
         let text = "is a template; import an instance, such as `NAME@INSTANCE.timer`";
         return Import::refused(Place::FILE, text);
     }
+
     let mut import = Import::default();
-    let timer_fields = load(unit, (0, timer), &manager, &mut import, context);
+    let timer_fields = load(unit, 0, timer, &manager, &mut import, context);
     let service_name = service_name(unit, &timer_fields, &manager, context);
-    let service_fields = load(&service_name, (1, service), &manager, &mut import, context);
+    let service_fields = load(&service_name, 1, service, &manager, &mut import, context);
+
     let mut timer = Timer::new(context, &timer_fields);
     let mut service = Service::new(context, &manager, &service_name, &service_fields);
     for field in &timer_fields {
-        read(&mut import, context, field, ("Timer", &TIMER), || match field.section.as_str() {
+        read(&mut import, context, field, "Timer", &TIMER, || match field.section.as_str() {
             "Timer" => timer.read(field),
             _ => timer::read_unit(field),
         });
     }
     for field in &service_fields {
-        read(&mut import, context, field, ("Service", &SERVICE), || service.read(field));
+        read(&mut import, context, field, "Service", &SERVICE, || service.read(field));
     }
+
     match (timer.finish(), service.finish()) {
         _ if import.has_refusal() => {}
         (Err(text), _) => import.note(Place::FILE, "job", Verdict::Refused, text),
@@ -113,22 +116,37 @@ fn note_user(import: &mut Import, draft: &Draft, manager: &Manager) {
 /// The fields that count in the file of a unit and in its drop-ins.
 fn load(
     unit: &str,
-    (file, own): (usize, UnitFile<'_>),
+    file: usize,
+    main: UnitFile<'_>,
     manager: &Manager,
     import: &mut Import,
     context: &Context<'_>,
 ) -> Vec<Field> {
     let place = Place { file, line: 0 };
-    let mut fields = unit::parse(own.text, file, import);
-    let differs = |path: &String| {
-        context.disk.read(path).is_ok_and(|found| found.is_some_and(|it| it.text != own.text))
-    };
+    let mut fields = unit::parse(main.text, file, import);
+
+    let differs = |path: &String| matches!(context.disk.read(path), Ok(Some(found)) if found.text != main.text);
     if let Some(path) = manager.find(unit, context).filter(differs) {
         let text = format!("systemd would load `{path}` instead, which differs");
         import.note(place, "file", Verdict::Warning, text);
     }
+
+    let paths = manager.drop_ins(unit, main.path, context);
+    if let Err(why) = paths.and_then(|paths| add_drop_ins(paths, &mut fields, import, context)) {
+        import.note(place, "file", Verdict::Refused, why);
+    }
+    unit::in_effect(fields, import)
+}
+
+/// Appends the fields of these drop-ins, up to the first one that is refused.
+fn add_drop_ins(
+    paths: Vec<String>,
+    fields: &mut Vec<Field>,
+    import: &mut Import,
+    context: &Context<'_>,
+) -> Result<(), String> {
     let mut bytes = 0;
-    let mut add = |path: String, import: &mut Import| {
+    for path in paths {
         let text = context.disk.read(&path)?.map(|content| content.text).unwrap_or_default();
         bytes += text.len();
         if bytes > BYTES_MAX {
@@ -137,16 +155,11 @@ fn load(
         if text.contains('\r') && !text.contains('\n') {
             return Err(format!("`{path}` has lines that end in CR alone; save it with LF"));
         }
+
         import.more_files.push(path);
         fields.extend(unit::parse(&text, SERVICE_FILE.file + import.more_files.len(), import));
-        Ok(())
-    };
-    let paths = manager.drop_ins(unit, own.path, context);
-    let added = paths.and_then(|paths| paths.into_iter().try_for_each(|path| add(path, import)));
-    if let Err(why) = added {
-        import.note(place, "file", Verdict::Refused, why);
     }
-    unit::in_effect(fields, import)
+    Ok(())
 }
 
 /// The name of the service: that of `Unit=`, or else the timer's own.
@@ -158,23 +171,24 @@ fn service_name(timer: &str, fields: &[Field], manager: &Manager, context: &Cont
     }
 }
 
-/// Reads a field of a file whose own section has this name and table.
+/// Reads a field of a unit file. `table` has the fields of its `main_section`.
 fn read(
     import: &mut Import,
     context: &Context<'_>,
     field: &Field,
-    own: (&str, &Table),
+    main_section: &str,
+    table: &Table,
     read: impl FnOnce() -> Outcome,
 ) {
     let Field { place, section, name, .. } = field;
     if section.starts_with("X-") || name.starts_with("X-") {
         import.note(*place, name, Verdict::Taken, "is ignored, as by systemd");
-    } else if section == own.0 {
-        own.1.row(name).read((import, &context.choices), *place, name, read);
+    } else if section == main_section {
+        table.row(name).read(import, &context.choices, *place, name, read);
     } else if section == "Unit" || section == "Install" {
-        UNIT.row(name).read((import, &context.choices), *place, name, read);
+        UNIT.row(name).read(import, &context.choices, *place, name, read);
     } else {
-        let text = format!("is not in `[Unit]`, `[{}]` or `[Install]`", own.0);
+        let text = format!("is not in `[Unit]`, `[{main_section}]` or `[Install]`");
         import.note(*place, name, Verdict::Refused, text);
     }
 }

@@ -105,46 +105,59 @@ impl<'a> Event<'a> {
     /// The two day fields, and what has to be excluded.
     fn days(&self) -> Outcome<(String, String, Vec<String>)> {
         let any = || "*".to_owned();
-        let day = match (self.is_from_end, field(self.date[2], 1, 31)?.as_str(), &self.weekdays[..])
-        {
-            (true, "7-31/1" | "1-7", [one]) => {
-                return Ok((any(), format!("{}L", name(*one)), Vec::new()));
+        let mut day = field(self.date[2], 1, 31)?;
+
+        // One weekday within one week of the month has a notation of its own.
+        if let [weekday] = self.weekdays[..] {
+            if self.is_from_end && matches!(day.as_str(), "7-31/1" | "1-7") {
+                return Ok((any(), format!("{}L", name(weekday)), Vec::new()));
             }
-            (true, "1", _) => "L".to_owned(),
-            (true, ..) => {
+            let week = ["1-7", "8-14", "15-21", "22-28"].iter().position(|week| *week == day);
+            if !self.is_from_end
+                && let Some(week) = week
+            {
+                return Ok((any(), format!("{}#{}", name(weekday), week + 1), Vec::new()));
+            }
+        }
+
+        if self.is_from_end {
+            if day != "1" {
                 return Err(refusal(
                     "a schedule can count only the last day or weekday from the end of a month",
                 ));
             }
-            (false, day, weekdays) => {
-                let week = ["1-7", "8-14", "15-21", "22-28"].iter().position(|week| *week == day);
-                if let (Some(week), [one]) = (week, weekdays) {
-                    return Ok((any(), format!("{}#{}", name(*one), week + 1), Vec::new()));
-                }
-                day.to_owned()
-            }
-        };
+            day = "L".to_owned();
+        }
+
         let list = |wanted: bool| {
             let days = (1..=7).filter(|day| self.weekdays.contains(day) == wanted);
             days.map(name).collect::<Vec<_>>().join(",")
         };
-        Ok(match () {
-            () if self.weekdays.is_empty() || list(false).is_empty() => (day, any(), Vec::new()),
-            () if day == "*" => (day, list(true), Vec::new()),
-            () => (day, any(), vec![format!("* * * * {}", list(false))]),
-        })
+        let excluded = list(false);
+        if self.weekdays.is_empty() || excluded.is_empty() {
+            Ok((day, any(), Vec::new()))
+        } else if day == "*" {
+            Ok((day, list(true), Vec::new()))
+        } else {
+            Ok((day, any(), vec![format!("* * * * {excluded}")]))
+        }
     }
 
     fn once(&self, zone: &Zone, now_ms: u64) -> Outcome<ScheduleSpec> {
         let numbers: Option<Vec<u32>> =
             self.date.iter().chain(&self.time).map(|text| text.parse().ok()).collect();
-        let (Some(&[year, month, day, hour, minute, second]), true) =
-            (numbers.as_deref(), self.weekdays.is_empty() && !self.is_from_end)
-        else {
-            return Err(refusal(
+        let not_single = || {
+            refusal(
                 "a schedule has no years; write `*`, or a single date and time without a weekday",
-            ));
+            )
         };
+        if !self.weekdays.is_empty() || self.is_from_end {
+            return Err(not_single());
+        }
+        let Some(&[year, month, day, hour, minute, second]) = numbers.as_deref() else {
+            return Err(not_single());
+        };
+
         let year = if year < 70 { year + 2000 } else { year };
         let text = format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
         let at_ms = timetable::parse_time(&text, zone).filter(|at_ms| *at_ms > now_ms);

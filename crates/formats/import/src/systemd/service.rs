@@ -64,6 +64,7 @@ impl<'a> Service<'a> {
     ) -> Service<'a> {
         let specifiers = Specifiers { unit: name, manager, choices: &context.choices };
         let mut draft = Draft::new(context);
+
         let mut files = Files::default();
         let mut of_files = VecDeque::new();
         for field in fields.iter().filter(|field| field.section == "Service") {
@@ -75,15 +76,18 @@ impl<'a> Service<'a> {
         }
         // The files override `Environment=`, wherever that stands.
         draft.env.extend(files.values);
+
         let mut named = unit::last(fields, "User").and_then(|name| specifiers.expand(name).ok());
         if manager.kind == Kind::User {
-            (draft.run_as, draft.task.cwd) = (manager.user.name.clone(), manager.user.home.clone());
+            draft.run_as = manager.user.name.clone();
+            draft.task.cwd = manager.user.home.clone();
             named.get_or_insert_with(|| manager.user.name.clone());
         }
         let user = match &named {
             Some(name) if *name != manager.user.name => (context.find_user)(name),
             _ => Some(manager.user.clone()),
         };
+
         let mut variables = BTreeMap::new();
         if let Some(name) = &named {
             variables.extend(["USER", "LOGNAME"].map(|variable| (variable.into(), name.clone())));
@@ -94,6 +98,7 @@ impl<'a> Service<'a> {
             let value = draft.env.remove(name).unwrap_or_default().into_bytes();
             draft.task.secrets.push(Secret { name: name.clone(), key: 0, value });
         }
+
         draft.task.grace_ms = 90_000;
         Service {
             context,
@@ -107,7 +112,8 @@ impl<'a> Service<'a> {
                 secrets: files.secrets,
                 remarks: Vec::new(),
                 // The manager of a user has no more rights to give.
-                is_unprivileged: manager.kind != Kind::User && named.is_some_and(|it| it != "root"),
+                is_unprivileged: manager.kind != Kind::User
+                    && named.is_some_and(|name| name != "root"),
                 inserted_bytes: 0,
             },
             steps: Steps::default(),
@@ -119,6 +125,7 @@ impl<'a> Service<'a> {
         let value = field.value.as_str();
         let expanded = || self.replacements.specifiers.expand(value);
         let task = &mut self.draft.task;
+
         match name {
             "ExecCondition" | "ExecStartPre" | "ExecStart" | "ExecStartPost" => {
                 let outcome = self.exec(name, value);
@@ -253,7 +260,9 @@ fn restart(retries: &mut Retries, name: &str, value: &str) -> Outcome {
     match (name, value) {
         ("RestartSec", _) => {
             let ms = span_ms(value)?;
-            (retries.base_ms, retries.max_ms, retries.jitter_percent) = (ms, ms, 0);
+            retries.base_ms = ms;
+            retries.max_ms = ms;
+            retries.jitter_percent = 0;
         }
         (_, "no") => retries.attempts = 0,
         (_, "on-failure") => {

@@ -28,6 +28,7 @@ pub(super) fn parse(text: &str, file: usize, import: &mut Import) -> Vec<Field> 
     let lines = (1..).zip(without_mark(text).lines());
     // Comments may even stand between the parts of a continued line.
     let mut lines = lines.filter(|(_, line)| !line.trim_ascii_start().starts_with(['#', ';']));
+
     while let Some((line, first)) = lines.next() {
         let place = Place { file, line };
         let mut whole = first.to_owned();
@@ -36,13 +37,17 @@ pub(super) fn parse(text: &str, file: usize, import: &mut Import) -> Vec<Field> 
             whole.push(' ');
             whole += lines.next().map_or("", |(_, next)| next);
         }
+
         let whole = whole.trim_ascii();
         if let Some(name) = whole.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
             section = name.to_owned();
         } else if let Some((name, value)) = whole.split_once('=') {
-            let name = name.trim_ascii().to_owned();
-            let value = value.trim_ascii().to_owned();
-            fields.push(Field { place, section: section.clone(), name, value });
+            fields.push(Field {
+                place,
+                section: section.clone(),
+                name: name.trim_ascii().to_owned(),
+                value: value.trim_ascii().to_owned(),
+            });
         } else if !whole.is_empty() {
             import.note(
                 place,
@@ -61,6 +66,7 @@ pub(super) fn in_effect(fields: Vec<Field>, import: &mut Import) -> Vec<Field> {
     let first_trigger = fields.iter().position(is_trigger);
     let mut settled = BTreeSet::new();
     let mut kept = Vec::new();
+
     for (at, field) in fields.into_iter().enumerate().rev() {
         let Field { place, section, name, value } = &field;
         let is_in = |names: &str| names.split(' ').any(|one| one == name);
@@ -68,6 +74,7 @@ pub(super) fn in_effect(fields: Vec<Field>, import: &mut Import) -> Vec<Field> {
         let kinds = if section == "Timer" { &["On"][..] } else { &["Condition", "Assert"] };
         let kind = kinds.iter().copied().find(|kind| name.starts_with(kind)).unwrap_or(name);
         let key = (section.clone(), kind.to_owned());
+
         let (verdict, text) = if settled.contains(&key) {
             (Verdict::Taken, "has no effect: a later line replaces it")
         } else if value.is_empty() && is_in(NEVER_EMPTY) {
@@ -78,12 +85,15 @@ pub(super) fn in_effect(fields: Vec<Field>, import: &mut Import) -> Vec<Field> {
         } else if is_trigger(&field) && first_trigger != Some(at) {
             (Verdict::Warning, "is ignored as by systemd, which keeps the first `Unit=`")
         } else {
-            settled.extend(is_in(SINGLE).then_some(key));
+            if is_in(SINGLE) {
+                settled.insert(key);
+            }
             kept.push(field);
             continue;
         };
         import.note(*place, name, verdict, text);
     }
+
     kept.reverse();
     kept
 }

@@ -79,6 +79,7 @@ fn unescape(chars: &mut Chars<'_>, word: &mut String) -> Outcome {
         code.and_then(char::from_u32)
             .ok_or_else(|| refusal(format!("the escape `\\{c}…` is not a character")))
     };
+
     let resolved = match c {
         'a' => '\x07',
         'b' => '\x08',
@@ -141,6 +142,7 @@ impl Specifiers<'_> {
             Kind::User => Some(format!("{}/{of_user}", user.home)),
             Kind::Unknown => None,
         };
+
         let known = match letter {
             'n' => Some(self.unit.to_owned()),
             'N' => Some(stem.to_owned()),
@@ -159,6 +161,7 @@ impl Specifiers<'_> {
             'S' => either("/var/lib", ".local/state"),
             _ => None,
         };
+
         let why = format!("the specifier `%{letter}` is not known here, and a `%` is written `%%`");
         let chosen = self.choices.need(Flag::Set, &format!("%{letter}"), why);
         chosen.map(str::to_owned).or_else(|objection| known.ok_or(objection))

@@ -84,7 +84,8 @@ pub(crate) fn show(import: &Import) -> String {
 
 fn show_job(imported: &ImportedJob) -> String {
     let job = &imported.definition.job;
-    let (task, default) = (job.tasks.last().expect("it is there"), TaskSpec::new(Vec::new()));
+    let task = job.tasks.last().expect("it is there");
+    let default = TaskSpec::new(Vec::new());
     let mut shown = format!("\n{} from line {}\n", imported.definition.id(), imported.line);
     shown.extend(imported.definition.schedules.iter().map(show_schedule));
     macro_rules! show_changed {

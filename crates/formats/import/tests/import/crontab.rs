@@ -71,7 +71,8 @@ fn a_percent_sign_begins_the_input() {
 fn the_import_says_which_cron_it_follows() {
     let read = |cron, text: &str| import::crontab(text, false, cron, &context());
     let line = "@daily echo 'a\\\\.b\\.c' \\\\%d\n";
-    let (debian, cronie) = (read(Cron::Debian, line), read(Cron::Cronie, line));
+    let debian = read(Cron::Debian, line);
+    let cronie = read(Cron::Cronie, line);
     common::check(&debian, line, r"Warning job: `\\` becomes `\`, as under Debian's cron");
     common::check(&cronie, line, r"Warning job: `\\` stays, as under cronie");
     let [debian, cronie] = [&debian, &cronie].map(|it| &it.jobs[0].definition.job);

@@ -78,7 +78,8 @@ fn a_secret_that_is_not_in_the_input_has_the_keys_that_are_set() {
 fn an_optional_secret_is_not_required_without_a_word() {
     let fields = "env: [{name: V, valueFrom: {secretKeyRef: {name: t, key: K, optional: true}}}]";
     let read = |secrets| show(&import_with("", fields, &Context { secrets, ..context() }));
-    let (without, with) = (read(Some(Vec::new())), read(Some(vec!["t.K".into()])));
+    let without = read(Some(Vec::new()));
+    let with = read(Some(vec!["t.K".into()]));
     assert!(without.contains("is left out") && !without.contains("V from t.K"), "{without}");
     assert!(with.contains("no longer optional") && with.contains("V from t.K"), "{with}");
 }
@@ -165,7 +166,8 @@ fn init_containers_run_before_and_pass_on_what_they_share() {
     let import = import_with(&pod, mount, &context());
     check(&import, "", "Taken initContainers");
     let tasks = import.jobs[0].definition.job.tasks.iter().map(|task| {
-        let (needs, artifacts) = (&task.graph.needs, &task.files.artifacts);
+        let needs = &task.graph.needs;
+        let artifacts = &task.files.artifacts;
         format!("{} {needs:?} {} {artifacts:?}", task.name, task.container.volumes[0])
     });
     let expected = [
