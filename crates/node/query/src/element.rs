@@ -32,7 +32,9 @@ pub(crate) fn older_runs(view: &View, history: &History, resolved: &Resolved) ->
         None => view.state.run(resolved.run).and_then(|run| run.rerun_of),
     };
     let mut older = Vec::new();
-    while let Some(run) = next.filter(|_| older.len() < OLDER_RUNS_MAX) {
+    while older.len() < OLDER_RUNS_MAX
+        && let Some(run) = next
+    {
         older.push(run);
         next = ended_run(history, run).ok().flatten().as_ref().and_then(rerun_of);
     }
@@ -50,21 +52,17 @@ pub(crate) fn statuses(
     if ordinals.is_empty() {
         return Vec::new();
     }
+
     let spec = &resolved.spec.tasks[position as usize];
     let run = view.state.run(resolved.run);
     let live = run.as_ref().map(|run| &run.tasks[position as usize]);
     let mut facts = facts_of(history, resolved.run, position, ordinals);
     let carried_over = carry_over(view, history, resolved, position, ordinals, &mut facts);
+
     let status = |ordinal: u32| {
         let mut status = queued_status(resolved.run, position, spec, ordinal);
-        fill_status(
-            view,
-            live,
-            spec,
-            ordinal,
-            facts.remove(&ordinal).unwrap_or_default(),
-            &mut status,
-        );
+        let facts = facts.remove(&ordinal).unwrap_or_default();
+        fill_status(view, live, spec, ordinal, facts, &mut status);
         if let Some(older) = carried_over.get(&ordinal) {
             let because = Cause::new(Actor::Run(*older), "taken over from there");
             status.because.get_or_insert(because);
@@ -123,7 +121,9 @@ fn carry_over(
     let run = view.state.run(resolved.run);
     let live = run.as_ref().map(|run| &run.tasks[task as usize]);
     let mut missing = ended_of(live, ordinals, 0..=u32::MAX);
-    facts.keys().for_each(|ordinal| _ = missing.remove(*ordinal));
+    for ordinal in facts.keys() {
+        missing.remove(*ordinal);
+    }
     for run in older {
         for (ordinal, found) in facts_of(history, run, task, &missing) {
             missing.remove(ordinal);
@@ -225,12 +225,13 @@ fn facts_of(
     task: TaskPosition,
     ordinals: &RangeSet,
 ) -> BTreeMap<u32, Facts> {
-    let mut facts: BTreeMap<u32, Facts> = BTreeMap::new();
     let clipped = |range: RangeInclusive<u32>| {
         let mut set = RangeSet::new();
         set.extend_from(ordinals, range);
         set
     };
+
+    let mut facts: BTreeMap<u32, Facts> = BTreeMap::new();
     for listed in history.elements(run, task, ordinals, StateSet::ANY) {
         match listed {
             ElementRecord::Attempt(attempt) => {

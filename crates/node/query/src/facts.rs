@@ -18,10 +18,7 @@ pub fn facts(events: &[Event], time_ms: u64, level: u32) -> Vec<Fact> {
         Event::AttemptEnded(ended) => Some(Fact::Attempt(attempt(ended))),
         Event::ElementsEnded { run, task, ordinals, state, because } => {
             let end = ElementsEnd { state: *state, because: because.clone(), ended_ms: time_ms };
-            let run = *run;
-            let task = *task;
-            let ordinals = ordinals.clone();
-            Some(Fact::Elements { run, task, ordinals, end })
+            Some(Fact::Elements { run: *run, task: *task, ordinals: ordinals.clone(), end })
         }
         Event::RunEnded { run, last, ended_ms } => {
             let mut job: Vec<u8> = proto::encode_job(&last.spec).into();

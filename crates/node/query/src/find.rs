@@ -86,7 +86,7 @@ pub fn find_elements(
     }
 }
 
-/// Nodes know what is placed on them, however many runs are queued.
+/// Finds placed elements through their nodes, so that the number of queued runs does not matter.
 fn on_nodes(
     view: &View,
     history: &History,
@@ -105,29 +105,31 @@ fn on_nodes(
         let live = run.tasks[at.task as usize].live.get(&at.ordinal)?;
         Some(filter.states.contains(&shown_state(view, live.node, live.state())))
     };
+
     let nodes = view.state.nodes().values();
     let nodes = nodes.filter(|node| filter.node.is_none_or(|id| id == node.id));
     let mut placed: Vec<_> = (nodes.flat_map(|node| node.assigned.values()))
         .filter(|at| order(at) > (Reverse(cursor.run), cursor.after) && matches(at) == Some(true))
         .collect();
     placed.sort_unstable_by_key(|at| order(at));
+
     let last = placed.get(limit).map(|_| placed[limit - 1]);
     let next = last.map(|at| Cursor { run: at.run, after: order(at).1 });
     placed.truncate(limit);
+
     let mut elements = Vec::new();
     for of_run in placed.chunk_by(|one, other| one.run == other.run) {
         let resolved = resolve(view, history, &of_run[0].run.to_string())?;
         for of_task in of_run.chunk_by(|one, other| one.task == other.task) {
             let ordinals: RangeSet = of_task.iter().map(|at| at.ordinal).collect();
             let found = statuses(view, history, &resolved, of_task[0].task, &ordinals);
-            elements.extend(
-                found
-                    .into_iter()
-                    .map(|status| ElementStatus { owner: resolved.spec.owner.clone(), ..status }),
-            );
+            for status in found {
+                elements.push(ElementStatus { owner: resolved.spec.owner.clone(), ..status });
+            }
         }
     }
-    // History may know already that one has ended.
+
+    // History may know already that an element has ended.
     elements.retain(|status| filter.states.contains(&status.state));
     Ok(FoundElements { elements, next })
 }
@@ -147,6 +149,7 @@ fn in_runs(
     let is_on_node = |status: &ElementStatus| {
         node.is_none() || status.attempts.last().map(|last| &last.node) == node.as_ref()
     };
+
     let mut elements = Vec::new();
     let mut room = limit;
     for summary in runs.runs.iter().filter(|run| filter.may_match(run)) {
@@ -159,7 +162,8 @@ fn in_runs(
             Err(Refused::NotFound(..)) => continue,
             resolved => resolved?,
         };
-        let after = cursor.after.filter(|_| run == cursor.run);
+
+        let after = if run == cursor.run { cursor.after } else { None };
         let page = page::elements(view, history, &resolved, &filter.states, after, room);
         room -= page.elements.len();
         let found = page.elements.into_iter().filter(is_on_node);
@@ -172,6 +176,7 @@ fn in_runs(
             });
         }
     }
+
     let next = runs.next.map(|run| Cursor { run: RunId(run.0.saturating_sub(1)), after: None });
     Ok(FoundElements { elements, next })
 }

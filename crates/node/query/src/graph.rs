@@ -38,8 +38,12 @@ pub fn graph(view: &View, history: &History, id: &str) -> Result<Vec<RunGraph>, 
     let mut next: VecDeque<RunId> = root.children.iter().map(|child| RunId(child.run)).collect();
     let mut tasks = root.counts.len();
     let mut runs = vec![root];
+
     for _ in 1..RUNS_MAX {
-        let Some(run) = next.pop_front().filter(|_| tasks < TASKS_MAX) else { break };
+        if tasks >= TASKS_MAX {
+            break;
+        }
+        let Some(run) = next.pop_front() else { break };
         let Ok(resolved) = resolve(view, history, &run.to_string()) else { continue };
         let graph = of_run(view, history, &resolved);
         next.extend(graph.children.iter().map(|child| RunId(child.run)));

@@ -69,10 +69,12 @@ impl HistoryReader {
             return Ok(());
         }
         if view.state.runs().contains(run) {
-            let live = view.state.has_graphs().then(|| view.state.run(run)).flatten();
-            live.filter(|live| live.graph.is_some())
-                .into_iter()
-                .for_each(|live| resolved.update(live.spec.clone()));
+            if view.state.has_graphs()
+                && let Some(live) = view.state.run(run)
+                && live.graph.is_some()
+            {
+                resolved.update(live.spec.clone());
+            }
             return Ok(());
         }
         resolved.ended = self.read_selected(resolved, |history| ended_run(history, run)).await?;

@@ -148,8 +148,9 @@ impl FoundJob {
         spec.hide_urls();
         let schedule = &self.job.schedules[position];
         let timetable = self.timetable(position, zones).ok();
-        let is_to_come = schedule.paused.is_none() && schedule.next_ms.is_some();
-        let expiring = expiring_token(view, &self.job).filter(|_| is_to_come);
+        let has_next_tick = schedule.paused.is_none() && schedule.next_ms.is_some();
+        let expiring = if has_next_tick { expiring_token(view, &self.job) } else { None };
+
         let failed = schedule.unrepaired().filter(|one| one.of.trigger == Trigger::Backfill);
         let failed: BTreeMap<_, _> = failed.map(|one| (one.of.tick.at_ms, one)).collect();
         let status = |one: &&FailedTick| {
@@ -166,6 +167,7 @@ impl FoundJob {
             };
             tick_status(view, history, &record)
         };
+
         api::ScheduleStatus {
             backfill_failed: failed.len() as u32,
             backfill_failures: failed.values().take(NAMES_MAX).map(status).collect(),
@@ -214,31 +216,30 @@ pub fn version(version: &JobVersion) -> api::JobVersion {
 
 /// An entry of the ledger, with the state of the run that it started.
 pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::TickStatus {
-    let started = record.run.filter(|_| record.outcome == TickOutcome::Ran);
-    let found = started.and_then(|run| match (view.state.run(run), history.head(run)) {
-        (_, Lookup::Found(head)) => Some((head.profile.state.to_string(), "")),
-        (live, _) => {
-            let summary = live_summary(view, run, &*live?);
-            let waits_for = match (&summary.awaiting_approval[..], &summary.held) {
-                ([], None) => "",
-                ([], Some(_)) => "release",
-                _ => "approval",
-            };
-            Some((summary.state, waits_for))
-        }
-    });
-    let (run_state, run_waits_for): (String, _) =
-        found.map(|(state, waits_for)| (state, waits_for.into())).unwrap_or_default();
-    let repair = started.filter(|_| run_state != TaskState::Succeeded.name());
-    let repair = repair.and_then(|run| {
-        repair_of(view, (&record.schedule.job, &record.schedule.name), record.tick.at_ms, run)
-    });
-    api::TickStatus {
-        record: Some(record.into()),
-        run_state,
-        run_waits_for,
-        repaired_by: repair.map_or(0, |run| run.0),
+    let mut status = api::TickStatus { record: Some(record.into()), ..Default::default() };
+    if record.outcome != TickOutcome::Ran {
+        return status;
     }
+    let Some(run) = record.run else { return status };
+
+    if let Lookup::Found(head) = history.head(run) {
+        status.run_state = head.profile.state.to_string();
+    } else if let Some(live) = view.state.run(run) {
+        let summary = live_summary(view, run, &live);
+        if !summary.awaiting_approval.is_empty() {
+            status.run_waits_for = "approval".to_owned();
+        } else if summary.held.is_some() {
+            status.run_waits_for = "release".to_owned();
+        }
+        status.run_state = summary.state;
+    }
+
+    if status.run_state != TaskState::Succeeded.name() {
+        let ScheduleId { job, name } = &record.schedule;
+        let repair = repair_of(view, job, name, record.tick.at_ms, run);
+        status.repaired_by = repair.map_or(0, |run| run.0);
+    }
+    status
 }
 
 /// For each task of a job, the nodes on which an element fits, now or later, and what else is in its way.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{Controllers, JobSpec, NodeId, TaskSpec};
-use state_machine::{Demand, Room};
+use state_machine::{Demand, Node, Room};
 
 use crate::view::View;
 
@@ -18,14 +18,14 @@ pub(crate) fn unenforced(view: &View, node: NodeId, task: &TaskSpec) -> Controll
     task.limits.controllers().without(enforced)
 }
 
-/// Why that is so, to be appended to a sentence.
+/// Why a node would not enforce limits of a task, as the end of a sentence; empty if unknown.
 pub(crate) fn reason(view: &View, node: NodeId, task: &TaskSpec) -> String {
-    let why = view.connections.get(&node).map(|connection| {
-        let engine = connection.enforcement.engine.as_ref();
-        let engine = engine.filter(|_| !task.container.image.is_empty());
-        engine.map_or(&connection.enforcement.reason, |engine| &engine.reason)
-    });
-    why.filter(|why| !why.is_empty()).map(|why| format!(": {why}")).unwrap_or_default()
+    let Some(connection) = view.connections.get(&node) else { return String::new() };
+    let why = match &connection.enforcement.engine {
+        Some(engine) if !task.container.image.is_empty() => &engine.reason,
+        _ => &connection.enforcement.reason,
+    };
+    if why.is_empty() { String::new() } else { format!(": {why}") }
 }
 
 /// A warning for each group of nodes that may run tasks of a job without some of their limits.
@@ -36,24 +36,11 @@ pub fn warnings(view: &View, job: &JobSpec) -> Vec<String> {
         if limits.enforced == Controllers::ALL && limits.enforced_by_engine == Controllers::ALL {
             continue;
         }
-        let mut dropped = BTreeMap::<bool, (Controllers, &TaskSpec)>::new();
-        for task in job.tasks.iter().filter(|task| !task.limits.is_required) {
-            let has_image = !task.container.image.is_empty();
-            let own = unenforced(view, node.id, task);
-            let known = dropped.get(&has_image).map(|(known, _)| *known).unwrap_or_default();
-            let fits = || {
-                let requirements = task.requirements();
-                let demand = Demand::new(job, task, requirements.as_deref());
-                Room::empty(node).fit(&demand, 1).is_ok()
-            };
-            if !known.contains(own) && fits() {
-                dropped.insert(has_image, ([known, own].into_iter().collect(), task));
-            }
-        }
-        for (limits, task) in dropped.into_values() {
+        for (limits, task) in unenforced_of_job(view, node, job) {
             groups.entry((limits, reason(view, node.id, task))).or_default().push(&node.name);
         }
     }
+
     let warning = |((limits, why), names): ((Controllers, String), Vec<&str>)| {
         let nodes = match names.len() {
             1 => format!("node {}", names[0]),
@@ -63,4 +50,29 @@ pub fn warnings(view: &View, job: &JobSpec) -> Vec<String> {
         format!("limits of {limits} are not enforced on {nodes}{why}")
     };
     groups.into_iter().take(WARNINGS_MAX).map(warning).collect()
+}
+
+/// The limits of a job that a node would not enforce, separately for processes and for containers,
+/// each with one of the tasks that have them.
+fn unenforced_of_job<'a>(
+    view: &View,
+    node: &Node,
+    job: &'a JobSpec,
+) -> Vec<(Controllers, &'a TaskSpec)> {
+    let mut dropped = BTreeMap::<bool, (Controllers, &TaskSpec)>::new();
+    for task in job.tasks.iter().filter(|task| !task.limits.is_required) {
+        let has_image = !task.container.image.is_empty();
+        let of_task = unenforced(view, node.id, task);
+        let known = dropped.get(&has_image).map(|(known, _)| *known).unwrap_or_default();
+        if known.contains(of_task) {
+            continue;
+        }
+
+        let requirements = task.requirements();
+        let demand = Demand::new(job, task, requirements.as_deref());
+        if Room::empty(node).fit(&demand, 1).is_ok() {
+            dropped.insert(has_image, ([known, of_task].into_iter().collect(), task));
+        }
+    }
+    dropped.into_values().collect()
 }

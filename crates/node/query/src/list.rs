@@ -25,14 +25,17 @@ pub fn runs(
 ) -> RunPage {
     let mut found = BTreeMap::new();
     let live_to = live(view, filter, before, limit, &mut found);
+
     let mut page = RunPage::default();
     let mut ended_to = None;
     if all {
         let ended = history.list(filter, before, limit);
-        (ended_to, page.damaged) = (ended.next, ended.damaged);
+        ended_to = ended.next;
+        page.damaged = ended.damaged;
         // History is newer than the state: if it contains the run, the run has ended.
         found.extend(ended.heads.into_iter().map(|head| (head.run, ended_summary(&head))));
     }
+
     // If one of the searches stopped early, runs before that point belong to the next page.
     let stop = live_to.max(ended_to);
     let mut whole = found.into_iter().rev().filter(|(run, _)| stop.is_none_or(|stop| *run >= stop));
@@ -41,6 +44,7 @@ pub fn runs(
         Some(_) => page.runs.last().map(|run| RunId(run.run)),
         None => stop,
     };
+
     crate::occasion::add_to(view, history, &mut page.runs);
     page
 }

@@ -40,7 +40,10 @@ pub fn locks(state: &State) -> BTreeMap<String, LockStatus> {
 
 /// A lock without its holders and without those who wait.
 fn status(state: &State, name: &str) -> LockStatus {
-    let size = state.locks().size(name);
-    let held = state.locks().held(name);
-    LockStatus { name: name.to_owned(), size, held, ..LockStatus::default() }
+    LockStatus {
+        name: name.to_owned(),
+        size: state.locks().size(name),
+        held: state.locks().held(name),
+        ..LockStatus::default()
+    }
 }

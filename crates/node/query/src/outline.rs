@@ -69,6 +69,7 @@ impl Outline for api::RunSummary {
         if sight == Sight::Use {
             return api::RunSummary { command: String::new(), ..self };
         }
+
         api::RunSummary {
             run: self.run,
             name: self.name,
@@ -140,6 +141,7 @@ fn job(job: &JobSpec, sight: Sight) -> JobSpec {
         .into(),
         ..TaskSpec::new(Vec::new())
     };
+
     JobSpec {
         namespace: job.namespace.clone(),
         owner: job.owner.clone(),
@@ -168,11 +170,16 @@ impl Outline for RunDetail {
             rerun_of,
             children,
         } = self;
-        let summary = summary.seen(sight);
-        let spec = spec.seen(sight);
-        let canceled = canceled.seen(sight);
-        let elements = elements.seen(sight);
-        RunDetail { summary, spec, counts, canceled, elements, elements_total, rerun_of, children }
+        RunDetail {
+            summary: summary.seen(sight),
+            spec: spec.seen(sight),
+            counts,
+            canceled: canceled.seen(sight),
+            elements: elements.seen(sight),
+            elements_total,
+            rerun_of,
+            children,
+        }
     }
 }
 
@@ -208,9 +215,16 @@ impl Outline for api::RunEnd {
 impl Outline for ElementStatus {
     fn outline(self, sight: Sight) -> Self {
         let ElementStatus { element, id, task, owner, item: _, state, attempts, because } = self;
-        let attempts = attempts.outline(sight);
-        let because = because.outline(sight);
-        ElementStatus { element, id, task, owner, item: None, state, attempts, because }
+        ElementStatus {
+            element,
+            id,
+            task,
+            owner,
+            item: None,
+            state,
+            attempts: attempts.outline(sight),
+            because: because.outline(sight),
+        }
     }
 }
 
@@ -218,9 +232,16 @@ impl Outline for AttemptStatus {
     fn outline(self, sight: Sight) -> Self {
         let AttemptStatus { number, state, node, fence, placed_ms, started_us, outcome, because } =
             self;
-        let outcome = outcome.outline(sight);
-        let because = because.outline(sight);
-        AttemptStatus { number, state, node, fence, placed_ms, started_us, outcome, because }
+        AttemptStatus {
+            number,
+            state,
+            node,
+            fence,
+            placed_ms,
+            started_us,
+            outcome: outcome.outline(sight),
+            because: because.outline(sight),
+        }
     }
 }
 
@@ -260,6 +281,7 @@ impl Outline for Why {
             items: _,
             expected,
         } = self;
+
         let reason = |Reason { code, node, until_ms, .. }: Reason| {
             let text = match code {
                 ReasonCode::Runs => "it runs".to_owned(),
@@ -268,8 +290,7 @@ impl Outline for Why {
             };
             Reason { node, until_ms, ..Reason::new(code, text, HIDDEN) }
         };
-        let reasons = reasons.into_iter().map(reason).collect();
-        let attempts = attempts.outline(sight);
+
         Why {
             id,
             task,
@@ -277,9 +298,9 @@ impl Outline for Why {
             count,
             state,
             since_ms,
-            reasons,
+            reasons: reasons.into_iter().map(reason).collect(),
             usual,
-            attempts,
+            attempts: attempts.outline(sight),
             items: Vec::new(),
             expected,
         }
@@ -362,7 +383,9 @@ impl Outline for api::TickStatus {
 
     fn outline(self, _: Sight) -> Self {
         let api::TickStatus { mut record, run_state, run_waits_for, repaired_by } = self;
-        record.iter_mut().for_each(|record| record.detail.clear());
+        if let Some(record) = &mut record {
+            record.detail.clear();
+        }
         api::TickStatus { record, run_state, run_waits_for, repaired_by }
     }
 }

@@ -54,6 +54,7 @@ fn scan(
     let filter = StateFilter::new(states);
     let mut scan_budget =
         if states.is_empty() { limit as u64 } else { SCANNED_MAX.max(limit as u64) };
+
     for (task, ordinals) in &resolved.tasks {
         let from = match after {
             Some(position) if position.task > *task => continue,
@@ -68,29 +69,31 @@ fn scan(
         let batch = rest.take_first(scan_budget);
         scan_budget -= batch.len();
         let Some(last_ordinal) = batch.last() else { continue };
-        let is_last = |task| resolved.tasks.last().is_some_and(|(last, _)| *last == task);
+
         let scanned = resolved.only(*task, batch);
         // Request all scanned elements: queued ones come last, and would otherwise be cut off.
         let most = (SCANNED_MAX as usize).max(limit);
         let mut found = selected(view, history, &scanned, &filter, most).elements;
         found.sort_by_key(|status| status.element);
+
         let room = limit - page.elements.len();
         let is_cut = found.len() > room;
         found.truncate(room);
-        let end = match found.last().filter(|_| is_cut) {
-            Some(status) => {
+        let end = match found.last() {
+            Some(status) if is_cut => {
                 resolved.spec.tasks[*task as usize].indices().ordinal(status.element.index)
             }
-            None => Some(last_ordinal),
+            _ => Some(last_ordinal),
         };
         page.elements.extend(found);
-        page.resume_after = end.map(|ordinal| ElementPosition { task: *task, ordinal });
+
         if is_cut || scan_budget == 0 || page.elements.len() >= limit {
-            let is_end = !is_cut && rest.is_empty() && is_last(*task);
-            page.resume_after = page.resume_after.filter(|_| !is_end);
+            let is_last_task = resolved.tasks.last().is_some_and(|(last, _)| last == task);
+            if is_cut || !rest.is_empty() || !is_last_task {
+                page.resume_after = end.map(|ordinal| ElementPosition { task: *task, ordinal });
+            }
             return page;
         }
     }
-    page.resume_after = None;
     page
 }

@@ -7,6 +7,7 @@ use model::definition::LOOK_LABEL;
 use model::job::slurm::ElementNumbers;
 use model::selector::{RunSelector, TaskSelector};
 use model::{JobSpec, Missing, RangeSet, Refused, RunId, Selector, TaskPosition};
+use state_machine::Run;
 
 use crate::view::View;
 
@@ -32,10 +33,21 @@ pub struct Resolved {
 impl Resolved {
     /// The same run with only these elements.
     pub(crate) fn only(&self, task: TaskPosition, ordinals: RangeSet) -> Resolved {
-        let spec = self.spec.clone();
-        let ended = self.ended.clone();
-        let indices = self.indices.clone();
-        Resolved { tasks: vec![(task, ordinals)], spec, ended, indices, ..*self }
+        Resolved {
+            tasks: vec![(task, ordinals)],
+            spec: self.spec.clone(),
+            ended: self.ended.clone(),
+            indices: self.indices.clone(),
+            ..*self
+        }
+    }
+
+    /// The run in the state, unless it is known to have ended.
+    pub(crate) fn run_in_state(&self, view: &View) -> Option<Arc<Run>> {
+        if self.ended.is_some() {
+            return None;
+        }
+        view.state.run(self.run)
     }
 
     /// Takes the job as it is now, in which tasks with `each` may have become arrays.
@@ -80,6 +92,7 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
             (job(history, run)?, Some(head))
         }
     };
+
     let positions = find_tasks(&spec, run, selector.task.as_ref())?;
     let is_unsized = |at: TaskPosition| {
         let task = &spec.tasks[at as usize];
@@ -91,6 +104,7 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
             format!("`{text}` selects no element yet: the task has not received its items"),
         ));
     }
+
     let tasks: Vec<_> = positions
         .map(|at| (at, spec.tasks[at as usize].ordinals(selector.indices.as_ref())))
         .filter(|(_, ordinals)| !ordinals.is_empty())
@@ -103,14 +117,14 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
             ),
         ));
     }
-    let whole = selector.task.is_none() && selector.indices.is_none();
+
     Ok(Resolved {
         run,
         spec,
         ended,
         tasks,
         attempt: selector.attempt,
-        whole,
+        whole: selector.task.is_none() && selector.indices.is_none(),
         indices: selector.indices,
     })
 }
@@ -273,11 +287,10 @@ mod tests {
     #[test]
     fn a_node_that_lacks_history_does_not_deny_a_run() {
         let mut world = World::new();
-        let (how, last_run) = ("restore".to_owned(), 9);
         world.apply(Kind::Recover(proto::record::Recover {
             incarnation: 2,
-            last_run,
-            how,
+            last_run: 9,
+            how: "restore".to_owned(),
             ..Default::default()
         }));
         let said = |id| resolve(&world.view(), &world.history, id).err().unwrap().to_string();

@@ -52,12 +52,14 @@ pub fn detail(
 /// called for every change of a run, so it only uses ranges and never reads from disk.
 pub fn progress(view: &View, resolved: &Resolved) -> Progress {
     let run = view.state.run(resolved.run);
-    if let Some(graph) = run.as_ref().and_then(|run| run.graph.as_ref()).filter(|_| resolved.whole)
+    if resolved.whole
+        && let Some(graph) = run.as_ref().and_then(|run| run.graph.as_ref())
     {
         let total = graph.counts.elements;
         let left = graph.counts.elements_left;
         return Progress { ended: total - left, total, is_done: false };
     }
+
     let total = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
     let Some(run) = run else { return Progress { ended: total, total, is_done: true } };
     let left_in = |(task, ordinals): &(u32, RangeSet)| {
@@ -92,11 +94,16 @@ pub(crate) fn children(view: &View, history: &History, resolved: &Resolved) -> V
 /// The result of the selected elements, which must all have ended.
 pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
     let run = Some(summary(view, resolved));
-    if let (true, Some(head)) = (resolved.whole, &resolved.ended) {
-        let exit_code = head.profile.exit_code;
-        let summary = head.profile.summary.clone();
-        return RunEnd { exit_code, summary, run };
+    if resolved.whole
+        && let Some(head) = &resolved.ended
+    {
+        return RunEnd {
+            exit_code: head.profile.exit_code,
+            summary: head.profile.summary.clone(),
+            run,
+        };
     }
+
     let Some(element) = first_failure(view, history, resolved) else {
         return RunEnd { exit_code: 0, summary: "succeeded".to_owned(), run };
     };
@@ -108,6 +115,7 @@ pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
             run,
         };
     }
+
     // An element that ended while waiting for a retry may have another state than its last attempt.
     let last = element.attempts.last().filter(|attempt| attempt.state == element.state);
     let last = last.and_then(|attempt| attempt.outcome.as_ref());
@@ -115,18 +123,17 @@ pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
         || code_without_attempt(element.state),
         |outcome| outcome.failure_code(element.state),
     );
-    let waited = || {
-        if element.attempts.is_empty() {
-            "before it started".to_owned()
-        } else {
-            "before its next attempt".to_owned()
-        }
-    };
+
     let decided = element.because.as_ref().filter(|because| because.actor == Actor::Graph);
-    let description = last
-        .map(Outcome::describe)
-        .or(decided.map(|because| because.reason.clone()))
-        .unwrap_or_else(waited);
+    let description = if let Some(outcome) = last {
+        outcome.describe()
+    } else if let Some(because) = decided {
+        because.reason.clone()
+    } else if element.attempts.is_empty() {
+        "before it started".to_owned()
+    } else {
+        "before its next attempt".to_owned()
+    };
     RunEnd { exit_code, summary: format!("{}: {description}", element.state), run }
 }
 
@@ -196,15 +203,18 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> 
     for (state, count) in run.tasks.iter().flat_map(|task| live_counts(view, task)) {
         *counts.entry(state).or_default() += count;
     }
+
+    // A run with nothing else to do is running while it waits for its children.
+    let state = TaskState::overall(counts.keys().copied()).of_run();
+    let has_children = run.graph.as_ref().is_some_and(|graph| !graph.children.live().is_empty());
+    let is_idle = state.is_final() || state == TaskState::Queued;
+    let state = if has_children && is_idle { TaskState::Running } else { state };
+
     let spec = &run.spec;
     let names = |wanted: &dyn Fn(TaskPosition) -> bool| {
         let tasks = spec.tasks.iter().zip(0..).filter(|(_, task)| wanted(*task));
         tasks.take(NAMED_TASKS_MAX).map(|(task, _)| task.name.clone()).collect()
     };
-    // What has ended does not count while the run waits for its children.
-    let state = TaskState::overall(counts.keys().copied()).of_run();
-    let has_children = run.graph.as_ref().is_some_and(|graph| !graph.children.live().is_empty());
-    let is_idle = state.is_final() || state == TaskState::Queued;
     let gpus = || {
         spec.tasks
             .iter()
@@ -213,6 +223,7 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> 
     };
     let needed =
         gpus().filter(|(.., task)| task.waiting() > 0).map(|(each, spec, _)| each * spec.at_once());
+
     RunSummary {
         gpu_milli: gpus().map(|(each, _, task)| each * task.live.len() as u64).sum(),
         gpu_milli_needed: needed.max().unwrap_or(0),
@@ -230,7 +241,7 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> 
         ended_ms: 0,
         started_us: run.started_us,
         command: command(spec),
-        state: if has_children && is_idle { TaskState::Running } else { state }.to_string(),
+        state: state.to_string(),
         elements: elements(spec),
         counts: state_counts(&counts),
         exit_code: None,

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 use history::{ElementRecord, History, StateSet};
 use model::{RangeSet, RunId, TaskPosition, TaskState};
-use state_machine::{ActiveAttempt, TaskRun};
+use state_machine::{ActiveAttempt, Run, TaskRun};
 
 use crate::element::{older_runs, statuses};
 use crate::live::{ended_of, first_in, shown_state};
@@ -61,6 +61,7 @@ pub(crate) fn selected(
     let run = view.state.run(resolved.run);
     let total = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
     let older = older_runs(view, history, resolved);
+
     let mut elements = Vec::new();
     for (task, ordinals) in &resolved.tasks {
         let room = limit - elements.len();
@@ -70,6 +71,7 @@ pub(crate) fn selected(
         {
             continue;
         }
+
         let ended = ended_of(live, ordinals, 0..=u32::MAX);
         let placed =
             |live: &ActiveAttempt| filter.matches(shown_state(view, live.node, live.state()));
@@ -80,31 +82,54 @@ pub(crate) fn selected(
             elements.extend(statuses(view, history, resolved, *task, &lowest(room, found)));
             continue;
         }
+
         // An element found in an older run may be in another state by now, so look it up before
         // filtering.
         let look_up = |batch: &RangeSet| statuses(view, history, resolved, *task, batch);
         elements.extend(in_states(found, room, filter, look_up));
     }
-    let Some(run) = run else { return Selected { elements, total } };
+
+    if let Some(run) = run {
+        add_unplaced(view, history, resolved, &run, filter, limit, &mut elements);
+    }
+    Selected { elements, total }
+}
+
+/// Appends the queued and then the waiting elements, until `elements` has `limit` entries.
+fn add_unplaced(
+    view: &View,
+    history: &History,
+    resolved: &Resolved,
+    run: &Run,
+    filter: &StateFilter,
+    limit: usize,
+    elements: &mut Vec<ElementStatus>,
+) {
     let listed = elements.len();
-    for state in
-        [TaskState::Queued, TaskState::Waiting].into_iter().filter(|state| filter.matches(*state))
-    {
+    for state in [TaskState::Queued, TaskState::Waiting] {
+        if !filter.matches(state) {
+            continue;
+        }
         for (task, ordinals) in &resolved.tasks {
             let room = limit - elements.len();
-            let of = &run.tasks[*task as usize];
-            // History may already know the end of elements that were listed above. Search that many
-            // more.
-            let most = if room > 0 { room + listed } else { break };
+            if room == 0 {
+                break;
+            }
+
+            // History may know the end of elements that the state still has as waiting, and
+            // those are listed already. Search that many more.
+            let most = room + listed;
+            let task_run = &run.tasks[*task as usize];
             let waiting = match state {
-                TaskState::Queued => first_in(&[&of.queued, &of.delayed], ordinals, most),
-                _ => first_in(&[&of.blocked], ordinals, most),
+                TaskState::Queued => {
+                    first_in(&[&task_run.queued, &task_run.delayed], ordinals, most)
+                }
+                _ => first_in(&[&task_run.blocked], ordinals, most),
             };
             let statuses = statuses(view, history, resolved, *task, &waiting).into_iter();
             elements.extend(statuses.filter(|status| status.state == state).take(room));
         }
     }
-    Selected { elements, total }
 }
 
 /// Whether the counts of a task leave open that it has placed or ended elements in these states.
@@ -143,6 +168,7 @@ pub(crate) fn first_failure(
             let ranges: Vec<_> = found.ordinals.ranges().collect();
             ranges.into_iter().flatten().take(most)
         });
+
         loop {
             let batch: RangeSet = candidates.by_ref().take(LOOKUP_BATCH).collect();
             if batch.is_empty() {
@@ -242,6 +268,7 @@ fn listed<'a>(
             is_damaged: true,
         },
     };
+
     let ended = history.elements(run, task, ordinals, states).map(found);
     let ended = ended.filter(|found| !found.ordinals.is_empty());
     let placed = live.into_iter().flat_map(|(task, wants)| {

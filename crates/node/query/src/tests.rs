@@ -87,8 +87,12 @@ impl World {
             attempt: Some(attempt.into()),
             outcome: Some(Outcome::from_ending(Ending::Exited { code }).into()),
         };
-        let (node_id, ends) = (vec![1; 16], vec![ended]);
-        self.apply(Kind::Report(record::Report { node_id, epoch: 1, ends, ..Default::default() }));
+        self.apply(Kind::Report(record::Report {
+            node_id: vec![1; 16],
+            epoch: 1,
+            ends: vec![ended],
+            ..Default::default()
+        }));
     }
 
     /// Adds the end of an element to history only, which may be newer than the state.
@@ -276,7 +280,8 @@ fn pages_contain_active_and_finished_runs() {
         }
     }
     let list = |filter: &RunFilter, all| {
-        let (mut found, mut before) = (Vec::new(), RunId(u64::MAX));
+        let mut found = Vec::new();
+        let mut before = RunId(u64::MAX);
         loop {
             let page = runs(&world.view(), &world.history, filter, all, before, 4);
             assert!(page.runs.len() <= 4);

@@ -28,6 +28,7 @@ pub fn connections(
             event.summary = summary.to_owned();
             events.push(event);
         };
+
         match (was.ready, is.ready) {
             (false, true) => push(EventKind::NodeConnected, "it takes work"),
             (true, false) => push(EventKind::NodeDisconnected, "it takes no work"),

@@ -23,7 +23,9 @@ pub fn describe(events: &[state_machine::Event], state: &State) -> Vec<Event> {
             describer.jobs.insert(*run, Some(Job::new(last.spec.clone())));
         }
     }
-    events.iter().for_each(|event| describer.take(event));
+    for event in events {
+        describer.take(event);
+    }
     describer.drafts.into_iter().map(Draft::finish).collect()
 }
 
@@ -205,8 +207,10 @@ impl Describer<'_> {
         let mut event = Event::new(kind, self.state.time_ms());
         event.run = Some(run);
         if let Some(job) = job {
-            (event.owner, event.namespace) = (job.owner.clone(), job.namespace.clone());
-            (event.name, event.labels) = (job.name.clone(), job.labels.clone());
+            event.owner = job.owner.clone();
+            event.namespace = job.namespace.clone();
+            event.name = job.name.clone();
+            event.labels = job.labels.clone();
         }
         event
     }
@@ -215,11 +219,12 @@ impl Describer<'_> {
     /// of changes, so the common case allocates nothing.
     fn add(&mut self, change: &AttemptChange<'_>) {
         let Attempt { element, number } = change.attempt;
-        let like = |draft: &&mut Draft| draft.can_merge(change);
-        if let Some(draft) = self.drafts.iter_mut().rev().take(MERGE_WINDOW).find(like) {
+        let mut recent = self.drafts.iter_mut().rev().take(MERGE_WINDOW);
+        if let Some(draft) = recent.find(|draft| draft.can_merge(change)) {
             draft.insert(element.index);
             return;
         }
+
         let job = self.job(element.run);
         let mut event = self.run_event(change.kind, element.run, job.as_ref());
         event.attempt = number;
@@ -240,6 +245,7 @@ impl Describer<'_> {
         if let Some(cause) = change.stop {
             event.summary = describe_stop(cause).to_owned();
         }
+
         self.push(event, element.task, job);
         if let Some(draft) = self.drafts.last_mut() {
             draft.ending = change.outcome.map(|outcome| outcome.ending.clone());

@@ -48,12 +48,15 @@ pub(super) struct AttemptChange<'a> {
 
 impl AttemptChange<'_> {
     pub(super) fn new(kind: EventKind, attempt: Attempt) -> AttemptChange<'static> {
-        let node = None;
-        let state = None;
-        let because = None;
-        let outcome = None;
-        let stop = None;
-        AttemptChange { kind, attempt, node, state, because, outcome, stop }
+        AttemptChange {
+            kind,
+            attempt,
+            node: None,
+            state: None,
+            because: None,
+            outcome: None,
+            stop: None,
+        }
     }
 }
 
@@ -77,8 +80,12 @@ impl Draft {
     /// Fills in the task and its elements, if the event has any.
     pub(super) fn finish(self) -> Event {
         let Draft { mut event, position, job, ordinals, .. } = self;
+        if ordinals.is_empty() {
+            return event;
+        }
         let task = job.as_ref().and_then(|job| job.spec.tasks.get(position as usize));
-        let Some(task) = task.filter(|_| !ordinals.is_empty()) else { return event };
+        let Some(task) = task else { return event };
+
         let array = task.indices();
         event.task = task.name.as_str().into();
         event.is_array = task.array.is_some();

@@ -40,7 +40,10 @@ pub(super) fn alert(alert: &RaisedAlert, time_ms: u64) -> Event {
             EventKind::ScheduleRecovered
         }
     };
-    let name = alert.schedule.job.name().into();
-    let summary = format!("{}: {}", alert.schedule, alert.summary);
-    Event { name, run: alert.run, summary, ..Event::new(kind, time_ms) }
+    Event {
+        name: alert.schedule.job.name().into(),
+        run: alert.run,
+        summary: format!("{}: {}", alert.schedule, alert.summary),
+        ..Event::new(kind, time_ms)
+    }
 }

@@ -47,14 +47,13 @@ impl EventStream {
         }
         let backlog = ring.backlog(after).map_err(|oldest| Refused::TooOld { oldest })?;
         let resume_index = backlog.after;
-        let report_at = Instant::now() + PROGRESS_INTERVAL;
         Ok(EventStream {
             ring,
             filter,
             backlog,
             resume_index,
             reported_index: resume_index,
-            report_at,
+            report_at: Instant::now() + PROGRESS_INTERVAL,
             updates,
         })
     }
@@ -63,7 +62,8 @@ impl EventStream {
     #[must_use]
     pub fn from_oldest(mut self) -> EventStream {
         self.backlog = self.ring.all();
-        (self.resume_index, self.reported_index) = (self.backlog.after, self.backlog.after);
+        self.resume_index = self.backlog.after;
+        self.reported_index = self.backlog.after;
         self
     }
 

@@ -17,23 +17,29 @@ pub(super) fn align(
         BTreeMap::from_iter(old.tasks.iter().zip(0..).map(|(task, at)| (&task.name, at)));
     let listed_before = writers_of_lists(old);
     let listed_now = writers_of_lists(new);
+
     let mut repeated = Vec::new();
     for (at, task) in new.tasks.iter_mut().enumerate() {
         let Some(&was) = positions.get(&task.name) else {
             repeated.push(task.ordinals(None));
             continue;
         };
+
         let before: &TaskSpec = &old.tasks[was];
-        let obstacle = match () {
-            () if was != at => "has moved in the list of tasks; add new tasks at the end",
-            () if !has_same_elements(before, task) => "now has a different array, list or matrix",
-            () if listed_now.contains(&task.name) && !listed_before.contains(&task.name) => {
-                "has not kept the list that another task now needs"
-            }
-            () => "",
+        let obstacle = if was != at {
+            "has moved in the list of tasks; add new tasks at the end"
+        } else if !has_same_elements(before, task) {
+            "now has a different array, list or matrix"
+        } else if listed_now.contains(&task.name) && !listed_before.contains(&task.name) {
+            "has not kept the list that another task now needs"
+        } else {
+            ""
         };
+
         if obstacle.is_empty() {
-            if let (Some(each), Some(array)) = (&task.graph.each, before.array) {
+            if let Some(each) = &task.graph.each
+                && let Some(array) = before.array
+            {
                 task.array = Some(ArraySpec { parallel_max: each.parallel_max, ..array });
             }
             repeated.push(chosen[was].clone());
@@ -46,6 +52,7 @@ pub(super) fn align(
             )));
         }
     }
+
     if repeated.iter().all(RangeSet::is_empty) {
         Err(Refused::Invalid("the job no longer has the tasks that would be repeated".into()))
     } else {

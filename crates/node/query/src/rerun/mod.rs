@@ -45,6 +45,7 @@ pub fn plan(
     if repeated.iter().all(RangeSet::is_empty) {
         return Ok(None);
     }
+
     let mut spec = match other {
         Some(mut other) => {
             repeated = changed::align(&resolved.spec, &mut other, repeated)?;
@@ -53,7 +54,7 @@ pub fn plan(
         }
         None => JobSpec::clone(&resolved.spec),
     };
-    // A person asks for it now, so it waits for no other run, and is nobody's child.
+    // A person asks for the rerun now, so it waits for no other run and has no parent.
     spec.graph = JobGraph {
         after: Vec::new(),
         parent: None,
@@ -62,29 +63,38 @@ pub fn plan(
         ..JobGraph::clone(&spec.graph)
     }
     .into();
-    let gangs = spec.tasks.iter().zip(&mut repeated).filter(|(task, _)| task.gang.is_some());
-    gangs.filter(|(_, some)| !some.is_empty()).for_each(|(task, all)| *all = task.ordinals(None));
-    let topology = spec.is_graph().then(|| Topology::new(&spec).ok()).flatten();
+
+    // A gang is only repeated as a whole.
+    for (task, ordinals) in spec.tasks.iter().zip(&mut repeated) {
+        if task.gang.is_some() && !ordinals.is_empty() {
+            *ordinals = task.ordinals(None);
+        }
+    }
+    let topology = if spec.is_graph() { Topology::new(&spec).ok() } else { None };
     if let Some(topology) = &topology {
         add_downstream(&mut spec, topology, &mut repeated);
         if !approvals::ask_again(&mut spec, topology, &mut repeated) {
             add_downstream(&mut spec, topology, &mut repeated);
         }
     }
+
     let mut tasks = Vec::new();
     for ((ends, repeated), task) in ends.into_iter().zip(&repeated).zip(0..) {
         let is_whole = repeated.len() == u64::from(spec.tasks[task as usize].indices().count());
         let carried = if is_whole { FinalStates::default() } else { ends.without(repeated) };
-        let results = (topology.as_ref().filter(|_| !is_whole))
-            .map(|topology| results(past, resolved, (&spec, topology, task), &carried));
+        let results = match &topology {
+            Some(topology) if !is_whole => results(past, resolved, &spec, topology, task, &carried),
+            _ => Ok(None),
+        };
         let failure = carried.first_failure().map(|ordinal| past.failure(resolved, task, ordinal));
         tasks.push(record::RerunTask {
             ordinals: proto::ranges(repeated),
             carried_over: carried.counts(),
             failure: failure.transpose()?,
-            results: results.transpose()?.flatten(),
+            results: results?,
         });
     }
+
     let changed_but_kept = changed::but_kept(&resolved.spec, &spec, &repeated);
     Ok(Some(Plan { spec, rerun: record::Rerun { of: resolved.run.0, tasks }, changed_but_kept }))
 }
@@ -120,27 +130,34 @@ fn add_downstream(spec: &mut JobSpec, topology: &Topology, repeated: &mut [Range
 fn results(
     past: &Past,
     resolved: &Resolved,
-    (spec, topology, task): (&JobSpec, &Topology, TaskPosition),
+    spec: &JobSpec,
+    topology: &Topology,
+    task: TaskPosition,
     carried: &FinalStates,
 ) -> Result<Option<record::TaskResults>, Refused> {
     let mut results = TaskResults::default();
     if topology.is_needed_element_wise(task) {
-        carried.iter().for_each(|(state, ordinals)| results.add_ends(ordinals, state));
+        for (state, ordinals) in carried.iter() {
+            results.add_ends(ordinals, state);
+        }
     }
+
     let is_read = topology.is_read(task);
     let passes_files = !spec.tasks[task as usize].files.artifacts.is_empty()
         && !topology.children(task).is_empty();
     if is_read || passes_files || topology.writes_items(spec, task) {
         let gone = past.visit_last_attempts(resolved, task, carried, |attempt| {
             let written = &attempt.outcome.results;
-            results.results.extend(
-                written.result.clone().filter(|_| is_read).map(|text| (attempt.ordinal, text)),
-            );
-            results.add_artifacts(attempt.ordinal, written.artifacts.filter(|_| passes_files));
-            let items =
-                written.items.clone().filter(|_| attempt.state == Some(TaskState::Succeeded));
+            if is_read && let Some(text) = &written.result {
+                results.results.insert(attempt.ordinal, text.clone());
+            }
+            let artifacts = if passes_files { written.artifacts } else { None };
+            results.add_artifacts(attempt.ordinal, artifacts);
+            let has_succeeded = attempt.state == Some(TaskState::Succeeded);
+            let items = if has_succeeded { written.items.clone() } else { None };
             results.list = items.and_then(|items| ItemList::parse(items).ok()).map(Into::into);
         })?;
+
         if let Some(gone) = gone {
             let kept =
                 past.kept_results(resolved, task).ok_or_else(|| gone.refusal(resolved.run))?;
@@ -153,6 +170,7 @@ fn results(
             results.list = kept.list;
         }
     }
+
     Ok((results != TaskResults::default()).then(|| results.to_message()))
 }
 

@@ -105,6 +105,7 @@ impl Past<'_> {
             exit_code: Outcome::CANCELED_EXIT_CODE,
             summary: String::new(),
         };
+
         let ordinals = RangeSet::from_iter([ordinal..=ordinal]);
         let gone =
             self.visit_ends(resolved, task, ordinals, false, |_, state, entry| match entry {
@@ -119,6 +120,7 @@ impl Past<'_> {
                 }
                 Some(ElementRecord::Damaged(_)) | None => {}
             })?;
+
         if let Some(Gone { run, .. }) = gone {
             failure.exit_code = 1;
             failure.summary =
@@ -157,20 +159,20 @@ impl Past<'_> {
         let mut run = resolved.run;
         let mut older = resolved.ended.as_ref().and_then(crate::rerun_of);
         for _ in 0..RERUN_CHAIN_MAX {
-            self.visit_run(
-                run,
-                task,
-                &mut remaining,
-                older.is_none() && !with_successes,
-                &mut visit,
-            )?;
-            let Some(next) = older.filter(|_| !remaining.is_empty()) else { return Ok(None) };
+            let skips_successes = older.is_none() && !with_successes;
+            self.visit_run(run, task, &mut remaining, skips_successes, &mut visit)?;
+            if remaining.is_empty() {
+                return Ok(None);
+            }
+
+            let Some(next) = older else { return Ok(None) };
             let Some(head) = crate::ended_run(self.history, next)? else {
                 return Ok(Some(Gone { run: next, ordinals: remaining }));
             };
             older = crate::rerun_of(&head);
             run = next;
         }
+
         let count = remaining.len();
         Err(Refused::Failed(format!(
             "history does not contain the results of {count} elements of run {run}"
@@ -178,17 +180,18 @@ impl Past<'_> {
     }
 
     /// Visits the elements in `remaining` that history knows for one run and removes them from it.
-    /// With `all`, every element ended in this run, so it is enough to read the unsuccessful ones.
+    /// `skips_successes` requires that all of them ended in this run: only the unsuccessful ones
+    /// are read.
     fn visit_run(
         &self,
         run: RunId,
         task: TaskPosition,
         remaining: &mut RangeSet,
-        all: bool,
+        skips_successes: bool,
         visit: &mut impl FnMut(RangeSet, TaskState, Option<&ElementRecord>),
     ) -> Result<(), Refused> {
         let requested = remaining.clone();
-        let states = if all { StateSet::NOT_SUCCEEDED } else { StateSet::FINAL };
+        let states = if skips_successes { StateSet::NOT_SUCCEEDED } else { StateSet::FINAL };
         for entry in self.history.elements(run, task, &requested, states) {
             let (range, state) = match &entry {
                 ElementRecord::Attempt(AttemptFact { ordinal, state: Some(state), .. }) => {
@@ -204,6 +207,7 @@ impl Past<'_> {
                     )));
                 }
             };
+
             let mut found = RangeSet::new();
             found.extend_from(remaining, range.clone());
             remaining.remove_range(range);
@@ -211,7 +215,8 @@ impl Past<'_> {
                 visit(found, state, Some(&entry));
             }
         }
-        if all {
+
+        if skips_successes {
             let rest = std::mem::take(remaining);
             visit(rest, TaskState::Succeeded, None);
         }

@@ -27,7 +27,8 @@ pub(crate) fn of_queued(
 ) -> Option<api::Expected> {
     let mut expected = api::Expected::default();
     if let Some(start) = start {
-        (expected.start_ms, expected.is_certain) = (start.at_ms, start.is_certain);
+        expected.start_ms = start.at_ms;
+        expected.is_certain = start.is_certain;
         expected.start_basis = start.waits_for.map_or("", |(basis, _)| basis.name()).to_owned();
         let is_one =
             run.tasks[task.1 as usize].queued.len() <= run.spec.tasks[task.1 as usize].at_once();
@@ -37,13 +38,16 @@ pub(crate) fn of_queued(
             start_text(start, now_ms)
         );
     }
+
     if let Some(guess) = guess::run_time(state, now_ms, run, task) {
-        (expected.run_ms, expected.end_basis) = (guess.ms, guess.basis.name().to_owned());
+        expected.run_ms = guess.ms;
+        expected.end_basis = guess.basis.name().to_owned();
         expected.end_ms = start.map_or(0, |start| start.at_ms.saturating_add(guess.ms));
         let about = if guess.basis == TimeBasis::Timeout { "at most" } else { "about" };
         let time = text::duration_ms(guess.ms);
         expected.end_text = format!("{about} {time} after its start, {}", guess.basis.describe());
     }
+
     (expected != api::Expected::default()).then_some(expected)
 }
 

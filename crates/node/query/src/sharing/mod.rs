@@ -28,31 +28,36 @@ const RESOURCES: [(&str, f64); 3] = [("cpus", 1000.0), ("memory", 1024.0), ("gpu
 pub fn shares(state: &State, now_ms: u64) -> api::Shares {
     let mut all = Dominant::default();
     for node in state.nodes().values() {
-        all.iter_mut().zip(capacity(node)).for_each(|(sum, own)| *sum = sum.saturating_add(own));
+        for (sum, amount) in all.iter_mut().zip(capacity(node)) {
+            *sum = sum.saturating_add(amount);
+        }
     }
+
     let owners: BTreeSet<&str> = state.sharing().owners().chain(state.owners()).collect();
     let standing = |owner| (owner, Standing::new(state, owner, all, now_ms));
-    let counts = |(owner, standing): &(&str, Standing)| {
+    let is_listed = |(owner, standing): &(&str, Standing)| {
         standing.weight > 1
             || standing.used != Dominant::default()
             || state.owner_run_count(owner) > 0
     };
-    let mut standings: Vec<_> = owners.into_iter().map(standing).filter(counts).collect();
+    let mut standings: Vec<_> = owners.into_iter().map(standing).filter(is_listed).collect();
     standings.sort_by(|(_, one), (_, other)| one.load().total_cmp(&other.load()));
-    let weights: f64 = standings.iter().map(|(_, own)| f64::from(own.weight)).sum();
-    let uses: f64 = standings.iter().map(|(_, own)| own.dominant_use().1).sum();
-    let share = |(owner, own): (&str, Standing)| {
-        let (at, used) = own.dominant_use();
+
+    let total_weight: f64 = standings.iter().map(|(_, standing)| f64::from(standing.weight)).sum();
+    let total_use: f64 = standings.iter().map(|(_, standing)| standing.dominant_use().1).sum();
+    let share = |(owner, standing): (&str, Standing)| {
+        let (at, used) = standing.dominant_use();
         api::OwnerShare {
             owner: owner.to_owned(),
-            weight: own.weight,
-            share: f64::from(own.weight) / weights,
-            used: if uses > 0.0 { used / uses } else { 0.0 },
+            weight: standing.weight,
+            share: f64::from(standing.weight) / total_weight,
+            used: if total_use > 0.0 { used / total_use } else { 0.0 },
             resource: RESOURCES[at].0.to_owned(),
-            used_hours: own.used[at] as f64 / RESOURCES[at].1 / HOUR_MS,
+            used_hours: standing.used[at] as f64 / RESOURCES[at].1 / HOUR_MS,
             runs: state.owner_run_count(owner),
         }
     };
+
     let state_machine::sharing::Settings { fair_share, half_life_ms, min_run_time_ms, .. } =
         state.sharing().settings();
     api::Shares {

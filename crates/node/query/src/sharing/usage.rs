@@ -95,23 +95,28 @@ impl<'a> Reserved<'a> {
 type Visit<'a> = &'a mut dyn FnMut(&JobSpec, &Reserved<'_>);
 
 /// Passes on each attempt of the runs that had not ended by `since_ms`. Returns the number of damaged records.
-fn visit(view: &View, history: &History, (since_ms, now_ms): (u64, u64), each: Visit<'_>) -> u64 {
+fn visit(view: &View, history: &History, since_ms: u64, now_ms: u64, each: Visit<'_>) -> u64 {
     let first = past::first_run(view, history, |head| head.ended_ms >= since_ms);
     let damaged = past::visit(view, history, first, |run, attempts| {
         let live = view.state.run(run.id);
         for attempt in attempts {
-            // History may be newer than the state, in which it then still runs.
+            // History may be newer than the state. An attempt that is still active there counts below.
             let task = live.as_ref().map(|live| &live.tasks[attempt.task as usize]);
-            let runs = task.and_then(|task| task.live.get(&attempt.ordinal));
-            if runs.is_none_or(|runs| runs.number > attempt.number) {
-                Reserved::of_ended(&run.spec, &attempt).iter().for_each(|one| each(&run.spec, one));
+            let active = task.and_then(|task| task.live.get(&attempt.ordinal));
+            if active.is_none_or(|active| active.number > attempt.number)
+                && let Some(reserved) = Reserved::of_ended(&run.spec, &attempt)
+            {
+                each(&run.spec, &reserved);
             }
         }
         true
     });
+
     for at in view.state.nodes().values().flat_map(|node| node.assigned.values()) {
         let Some(run) = view.state.run(at.run) else { continue };
-        Reserved::of_placed(&run, at, now_ms).iter().for_each(|one| each(&run.spec, one));
+        if let Some(reserved) = Reserved::of_placed(&run, at, now_ms) {
+            each(&run.spec, &reserved);
+        }
     }
     damaged
 }
@@ -126,22 +131,21 @@ pub fn series(
     let since_us = since_ms.saturating_mul(1000);
     let step_us = step_ms.max(1).saturating_mul(1000);
     let step_of = |us: u64| us.saturating_sub(since_us) / step_us;
+
     let mut owners = BTreeMap::<String, Vec<UsageRow>>::new();
-    visit(view, history, (since_ms, now_ms), &mut |job, reserved| {
+    visit(view, history, since_ms, now_ms, &mut |job, reserved| {
         let time = &reserved.time;
-        if time.end >= since_us && (owners.len() < ROWS_MAX || owners.contains_key(&job.owner)) {
-            let rows =
-                owners.entry(job.owner.clone()).or_insert_with(|| vec![UsageRow::default(); steps]);
-            for step in
-                (step_of(time.start)..=step_of(time.end)).take_while(|step| *step < steps as u64)
-            {
-                let from_us = since_us + step * step_us;
-                add(
-                    &mut rows[step as usize],
-                    &(from_us..from_us.saturating_add(step_us)),
-                    reserved,
-                );
-            }
+        let has_room = owners.len() < ROWS_MAX || owners.contains_key(&job.owner);
+        if time.end < since_us || !has_room {
+            return;
+        }
+
+        let rows =
+            owners.entry(job.owner.clone()).or_insert_with(|| vec![UsageRow::default(); steps]);
+        let covered = step_of(time.start)..=step_of(time.end);
+        for step in covered.take_while(|step| *step < steps as u64) {
+            let from_us = since_us + step * step_us;
+            add(&mut rows[step as usize], &(from_us..from_us.saturating_add(step_us)), reserved);
         }
     });
     owners
@@ -157,7 +161,7 @@ pub fn usage(
 ) -> UsageReport {
     let period_us = period.start.saturating_mul(1000)..period.end.saturating_mul(1000);
     let mut rows: BTreeMap<String, UsageRow> = BTreeMap::new();
-    let damaged = visit(view, history, (period.start, now_ms), &mut |job, reserved| {
+    let damaged = visit(view, history, period.start, now_ms, &mut |job, reserved| {
         add(rows.entry(by.key(job)).or_default(), &period_us, reserved);
     });
     let rows = rows.into_iter().filter(|(_, row)| row.attempts > 0);
@@ -213,9 +217,13 @@ mod tests {
         let ended = Outcome::from_ending(model::Ending::Exited { code: 0 });
         let outcome = Outcome { cpu_us: 4 * HOUR_US, memory_peak_bytes: 1 << 30, ..ended };
         let mut row = UsageRow::default();
-        let (time, outcome) = (0..4 * HOUR_US, Some(&outcome));
-        let attempt =
-            Reserved { spec: &spec, time, memory_limit_bytes: 0, shared_cpu_ms: 0, outcome };
+        let attempt = Reserved {
+            spec: &spec,
+            time: 0..4 * HOUR_US,
+            memory_limit_bytes: 0,
+            shared_cpu_ms: 0,
+            outcome: Some(&outcome),
+        };
         add(&mut row, &(2 * HOUR_US..9 * HOUR_US), &attempt);
         add(&mut row, &(5 * HOUR_US..9 * HOUR_US), &attempt);
         assert_eq!((row.attempts, row.cpu_hours_reserved, row.cpu_hours_used), (1, 8.0, 2.0));

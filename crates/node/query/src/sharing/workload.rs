@@ -57,7 +57,7 @@ fn cluster(view: &View) -> Workload {
     Workload { nodes: nodes.map(node).collect(), locks: locks.collect(), ..Workload::default() }
 }
 
-/// The attempts are ordered by task, element and number.
+/// The tasks of a run that have started. `attempts` must be ordered by task, element and number.
 fn tasks(
     view: &View,
     run: &past::SubmittedRun,
@@ -65,9 +65,8 @@ fn tasks(
 ) -> Vec<PastTask> {
     let mut tasks: BTreeMap<TaskPosition, PastTask> = BTreeMap::new();
     let mut last = None;
-    for AttemptFact { task: position, ordinal, outcome, node, occupancy, .. } in
-        attempts.filter(|one| one.outcome.started_us > 0)
-    {
+    for attempt in attempts.filter(|attempt| attempt.outcome.started_us > 0) {
+        let AttemptFact { task: position, ordinal, outcome, node, occupancy, .. } = attempt;
         let spec = &run.spec.tasks[position as usize];
         let new = || PastTask {
             task: Some((&spec.for_placement()).into()),
@@ -75,11 +74,17 @@ fn tasks(
             ..PastTask::default()
         };
         let task = tasks.entry(position).or_insert_with(new);
-        if last.replace((position, ordinal)) != Some((position, ordinal)) {
+
+        let is_new_element = last != Some((position, ordinal));
+        if is_new_element {
+            last = Some((position, ordinal));
             task.started_ms.push((outcome.started_us / 1000).saturating_sub(run.submitted_ms));
             task.ran_ms.push(0);
-            task.indices.extend(spec.graph.children.then(|| spec.indices().index(ordinal)));
+            if spec.graph.children {
+                task.indices.push(spec.indices().index(ordinal));
+            }
         }
+
         task.shared_cpu_ms += occupancy.shared_cpu_ms;
         let element = task.ran_ms.len() as u32 - 1;
         if view.state.node(node).is_some_and(stays) {
@@ -88,9 +93,12 @@ fn tasks(
             task.gone_nodes.insert(element, view.node_name(node))
         };
         let ran_ms = outcome.ended_us.saturating_sub(outcome.started_us).div_ceil(1000);
-        task.ran_ms.last_mut().into_iter().for_each(|sum| *sum += ran_ms);
+        if let Some(sum) = task.ran_ms.last_mut() {
+            *sum += ran_ms;
+        }
     }
-    let topology = run.spec.is_graph().then(|| Topology::new(&run.spec).ok()).flatten();
+
+    let topology = if run.spec.is_graph() { Topology::new(&run.spec).ok() } else { None };
     let positions: Vec<TaskPosition> = tasks.keys().copied().collect();
     for (position, task) in &mut tasks {
         let spec = &run.spec.tasks[*position as usize];
@@ -98,6 +106,7 @@ fn tasks(
             task.started_ms.truncate(1);
             task.ran_ms = Vec::from_iter(task.ran_ms.iter().copied().max());
         }
+
         let parents =
             topology.iter().flat_map(|topology| topology.parents(*position)).map(|edge| edge.task);
         let before_finally =

@@ -10,10 +10,12 @@ const VARIABLES: [&str; 6] =
 pub(super) fn describe(run: RunId, spec: &JobSpec) -> SlurmJob {
     let task = &spec.tasks[0];
     let variable = |name: &str| {
-        let found = task.env.iter().find(|(own, _)| own.strip_prefix("SLURM_") == Some(name));
+        let found = task.env.iter().find(|(key, _)| key.strip_prefix("SLURM_") == Some(name));
         found.map(|(_, value)| value.clone())
     };
     let has_script = task.process.slurm.as_ref().is_some_and(|job| !job.script.is_empty());
+    let script = if has_script { task.command.first() } else { None };
+
     SlurmJob {
         run: run.0,
         name: name(spec).to_owned(),
@@ -27,7 +29,7 @@ pub(super) fn describe(run: RunId, spec: &JobSpec) -> SlurmJob {
         parallel_max: task.indices().parallel_max(),
         priority: task.priority,
         directory: task.cwd.clone(),
-        script: task.command.first().filter(|_| has_script).cloned().unwrap_or_default(),
+        script: script.cloned().unwrap_or_default(),
         output: task.process.output.stdout.clone(),
         error: task.process.output.stderr.clone(),
         run_as: spec.run_as.clone(),

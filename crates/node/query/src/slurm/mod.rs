@@ -46,25 +46,31 @@ impl Listing {
     ) -> Result<Listing, Refused> {
         let mut runs = BTreeMap::<RunId, Option<RangeSet>>::new();
         for id in &request.ids {
-            let Selector { run: RunSelector::Id(run), indices, .. } = Selector::parse(id)? else {
+            let Selector { run: RunSelector::Id(mut run), mut indices, .. } = Selector::parse(id)?
+            else {
                 return Err(Refused::Invalid(format!(
                     "ids: `{id}` does not have the number of a run"
                 )));
             };
-            let element = indices.is_none().then(|| element_of(&view, history, run)).flatten();
-            let (run, indices) = element
-                .map_or((run, indices), |(run, index)| (run, Some(RangeSet::from_iter([index]))));
+            if indices.is_none()
+                && let Some((array, index)) = element_of(&view, history, run)
+            {
+                run = array;
+                indices = Some(RangeSet::from_iter([index]));
+            }
             match (runs.entry(run).or_insert(Some(RangeSet::new())), indices) {
                 (Some(all), Some(more)) => more.ranges().for_each(|range| all.insert_range(range)),
                 (all, _) => *all = None,
             }
         }
+
         if request.ids.is_empty() {
             runs.extend(view.state.runs().ids().map(|run| (run, None)));
             runs.extend(
                 ended_runs(history, &observer, &request).into_iter().map(|run| (run, None)),
             );
         }
+
         let reservations =
             request.with_starts.then(|| crate::sharing::reservations(&view, system::now_ms()));
         let starts_ms =
@@ -108,21 +114,26 @@ impl Listing {
             Err(Refused::NotFound(..)) => return Ok(None),
             resolved => resolved?,
         };
+
         let mut job = self.job(&resolved);
         let request = &self.request;
-        let allows = |wanted: &[String], own| wanted.is_empty() || wanted.contains(own);
+        let allows = |wanted: &[String], value| wanted.is_empty() || wanted.contains(value);
         let is_in_time = request.until_ms == 0 || job.submitted_ms < request.until_ms;
         if !(is_in_time && allows(&request.owners, &job.owner) && allows(&request.names, &job.name))
         {
             return Ok(None);
         }
+
         let spec = &resolved.spec;
         let live = self.view.state.run(run);
         if spec.tasks.len() > 1 || spec.tasks[0].array.is_none() || spec.tasks[0].gang.is_some() {
             let whole = self.whole(history, &resolved, live.as_deref());
-            job.elements.extend(Some(whole).filter(|whole| self.is_wanted(whole)));
+            if self.is_wanted(&whole) {
+                job.elements.push(whole);
+            }
             return Ok(Some(job));
         }
+
         let selected = &resolved.tasks[0].1;
         let task = live.as_ref().map(|run| &run.tasks[0]);
         let mut rest = match request.ended_since_ms {
@@ -130,10 +141,9 @@ impl Listing {
             None => RangeSet::new(),
         };
         if let Some((live, task)) = live.as_ref().zip(task) {
-            task.live
-                .keys()
-                .filter(|at| selected.contains(**at))
-                .for_each(|at| _ = rest.insert(*at));
+            for ordinal in task.live.keys().filter(|ordinal| selected.contains(**ordinal)) {
+                rest.insert(*ordinal);
+            }
             job.elements.extend(self.waiting(run, live, selected));
         }
         Ok(Some(self.with_part(history, job, resolved, rest)))
@@ -156,30 +166,33 @@ impl Listing {
         }
     }
 
-    /// A run that is no array. Of a gang, the member counts that has the state of the run.
+    /// A run that is no array, as one element. A gang is represented by a member in the run's state.
     fn whole(&self, history: &History, resolved: &Resolved, live: Option<&Run>) -> SlurmElement {
         let run = summary(&self.view, resolved);
-        // A run that has never started for the sake of another has not failed itself.
+        // A run that never started because of another run has not failed itself.
         let is_dropped =
             |state: &String| *state == TaskState::Skipped || *state == TaskState::UpstreamFailed;
         let state = match &run.counts[..] {
             [all] if is_dropped(&all.state) => &all.state,
             _ => &run.state,
         };
+
         let mut whole = SlurmElement { state: state.clone(), ..SlurmElement::default() };
-        if let Some(live) =
-            live.filter(|_| matches!(run.state.parse(), Ok(TaskState::Waiting | TaskState::Queued)))
-        {
+        let is_pending = matches!(run.state.parse(), Ok(TaskState::Waiting | TaskState::Queued));
+        if is_pending && let Some(live) = live {
             whole.reason = self.reason(resolved.run, live).to_owned();
             return whole;
         }
+
         if let [task] = &resolved.spec.tasks[..] {
             let members = statuses(&self.view, history, resolved, 0, &task.ordinals(None));
             let attempts: Vec<_> =
                 members.iter().filter_map(|member| member.attempts.last()).collect();
             let deciding =
                 attempts.iter().find(|last| run.state == last.state).or(attempts.first());
-            deciding.into_iter().for_each(|attempt| fill(&mut whole, attempt));
+            if let Some(attempt) = deciding {
+                fill(&mut whole, attempt);
+            }
             whole.nodes = attempts.iter().map(|attempt| attempt.node.clone()).collect();
         } else {
             whole.started_ms = run.started_us / 1000;
@@ -196,7 +209,10 @@ impl Listing {
         for set in crate::live::waiting(task) {
             selected.ranges().for_each(|range| ordinals.extend_from(set, range));
         }
-        ordinals.first()?;
+        if ordinals.is_empty() {
+            return None;
+        }
+
         let step = array.bounds().step;
         let span = |ordinals: std::ops::RangeInclusive<u32>| {
             array.index(*ordinals.start())..=array.index(*ordinals.end())
@@ -206,6 +222,7 @@ impl Listing {
             (first, last) if step == 1 => format!("{first}-{last}"),
             (first, last) => format!("{first}-{last}:{step}"),
         };
+
         let mut indices = Vec::new();
         for range in ordinals.ranges().map(span) {
             let Some(list) = array.list() else {
@@ -214,15 +231,15 @@ impl Listing {
             };
             let within = list
                 .ranges()
-                .map(|own| *own.start().max(range.start())..=*own.end().min(range.end()));
+                .map(|listed| *listed.start().max(range.start())..=*listed.end().min(range.end()));
             indices.extend(within.filter(|part| !part.is_empty()).map(text));
         }
+
         let state = if task.blocked.is_empty() { TaskState::Queued } else { TaskState::Waiting };
-        let reason = self.reason(id, run).to_owned();
         Some(SlurmElement {
             indices: indices.join(","),
             state: state.to_string(),
-            reason,
+            reason: self.reason(id, run).to_owned(),
             ..SlurmElement::default()
         })
     }
@@ -238,17 +255,26 @@ impl Listing {
         let part = rest.take_first(PAGE_ELEMENTS as u64);
         let run_ended_ms =
             resolved.ended.as_ref().map_or(self.view.state.time_ms(), |head| head.ended_ms);
+
         for status in statuses(&self.view, history, &resolved, 0, &part) {
-            let indices = status.element.index.to_string();
-            let state = status.state.to_string();
-            let mut element = SlurmElement { indices, state, ..SlurmElement::default() };
-            let last = status.attempts.last().filter(|_| status.state != TaskState::Queued);
-            last.into_iter().for_each(|attempt| fill(&mut element, attempt));
+            let mut element = SlurmElement {
+                indices: status.element.index.to_string(),
+                state: status.state.to_string(),
+                ..SlurmElement::default()
+            };
+            if status.state != TaskState::Queued
+                && let Some(last) = status.attempts.last()
+            {
+                fill(&mut element, last);
+            }
             if status.state.is_final() && element.ended_ms == 0 {
                 element.ended_ms = run_ended_ms;
             }
-            job.elements.extend(self.is_wanted(&element).then_some(element));
+            if self.is_wanted(&element) {
+                job.elements.push(element);
+            }
         }
+
         self.begun = (!rest.is_empty()).then_some((resolved, rest));
         job
     }
@@ -286,22 +312,25 @@ fn ended_runs(
     observer: &Observer,
     request: &ListSlurmJobsRequest,
 ) -> BTreeSet<RunId> {
-    let mut runs = BTreeSet::new();
-    let owner = request.owners.first().filter(|_| request.owners.len() == 1).cloned();
+    let owner = match &request.owners[..] {
+        [only] => Some(only.clone()),
+        _ => None,
+    };
     let filter = RunFilter { since_ms: request.ended_since_ms, owner, ..RunFilter::default() };
+    // Most runs are ruled out here, without their jobs being read.
+    let may_match = |labels: &[(String, String)]| {
+        let title = labels.iter().find(|(key, _)| key == model::job::TITLE);
+        request.names.is_empty() || title.is_none_or(|(_, title)| request.names.contains(title))
+    };
+
+    let mut runs = BTreeSet::new();
     let mut before = request.ended_since_ms.map(|_| RunId(u64::MAX));
     while let Some(page) = before.map(|before| history.list(&filter, before, 10_000)) {
-        // Most runs are ruled out here, without their jobs being read.
-        let may_match = |labels: &[(String, String)]| {
-            let title = labels.iter().find(|(key, _)| key == model::job::TITLE);
-            request.names.is_empty() || title.is_none_or(|(_, title)| request.names.contains(title))
-        };
-        runs.extend(
-            page.heads
-                .iter()
-                .filter(|head| observer.narrowing.hides_any() || may_match(&head.profile.labels))
-                .map(|head| head.run),
-        );
+        for head in &page.heads {
+            if observer.narrowing.hides_any() || may_match(&head.profile.labels) {
+                runs.insert(head.run);
+            }
+        }
         before = page.next;
     }
     runs
@@ -311,9 +340,11 @@ fn fill(element: &mut SlurmElement, attempt: &AttemptStatus) {
     element.nodes = vec![attempt.node.clone()];
     element.started_ms =
         if attempt.started_us > 0 { attempt.started_us / 1000 } else { attempt.placed_ms };
-    let Some(outcome) = attempt.outcome.as_ref().filter(|_| attempt.state.is_final()) else {
+    if !attempt.state.is_final() {
         return;
-    };
+    }
+    let Some(outcome) = &attempt.outcome else { return };
+
     element.ended_ms = outcome.ended_us / 1000;
     (element.exit_code, element.signal) = match outcome.ending {
         _ if outcome.stopped.is_some() => (0, 0),
@@ -321,5 +352,6 @@ fn fill(element: &mut SlurmElement, attempt: &AttemptStatus) {
         _ => (outcome.exit_code().unsigned_abs(), 0),
     };
     element.exceeded_memory = outcome.exceeded_memory();
-    (element.cpu_us, element.memory_peak_bytes) = (outcome.cpu_us, outcome.memory_peak_bytes);
+    element.cpu_us = outcome.cpu_us;
+    element.memory_peak_bytes = outcome.memory_peak_bytes;
 }

@@ -71,6 +71,7 @@ impl Facts {
         let (run, task) = id;
         let attempts =
             |all: Vec<EndedAttempt>| all.into_iter().filter_map(|of| attempt_fact(run, task, of));
+
         self.add_attempts(&mut left, attempts(unsuccessful.attempts));
         for (wanted, end) in unsuccessful.elements.into_iter().filter_map(elements_end) {
             let mut ordinals = RangeSet::new();
@@ -80,6 +81,7 @@ impl Facts {
             }
             self.all.push(Fact::Elements { run, task, ordinals, end });
         }
+
         let unknown = left.len().saturating_sub(succeeded);
         let with_results = self.attempts.remove(&id).unwrap_or_default();
         self.add_attempts(&mut left, attempts(with_results));
@@ -91,11 +93,14 @@ impl Facts {
             );
             return;
         }
-        self.add_attempts(&mut left, kept.into_iter().flat_map(|kept| stand_ins(id, kept)));
+
+        self.add_attempts(&mut left, kept.into_iter().flat_map(|kept| stand_ins(run, task, kept)));
         if !left.is_empty() {
-            let state = TaskState::Succeeded;
-            let ended_ms = self.now_ms;
-            let end = ElementsEnd { state, because: restored(), ended_ms };
+            let end = ElementsEnd {
+                state: TaskState::Succeeded,
+                because: restored(),
+                ended_ms: self.now_ms,
+            };
             self.all.push(Fact::Elements { run, task, ordinals: left, end });
         }
     }
@@ -111,7 +116,10 @@ impl Facts {
         let count = |of: &StateCount| Some((of.state.parse().ok()?, of.count));
         let counts = tasks.iter().map(|task| task.counts.iter().map(count).collect());
         let counts: Vec<Vec<(TaskState, u64)>> = counts.collect::<Option<_>>()?;
-        (counts.len() == spec.tasks.len()).then_some(())?;
+        if counts.len() != spec.tasks.len() {
+            return None;
+        }
+
         let run = RunId(run);
         for (task, at) in tasks.into_iter().zip(0..) {
             let succeeded = counts[at as usize].iter().find(|of| of.0 == TaskState::Succeeded);
@@ -123,6 +131,7 @@ impl Facts {
                 kept: None,
             });
         }
+
         let verdict = Verdict { state: TaskState::Succeeded, exit_code: 0, summary };
         let profile = Arc::new(profile(&spec, verdict, counts));
         let head = RunHead { run, submitted_ms, started_us, ended_ms, profile };
@@ -134,12 +143,14 @@ impl Facts {
 /// Attempts that have nothing but the results which the state keeps for other tasks. A snapshot below
 /// level 11 has no others, and nor has one of a rerun whose earlier run was purged.
 fn stand_ins(
-    (run, task): (RunId, TaskPosition),
+    run: RunId,
+    task: TaskPosition,
     kept: &TaskResults,
 ) -> impl Iterator<Item = AttemptFact> {
     let with_list = kept.list.as_ref().map(|_| &0);
     let ordinals: BTreeSet<u32> =
         kept.results.keys().chain(kept.artifacts.keys()).chain(with_list).copied().collect();
+
     ordinals.into_iter().map(move |ordinal| {
         let attributes = kept.attributes.get(&ordinal).copied();
         let artifacts = |tree: &[u8; 32]| Artifacts { tree: *tree, attributes, files: 0, bytes: 0 };
@@ -149,6 +160,7 @@ fn stand_ins(
             artifacts: kept.artifacts.get(&ordinal).map(artifacts),
             ..Results::default()
         };
+
         let exited = Outcome::from_ending(Ending::Exited { code: 0 });
         AttemptFact {
             run,
@@ -170,8 +182,8 @@ fn stand_ins(
 /// state if it is the only one.
 fn first_failure(of: &TaskRun, state: &State) -> UnsuccessfulElements {
     let mut others = of.ended.iter().filter(|(state, _)| state.is_unsuccessful());
-    let (Some(failure), Some((ended, 1)), None) = (&of.first_failure, others.next(), others.next())
-    else {
+    let Some(failure) = &of.first_failure else { return UnsuccessfulElements::default() };
+    let [Some((ended, 1)), None] = [others.next(), others.next()] else {
         return UnsuccessfulElements::default();
     };
     let reason = failure.summary.strip_prefix(&format!("{ended}: ")).unwrap_or(&failure.summary);

@@ -32,7 +32,7 @@ pub fn unsuccessful(
     of.ended.keys().find(|state| **state != TaskState::Succeeded)?;
     let all = run.spec.tasks[task as usize].ordinals(None);
     let ended = ended_of(Some(of), &all, 0..=u32::MAX);
-    Some(unsuccessful_of(history, (id, run.rerun_of), task, ended, state.time_ms()))
+    Some(unsuccessful_of(history, id, run.rerun_of, task, ended, state.time_ms()))
 }
 
 /// Everything else, in small pieces: the attempts that have left results or artifacts, and the
@@ -50,7 +50,8 @@ pub fn history<'a>(
 /// Those of the elements in `left` that did not succeed, in a run or in the one that it repeats.
 fn unsuccessful_of(
     history: &History,
-    (id, rerun): (RunId, Option<RunId>),
+    id: RunId,
+    rerun: Option<RunId>,
     task: TaskPosition,
     mut left: RangeSet,
     ended_ms: u64,
@@ -59,21 +60,22 @@ fn unsuccessful_of(
     let mut beyond = BTreeMap::<TaskState, RangeSet>::new();
     let mut at = id;
     let mut older = rerun;
+
     for _ in 0..CHAIN_MAX {
         // If all remaining elements ended in this run, the successful ones need not be read.
         let states = if older.is_none() { StateSet::NOT_SUCCEEDED } else { StateSet::FINAL };
         for recorded in history.elements(at, task, &left.clone(), states) {
             match recorded {
                 ElementRecord::Attempt(fact) => {
-                    let Some(state) = fact.state.filter(|_| left.remove(fact.ordinal)) else {
+                    let Some(state) = fact.state else { continue };
+                    let was_left = left.remove(fact.ordinal);
+                    if !was_left || !state.is_unsuccessful() {
                         continue;
-                    };
-                    match state {
-                        _ if !state.is_unsuccessful() => {}
-                        _ if found.attempts.len() < ATTEMPTS_MAX => {
-                            found.attempts.push(attempt(fact, state));
-                        }
-                        _ => _ = beyond.entry(state).or_default().insert(fact.ordinal),
+                    }
+                    if found.attempts.len() < ATTEMPTS_MAX {
+                        found.attempts.push(attempt(fact, state));
+                    } else {
+                        beyond.entry(state).or_default().insert(fact.ordinal);
                     }
                 }
                 ElementRecord::Ended(range, end) => {
@@ -87,17 +89,22 @@ fn unsuccessful_of(
                 ElementRecord::Damaged(_) => {}
             }
         }
-        let Some(next) = older.filter(|_| !left.is_empty()) else { break };
+
+        if left.is_empty() {
+            break;
+        }
+        let Some(next) = older else { break };
         older = ended_run(history, next).ok().flatten().as_ref().and_then(rerun_of);
         at = next;
     }
+
     found.elements.extend(beyond.into_iter().map(|(state, ordinals)| {
         elements(&ordinals, &ElementsEnd { state, because: restored(), ended_ms })
     }));
     found
 }
 
-/// The last attempts of a run that have left something, also those that it has carried over.
+/// The last attempts of a run that have left results or artifacts, including carried-over ones.
 fn with_results(
     history: &History,
     id: RunId,
@@ -115,6 +122,7 @@ fn with_results(
         }
     };
     let chain = std::iter::successors((may_have && has_ended).then_some(id), older);
+
     let mut seen = BTreeMap::<TaskPosition, RangeSet>::new();
     let is_wanted = move |fact: &AttemptFact| {
         let Some(of) = run.tasks.get(fact.task as usize) else { return false };
@@ -127,6 +135,7 @@ fn with_results(
             fact.state.is_some() && seen.entry(fact.task).or_default().insert(fact.ordinal);
         is_last && has_ended && !has_no_items && has_results(fact)
     };
+
     let attempts = chain.take(CHAIN_MAX).flat_map(|at| history.all_attempts(at));
     attempts.filter(is_wanted).map(move |fact| last_attempt(id, fact))
 }
@@ -143,9 +152,8 @@ fn child(history: &History, id: RunId, now_ms: u64) -> impl Iterator<Item = Snap
 }
 
 fn succeeded_child(history: &History, id: RunId, now_ms: u64) -> Option<SucceededChild> {
-    let (Lookup::Found(head), Lookup::Found(job)) = (history.head(id), history.job(id)) else {
-        return None;
-    };
+    let Lookup::Found(head) = history.head(id) else { return None };
+    let Lookup::Found(job) = history.job(id) else { return None };
     let task = |(counts, task): (&Vec<(TaskState, u64)>, TaskPosition)| {
         let count = |(state, count): &(TaskState, u64)| StateCount {
             state: state.name().to_owned(),
@@ -155,8 +163,7 @@ fn succeeded_child(history: &History, id: RunId, now_ms: u64) -> Option<Succeede
         let has_others = counts.iter().any(|(state, _)| *state != TaskState::Succeeded);
         EndedTask {
             counts: counts.iter().map(count).collect(),
-            unsuccessful: has_others
-                .then(|| unsuccessful_of(history, (id, None), task, all, now_ms)),
+            unsuccessful: has_others.then(|| unsuccessful_of(history, id, None, task, all, now_ms)),
         }
     };
     Some(SucceededChild {

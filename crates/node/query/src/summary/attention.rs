@@ -52,17 +52,22 @@ impl Failures<'_> {
         let profile = &head.profile;
         let is_recent = head.ended_ms >= self.since_ms;
         let has_failed = profile.state.is_unsuccessful();
-        self.repeated.extend(Some(profile.rerun_of).filter(|run| *run > 0));
-        // Without a name, only its rerun tells that somebody has seen to a run.
+        if profile.rerun_of > 0 {
+            self.repeated.insert(profile.rerun_of);
+        }
+
+        // A failed run without a name needs attention until somebody reruns it.
         let is_open = has_failed && is_recent && !self.repeated.contains(&head.run.0);
         if profile.state == TaskState::Canceled || profile.name.is_empty() && !is_open {
             return;
         }
+
         let job = (!profile.name.is_empty()).then(|| JobId::new(&profile.namespace, &profile.name));
         let has_room = self.jobs.len() < NAMES_MAX;
         match self.jobs.get_mut(&job) {
             Some(Some(failing)) if failing.last_success.is_none() && has_failed => {
-                (failing.failures, failing.since_ms) = (failing.failures + 1, head.ended_ms);
+                failing.failures += 1;
+                failing.since_ms = head.ended_ms;
             }
             Some(Some(failing)) => _ = failing.last_success.get_or_insert(head.run),
             None if has_room => {

@@ -143,7 +143,8 @@ impl Day {
                     self.missed.push(tick_status(view, history, record));
                 }
             }
-            (before, damaged) = (page.next, damaged + page.damaged);
+            before = page.next;
+            damaged += page.damaged;
             if before.is_none() {
                 return damaged == 0;
             }

@@ -50,36 +50,32 @@ pub fn latest(
     limit: usize,
 ) -> BTreeMap<JobId, Vec<RunSummary>> {
     let mut found: BTreeMap<_, _> = jobs.iter().map(|job| (job.clone(), BTreeMap::new())).collect();
-    for (id, run) in view
-        .state
-        .runs()
-        .before(RunId::MAX)
-        .take(ACTIVE_MAX)
-        .filter(|(_, run)| !run.spec.name.is_empty())
-    {
-        let own = found.get_mut(&JobId::new(&run.spec.namespace, &run.spec.name));
-        if let Some(own) = own.filter(|own| own.len() < limit) {
-            own.insert(id, live_summary(view, id, &run));
+    let active = view.state.runs().before(RunId::MAX).take(ACTIVE_MAX);
+    for (id, run) in active.filter(|(_, run)| !run.spec.name.is_empty()) {
+        let job = JobId::new(&run.spec.namespace, &run.spec.name);
+        if let Some(runs) = found.get_mut(&job)
+            && runs.len() < limit
+        {
+            runs.insert(id, live_summary(view, id, &run));
         }
     }
-    let with_ended = |(job, mut runs): (JobId, BTreeMap<RunId, RunSummary>)| {
-        let name = Some(job.name().to_owned());
-        let namespace = Some(job.namespace().to_owned());
-        let ended =
-            history.list(&RunFilter { name, namespace, ..RunFilter::default() }, RunId::MAX, limit);
+
+    let mut latest = BTreeMap::new();
+    for (job, mut runs) in found {
+        let filter = RunFilter {
+            name: Some(job.name().to_owned()),
+            namespace: Some(job.namespace().to_owned()),
+            ..RunFilter::default()
+        };
+        let ended = history.list(&filter, RunId::MAX, limit);
         // History is newer than the state: if it contains a run, that has ended.
         runs.extend(ended.heads.iter().map(|head| (head.run, ended_summary(head))));
         crate::occasion::add_to(view, history, runs.values_mut().rev().take(limit));
-        (
-            job,
-            runs.into_values()
-                .rev()
-                .filter_map(|run| listed_run(observer, run))
-                .take(limit)
-                .collect(),
-        )
-    };
-    found.into_iter().map(with_ended).collect()
+
+        let visible = runs.into_values().rev().filter_map(|run| listed_run(observer, run));
+        latest.insert(job, visible.take(limit).collect());
+    }
+    latest
 }
 
 /// The grid of the latest `limit` runs with the name of this job, whether it is registered or not.
@@ -90,12 +86,12 @@ pub fn grid(
     job: &JobId,
     limit: usize,
 ) -> Grid {
+    let runs = latest(view, history, observer, std::slice::from_ref(job), limit);
+
     let mut grid = Grid::default();
     let mut rows = BTreeMap::<String, u32>::new();
     let mut cells = 0;
-    for summary in
-        latest(view, history, observer, std::slice::from_ref(job), limit).into_values().flatten()
-    {
+    for summary in runs.into_values().flatten() {
         let Ok(resolved) = resolve(view, history, &summary.run.to_string()) else { continue };
         let mut states = BTreeMap::<_, RangeSet>::new();
         for (task, counts) in resolved.spec.tasks.iter().zip(counts(view, &resolved)) {
@@ -107,6 +103,7 @@ pub fn grid(
                 states.entry(TaskState::overall(counts.into_keys())).or_default().insert(*row);
             }
         }
+
         let version = resolved.spec.source.as_ref().map(|source| source.version);
         let rerun_of = older_runs(view, history, &resolved).first().copied();
         grid.runs.push(Column { summary, version, rerun_of, states });

@@ -53,6 +53,16 @@ pub fn map(
         return Err(Refused::Invalid(format!("from: the task has {} elements", indices.count())));
     }
     let part = from..=from + (count - 1);
+
+    let mut cells = Cells { from, states: vec![TaskState::Succeeded; count as usize] };
+    let mut values = vec![0; if measure.is_some() { count as usize } else { 0 }];
+    let mut set = |range: RangeInclusive<u32>, state, value| {
+        let cells = cells.set(range, state);
+        if let Some(values) = values.get_mut(cells) {
+            values.fill(value);
+        }
+    };
+
     let older = older_runs(view, history, resolved);
     // Most elements succeed, and history can skip those: what nothing else accounts for has succeeded.
     let wanted = if measure.is_none() && older.is_empty() {
@@ -60,13 +70,7 @@ pub fn map(
     } else {
         StateSet::FINAL
     };
-    let mut cells = Cells { from, states: vec![TaskState::Succeeded; count as usize] };
-    let mut values = vec![0; if measure.is_some() { count as usize } else { 0 }];
     let ordinals = RangeSet::from_iter([part.clone()]);
-    let mut set = |range: RangeInclusive<u32>, state, value| {
-        let cells = cells.set(range, state);
-        values.get_mut(cells).into_iter().for_each(|values| values.fill(value));
-    };
     for run in older.iter().rev().chain([&resolved.run]) {
         for record in history.elements(*run, task, &ordinals, wanted) {
             match record {
@@ -80,11 +84,15 @@ pub fn map(
             }
         }
     }
-    if let Some(run) = view.state.run(resolved.run).filter(|_| resolved.ended.is_none()) {
+
+    if let Some(run) = resolved.run_in_state(view) {
         let live = &run.tasks[task as usize];
-        live.blocked.ranges().for_each(|range| set(range, TaskState::Waiting, 0));
-        let queued = live.queued.ranges().chain(live.delayed.ranges());
-        queued.for_each(|range| set(range, TaskState::Queued, 0));
+        for range in live.blocked.ranges() {
+            set(range, TaskState::Waiting, 0);
+        }
+        for range in live.queued.ranges().chain(live.delayed.ranges()) {
+            set(range, TaskState::Queued, 0);
+        }
         for (&ordinal, attempt) in live.live.range(part) {
             set(ordinal..=ordinal, shown_state(view, attempt.node, attempt.state()), 0);
         }

@@ -86,6 +86,7 @@ pub fn queue(view: &View) -> Queue {
             return Queue { is_complete: false, ..queue };
         }
         examined += run.spec.tasks.len();
+
         let tasks = run.spec.tasks.iter().zip(run.tasks.iter());
         for (at, (spec, task)) in tasks.enumerate().filter(|(_, (_, task))| task.waiting() > 0) {
             let request = Request {
@@ -99,36 +100,57 @@ pub fn queue(view: &View) -> Queue {
                 constraints: spec.nodes.constraints.clone(),
             };
             let since_ms = task.ready_ms.unwrap_or(run.submitted_ms);
+
             let key = (request.is_held, request.priority, id, at);
-            if queue.tasks.len() < LISTED_MAX
-                || queue.tasks.last_key_value().is_some_and(|(last, _)| key < *last)
-            {
-                let name = run.spec.name.clone();
-                let owner = run.spec.owner.clone();
-                let elements = task.waiting();
-                let task = spec.name.clone();
-                let request = request.clone();
-                queue.tasks.insert(
-                    key,
-                    WaitingTask { run: id, name, task, owner, request, elements, since_ms },
-                );
+            let is_listed = queue.tasks.len() < LISTED_MAX
+                || queue.tasks.last_key_value().is_some_and(|(last, _)| key < *last);
+            if is_listed {
+                let listed = WaitingTask {
+                    run: id,
+                    name: run.spec.name.clone(),
+                    task: spec.name.clone(),
+                    owner: run.spec.owner.clone(),
+                    request: request.clone(),
+                    elements: task.waiting(),
+                    since_ms,
+                };
+                queue.tasks.insert(key, listed);
                 if queue.tasks.len() > LISTED_MAX {
                     queue.tasks.pop_last();
                 }
             }
-            if queue.groups.len() >= GROUPS_MAX && !queue.groups.contains_key(&request) {
-                queue.is_complete = false;
-                continue;
-            }
-            let own = || (since_ms, id, spec.name.clone());
-            let new = || Waiting { elements: 0, runs: 1, oldest: own(), last_run: id };
-            let group = queue.groups.entry(request).or_insert_with(new);
-            group.elements += task.waiting();
-            group.runs += u64::from(std::mem::replace(&mut group.last_run, id) != id);
-            if since_ms < group.oldest.0 {
-                group.oldest = own();
-            }
+
+            queue.add_to_group(request, id, &spec.name, task.waiting(), since_ms);
         }
     }
     queue
+}
+
+impl Queue {
+    /// Counts the queued elements of a task. The tasks of a run must be added one after another.
+    fn add_to_group(
+        &mut self,
+        request: Request,
+        run: RunId,
+        task: &str,
+        elements: u64,
+        since_ms: u64,
+    ) {
+        if self.groups.len() >= GROUPS_MAX && !self.groups.contains_key(&request) {
+            self.is_complete = false;
+            return;
+        }
+
+        let this_task = || (since_ms, run, task.to_owned());
+        let new = || Waiting { elements: 0, runs: 1, oldest: this_task(), last_run: run };
+        let group = self.groups.entry(request).or_insert_with(new);
+        group.elements += elements;
+        if group.last_run != run {
+            group.last_run = run;
+            group.runs += 1;
+        }
+        if since_ms < group.oldest.0 {
+            group.oldest = this_task();
+        }
+    }
 }

@@ -69,20 +69,22 @@ fn named_runs(
         let title = labels.iter().find(|(key, _)| key == TITLE).map_or("", |(_, title)| title);
         [name, title].into_iter().find(|name| matches(name)).map(str::to_owned)
     };
+
     let mut active = BTreeMap::new();
-    let mut ended = BTreeMap::new();
     for (id, run) in view.state.runs().before(RunId::MAX).take(RUNS_MAX) {
-        if let Some(name) = matched(&run.spec.owner, &run.spec.name, &run.spec.labels)
-            .filter(|_| active.len() < FOUND_MAX)
+        if active.len() < FOUND_MAX
+            && let Some(name) = matched(&run.spec.owner, &run.spec.name, &run.spec.labels)
         {
             active.entry(name).or_insert_with(|| live_summary(view, id, &run));
         }
     }
+
+    let mut ended = BTreeMap::new();
     let mut previous = None;
     history.visit_runs(RUNS_MAX, |head| {
         let is_alike = previous
             .replace(head.profile.clone())
-            .is_some_and(|own| Arc::ptr_eq(&own, &head.profile));
+            .is_some_and(|previous| Arc::ptr_eq(&previous, &head.profile));
         if !is_alike
             && ended.len() < FOUND_MAX
             && let Some(name) =
@@ -91,6 +93,8 @@ fn named_runs(
             ended.entry(name).or_insert_with(|| ended_summary(head));
         }
     });
+
+    // Only the latest run with each name is kept.
     active.retain(|name, run| ended.get(name).is_none_or(|other| other.run < run.run));
     ended.extend(active);
     let mut runs: Vec<_> = ended.into_values().collect();

@@ -28,25 +28,26 @@ pub struct Span {
 pub fn timeline(view: &View, history: &History, resolved: &Resolved) -> Vec<Vec<Span>> {
     let specs = &resolved.spec.tasks;
     let mut tasks = vec![Vec::new(); specs.len()];
-    let run = view.state.run(resolved.run).filter(|_| resolved.ended.is_none());
+    let run = resolved.run_in_state(view);
+
     for attempt in history.all_attempts(resolved.run) {
         let task = attempt.task as usize;
         let outcome = &attempt.outcome;
         let live = run.as_ref().and_then(|run| run.tasks[task].live.get(&attempt.ordinal));
         // History may be newer than the state, which is read below.
         if live.is_none_or(|live| live.number > attempt.number) {
-            let has_done_its_part = outcome.is_checkpointed().then_some(TaskState::Succeeded);
-            let own = || outcome.state(&specs[task].success_codes).or(has_done_its_part);
-            let state = attempt.state.or_else(own).unwrap_or(TaskState::Lost);
-            let started_us = outcome.started_us;
-            let ended_us = outcome.ended_us.max(outcome.started_us);
-            add(
-                &mut tasks[task],
-                &specs[task],
-                Span { started_us, ended_us: Some(ended_us), state, node: Some(attempt.node) },
-            );
+            let if_checkpointed = outcome.is_checkpointed().then_some(TaskState::Succeeded);
+            let by_outcome = || outcome.state(&specs[task].success_codes).or(if_checkpointed);
+            let span = Span {
+                started_us: outcome.started_us,
+                ended_us: Some(outcome.ended_us.max(outcome.started_us)),
+                state: attempt.state.or_else(by_outcome).unwrap_or(TaskState::Lost),
+                node: Some(attempt.node),
+            };
+            add(&mut tasks[task], &specs[task], span);
         }
     }
+
     for (task, live) in run.iter().flat_map(|run| run.tasks.iter().enumerate()) {
         for attempt in live.live.values() {
             let state = shown_state(view, attempt.node, attempt.state());
@@ -59,24 +60,34 @@ pub fn timeline(view: &View, history: &History, resolved: &Resolved) -> Vec<Vec<
             add(&mut tasks[task], &specs[task], span);
         }
     }
+
     for ((spans, spec), counts) in tasks.iter_mut().zip(specs).zip(counts(view, resolved)) {
-        if let (Some(_), [all]) = (spec.array, &mut spans[..]) {
+        if spec.array.is_some()
+            && let [all] = &mut spans[..]
+        {
             all.state = TaskState::overall(counts.into_keys());
         }
     }
     tasks
 }
 
+/// Appends a span that has started, or merges it into the last one if the task has enough.
 fn add(spans: &mut Vec<Span>, spec: &TaskSpec, span: Span) {
-    let is_full = spans.len() >= if spec.array.is_some() { 1 } else { SPANS_MAX };
-    match spans.last_mut().filter(|_| is_full) {
-        _ if span.started_us == 0 => {}
-        None => spans.push(span),
-        Some(last) => {
-            let ended_us = last.ended_us.zip(span.ended_us).map(|(a, b)| a.max(b));
-            let node = span.node.filter(|_| span.node == last.node);
-            *last =
-                Span { started_us: last.started_us.min(span.started_us), ended_us, node, ..span };
-        }
+    if span.started_us == 0 {
+        return;
+    }
+
+    let spans_max = if spec.array.is_some() { 1 } else { SPANS_MAX };
+    if spans.len() >= spans_max
+        && let Some(last) = spans.last_mut()
+    {
+        *last = Span {
+            started_us: last.started_us.min(span.started_us),
+            ended_us: last.ended_us.zip(span.ended_us).map(|(a, b)| a.max(b)),
+            node: if span.node == last.node { span.node } else { None },
+            ..span
+        };
+    } else {
+        spans.push(span);
     }
 }

@@ -19,10 +19,13 @@ pub(super) fn group(
 ) -> Option<Why> {
     let graph = run.graph.as_ref()?;
     let mut blocked = RangeSet::new();
-    ordinals
-        .ranges()
-        .for_each(|range| blocked.extend_from(&run.tasks[task as usize].blocked, range));
-    blocked.first()?;
+    for range in ordinals.ranges() {
+        blocked.extend_from(&run.tasks[task as usize].blocked, range);
+    }
+    if blocked.is_empty() {
+        return None;
+    }
+
     let mut group = context.group(task, &blocked, TaskState::Waiting);
     group.since_ms = run.ready_ms(task).unwrap_or(run.submitted_ms);
     group.reasons.push(reason(context, run, graph, task));
@@ -45,26 +48,7 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
     let id = context.resolved.run;
     let spec = context.spec(task);
     if run.awaits_approval(task) {
-        let asked = spec.graph.approval.as_deref().filter(|asked| !asked.is_empty());
-        let text = format!(
-            "it waits for {}{}",
-            spec.graph
-                .approvers
-                .as_ref()
-                .map_or("a person".to_owned(), |who| format!("an approval by {who}")),
-            asked.map(|asked| format!(": {asked}")).unwrap_or_default()
-        );
-        let name = &spec.name;
-        let mut change = format!(
-            "`windlass approve {id}/{name}` lets it start; `windlass cancel {id}/{name}` rejects it"
-        );
-        let mut until_ms = 0;
-        if let Some(((limit_ms, end), since_ms)) = spec.approval_limit().zip(run.ready_ms(task)) {
-            until_ms = since_ms.saturating_add(limit_ms);
-            let left = model::text::duration_ms(until_ms.saturating_sub(context.conditions.now_ms));
-            change.push_str(&format!("; otherwise it ends as `{end}` in {left}"));
-        }
-        return Reason { until_ms, ..Reason::new(ReasonCode::Approval, text, change) };
+        return waits_for_approval(context, run, task);
     }
     if spec.graph.is_finally && graph.finally_ms.is_none() {
         let text = "it runs when all other tasks and their children have ended, in any state";
@@ -78,35 +62,65 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
         return not_before(context, run.spec.graph.not_before_ms);
     }
     if graph.begun_ms.is_none() {
-        let waited =
-            run.spec.graph.after.iter().filter(|after| !graph.after.contains_key(&after.run));
-        let names = some_of(waited.map(|after| {
-            format!(
-                "run {} (`{}`)",
-                after.run,
-                if after.or_start { "started" } else { after.rule.name() }
-            )
-        }));
-        let text = format!("its run waits for {}", names.unwrap_or_default());
-        return Reason::new(
-            ReasonCode::After,
-            text,
-            "those runs end; `windlass why` explains each of them",
-        );
+        return waits_for_runs(run, graph);
     }
+    waits_for_parents(context, run, graph, task)
+}
+
+fn waits_for_approval(context: &Context<'_>, run: &Run, task: TaskPosition) -> Reason {
+    let id = context.resolved.run;
+    let spec = context.spec(task);
+    let mut text = match &spec.graph.approvers {
+        Some(approvers) => format!("it waits for an approval by {approvers}"),
+        None => "it waits for a person".to_owned(),
+    };
+    if let Some(question) = &spec.graph.approval
+        && !question.is_empty()
+    {
+        text.push_str(&format!(": {question}"));
+    }
+
+    let name = &spec.name;
+    let mut change = format!(
+        "`windlass approve {id}/{name}` lets it start; `windlass cancel {id}/{name}` rejects it"
+    );
+    let mut until_ms = 0;
+    if let Some(((limit_ms, end), since_ms)) = spec.approval_limit().zip(run.ready_ms(task)) {
+        until_ms = since_ms.saturating_add(limit_ms);
+        let left = model::text::duration_ms(until_ms.saturating_sub(context.conditions.now_ms));
+        change.push_str(&format!("; otherwise it ends as `{end}` in {left}"));
+    }
+    Reason { until_ms, ..Reason::new(ReasonCode::Approval, text, change) }
+}
+
+fn waits_for_runs(run: &Run, graph: &GraphRun) -> Reason {
+    let waited = run.spec.graph.after.iter().filter(|after| !graph.after.contains_key(&after.run));
+    let names = some_of(waited.map(|after| {
+        let condition = if after.or_start { "started" } else { after.rule.name() };
+        format!("run {} (`{condition}`)", after.run)
+    }));
+    let text = format!("its run waits for {}", names.unwrap_or_default());
+    Reason::new(ReasonCode::After, text, "those runs end; `windlass why` explains each of them")
+}
+
+fn waits_for_parents(
+    context: &Context<'_>,
+    run: &Run,
+    graph: &GraphRun,
+    task: TaskPosition,
+) -> Reason {
     let parents = graph.topology.parents(task).iter();
     let waited =
         parents.filter(|parent| !run.tasks[parent.task as usize].has_ended()).map(|parent| {
             let of = if parent.is_element_wise { "its element of " } else { "" };
             let counts = live_counts(context.view, &run.tasks[parent.task as usize]);
-            format!(
-                "{of}`{}` ({})",
-                context.spec(parent.task).name,
-                TaskState::overall(counts.into_keys())
-            )
+            let state = TaskState::overall(counts.into_keys());
+            format!("{of}`{}` ({state})", context.spec(parent.task).name)
         });
-    let rule = spec.graph.rule;
     let text = format!("it waits for {}", some_of(waited).unwrap_or_default());
+
+    let spec = context.spec(task);
+    let rule = spec.graph.rule;
     let values = if spec.references().next().is_some() {
         ", and the tasks that it refers to end"
     } else {

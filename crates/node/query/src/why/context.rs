@@ -47,6 +47,7 @@ impl Context<'_> {
         let range =
             |range: std::ops::RangeInclusive<u32>| (index(*range.start()), index(*range.end()));
         let elements: Vec<(u32, u32)> = ordinals.ranges().take(RANGES_MAX).map(range).collect();
+
         let mut id = format!("{}/{}", self.resolved.run, spec.name);
         if spec.array.is_some() {
             let text = |(first, last): &(u32, u32)| {
@@ -55,6 +56,7 @@ impl Context<'_> {
             let ranges: Vec<String> = elements.iter().map(text).collect();
             id.push_str(&format!("[{}]", ranges.join(",")));
         }
+
         let mut group = Why {
             id,
             task: spec.name.clone(),
@@ -70,6 +72,7 @@ impl Context<'_> {
                 .filter_map(|ordinal| Some((index(ordinal), crate::item::Item::of(spec, ordinal)?)))
                 .collect(),
         };
+
         if group.count == 1 {
             let resolved = self.resolved.only(task, ordinals.clone());
             let one = selected(self.view, self.history, &resolved, &StateFilter::new(&[]), 1);

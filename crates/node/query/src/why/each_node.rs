@@ -10,7 +10,7 @@ use super::context::Context;
 /// More elements than this are left to the general reasons.
 const GROUPS_MAX: usize = 100;
 
-/// Moves those elements from `queued` to groups of their own.
+/// Moves the elements whose nodes are absent from `queued` to groups of their own.
 pub(super) fn take_absent(
     context: &Context<'_>,
     run: &Run,
@@ -19,13 +19,15 @@ pub(super) fn take_absent(
     answers: &mut Vec<Why>,
 ) {
     let spec = context.spec(task);
-    let of = &run.tasks[task as usize];
+    let task_run = &run.tasks[task as usize];
     let Some(each) = &spec.each_node else { return };
+
     let nodes = context.view.state.nodes_by_name();
     let absent = |ordinal| {
         let name = spec.node_of(ordinal)?;
         Some((ordinal, name, absence(&run.spec, spec, nodes.get(name).copied())?))
     };
+
     for (ordinal, name, why) in Vec::from_iter(queued.iter().filter_map(absent).take(GROUPS_MAX)) {
         queued.remove(ordinal);
         let end = if each.allow_absent { "is skipped" } else { "fails" };
@@ -35,7 +37,8 @@ pub(super) fn take_absent(
         let mut reason =
             Reason::new(ReasonCode::NodeNotReady, format!("its node {name} {why}"), change);
         reason.until_ms =
-            of.absence_ms.max(run.ready_ms(task).unwrap_or(0).saturating_add(each.wait_ms));
+            task_run.absence_ms.max(run.ready_ms(task).unwrap_or(0).saturating_add(each.wait_ms));
+
         let mut group = context.group(task, &RangeSet::from_iter([ordinal]), TaskState::Queued);
         group.reasons.push(reason);
         answers.push(group);

@@ -34,56 +34,64 @@ pub(super) fn groups(
     ordinals: &RangeSet,
     answers: &mut Vec<Why>,
 ) {
-    let run =
-        context.view.state.run(context.resolved.run).filter(|_| context.resolved.ended.is_none());
+    let run = context.resolved.run_in_state(context.view);
     let task_run = run.as_ref().map(|run| &run.tasks[task as usize]);
     let mut ended = ended_of(task_run, ordinals, 0..=u32::MAX);
     if ended.is_empty() {
         return;
     }
+
     let resolved = context.resolved.only(task, ended.clone());
     let states: &[TaskState] = if ended.len() == 1 { &[] } else { &UNSUCCESSFUL };
     let found =
         selected(context.view, context.history, &resolved, &StateFilter::new(states), SCANNED_MAX);
     let all_found = found.elements.len() < SCANNED_MAX;
+
     let array = context.spec(task).indices();
     let mut similar: Vec<(String, &ElementStatus, RangeSet)> = Vec::new();
     for status in &found.elements {
         let Some(ordinal) = array.ordinal(status.element.index) else { continue };
         ended.remove(ordinal);
         let description = describe_end(status, false);
-        match similar
+        let known = similar
             .iter_mut()
-            .find(|(other, first, _)| (other, first.state) == (&description, status.state))
-        {
+            .find(|(other, first, _)| *other == description && first.state == status.state);
+        match known {
             Some((.., ordinals)) => _ = ordinals.insert(ordinal),
             None => similar.push((description, status, RangeSet::from_iter([ordinal..=ordinal]))),
         }
     }
+
     for (_, first, ordinals) in &similar {
         let mut group = context.group(task, ordinals, first.state);
         group.since_ms = first.attempts.iter().rev().find_map(ended_ms).unwrap_or(0);
         group.reasons.push(reason(context, task, first, group.count == 1));
         group.reasons.extend(usage(context, task, first));
-        group
-            .reasons
-            .extend(run.as_ref().and_then(|run| super::blocked::children(context, run, task)));
+        if let Some(run) = &run {
+            group.reasons.extend(super::blocked::children(context, run, task));
+        }
         answers.push(group);
     }
     if !all_found {
         answers.extend(unexplained(context, task, &mut ended));
     }
-    let Some(first) = ended.first() else { return };
-    let mut group = context.group(task, &ended, TaskState::Succeeded);
+    answers.extend(successes(context, task, &ended));
+}
+
+/// The group of the elements that succeeded, with the usage of the first.
+fn successes(context: &Context<'_>, task: TaskPosition, ordinals: &RangeSet) -> Option<Why> {
+    let first = ordinals.first()?;
+    let mut group = context.group(task, ordinals, TaskState::Succeeded);
     group.reasons.push(Reason::new(
         ReasonCode::Ended,
         format!("{} succeeded", count_of(group.count, "element")),
         "nothing, it is final; `windlass rerun` repeats it as a new run",
     ));
+
     let one = context.resolved.only(task, RangeSet::from_iter([first]));
     let one = selected(context.view, context.history, &one, &StateFilter::new(&[]), 1);
     group.reasons.extend(one.elements.iter().flat_map(|first| usage(context, task, first)));
-    answers.push(group);
+    Some(group)
 }
 
 /// Groups the failures that were not examined by their states, and leaves only the successes in `ended`.
@@ -92,16 +100,17 @@ fn unexplained(context: &Context<'_>, task: TaskPosition, ended: &mut RangeSet) 
     let is_rerun =
         context.view.state.run(context.resolved.run).is_some_and(|run| run.rerun_of.is_some());
     let states = Past::new(context.history).final_states(context.resolved, task);
-    let failures = match states.ok().filter(|_| !is_rerun) {
-        Some(states) => {
+    let failures = match states {
+        Ok(states) if !is_rerun => {
             let of = |(state, _)| (state, states.choose(ended, &[state]));
             let failures = states.iter().filter(|(state, _)| *state != TaskState::Succeeded);
             let failures = Vec::from_iter(failures.map(of));
             *ended = states.choose(ended, &[TaskState::Succeeded]);
             failures
         }
-        None => vec![(TaskState::Unknown, std::mem::take(ended))],
+        _ => vec![(TaskState::Unknown, std::mem::take(ended))],
     };
+
     let group = |(state, ordinals): &(TaskState, RangeSet)| {
         let mut group = context.group(task, ordinals, *state);
         let count = count_of(group.count, "more element");
@@ -125,7 +134,7 @@ pub(super) fn repair(context: &Context<'_>) -> Option<RunId> {
     let source = resolved.spec.source.as_ref();
     source
         .and_then(|source| {
-            crate::occasion::repair_of(view, (&job, &source.schedule), source.tick_ms, resolved.run)
+            crate::occasion::repair_of(view, &job, &source.schedule, source.tick_ms, resolved.run)
         })
         .or_else(|| {
             let mut reruns = crate::reruns::reruns(view, history, resolved.run).into_iter();
@@ -154,48 +163,52 @@ fn reason(
         let change = "nothing, its records are lost; `windlass rerun` repeats it";
         return Reason::new(ReasonCode::Damaged, text, change);
     }
+
     let succeeded = !status.state.is_unsuccessful();
     if !succeeded && status.attempts.iter().any(|attempt| attempt.outcome.is_some()) {
-        // An attempt and those that continue from its checkpoints are one try.
-        let is_continued = |attempt: &&AttemptStatus| {
-            attempt.outcome.as_ref().is_some_and(Outcome::is_checkpointed)
-        };
-        let tries = status.attempts.iter().filter(|attempt| !is_continued(attempt)).count();
-        let tries = count_of(tries.max(1) as u64, "attempt");
-        text.push_str(&match (status.state, spec.retries.attempts) {
-            (TaskState::Canceled, _) => String::new(),
-            (TaskState::Lost, _) => rule_of_losses(spec, &tries),
-            (_, 0) if spec.limits.on_oom.is_some() && status.attempts.len() > 1 => {
-                format!("; after {tries}, with as much memory as `on_oom`, the nodes and the quota allow")
-            }
-            (_, 0) => "; the job allows no retry".to_owned(),
-            (_, allowed) => format!(
-                "; after {tries}, and the job allows {}",
-                match allowed {
-                    1 => "1 retry".to_owned(),
-                    many => format!("{many} retries"),
-                }
-            ),
-        });
+        text.push_str(&why_not_retried(spec, status));
     }
-    let change = match succeeded {
-        false if may_miss_its_files(spec, status) => {
-            text.push_str("; it started in a new directory, as each task of a job with `artifacts` or `files` does, and no file was uploaded");
-            "if its script or its input is missing, name them in `files:`, or with `--upload`, and run the job again".to_owned()
-        }
-        _ if spec.process.terminal => {
-            "nothing, it is final; `windlass run -it` opens another terminal".to_owned()
-        }
-        true => format!("nothing, it is final; `windlass rerun {run}` repeats it as a new run"),
-        false => format!(
+
+    let change = if !succeeded && may_miss_its_files(spec, status) {
+        text.push_str("; it started in a new directory, as each task of a job with `artifacts` or `files` does, and no file was uploaded");
+        "if its script or its input is missing, name them in `files:`, or with `--upload`, and run the job again".to_owned()
+    } else if spec.process.terminal {
+        "nothing, it is final; `windlass run -it` opens another terminal".to_owned()
+    } else if succeeded {
+        format!("nothing, it is final; `windlass rerun {run}` repeats it as a new run")
+    } else {
+        format!(
             "nothing, it is final; `windlass rerun --failed {run}` repeats what did not succeed as a new run"
-        ),
+        )
     };
+
     let mut reason = Reason::new(ReasonCode::Ended, text, change);
-    if let (true, Some(last)) = (is_one, status.attempts.last()) {
+    if is_one && let Some(last) = status.attempts.last() {
         reason.node.clone_from(&last.node);
     }
     reason
+}
+
+/// Why an unsuccessful element got no further attempt, as the end of a sentence.
+fn why_not_retried(spec: &model::TaskSpec, status: &ElementStatus) -> String {
+    // An attempt and those that continue from its checkpoints are one try.
+    let is_continued =
+        |attempt: &&AttemptStatus| attempt.outcome.as_ref().is_some_and(Outcome::is_checkpointed);
+    let tries = status.attempts.iter().filter(|attempt| !is_continued(attempt)).count();
+    let tries = count_of(tries.max(1) as u64, "attempt");
+
+    match (status.state, spec.retries.attempts) {
+        (TaskState::Canceled, _) => String::new(),
+        (TaskState::Lost, _) => rule_of_losses(spec, &tries),
+        (_, 0) if spec.limits.on_oom.is_some() && status.attempts.len() > 1 => {
+            format!(
+                "; after {tries}, with as much memory as `on_oom`, the nodes and the quota allow"
+            )
+        }
+        (_, 0) => "; the job allows no retry".to_owned(),
+        (_, 1) => format!("; after {tries}, and the job allows 1 retry"),
+        (_, allowed) => format!("; after {tries}, and the job allows {allowed} retries"),
+    }
 }
 
 /// Why a lost element does not run again. Retries have no part in that.
@@ -231,6 +244,7 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
     if let Some(because) = because.filter(|because| because.actor == Actor::Graph) {
         return format!("it did not run: {}", because.reason);
     }
+
     let mut text = match last.and_then(|last| last.outcome.as_ref()) {
         Some(outcome) => outcome.describe(),
         None if is_restored => "it ended before the cluster was restored".to_owned(),
@@ -238,7 +252,8 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
         None if status.attempts.is_empty() => "it ended before it started".to_owned(),
         None => "it ended before its next attempt".to_owned(),
     };
-    if let (true, Some(last)) = (is_one, last) {
+
+    if is_one && let Some(last) = last {
         text.push_str(&format!(" on node {}", last.node));
         let has_times = |outcome: &&Outcome| outcome.started_us > 0 && outcome.ended_us > 0;
         if let Some(outcome) = last.outcome.as_ref().filter(has_times) {
@@ -249,14 +264,18 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
             text.push_str(&format!(" after {ran}, {waited} after it got its node"));
         }
     }
+
     if let Some(because) = because {
         // The reason of a timeout is already a complete description.
         let is_described = because.actor == Actor::Timeout && !because.reason.is_empty();
-        text.push_str(&match is_described {
-            _ if is_restored => format!("; {}: {}", status.state, because.reason),
-            true => format!("; {}", because.reason),
-            false => format!("; {}{}", status.state, cause_suffix(because)),
-        });
+        let cause = if is_restored {
+            format!("; {}: {}", status.state, because.reason)
+        } else if is_described {
+            format!("; {}", because.reason)
+        } else {
+            format!("; {}{}", status.state, cause_suffix(because))
+        };
+        text.push_str(&cause);
     }
     text
 }

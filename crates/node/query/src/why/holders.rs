@@ -26,6 +26,7 @@ pub(super) fn of(state: &State, nodes: &[&Node], lack: &Lack) -> Vec<Holder> {
     among(state, assigned.filter(|at| !at.prefetched), lack)
 }
 
+/// The runs whose elements among `assigned` have reserved the most of the lacking resource.
 pub(super) fn among<'a>(
     state: &State,
     assigned: impl Iterator<Item = &'a Assigned>,
@@ -38,6 +39,7 @@ pub(super) fn among<'a>(
         // CPUs that are lent count for the parent.
         sum.resources.add(at.own());
     }
+
     let size = |of: &Amounts| match lack {
         Lack::Cpus => (of.resources.cpu_milli, of.resources.memory_bytes),
         Lack::Memory => (of.resources.memory_bytes, of.resources.cpu_milli),
@@ -47,8 +49,10 @@ pub(super) fn among<'a>(
     for ((id, task), (elements, mut reserved)) in by_task {
         let Some(run) = state.run(id) else { continue };
         reserved.counted = run.spec.tasks[task as usize].counted.times(elements);
+        if matches!(lack, Lack::Counted(_)) && size(&reserved).0 == 0 {
+            continue;
+        }
         match holders.last_mut().filter(|last| last.run == id) {
-            _ if matches!(lack, Lack::Counted(_)) && size(&reserved).0 == 0 => {}
             Some(last) => {
                 last.elements += elements;
                 last.reserved.add(&reserved);
@@ -62,6 +66,7 @@ pub(super) fn among<'a>(
             }),
         }
     }
+
     holders.sort_by_key(|holder| (Reverse(size(&holder.reserved)), holder.run));
     holders.truncate(HOLDERS_MAX);
     holders

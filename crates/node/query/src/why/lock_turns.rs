@@ -31,11 +31,11 @@ impl<'a> NextTasks<'a> {
 
     /// The other owners that wait, except those that have to let this task have a lock first.
     pub(super) fn rivals(&self, owner: &str, task: QueuedTask) -> impl Iterator<Item = &'a str> {
-        let passed = self.by_owner.get(owner).filter(|(next, _)| *next == task);
-        let passed = passed.filter(|_| self.state.sharing().was_passed(task));
+        let was_passed = self.state.sharing().was_passed(task);
+        let passed = self.by_owner.get(owner).filter(|(next, _)| was_passed && *next == task);
         let rivals = self.by_owner.iter().filter(move |(other, (next, shape))| {
-            let yields = passed.is_some_and(|(_, own)| {
-                task < *next && common_lock(own, locks_of(shape)).is_some()
+            let yields = passed.is_some_and(|(_, passed_shape)| {
+                task < *next && common_lock(passed_shape, locks_of(shape)).is_some()
             });
             **other != owner && !yields
         });
@@ -44,12 +44,16 @@ impl<'a> NextTasks<'a> {
 }
 
 impl Context<'_> {
-    /// The reason for a task that an older task of another owner goes before, as that one has been passed.
+    /// The reason for a task that must leave a lock to an older task of another owner, because that
+    /// task has been overtaken before.
     pub(super) fn behind_passed_task(&self, task: TaskPosition) -> Option<Reason> {
         let state = &self.view.state;
+        if !state.sharing().settings().fair_share {
+            return None;
+        }
+
         let spec = self.spec(task);
-        let own = (self.resolved.run, task);
-        state.sharing().settings().fair_share.then_some(())?;
+        let this_task = (self.resolved.run, task);
         let can_ever_start = |(run, at): QueuedTask| {
             state.run(run).is_some_and(|run| {
                 let spec = &run.spec.tasks[at as usize];
@@ -59,10 +63,11 @@ impl Context<'_> {
                 spec.locks.iter().all(fits) && !self.is_in_nobodys_way(&run.spec, spec)
             })
         };
+
         let ((first, _), lock) = NextTasks::new(state, spec.priority)
             .by_owner
             .into_iter()
-            .filter(|(owner, (next, _))| *owner != self.resolved.spec.owner && *next < own)
+            .filter(|(owner, (next, _))| *owner != self.resolved.spec.owner && *next < this_task)
             .filter(|(_, (next, _))| state.sharing().was_passed(*next) && can_ever_start(*next))
             .filter_map(|(_, (next, shape))| Some((next, common_lock(shape, &spec.locks)?)))
             .min()?;

@@ -17,6 +17,7 @@ pub(super) fn reason(
     let held = state.locks().held(name);
     let amount = spec.locks.get(name).saturating_mul(spec.at_once());
     let raise = |size: u64| format!("`windlass lock set {name} {size}` makes the lock larger");
+
     if amount > size {
         let text = format!("it needs {amount} of the lock `{name}`, whose size is only {size}");
         return Reason::new(ReasonCode::Locked, text, raise(amount));
@@ -29,6 +30,7 @@ pub(super) fn reason(
             format!("run {first} starts, or is canceled"),
         );
     }
+
     let holders = locks::locks(state).remove(name).unwrap_or_default().holders;
     let by: Vec<String> = holders.iter().map(u64::to_string).collect();
     let by = match by.len() {
@@ -40,6 +42,7 @@ pub(super) fn reason(
         1 => format!("the lock `{name}` is held by {by}"),
         _ => format!("it needs {amount} of the lock `{name}`; {held} of {size} are held by {by}"),
     };
+
     // What is being placed is not held yet, and may take all that is free.
     let enough = if held + amount > size { held + amount } else { size + amount };
     let ends = if enough == size + 1 { "one of them ends" } else { "enough of them end" };

@@ -50,7 +50,7 @@ pub fn why(
 ) -> Vec<Why> {
     let context = Context { view, history, resolved, conditions };
     let mut answers = Vec::new();
-    if let Some(run) = view.state.run(resolved.run).filter(|_| resolved.ended.is_none()) {
+    if let Some(run) = resolved.run_in_state(view) {
         let mut plan = None;
         for (task, ordinals) in &resolved.tasks {
             if answers.len() < GROUPS_MAX {
@@ -58,7 +58,8 @@ pub fn why(
                 waiting::groups(&context, &run, *task, ordinals, &mut plan, &mut answers);
             }
         }
-        // Those that wait for a person come first among those that wait for anything else.
+
+        // Among the blocked tasks, those that wait for an approval come first.
         let (asked, others): (Vec<_>, Vec<_>) =
             resolved.tasks.iter().partition(|(task, _)| run.awaits_approval(*task));
         let blocked = asked
@@ -67,7 +68,8 @@ pub fn why(
             .filter_map(|(task, ordinals)| blocked::group(&context, &run, *task, ordinals));
         answers.extend(blocked.take(GROUPS_MAX.saturating_sub(answers.len())));
     }
-    // What has failed comes first, and in a large graph must not be crowded out.
+
+    // Failed tasks come first, so that others do not crowd them out in a large graph.
     let mut ended: Vec<_> = resolved.tasks.iter().collect();
     if ended.len() > 1 {
         let counts = crate::runs::counts(view, resolved);
@@ -82,19 +84,26 @@ pub fn why(
         }
     }
     answers.truncate(GROUPS_MAX);
-    if let Some(repair) = ended::repair(&context) {
+
+    override_changes(&context, &mut answers);
+    answers
+}
+
+/// Replaces the suggested changes that a later run or an outage of the journal makes wrong.
+fn override_changes(context: &Context<'_>, answers: &mut [Why]) {
+    if let Some(repair) = ended::repair(context) {
         let reasons = answers.iter_mut().flat_map(|group| &mut group.reasons);
         for reason in reasons.filter(|reason| reason.code == ReasonCode::Ended) {
             reason.change = format!("none needed: run {repair} repeated it and succeeded");
         }
     }
+
     // Without a journal no node can report, so none is to blame.
-    if let Some(outage) = &conditions.journal_outage {
+    if let Some(outage) = &context.conditions.journal_outage {
         let codes = [ReasonCode::NodeNotReady, ReasonCode::NodeSilent];
         let reasons = answers.iter_mut().flat_map(|group| &mut group.reasons);
         for reason in reasons.filter(|reason| codes.contains(&reason.code)) {
             reason.change = format!("the journal works again: {outage}");
         }
     }
-    answers
 }

@@ -42,12 +42,13 @@ impl Context<'_> {
             any_free: false,
             any_suits: false,
         };
-        let (mut alike, mut omitted): (Vec<(Reason, Vec<&Node>)>, Vec<ReasonCode>) =
-            Default::default();
+        let mut alike: Vec<(Reason, Vec<&Node>)> = Vec::new();
+        let mut omitted: Vec<ReasonCode> = Vec::new();
+
         // An element of a task on each node has no choice, so the other nodes explain nothing.
-        let is_own =
+        let is_candidate =
             |node: &&Arc<Node>| task.each_node.is_none() || task.nodes.names.contains(&node.name);
-        for node in self.view.state.nodes().values().filter(is_own) {
+        for node in self.view.state.nodes().values().filter(is_candidate) {
             let obstacle = self.obstacle(ANY, node, task);
             obstacles.any_suits |= obstacle.as_ref().is_none_or(|(_, lack)| lack.is_some());
             let Some((reason, _)) = obstacle else {
@@ -63,18 +64,21 @@ impl Context<'_> {
                 None => omitted.push(reason.code),
             }
         }
+
         for (_, nodes) in &alike {
             let at_once = if nodes.len() < ALIKE_MIN { 1 } else { nodes.len() };
             obstacles
                 .reasons
                 .extend(nodes.chunks(at_once).filter_map(|nodes| self.of_nodes(nodes, task)));
         }
-        let never = |reason: &&mut Reason| {
-            matches!(reason.code, ReasonCode::NodeTooSmall | ReasonCode::NodeExcluded)
-        };
-        for reason in obstacles.reasons.iter_mut().filter(never).filter(|_| obstacles.any_suits) {
-            reason.change = "none needed: another node could run it".to_owned();
+        if obstacles.any_suits {
+            for reason in &mut obstacles.reasons {
+                if matches!(reason.code, ReasonCode::NodeTooSmall | ReasonCode::NodeExcluded) {
+                    reason.change = "none needed: another node could run it".to_owned();
+                }
+            }
         }
+
         if let Some(first) = omitted.first() {
             obstacles.reasons.push(Reason::new(
                 if omitted.iter().all(|code| code == first) { *first } else { ReasonCode::NoRoom },
@@ -101,66 +105,71 @@ impl Context<'_> {
         Some(reason)
     }
 
-    /// Why a node cannot take an element, and what others hold of that.
+    /// Why a node cannot take an element, and the resource that other tasks hold, if that is why.
     fn obstacle(&self, name: &str, node: &Node, task: &TaskSpec) -> Option<(Reason, Option<Lack>)> {
+        if let Some(reason) = self.takes_no_work(name, node) {
+            return Some((reason, None));
+        }
+
+        let requirements = task.requirements();
+        let demand = Demand::new(&self.resolved.spec, task, requirements.as_deref());
+        let limits = self.view.limits(node.id);
+        let misfit = Room::now(node, limits).fit(&demand, 1).err()?;
+        let when_idle = Room { limits, ..Room::empty(node) }.fit(&demand, 1);
+        let hides_disk = matches!(when_idle, Err(Misfit::Disk)) && !matches!(misfit, Misfit::Disk);
+
+        let lack = lacking(node, task, &misfit);
+        let mut reason = self.misfit(name, node, task, misfit);
+        if hides_disk {
+            let (text, cure) = disk(limits.free_disk_percent, task.placement.headroom_percent);
+            reason.text.push_str(&format!("; also, {text}"));
+            reason.change.push_str(&format!("; and {cure}"));
+        }
+        Some((reason, lack))
+    }
+
+    /// The reason for a node that takes no task at all.
+    fn takes_no_work(&self, name: &str, node: &Node) -> Option<Reason> {
         let id = node.id;
-        let mut lack = None;
-        let reason = if let Some(drain) = &node.drain {
+        if let Some(drain) = &node.drain {
             let silent = if self.view.is_ready(id) { "" } else { ", and does not answer" };
-            Reason::new(
-                ReasonCode::NodeDrained,
-                format!(
-                    "node {name} takes no work: it is {}{silent}",
-                    describe_drain(&drain.because)
-                ),
-                if self
-                    .view
-                    .state
-                    .pools()
-                    .iter()
-                    .flat_map(|pool| pool.machines.values())
-                    .any(|one| one.node == Some(id) && one.ending.is_some())
-                {
-                    "nothing: its pool is shutting it down".to_owned()
-                } else {
-                    format!("`windlass node resume {name}` returns it to service")
-                },
-            )
-        } else if let Some(cloud) = node.cloud().filter(|_| node.is_lost) {
-            Reason::new(
+            let text = format!(
+                "node {name} takes no work: it is {}{silent}",
+                describe_drain(&drain.because)
+            );
+            let mut machines =
+                self.view.state.pools().iter().flat_map(|pool| pool.machines.values());
+            let change = if machines.any(|one| one.node == Some(id) && one.ending.is_some()) {
+                "nothing: its pool is shutting it down".to_owned()
+            } else {
+                format!("`windlass node resume {name}` returns it to service")
+            };
+            return Some(Reason::new(ReasonCode::NodeDrained, text, change));
+        }
+
+        if node.is_lost
+            && let Some(cloud) = node.cloud()
+        {
+            return Some(Reason::new(
                 ReasonCode::NodeNotReady,
                 format!("node {name} has not stopped its tasks from before the recovery yet"),
                 format!(
                     "{} reports that they have stopped; if you are sure that they have, `windlass node rm --force {name}`",
                     cloud.name
                 ),
-            )
-        } else if !self.view.is_ready(id) {
-            Reason::new(
+            ));
+        }
+
+        if !self.view.is_ready(id) {
+            return Some(Reason::new(
                 ReasonCode::NodeNotReady,
                 format!(
                     "node {name} takes no work: it does not answer, or its supervisor is not ready"
                 ),
                 format!("start `windlass up` on {name} again; `windlass node ls` shows its state"),
-            )
-        } else {
-            let requirements = task.requirements();
-            let demand = Demand::new(&self.resolved.spec, task, requirements.as_deref());
-            let limits = self.view.limits(id);
-            let misfit = Room::now(node, limits).fit(&demand, 1).err()?;
-            let when_idle = Room { limits, ..Room::empty(node) }.fit(&demand, 1);
-            let hides_disk =
-                matches!(when_idle, Err(Misfit::Disk)) && !matches!(misfit, Misfit::Disk);
-            lack = lacking(node, task, &misfit);
-            let mut reason = self.misfit(name, node, task, misfit);
-            if hides_disk {
-                let (text, cure) = disk(limits.free_disk_percent, task.placement.headroom_percent);
-                reason.text.push_str(&format!("; also, {text}"));
-                reason.change.push_str(&format!("; and {cure}"));
-            }
-            reason
-        };
-        Some((reason, lack))
+            ));
+        }
+        None
     }
 
     /// Explains why a node that takes work cannot take an element of the task.

@@ -18,8 +18,16 @@ use crate::sharing::expected;
 /// Maximum length of an id quoted in a command.
 const ID_CHARS_MAX: usize = 60;
 
-/// Placed elements with equal keys form a group.
-type GroupKey<'a> = (TaskState, NodeId, bool, Option<StopCause>, bool, Option<&'a str>);
+/// Placed elements with equal keys form a group. The order of the fields sorts the groups.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct GroupKey<'a> {
+    state: TaskState,
+    node: NodeId,
+    prefetched: bool,
+    stop: Option<StopCause>,
+    has_succeeded: bool,
+    unstored: Option<&'a str>,
+}
 
 /// Adds the groups of placed elements of a task.
 pub(super) fn groups(
@@ -29,24 +37,11 @@ pub(super) fn groups(
     ordinals: &RangeSet,
     answers: &mut Vec<Why>,
 ) {
-    let task_run = &run.tasks[task as usize];
-    let mut by_key: BTreeMap<GroupKey<'_>, Vec<(u32, &ActiveAttempt)>> = BTreeMap::new();
-    for (ordinal, live) in ordinals.ranges().flat_map(|range| task_run.live.range(range)) {
-        let node = context.view.state.node(live.node);
-        let prefetched =
-            node.and_then(|node| node.assigned.get(&live.seq)).is_some_and(|at| at.prefetched);
-        let state = shown_state(context.view, live.node, live.state());
-        let cause = live.stop.as_ref().map(|(cause, _)| *cause);
-        let attempt = run.attempt(context.resolved.run, task, *ordinal, live.number);
-        let unstored = context.unstored(live.node, attempt);
-        by_key
-            .entry((state, live.node, prefetched, cause, live.succeeded.is_some(), unstored))
-            .or_default()
-            .push((*ordinal, live));
-    }
-    for ((state, node, prefetched, _, has_succeeded, unstored), lives) in by_key {
+    for (key, lives) in attempts_by_key(context, run, task, ordinals) {
+        let GroupKey { state, node, prefetched, has_succeeded, unstored, .. } = key;
         let ordinals: RangeSet = lives.iter().map(|(ordinal, _)| *ordinal).collect();
         let mut group = context.group(task, &ordinals, state);
+
         // The group is described by its oldest element.
         let since_us = |live: &ActiveAttempt| match live.started_us {
             0 => live.placed_ms.saturating_mul(1000),
@@ -58,8 +53,9 @@ pub(super) fn groups(
         // It is not recorded when a node stopped responding, or when a stop began.
         let is_recorded = !matches!(state, TaskState::Unknown | TaskState::Stopping);
         group.since_ms = if is_recorded { since_us(first) / 1000 } else { 0 };
+
         let name = context.view.node_name(node);
-        let progress = task_run.progress.get(*ordinal);
+        let progress = run.tasks[task as usize].progress.get(*ordinal);
         let mut reason = match state {
             _ if has_succeeded => waits_for_gang(&name),
             _ if unstored.is_some() => waits_for_copy(&name, unstored.unwrap_or_default()),
@@ -74,9 +70,9 @@ pub(super) fn groups(
                 context.pulls(node, &name, task).unwrap_or_else(|| starting(context, first, &name))
             }
             TaskState::Scheduled => unready(&name),
-            TaskState::Running => runs(context, run, (first, progress), &name, task, &group.id),
+            TaskState::Running => runs(context, run, first, progress, &name, task, &group.id),
             TaskState::Stopping if !first.is_being_ended() => {
-                moving(context, (first, progress), &name, task)
+                moving(context, first, progress, &name, task)
             }
             TaskState::Stopping => stopping(first, &name, context.spec(task).grace_ms),
             _ if context.has_not_rejoined(node) => not_rejoined(&name),
@@ -84,9 +80,11 @@ pub(super) fn groups(
         };
         reason.node = name;
         group.reasons.push(reason);
+
         let spec = context.spec(task);
-        let is_enforced = crate::limits::unenforced(context.view, node, spec).is_empty();
-        group.reasons.extend((!is_enforced).then(|| context.not_enforced(node, spec)));
+        if !crate::limits::unenforced(context.view, node, spec).is_empty() {
+            group.reasons.push(context.not_enforced(node, spec));
+        }
         if state != TaskState::Stopping {
             group.usual = context.usual(task, None);
         }
@@ -101,6 +99,32 @@ pub(super) fn groups(
         }
         answers.push(group);
     }
+}
+
+/// The active attempts of these elements with their ordinals, by group.
+fn attempts_by_key<'a>(
+    context: &'a Context<'_>,
+    run: &'a Run,
+    task: TaskPosition,
+    ordinals: &RangeSet,
+) -> BTreeMap<GroupKey<'a>, Vec<(u32, &'a ActiveAttempt)>> {
+    let task_run = &run.tasks[task as usize];
+    let mut by_key = BTreeMap::<_, Vec<_>>::new();
+    for (ordinal, live) in ordinals.ranges().flat_map(|range| task_run.live.range(range)) {
+        let node = context.view.state.node(live.node);
+        let assigned = node.and_then(|node| node.assigned.get(&live.seq));
+        let attempt = run.attempt(context.resolved.run, task, *ordinal, live.number);
+        let key = GroupKey {
+            state: shown_state(context.view, live.node, live.state()),
+            node: live.node,
+            prefetched: assigned.is_some_and(|at| at.prefetched),
+            stop: live.stop.as_ref().map(|(cause, _)| *cause),
+            has_succeeded: live.succeeded.is_some(),
+            unstored: context.unstored(live.node, attempt),
+        };
+        by_key.entry(key).or_default().push((*ordinal, live));
+    }
+    by_key
 }
 
 impl Context<'_> {
@@ -151,6 +175,7 @@ fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
     let connection = context.view.connections.get(&node);
     let cloud = context.view.state.node(node).and_then(|node| Some(node.cloud()?.name));
     let trouble = connection.map(|connection| connection.degraded.as_str());
+
     match (cloud, trouble.filter(|why| !why.is_empty())) {
         (Some(cloud), None) => Reason::new(
             ReasonCode::Starting,
@@ -206,7 +231,8 @@ fn unready(name: &str) -> Reason {
 fn runs(
     context: &Context<'_>,
     run: &Run,
-    (live, progress): (&ActiveAttempt, Progress),
+    live: &ActiveAttempt,
+    progress: Progress,
     name: &str,
     task: TaskPosition,
     id: &str,
@@ -229,7 +255,7 @@ fn runs(
     if let Some(checkpoint) = progress.checkpoint {
         description.push_str(&format!(", from a checkpoint of {}", text::size(checkpoint.bytes)));
     }
-    let timeout_ms = context.spec(task).timeout_ms;
+
     // An id with many ranges is too long to be copied.
     let id = if context.spec(task).array.is_some() && id.len() <= ID_CHARS_MAX {
         id.to_owned()
@@ -238,6 +264,8 @@ fn runs(
     };
     let cancel = model::words::shell_line(["windlass", "cancel", &id]);
     let mut change = format!("it ends by itself; `{cancel}` ends it now");
+
+    let timeout_ms = context.spec(task).timeout_ms;
     let mut until_ms = 0;
     if timeout_ms > 0 {
         until_ms = started_ms.saturating_add(timeout_ms.saturating_sub(progress.ran_ms));
@@ -250,6 +278,7 @@ fn runs(
             change.push_str(&format!("; at the latest, its timeout of {timeout} ends it"));
         }
     }
+
     if let Some(drain) = context.view.state.node(live.node).and_then(|node| node.drain.as_ref()) {
         description.push_str(&format!("; the node is {}", describe_drain(&drain.because)));
         if let Some(at_ms) = drain.until_ms {
@@ -264,21 +293,23 @@ fn runs(
 /// The reason for an attempt that is asked for a checkpoint.
 fn moving(
     context: &Context<'_>,
-    (live, progress): (&ActiveAttempt, Progress),
+    live: &ActiveAttempt,
+    progress: Progress,
     name: &str,
     task: TaskPosition,
 ) -> Reason {
     let who = live.stop.as_ref().map(|(_, because)| cause_suffix(because)).unwrap_or_default();
     let to = progress.moves_to.map(|node| format!(" to node {}", context.view.node_name(node)));
+    let text = format!(
+        "it is asked for a checkpoint, to move from node {name}{}{who}",
+        to.unwrap_or_default()
+    );
+
     let checkpoint = context.spec(task).checkpoint.as_deref().copied().unwrap_or_default();
     let signal = match signal_name(checkpoint.signal.cast_signed()) {
         "SIG?" => format!("signal {}", checkpoint.signal),
         known => known.to_owned(),
     };
-    let text = format!(
-        "it is asked for a checkpoint, to move from node {name}{}{who}",
-        to.unwrap_or_default()
-    );
     let change = if checkpoint.criu {
         "its dump is stored; if that fails the task continues, and `windlass logs` has the reason"
             .to_owned()
@@ -287,6 +318,7 @@ fn moving(
             "it handles {signal} and exits with 85, and the checkpoint is stored; without a handler the task continues"
         )
     };
+
     let drain = context.view.state.node(live.node).and_then(|node| node.drain.as_ref());
     let until_ms = drain.and_then(|drain| drain.until_ms).unwrap_or(0);
     Reason { until_ms, ..Reason::new(ReasonCode::Moving, text, change) }

@@ -15,46 +15,56 @@ impl Context<'_> {
         crate::pools::suitable(&self.view.state, demand).collect()
     }
 
-    /// What a pool does for it, if anything. `is_served` says whether it would get a machine of any pool.
+    /// What a pool does for an element, if anything. `is_served` says whether the element would get
+    /// a machine of any pool.
     pub(super) fn pool(&self, pool: &Pool, needs: &Needs, is_served: bool) -> Option<Reason> {
         let name = &pool.spec.name;
         let max = pool.spec.max;
         let starting = reactor::pools::starting(&self.view.state, pool);
         let retry_ms = reactor::pools::retry_ms(pool);
         let cannot = |text, change| Reason::new(ReasonCode::PoolCannotGrow, text, change);
-        Some(if !pool.problem.is_empty() {
+
+        if !pool.problem.is_empty() {
             let text = format!("pool {name} is blocked: {}", pool.problem);
-            cannot(text, "the leader keeps trying; `windlass pool ls` shows the pool".to_owned())
-        } else if starting > 0 && is_served {
+            let change = "the leader keeps trying; `windlass pool ls` shows the pool";
+            return Some(cannot(text, change.to_owned()));
+        }
+
+        if starting > 0 && is_served {
             let text = format!("pool {name} is starting {}", count_of(starting, "machine"));
-            Reason::new(
-                ReasonCode::PoolStarting,
-                text,
-                "none needed: a machine takes work once it has joined",
-            )
-        } else if retry_ms > self.conditions.now_ms {
+            let change = "none needed: a machine takes work once it has joined";
+            return Some(Reason::new(ReasonCode::PoolStarting, text, change));
+        }
+
+        if retry_ms > self.conditions.now_ms {
             let text = format!("pool {name} could not start a machine: {}", pool.failures.reason);
             let wait = text::duration_ms(retry_ms - self.conditions.now_ms);
-            Reason { until_ms: retry_ms, ..cannot(text, format!("it tries again in {wait}")) }
-        } else if pool.machines.len() >= max as usize {
+            let change = format!("it tries again in {wait}");
+            return Some(Reason { until_ms: retry_ms, ..cannot(text, change) });
+        }
+
+        if pool.machines.len() >= max as usize {
             let text =
                 format!("pool {name} has its maximum of {}", count_of(max.into(), "machine"));
-            cannot(text, format!("`windlass pool add {name} --replace …` with a higher `--max`"))
-        } else if is_served && needs.new.get(name).is_some_and(|count| *count > 0) {
-            let text = format!("pool {name} can add a machine that is suitable for it");
-            Reason::new(ReasonCode::PoolStarting, text, "none needed: it is about to start one")
-        } else if is_served {
-            return None;
-        } else {
+            let change = format!("`windlass pool add {name} --replace …` with a higher `--max`");
+            return Some(cannot(text, change));
+        }
+
+        if !is_served {
             let text = format!(
                 "pool {name} starts no machine for it: tasks ahead in the queue would get the machine, or the machine would not be enough for its gang"
             );
-            cannot(
-                text,
-                format!(
-                    "tasks end, or `windlass pool add {name} --replace …` with a higher `--max`"
-                ),
-            )
-        })
+            let change = format!(
+                "tasks end, or `windlass pool add {name} --replace …` with a higher `--max`"
+            );
+            return Some(cannot(text, change));
+        }
+
+        if needs.new.get(name).is_some_and(|count| *count > 0) {
+            let text = format!("pool {name} can add a machine that is suitable for it");
+            let change = "none needed: it is about to start one";
+            return Some(Reason::new(ReasonCode::PoolStarting, text, change));
+        }
+        None
     }
 }

@@ -50,6 +50,7 @@ impl Context<'_> {
         let own_place = (self.resolved.run, task);
         let mut queue_position = QueuePosition { elements: Some(0), ..QueuePosition::default() };
         let mut scanned = 0;
+
         for (shape, tasks) in state.queue().shapes() {
             if shape.priority > Reverse(spec.priority) {
                 break;
@@ -61,17 +62,18 @@ impl Context<'_> {
             {
                 continue;
             }
+
             let end = if higher { (RunId(u64::MAX), TaskPosition::MAX) } else { own_place };
             let tasks = tasks.by_age();
-            let first =
-                tasks.range(..end).next().map(|(task, _)| task).filter(|_| scanned < SCANNED_MAX);
-            if let Some((other, position)) =
-                first.and_then(|(run, at)| Some((state.run(*run)?, at)))
+            if scanned < SCANNED_MAX
+                && let Some(((run, position), _)) = tasks.range(..end).next()
+                && let Some(other) = state.run(*run)
                 && self.is_in_nobodys_way(&other.spec, &other.spec.tasks[*position as usize])
             {
                 scanned += 1;
                 continue;
             }
+
             let room = COUNTED_MAX.saturating_sub(queue_position.tasks as usize);
             for ((run, position), _) in tasks.range(..end).take(room) {
                 queue_position.tasks += 1;

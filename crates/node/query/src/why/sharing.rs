@@ -19,14 +19,24 @@ impl Context<'_> {
     pub(super) fn fair_share(&self, task: TaskPosition) -> Option<Reason> {
         let state = &self.view.state;
         let owner = &self.resolved.spec.owner;
-        state.sharing().settings().fair_share.then_some(())?;
+        if !state.sharing().settings().fair_share {
+            return None;
+        }
+
         let next = NextTasks::new(state, self.spec(task).priority);
         let waiting: BTreeSet<&str> = next.rivals(owner, (self.resolved.run, task)).collect();
-        (!waiting.is_empty()).then_some(())?;
+        if waiting.is_empty() {
+            return None;
+        }
+
         let shares = crate::sharing::shares(state, self.conditions.now_ms).owners;
-        let own = shares.iter().position(|share| share.owner == *owner)?;
+        let rank = shares.iter().position(|share| share.owner == *owner)?;
         let ahead: Vec<_> =
-            shares[..own].iter().filter(|share| waiting.contains(&*share.owner)).collect();
+            shares[..rank].iter().filter(|share| waiting.contains(&*share.owner)).collect();
+        if ahead.is_empty() {
+            return None;
+        }
+
         let figures = |share: &OwnerShare| {
             let used = 100.0 * share.used;
             let due = 100.0 * share.share;
@@ -40,12 +50,13 @@ impl Context<'_> {
         let have = if ahead.len() == 1 { "has its" } else { "have their" };
         let count = count_of(ahead.len() as u64, "other owner");
         let text =
-            format!("{count} {have} turn first: {}; {}", figures(&shares[own]), others.join("; "));
+            format!("{count} {have} turn first: {}; {}", figures(&shares[rank]), others.join("; "));
+
         let half_life = text::exact_duration_ms(state.sharing().settings().half_life_ms);
         let change = format!(
             "their usage catches up (past usage halves every {half_life}); `windlass share ls` shows all owners"
         );
-        (!ahead.is_empty()).then(|| Reason::new(ReasonCode::FairShare, text, change))
+        Some(Reason::new(ReasonCode::FairShare, text, change))
     }
 
     /// The reason for a run that attempts are being stopped for.
@@ -114,12 +125,17 @@ impl Context<'_> {
         task: TaskPosition,
         queued: &RangeSet,
     ) -> Option<Reason> {
+        if !self.spec(task).preemptible {
+            return None;
+        }
+
         let tried =
             run.tasks[task as usize].retry_state.keys().find(|ordinal| queued.contains(**ordinal));
-        let ordinal = RangeSet::from_iter([*tried.filter(|_| self.spec(task).preemptible)?]);
+        let ordinal = RangeSet::from_iter([*tried?]);
         let records = self.history.elements(self.resolved.run, task, &ordinal, StateSet::ANY);
         let ElementRecord::Attempt(last) = records.last()? else { return None };
-        // With a checkpoint, the outcome only says that.
+
+        // The outcome of an attempt that left a checkpoint does not show a preemption; its cause does.
         let because = last.because?;
         let Actor::Run(by) = because.actor else { return None };
         let text = format!("attempt {} was preempted by run {by}: {}", last.number, because.reason);
@@ -132,8 +148,12 @@ impl Context<'_> {
 
     /// The reason for queued members of a gang whose others are not queued yet.
     pub(super) fn regroups(&self, run: &Run, task: TaskPosition) -> Option<Reason> {
-        let of = &run.tasks[task as usize];
-        self.spec(task).gang.filter(|_| !of.live.is_empty() || !of.delayed.is_empty())?;
+        let task_run = &run.tasks[task as usize];
+        let are_all_queued = task_run.live.is_empty() && task_run.delayed.is_empty();
+        if self.spec(task).gang.is_none() || are_all_queued {
+            return None;
+        }
+
         Some(Reason::new(
             ReasonCode::Gang,
             "the gang starts again as a whole, once all members have stopped and waited for their retry",

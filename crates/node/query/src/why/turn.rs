@@ -134,29 +134,33 @@ impl<'a> Turn<'a> {
         let apart =
             if spec.gang.is_some_and(|gang| gang.share_nodes) { "" } else { " on different nodes" };
         let members = format!("its {size} members start together{apart}");
+        if ever >= size {
+            let text = format!("{members}, but the free resources are only enough for {now}");
+            return Reason::new(ReasonCode::Gang, text, "tasks end, or more nodes join");
+        }
+
         let requirements = spec.requirements();
         let pools = crate::pools::suitable(
             &self.view.state,
             Demand::new(&self.run.spec, spec, requirements.as_deref()),
         );
         let pools: Vec<String> = pools.map(|pool| pool.spec.name.clone()).collect();
-        let (text, change) = match (ever < size, pools.is_empty()) {
-            (false, _) => (
-                format!("{members}, but the free resources are only enough for {now}"),
-                "tasks end, or more nodes join",
-            ),
-            (true, true) => (
-                format!("{members}, but even when idle, the available nodes can only run {ever}"),
+        if pools.is_empty() {
+            let text =
+                format!("{members}, but even when idle, the available nodes can only run {ever}");
+            return Reason::new(
+                ReasonCode::Gang,
+                text,
                 "more nodes join or become available again",
-            ),
-            (true, false) => (
-                format!(
-                    "{members}, but even when idle, the nodes and the pool {} at its maximum size can only run {ever}",
-                    pools.join(" and ")
-                ),
-                "more nodes join, or `windlass pool add … --replace` gives a pool a higher `--max`",
-            ),
-        };
+            );
+        }
+
+        let text = format!(
+            "{members}, but even when idle, the nodes and the pool {} at its maximum size can only run {ever}",
+            pools.join(" and ")
+        );
+        let change =
+            "more nodes join, or `windlass pool add … --replace` gives a pool a higher `--max`";
         Reason::new(ReasonCode::Gang, text, change)
     }
 

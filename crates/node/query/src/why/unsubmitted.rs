@@ -46,16 +46,20 @@ pub(crate) fn obstacles(view: &View, now_ms: u64, job: &JobSpec) -> Vec<Vec<Stri
 
 /// Submits one element of a task to a copy of the state, and asks the planner.
 fn alone(view: &View, now_ms: u64, job: &JobSpec, task: &TaskSpec) -> Option<Vec<String>> {
-    let array = task.array.filter(|_| task.gang.is_some());
+    let array = if task.gang.is_some() { task.array } else { None };
     let tasks = vec![TaskSpec { name: task.name.clone(), array, ..task.for_placement() }];
     let job =
         JobSpec { name: job.name.clone(), owner: job.owner.clone(), tasks, ..JobSpec::default() };
     let submit =
         Kind::SubmitJob(SubmitJob { job: proto::encode_job(&job), ..SubmitJob::default() });
+
     let mut view = view.clone();
-    let level = view.state.level();
-    let incarnation = view.state.cluster()?.incarnation.into();
-    let header = Some(Header { level, incarnation, time_ms: now_ms, ..Header::default() });
+    let header = Some(Header {
+        level: view.state.level(),
+        incarnation: view.state.cluster()?.incarnation.into(),
+        time_ms: now_ms,
+        ..Header::default()
+    });
     let batch = Batch { header, commands: vec![Command { kind: Some(submit) }] };
     let id = match view.state.apply(view.state.applied() + 1, (0, 0), &batch).answers.pop()? {
         Answer::Submitted { run, .. } => run,
@@ -64,22 +68,15 @@ fn alone(view: &View, now_ms: u64, job: &JobSpec, task: &TaskSpec) -> Option<Vec
         }
         _ => return None,
     };
+
     let plan = crate::sharing::plan(&view, now_ms);
     let run = view.state.run(id)?;
-    let mut placed = plan
-        .places
-        .iter()
-        .flat_map(|place| &place.picks)
-        .map(|pick| pick.run)
-        .chain(plan.gangs.iter().map(|gang| gang.run));
-    if placed.any(|run| run == id.0) {
+    let mut picks = plan.places.iter().flat_map(|place| &place.picks);
+    if picks.any(|pick| pick.run == id.0) || plan.gangs.iter().any(|gang| gang.run == id.0) {
         return None;
     }
+
     let reasons = Turn::new(&view, now_ms, &plan, &run, (id, 0)).reasons().into_iter();
-    Some(
-        reasons
-            .filter(|reason| reason.code != ReasonCode::Next)
-            .map(|reason| reason.text)
-            .collect(),
-    )
+    let obstacles = reasons.filter(|reason| reason.code != ReasonCode::Next);
+    Some(obstacles.map(|reason| reason.text).collect())
 }

@@ -74,24 +74,26 @@ fn memory(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
 fn cpus(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
     let ran_us = outcome.ended_us.saturating_sub(outcome.started_us);
     // Nothing was measured at another service.
-    (outcome.remote.get().is_none()
-        && outcome.started_us > 0
-        && ran_us >= RUN_US_MIN
-        && outcome.stopped.is_none())
-    .then_some(())?;
+    let is_measured = outcome.remote.get().is_none() && outcome.started_us > 0;
+    if !is_measured || ran_us < RUN_US_MIN || outcome.stopped.is_some() {
+        return None;
+    }
+
     let reserved = task.resources.cpu_milli;
     let used = outcome.cpu_us.saturating_mul(1000) / ran_us;
     let is_far = reserved >= used.saturating_mul(FAR) || used >= reserved.saturating_mul(2);
-    (is_far && reserved.abs_diff(used) >= CPU_MILLI_MIN).then(|| {
-        let reserved = text::cpus(reserved);
-        let used = text::cpus(used / 100 * 100);
-        let text = format!("it reserved {reserved} of the CPUs, and used {used} on average");
-        Reason::new(
-            ReasonCode::Reservation,
-            text,
-            "with a `--cpus` close to the actual usage, nodes are neither underused nor overloaded",
-        )
-    })
+    if !is_far || reserved.abs_diff(used) < CPU_MILLI_MIN {
+        return None;
+    }
+
+    let reserved = text::cpus(reserved);
+    let used = text::cpus(used / 100 * 100);
+    let text = format!("it reserved {reserved} of the CPUs, and used {used} on average");
+    Some(Reason::new(
+        ReasonCode::Reservation,
+        text,
+        "with a `--cpus` close to the actual usage, nodes are neither underused nor overloaded",
+    ))
 }
 
 #[cfg(test)]

@@ -44,17 +44,20 @@ pub(super) fn groups(
     if !delayed.is_empty() {
         answers.push(backoff(context, task_run, task, &delayed));
     }
+
     let mut queued = overlap(&task_run.queued, ordinals);
     super::each_node::take_absent(context, run, task, &mut queued, answers);
     if queued.is_empty() {
         return;
     }
+
     let plan = plan.get_or_insert_with(|| context.plan());
     let nothing = RangeSet::new();
     let chosen =
         overlap(plan.chosen.get(&(context.resolved.run, task)).unwrap_or(&nothing), &queued);
     let mut rest = queued;
     chosen.ranges().for_each(|range| rest.remove_range(range));
+
     if !chosen.is_empty() {
         let mut group = context.group(task, &chosen, TaskState::Queued);
         group.since_ms = since(run, task_run, &chosen);
@@ -66,58 +69,69 @@ pub(super) fn groups(
         group.usual = context.usual(task, None);
         answers.push(group);
     }
-    if rest.is_empty() {
-        return;
+    if !rest.is_empty() {
+        answers.push(not_chosen(context, run, task, &rest, plan, chosen.len()));
     }
-    let mut group = context.group(task, &rest, TaskState::Queued);
-    group.since_ms = since(run, task_run, &rest);
+}
+
+/// The group of queued elements that the plan does not place. It places `chosen` others of the task.
+fn not_chosen(
+    context: &Context<'_>,
+    run: &Arc<Run>,
+    task: TaskPosition,
+    ordinals: &RangeSet,
+    plan: &Plan,
+    chosen: u64,
+) -> Why {
+    let mut group = context.group(task, ordinals, TaskState::Queued);
+    group.since_ms = since(run, &run.tasks[task as usize], ordinals);
+
     // If no node suits it, its place in the queue does not matter.
     let queue_position = if context.suits_no_node(&run.spec, context.spec(task)) {
         QueuePosition::default()
     } else {
         context.queue_position(task, context.spec(task))
     };
-    group.reasons.extend(context.preempted(run, task, &rest));
     let view = context.view;
     let now_ms = context.conditions.now_ms;
     let queued = (context.resolved.run, task);
     let turn = Turn::new(view, now_ms, &plan.whole, run, queued);
-    group.reasons.extend(obstacles(
-        context,
-        run,
-        (task, &turn, plan),
-        &queue_position,
-        chosen.len(),
-    ));
+
+    group.reasons.extend(context.preempted(run, task, ordinals));
+    group.reasons.extend(obstacles(context, run, task, &turn, plan, &queue_position, chosen));
     parents::note(&view.state, run, &mut group.reasons);
     group.expected = expected::of_queued(&view.state, now_ms, run, queued, turn.start());
+
     // The speed of the queue says nothing about a task that waits for something in particular.
     let has =
         |codes: &[ReasonCode]| group.reasons.iter().any(|reason| codes.contains(&reason.code));
     let is_in_line = has(&[NoRoom, Behind])
         && (turn.start().is_none() || queue_position.tasks == 0)
         && !has(&[KeptFree, Quota, Locked, Gang, Held]);
-    let ahead =
-        queue_position.elements.filter(|_| is_in_line).map(|elements| elements + chosen.len());
-    group.usual = context.usual(task, ahead);
-    answers.push(group);
+    let ahead = if is_in_line { queue_position.elements } else { None };
+    group.usual = context.usual(task, ahead.map(|elements| elements + chosen));
+    group
 }
 
 /// All reasons why the remaining queued elements of a task are not placed.
 fn obstacles(
     context: &Context<'_>,
-    whole: &Run,
-    (task, turn, plan): (TaskPosition, &Turn<'_>, &Plan),
+    run: &Run,
+    task: TaskPosition,
+    turn: &Turn<'_>,
+    plan: &Plan,
     queue_position: &QueuePosition,
     chosen: u64,
 ) -> Vec<Reason> {
     let spec = context.spec(task);
-    let run = context.resolved.run;
-    let of = &whole.tasks[task as usize];
-    let mut reasons = own_limits(context, whole, task, chosen);
-    reasons.extend(context.regroups(whole, task));
+    let id = context.resolved.run;
+    let task_run = &run.tasks[task as usize];
+
+    let mut reasons = outside_queue(context, run, task, chosen);
+    reasons.extend(context.regroups(run, task));
     let is_in_queue = reasons.is_empty();
     reasons.extend(context.preempts());
+
     let (kept, limits): (Vec<_>, Vec<_>) =
         turn.reasons().into_iter().partition(|reason| matches!(reason.code, KeptFree | Next));
     reasons.extend(limits);
@@ -126,12 +140,14 @@ fn obstacles(
         let behind = context.behind_passed_task(task).filter(is_new);
         reasons.extend(behind);
     }
+
     // The first in line may need more than the others, after `on_oom`.
-    let resources =
-        spec.resources_at(of.queued.first().map_or(0, |first| of.raised_memory_bytes(first)));
+    let raised_bytes =
+        task_run.queued.first().map_or(0, |first| task_run.raised_memory_bytes(first));
+    let resources = spec.resources_at(raised_bytes);
     let mut spec = model::TaskSpec { resources, ..spec.clone() };
     if spec.each_node.is_some() {
-        spec.nodes.names = super::each_node::present(context, whole, task);
+        spec.nodes.names = super::each_node::present(context, run, task);
     }
     let obstacles = context.obstacles(&spec);
     let pools = context.suitable_pools(&spec);
@@ -139,20 +155,22 @@ fn obstacles(
         let text = "there is no node that could run it";
         reasons.push(Reason::new(ReasonCode::NoNode, text, "start one with `windlass up`"));
     }
+
     let lacks_room = !obstacles.any_free
         || kept.iter().chain(&reasons).any(|reason| matches!(reason.code, KeptFree | Gang));
     if is_in_queue && lacks_room && !pools.is_empty() {
         let needs = plan
             .needs
             .get_or_init(|| crate::sharing::needs(context.view, context.conditions.now_ms));
-        let is_served = match needs.placed.get(&(run, task)).filter(|placed| **placed > 0) {
+        let is_served = match needs.placed.get(&(id, task)).filter(|placed| **placed > 0) {
             Some(placed) => *placed > chosen && !turn.is_limited(),
-            None => needs.served.contains(&(run, task)),
+            None => needs.served.contains(&(id, task)),
         };
         if is_served || !turn.is_limited() {
             reasons.extend(pools.iter().filter_map(|pool| context.pool(pool, needs, is_served)));
         }
     }
+
     reasons.extend(obstacles.reasons);
     if !obstacles.any_free {
         reasons.extend(obstacles.prefetched);
@@ -160,9 +178,10 @@ fn obstacles(
     if obstacles.any_suits && reasons.iter().all(|reason| reason.code != ReasonCode::Preempts) {
         reasons.extend(context.spares(&spec));
     }
+
     // No place in the queue helps while no node could take it.
     if (obstacles.any_suits || !pools.is_empty()) && kept.iter().all(|reason| reason.code != Next) {
-        reasons.extend(queue_position.reason(run));
+        reasons.extend(queue_position.reason(id));
         reasons.extend(context.fair_share(task));
     }
     reasons.extend(kept);
@@ -193,27 +212,30 @@ fn beside_room(reasons: &[Reason], chosen: u64) -> Option<Reason> {
 }
 
 /// What keeps a task out of the queue, or stops all placement.
-fn own_limits(context: &Context<'_>, whole: &Run, task: TaskPosition, chosen: u64) -> Vec<Reason> {
+fn outside_queue(context: &Context<'_>, run: &Run, task: TaskPosition, chosen: u64) -> Vec<Reason> {
     let spec = context.spec(task);
-    let run = context.resolved.run;
+    let id = context.resolved.run;
     let mut reasons = context.global_obstacles();
-    if let Some(because) = &whole.held {
+
+    if let Some(because) = &run.held {
         let colon = if because.reason.is_empty() { "" } else { ": " };
         reasons.push(Reason::new(
             ReasonCode::Held,
             format!("the run is held by {}{colon}{}", because.actor, because.reason),
-            format!("`windlass release {run}` lets it continue"),
+            format!("`windlass release {id}` lets it continue"),
         ));
     }
-    if whole.parallel_left() <= chosen {
+
+    if run.parallel_left() <= chosen {
         let text = format!(
             "the run has as many elements on nodes as its `max_parallel` allows: {}",
-            whole.spec.graph.parallel_max
+            run.spec.graph.parallel_max
         );
         reasons.push(Reason::new(ReasonCode::RunLimit, text, "one of them ends"));
     }
+
     let most = spec.indices().parallel_max();
-    if whole.tasks[task as usize].parallel_left(most) <= chosen {
+    if run.tasks[task as usize].parallel_left(most) <= chosen {
         reasons.push(Reason::new(
             ReasonCode::ArrayLimit,
             format!(
@@ -236,10 +258,50 @@ fn backoff(context: &Context<'_>, of: &TaskRun, task: TaskPosition, delayed: &Ra
         .copied()
         .unwrap_or_default();
     let last_ms = retry_state.iter().map(|retry_state| retry_state.due_ms).max().unwrap_or(0);
+
     let node = context.view.node_name(first.node);
     let wait =
         |until_ms: u64| text::duration_ms(until_ms.saturating_sub(context.conditions.now_ms));
-    let behind = match (first.attempts, first.failures, first.losses) {
+
+    let is_polling = context.spec(task).poll_ms > 0 && first.losses < first.attempts;
+    let mut text = if is_polling {
+        format!(
+            "it waits for its command to succeed: it has looked {}, last on node {node}, and looks again in {}",
+            count_of(first.attempts.into(), "time"),
+            wait(first.due_ms),
+        )
+    } else if group.count == 1 {
+        let earlier = describe_attempts(&first, &node);
+        format!("it waits {} before attempt {}: {earlier}", wait(first.due_ms), first.attempts + 1)
+    } else {
+        format!(
+            "they wait before their next attempts, the first for {}, the last for {}",
+            wait(first.due_ms),
+            wait(last_ms),
+        )
+    };
+
+    if let Some(why) = why_not_started(context, task, delayed) {
+        text.push_str(&format!("; {why}"));
+    }
+    if first.failures > 0 {
+        match context.spec(task).retries.attempts {
+            1 => text.push_str("; the job allows 1 retry"),
+            many => text.push_str(&format!("; the job allows {many} retries")),
+        }
+    }
+
+    let mut reason =
+        Reason::new(ReasonCode::Backoff, text, "none needed: it is queued again after the wait");
+    reason.until_ms = first.due_ms;
+    group.reasons.push(reason);
+    group.reasons.extend(context.global_obstacles());
+    group
+}
+
+/// Says how the earlier attempts of an element ended, the last of them on `node`.
+fn describe_attempts(state: &RetryState, node: &str) -> String {
+    match (state.attempts, state.failures, state.losses) {
         (_, 0, 0) => format!("it could not start on node {node}"),
         (1, 1, 0) => format!("the first failed on node {node}"),
         (1, ..) => format!("the first was lost or refused on node {node}"),
@@ -248,45 +310,7 @@ fn backoff(context: &Context<'_>, of: &TaskRun, task: TaskPosition, delayed: &Ra
         (_, failures, losses) => {
             format!("{failures} failed, {losses} were lost or refused, the last on node {node}")
         }
-    };
-    let mut text = match group.count {
-        1 => format!(
-            "it waits {} before attempt {}: {behind}",
-            wait(first.due_ms),
-            first.attempts + 1,
-        ),
-        _ => format!(
-            "they wait before their next attempts, the first for {}, the last for {}",
-            wait(first.due_ms),
-            wait(last_ms),
-        ),
-    };
-    if context.spec(task).poll_ms > 0 && first.losses < first.attempts {
-        text = format!(
-            "it waits for its command to succeed: it has looked {}, last on node {node}, and looks again in {}",
-            count_of(first.attempts.into(), "time"),
-            wait(first.due_ms),
-        );
     }
-    if let Some(why) = why_not_started(context, task, delayed) {
-        text.push_str(&format!("; {why}"));
-    }
-    let retries = &context.spec(task).retries;
-    if first.failures > 0 {
-        text.push_str(&format!(
-            "; the job allows {}",
-            match retries.attempts {
-                1 => "1 retry".to_owned(),
-                many => format!("{many} retries"),
-            }
-        ));
-    }
-    let mut reason =
-        Reason::new(ReasonCode::Backoff, text, "none needed: it is queued again after the wait");
-    reason.until_ms = first.due_ms;
-    group.reasons.push(reason);
-    group.reasons.extend(context.global_obstacles());
-    group
 }
 
 /// What has kept the last attempt of the first of these elements from starting, if anything has.
@@ -314,6 +338,7 @@ impl Context<'_> {
                 ),
             ));
         }
+
         if let Some(node) = self.view.state.unpruned_nodes().next() {
             let name = &node.name;
             reasons.push(Reason::new(
@@ -328,6 +353,7 @@ impl Context<'_> {
                 "none needed: it continues within a minute, or when the longest lease has expired",
             ));
         }
+
         if self.conditions.closing {
             reasons.push(Reason::new(
                 ReasonCode::GoingDown,

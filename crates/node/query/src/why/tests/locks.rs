@@ -10,7 +10,9 @@ fn locking(amount: u64, task: TaskSpec) -> TaskSpec {
 fn with_lock(size: u64, amounts: &[u64]) -> World {
     let mut world = World::new(&[8]);
     world.apply(Kind::SetLock(record::SetLock { name: "db".into(), size, ..Default::default() }));
-    amounts.iter().for_each(|amount| world.submit(locking(*amount, task(1000))));
+    for amount in amounts {
+        world.submit(locking(*amount, task(1000)));
+    }
     world.place();
     world
 }
@@ -120,8 +122,8 @@ fn a_task_that_was_passed_for_a_lock_is_named_as_ahead_while_it_can_start() {
     let mut world = with_two_owners();
     assert_eq!(texts(&world, "6", Locked), ["the lock `db` is held by run 2"]);
     assert_eq!(hand_over(&mut world, 2), 5);
-    let (held, ahead) =
-        ("the lock `db` is held by run 5", "run 3 is ahead of it in the queue for the lock `db`");
+    let held = "the lock `db` is held by run 5";
+    let ahead = "run 3 is ahead of it in the queue for the lock `db`";
     assert_eq!(texts(&world, "6", Locked), [held, ahead]);
     let quota = Some(model::Quota { cpu_milli: Some(0), ..Default::default() }.into());
     let quota = record::SetQuota { owner: "ann".into(), quota, ..Default::default() };

@@ -17,7 +17,9 @@ impl Random {
 #[test]
 fn explanations_agree_with_the_planner() {
     let mut random = Random(7);
-    let (mut placed, mut kept, mut passed) = (0, 0, 0);
+    let mut placed = 0;
+    let mut kept = 0;
+    let mut passed = 0;
     for _ in 0..120 {
         let world = random_world(&mut random);
         let picks = world.plan(0).into_iter().flat_map(|place| place.picks);
@@ -91,12 +93,14 @@ fn random_world(random: &mut Random) -> World {
             0 => world.place_with(random.below(3)),
             1 => world.conditions.now_ms += random.below(30_000),
             2 => {
-                let (node, ready) = (random.below(nodes.len() as u64), random.below(3) > 0);
+                let node = random.below(nodes.len() as u64);
+                let ready = random.below(3) > 0;
                 world.ready(node as u8, ready);
             }
             _ => {
                 let last = 1 + random.below(8) as u32;
-                let (cpus, most) = (1 + random.below(7), random.below(4) as u32);
+                let cpus = 1 + random.below(7);
+                let most = random.below(4) as u32;
                 let priority = 50 + random.below(2) as u32;
                 world.submit(TaskSpec { priority, ..array(cpus * 1_000, last, most) });
             }

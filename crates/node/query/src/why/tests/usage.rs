@@ -10,7 +10,8 @@ impl World {
 
     /// Lets the first placed element of a run succeed now.
     fn succeed(&mut self, run: u64) {
-        let (started_us, ended_us) = (1_500_000, self.conditions.now_ms * 1_000);
+        let started_us = 1_500_000;
+        let ended_us = self.conditions.now_ms * 1_000;
         self.report(
             run,
             Some(Outcome {
@@ -90,8 +91,10 @@ fn lent_cpus_count_once_whichever_side_ends_first() {
         let run = world.view.state.run(RunId(1)).unwrap();
         let mut child =
             JobSpec { owner: "ann".into(), tasks: vec![task(3_000)], ..JobSpec::default() };
-        let (attempt, fence) = (run.attempt(RunId(1), 0, 0, 1), run.tasks[0].live[&0].fence);
-        child.graph.parent = Some(model::Parent { attempt, fence });
+        child.graph.parent = Some(model::Parent {
+            attempt: run.attempt(RunId(1), 0, 0, 1),
+            fence: run.tasks[0].live[&0].fence,
+        });
         world.apply(Kind::SubmitJob(record::SubmitJob {
             job: proto::encode_job(&child),
             ..Default::default()
