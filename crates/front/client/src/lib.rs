@@ -103,38 +103,38 @@ impl Client {
         let connect = async |transport: Transport| {
             let endpoint = endpoint(transport.scheme(), &addr, target)?;
             let watch = WatchedNode::new(&addr, other_nodes.clone(), target.notify);
-            Ok::<_, Failure>(
-                endpoint
-                    .connect_with_connector(Connector { addr: addr.clone(), transport, watch })
-                    .await,
-            )
+            let connector = Connector { addr: addr.clone(), transport, watch };
+            Ok::<_, Failure>(endpoint.connect_with_connector(connector).await)
         };
-        let at_socket = match token {
-            Ok(None) => {
-                Some(connect(Transport::Socket { owner: target.socket_owner.clone() }).await?)
+
+        // Without a token, try the node's Unix socket, which identifies the user.
+        let mut at_socket = None;
+        if matches!(token, Ok(None)) {
+            match connect(Transport::Socket { owner: target.socket_owner.clone() }).await? {
+                Ok(channel) => at_socket = Some(channel),
+                Err(error) => {
+                    if let Some(refusal) = transport::connection_error(&error, &addr, None) {
+                        return Err(refusal);
+                    }
+                }
             }
-            _ => None,
+        }
+
+        let channel = if let Some(channel) = at_socket {
+            AuthorizedChannel::new(channel, None, target)
+        } else {
+            let channel = connect(transport)
+                .await?
+                .map_err(|error| unreachable(&addr, target.ca.as_deref(), &error))?;
+            // Report a missing token only after connecting: without a node there is no token either.
+            let token = token?.ok_or_else(|| target.no_token())?;
+            let bearer = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| {
+                Failure::new("the token contains characters that cannot be sent")
+                    .hint("copy it again, as one line")
+            })?;
+            AuthorizedChannel::new(channel, Some(bearer), target)
         };
-        let refusal = at_socket
-            .as_ref()
-            .and_then(|tried| transport::connection_error(tried.as_ref().err()?, &addr, None));
-        let (channel, bearer) = match (at_socket, refusal) {
-            (_, Some(refusal)) => return Err(refusal),
-            (Some(Ok(channel)), _) => (channel, None),
-            _ => {
-                // Report a missing token only after connecting: without a node there is no token either.
-                let channel = connect(transport)
-                    .await?
-                    .map_err(|error| unreachable(&addr, target.ca.as_deref(), &error))?;
-                let bearer = format!("Bearer {}", token?.ok_or_else(|| target.no_token())?);
-                let bearer = HeaderValue::try_from(bearer).map_err(|_| {
-                    Failure::new("the token contains characters that cannot be sent")
-                        .hint("copy it again, as one line")
-                })?;
-                (channel, Some(bearer))
-            }
-        };
-        let channel = AuthorizedChannel::new(channel, bearer, target);
+
         let rpc =
             WindlassClient::new(channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
         Ok(Client {
@@ -197,9 +197,8 @@ impl Client {
     /// Call this before a wait that may take long: the client then learns the addresses of the other nodes in the
     /// background.
     pub fn discover_other_nodes(&mut self) {
-        let rpc = self.rpc.clone();
-        let own = self.addr.clone();
-        self.discovery = Some(Discovery::begin(rpc, own, self.other_nodes.clone()));
+        self.discovery =
+            Some(Discovery::begin(self.rpc.clone(), self.addr.clone(), self.other_nodes.clone()));
     }
 
     /// Tells the user of something that is not a failure.

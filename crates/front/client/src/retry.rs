@@ -85,6 +85,7 @@ impl Retry {
             self.overloaded(client, what, status).await;
             return Ok(());
         }
+
         // An unresponsive node has already been waited for.
         if is_disconnected(status)
             && (is_unresponsive(status) || self.delays.peek() >= DELAY_NOTICE)
@@ -96,6 +97,7 @@ impl Retry {
                 return Ok(());
             }
         }
+
         if self.delays.peek() == DELAY_NOTICE {
             let seconds = GIVE_UP_AFTER.as_secs();
             let why = if is_disconnected(status) {
@@ -106,6 +108,7 @@ impl Retry {
             };
             client.note(&format!("{why}; trying for {seconds} s"));
         }
+
         tokio::time::sleep(self.delays.failed()).await;
         Ok(())
     }

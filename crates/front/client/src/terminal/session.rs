@@ -44,9 +44,12 @@ impl Session {
         {
             task.grace_ms = GRACE_MS;
         }
-        let job = proto::encode_job(&job).into();
-        let term = std::env::var("TERM").unwrap_or_default();
-        let start = TerminalStart { job, idempotency_key, size: Some(size()), term };
+        let start = TerminalStart {
+            job: proto::encode_job(&job).into(),
+            idempotency_key,
+            size: Some(size()),
+            term: std::env::var("TERM").unwrap_or_default(),
+        };
         Ok(Session { call: Call::repeat(client, &start).await?, start })
     }
 
@@ -70,21 +73,24 @@ impl Session {
         }
     }
 
-    /// Passes keys and output on until the task has ended. Returns the signal that has ended this instead.
+    /// Passes keys and output on until the task has ended, or returns the signal that ends the
+    /// session first.
     pub async fn pass(self, client: &Client) -> Result<Option<i32>, Failure> {
         let Call { submitted, requests, mut events } = self.call;
         let watch = |kind| signal(kind).map_err(unusable);
         let mut resizes = watch(SignalKind::window_change())?;
         let mut ends = watch(SignalKind::terminate())?;
         let _raw = RawMode::enter()?;
-        let keys = requests.clone();
         let _ = requests.try_send(input(resized()));
+
+        let keys = requests.clone();
         // A raw terminal has no end of input, unless it is closed. Passing that on would be a Ctrl-D for the task.
         let (close, mut closed) = mpsc::channel(1);
         read_stdin(move |piece| match &piece.kind {
             Some(exec_input::Kind::Stdin(bytes)) if bytes.is_empty() => close.try_send(()).is_ok(),
             _ => keys.blocking_send(input(piece)).is_ok(),
         });
+
         loop {
             let event = tokio::select! {
                 event = events.message() => event,
@@ -95,6 +101,7 @@ impl Session {
                     continue;
                 }
             };
+
             let cut_off = |status| {
                 client.failure(&format!("keep the terminal of run {}", submitted.run), &status)
             };
