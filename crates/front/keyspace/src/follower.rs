@@ -78,10 +78,12 @@ impl Follower {
         if *follows_gap || before.is_some_and(|before| Some(before) != incarnation) {
             return self.begin_with(state);
         }
+
         let revision = state.applied() as i64;
         let mut keys = std::mem::take(&mut self.revisions.keys);
         let mut edit = keys.edit(revision);
         self.expire(&mut edit, state.time_ms());
+
         let mut runs = Runs::new(state, events);
         let mut touched = self.released(&mut edit, &mut runs);
         let mut nodes = BTreeSet::new();
@@ -89,13 +91,17 @@ impl Follower {
             nodes.extend(changed_node(event));
             self.note(&mut edit, &mut runs, &mut touched, event);
         }
-        nodes.into_iter().for_each(|node| update_node(&mut edit, state, node));
+
+        for node in nodes {
+            update_node(&mut edit, state, node);
+        }
         for ((id, task), ordinals) in touched {
             let Some(run) = runs.get(id) else { continue };
             for range in ordinals.ranges() {
-                update_task(&mut edit, state, (id, &run), task, range);
+                update_task(&mut edit, state, id, &run, task, range);
             }
         }
+
         let changes = edit.changes;
         self.revisions.keys = keys;
         self.revisions.add(revision, changes);
@@ -116,7 +122,7 @@ impl Follower {
         }
         for (id, run) in state.runs().iter() {
             for task in 0..run.tasks.len() as TaskPosition {
-                update_task(&mut keys.edit(revision), state, (id, &run), task, 0..=u32::MAX);
+                update_task(&mut keys.edit(revision), state, id, &run, task, 0..=u32::MAX);
             }
             self.note_blocked(id, run);
         }
@@ -187,7 +193,9 @@ impl Follower {
             }
             Event::Started { attempt } => runs.touch(touched, attempt.element),
             Event::Stop { attempts, .. } => {
-                attempts.iter().for_each(|attempt| runs.touch(touched, attempt.element));
+                for attempt in attempts {
+                    runs.touch(touched, attempt.element);
+                }
             }
             Event::AttemptEnded(ended) => {
                 let element = ended.attempt.element;
@@ -200,7 +208,9 @@ impl Follower {
                 let Some(elements) = runs.elements(*run, *task, *end) else { return };
                 let elements = elements.ended_without_attempt(because.clone(), state.time_ms());
                 let elements = Arc::new(elements);
-                ordinals.ranges().for_each(|range| self.end(edit, state, elements.clone(), range));
+                for range in ordinals.ranges() {
+                    self.end(edit, state, elements.clone(), range);
+                }
             }
             _ => {}
         }
@@ -267,27 +277,35 @@ fn update_node(edit: &mut Edit<'_>, state: &State, id: NodeId) {
     }
 }
 
-/// Writes the keys of those of these elements that have not ended.
+/// Writes the keys of the unfinished elements among `ordinals`.
 fn update_task(
     edit: &mut Edit<'_>,
     state: &State,
-    (id, run): (RunId, &Run),
+    id: RunId,
+    run: &Run,
     task: TaskPosition,
     ordinals: RangeInclusive<u32>,
 ) {
-    let of = &run.tasks[task as usize];
+    let progress = &run.tasks[task as usize];
     let spec = &run.spec.tasks[task as usize];
-    let waiting = TaskState::Waiting;
-    let queued = TaskState::Queued;
-    for (set, shown) in [(&of.blocked, waiting), (&of.queued, queued), (&of.delayed, queued)] {
+
+    let unplaced = [
+        (&progress.blocked, TaskState::Waiting),
+        (&progress.queued, TaskState::Queued),
+        (&progress.delayed, TaskState::Queued),
+    ];
+    for (set, shown) in unplaced {
         let mut found = RangeSet::new();
         found.extend_from(set, ordinals.clone());
         if !found.is_empty() {
             let elements = Arc::new(Elements::new(id, task, spec, shown));
-            found.ranges().for_each(|range| edit.put_elements(&elements, half_open(range)));
+            for range in found.ranges() {
+                edit.put_elements(&elements, half_open(range));
+            }
         }
     }
-    for (ordinal, live) in of.live.range(ordinals) {
+
+    for (ordinal, live) in progress.live.range(ordinals) {
         let elements = Elements::new(id, task, spec, live.state()).placed(live, state);
         edit.put_elements(&Arc::new(elements), *ordinal..ordinal + 1);
     }

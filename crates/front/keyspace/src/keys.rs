@@ -47,7 +47,9 @@ impl Keys {
         match change {
             Change::Put { old, new } => {
                 self.take(&new.content, new.ordinals.clone());
-                old.iter().for_each(|old| self.insert(old.clone()));
+                if let Some(old) = old {
+                    self.insert(old.clone());
+                }
             }
             Change::Delete { old } => self.insert(old.clone()),
         }

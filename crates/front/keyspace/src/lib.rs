@@ -57,7 +57,9 @@ impl Keyspace {
         std::thread::Builder::new().name("keyspace".to_owned()).spawn(move || {
             let mut follower = Follower::new(keep_ms);
             while let Some(entries) = reader.take() {
-                entries.into_iter().for_each(|entry| follower.apply(&entry));
+                for entry in entries {
+                    follower.apply(&entry);
+                }
                 published.send_replace(Arc::new(follower.revisions().clone()));
             }
         })?;

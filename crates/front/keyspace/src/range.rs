@@ -18,25 +18,28 @@ const KEYS_MAX: usize = BYTES_MAX / 36;
 
 /// The answer without its header.
 pub(crate) fn answer(keys: &Keys, request: &RangeRequest) -> Result<RangeResponse, Status> {
-    let (Ok(target), Ok(order)) =
-        (SortTarget::try_from(request.sort_target), SortOrder::try_from(request.sort_order))
-    else {
-        return Err(Status::invalid_argument("etcdserver: invalid sort option"));
-    };
+    let invalid_sort = |_| Status::invalid_argument("etcdserver: invalid sort option");
+    let target = SortTarget::try_from(request.sort_target).map_err(invalid_sort)?;
+    let order = SortOrder::try_from(request.sort_order).map_err(invalid_sort)?;
+
     let range = KeyRange::new(request.key.clone(), request.range_end.clone());
     let mut count = 0;
     let mut matches = 0;
     for (span, ordinals) in keys.range(&range) {
         count += ordinals.len();
-        matches += if is_wanted(request, span) { ordinals.len() } else { 0 };
+        if is_wanted(request, span) {
+            matches += ordinals.len();
+        }
     }
     if request.count_only {
         return Ok(RangeResponse { count: count as i64, ..RangeResponse::default() });
     }
+
     let limit = if request.limit > 0 { request.limit as usize } else { usize::MAX };
     if matches.min(limit) > KEYS_MAX {
         return Err(too_large(matches, target));
     }
+
     let spans = keys.range(&range).filter(|(span, _)| is_wanted(request, span));
     let is_descending = order == SortOrder::Descend;
     let kvs = match target {
@@ -50,7 +53,7 @@ pub(crate) fn answer(keys: &Keys, request: &RangeRequest) -> Result<RangeRespons
                 SortTarget::Mod => span.modified,
                 SortTarget::Key | SortTarget::Value => 0,
             });
-            let keys = spans.into_iter().flat_map(each_of);
+            let keys = spans.into_iter().flat_map(|(span, ordinals)| each_of(span, ordinals));
             if is_descending {
                 collect(keys.rev().take(limit), request.keys_only)
             } else {
@@ -58,6 +61,7 @@ pub(crate) fn answer(keys: &Keys, request: &RangeRequest) -> Result<RangeRespons
             }
         }
     };
+
     let kvs = kvs.ok_or_else(|| too_large(matches, target))?;
     Ok(RangeResponse { header: None, more: kvs.len() < matches, kvs, count: count as i64 })
 }
@@ -71,10 +75,10 @@ fn is_wanted(request: &RangeRequest, span: &Span) -> bool {
 fn each<'a>(
     spans: impl Iterator<Item = (&'a Span, Range<u32>)>,
 ) -> impl Iterator<Item = (&'a Span, u32)> {
-    spans.flat_map(each_of)
+    spans.flat_map(|(span, ordinals)| each_of(span, ordinals))
 }
 
-fn each_of((span, ordinals): (&Span, Range<u32>)) -> impl DoubleEndedIterator<Item = (&Span, u32)> {
+fn each_of(span: &Span, ordinals: Range<u32>) -> impl DoubleEndedIterator<Item = (&Span, u32)> {
     ordinals.map(move |ordinal| (span, ordinal))
 }
 
@@ -105,7 +109,9 @@ fn by_value<'a>(
     }
     kvs.truncate(limit);
     if keys_only {
-        kvs.iter_mut().for_each(|kv| kv.value.clear());
+        for kv in &mut kvs {
+            kv.value.clear();
+        }
     }
     Some(kvs)
 }

@@ -57,7 +57,9 @@ impl Revisions {
     pub(crate) fn keys_at(&self, revision: i64) -> Keys {
         let mut keys = self.keys.clone();
         for (_, changes) in self.log.range(revision + 1..).rev() {
-            changes.iter().rev().for_each(|change| keys.undo(change));
+            for change in changes.iter().rev() {
+                keys.undo(change);
+            }
         }
         keys
     }

@@ -46,7 +46,8 @@ fn put_naive(naive: &mut Naive, revision: i64, elements: &Arc<Elements>, ordinal
                 KeyValue { key: key.clone(), create_revision: revision, ..Default::default() };
             let kv = naive.entry(key).or_insert(new);
             if kv.value != elements.json(ordinal) {
-                (kv.value, kv.mod_revision) = (elements.json(ordinal), revision);
+                kv.value = elements.json(ordinal);
+                kv.mod_revision = revision;
                 kv.version += 1;
             }
         }
@@ -58,9 +59,13 @@ fn everything() -> RangeRequest {
 }
 
 fn watcher(key: &'static str, end: &'static str, start_revision: i64) -> Watcher {
-    let (key, range_end) = (key.into(), end.into());
-    let request =
-        WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
+    let request = WatchCreateRequest {
+        key: key.into(),
+        range_end: end.into(),
+        start_revision,
+        prev_kv: true,
+        ..Default::default()
+    };
     Watcher::new(&request, 0)
 }
 
@@ -92,9 +97,11 @@ proptest! {
         bounds in any::<[prop::sample::Index; 2]>(),
         (limit, target, is_descending) in (0..9_usize, 0..5, any::<bool>()),
     ) {
-        let (mut revisions, mut past) = (Revisions::default(), vec![Naive::new()]);
+        let mut revisions = Revisions::default();
+        let mut past = vec![Naive::new()];
         for (run, state, first, count) in steps {
-            let (elements, mut naive) = (elements(run, state), past.last().unwrap().clone());
+            let elements = elements(run, state);
+            let mut naive = past.last().unwrap().clone();
             put(&mut revisions, &elements, first..first + count);
             put_naive(&mut naive, revisions.newest, &elements, first..first + count);
             past.push(naive);

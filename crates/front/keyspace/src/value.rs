@@ -75,9 +75,16 @@ struct DrainJson {
 impl Elements {
     /// Elements that are neither placed nor ended.
     pub(crate) fn new(run: RunId, task: TaskPosition, spec: &TaskSpec, state: TaskState) -> Self {
-        let task_name = spec.name.clone();
-        let array = spec.array_indices();
-        Elements { run, task, task_name, array, state, attempt: None, because: None, ended_ms: 0 }
+        Elements {
+            run,
+            task,
+            task_name: spec.name.clone(),
+            array: spec.array_indices(),
+            state,
+            attempt: None,
+            because: None,
+            ended_ms: 0,
+        }
     }
 
     pub(crate) fn placed(self, live: &ActiveAttempt, state: &State) -> Elements {

@@ -176,19 +176,22 @@ impl Stream {
                     .await;
             }
         };
+
         let response = self.response(id, watcher.next - 1);
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         watch.watcher = watcher;
+
         let bytes_max = if watch.takes_fragments { RESPONSE_BYTES } else { usize::MAX };
         let mut rest = events.into_iter().peekable();
         while rest.peek().is_some() {
+            let mut events = Vec::new();
             let mut bytes = 0;
-            let mut fits = |event: &Event| {
-                let has_room = bytes < bytes_max;
+            while bytes < bytes_max
+                && let Some(event) = rest.next()
+            {
                 bytes += event.encoded_len();
-                has_room
-            };
-            let events = std::iter::from_fn(|| rest.next_if(&mut fits)).collect();
+                events.push(event);
+            }
             let fragment = rest.peek().is_some();
             self.send(WatchResponse { events, fragment, ..response.clone() }).await?;
         }

@@ -79,14 +79,17 @@ impl Watcher {
         Ok(events)
     }
 
-    /// Returns their size; `None` if they are too large.
+    /// Appends the events of one revision and returns their size; `None` if they are too large.
     fn add_events(&self, revision: i64, changes: &[Change], to: &mut Vec<Event>) -> Option<usize> {
         let mut bytes = 0;
         for change in changes {
             for ordinal in self.ordinals(change) {
                 let event = self.event(revision, change, ordinal);
                 bytes += event.encoded_len();
-                (bytes <= REVISION_BYTES_MAX).then(|| to.push(event))?;
+                if bytes > REVISION_BYTES_MAX {
+                    return None;
+                }
+                to.push(event);
             }
         }
         Some(bytes)
@@ -111,7 +114,9 @@ impl Watcher {
                 (EventType::Delete, kv, Some(old))
             }
         };
-        let prev_kv = old.filter(|_| self.wants_previous).map(|old| old.key_value(ordinal, false));
+
+        let prev_kv =
+            if self.wants_previous { old.map(|old| old.key_value(ordinal, false)) } else { None };
         Event { r#type: kind.into(), kv: Some(kv), prev_kv }
     }
 }
