@@ -84,6 +84,8 @@ impl RequestMetrics {
             ),
             connections: names.add("connections", "Connections that are open", Gauge::default()),
         });
+
+        // Each reason is exported from the start, with a count of zero.
         for reason in REASONS {
             drop(requests.refused.get_or_create(&Reason { reason }));
         }
@@ -97,39 +99,52 @@ impl RequestMetrics {
         begun: Instant,
         answer: &Response,
     ) {
-        let headers = answer.headers();
-        let text =
-            |name| headers.get(name).and_then(|value: &http::HeaderValue| value.to_str().ok());
-        let kind = text(CONTENT_TYPE.as_str()).unwrap_or_default();
+        let kind = header_text(answer, CONTENT_TYPE.as_str()).unwrap_or_default();
         let grpc = kind.starts_with("application/grpc");
         let status = if grpc {
-            text("grpc-status").unwrap_or("0").to_owned()
+            header_text(answer, "grpc-status").unwrap_or("0").to_owned()
         } else {
             answer.status().as_u16().to_string()
         };
-        let unknown = grpc && status == UNIMPLEMENTED;
-        let route = route.filter(|_| !unknown).unwrap_or_else(|| "other".to_owned());
+        let is_unknown_call = grpc && status == UNIMPLEMENTED;
+        let route = match route {
+            Some(route) if !is_unknown_call => route,
+            _ => "other".to_owned(),
+        };
         let method = if grpc { "gRPC" } else { method_label(method) };
+
         self.seconds
             .get_or_create(&Route { route: route.clone() })
             .observe(begun.elapsed().as_secs_f64());
-        let reason = match (answer.extensions().get::<RefusalReason>(), answer.status()) {
-            (Some(RefusalReason(reason)), _) => Some(*reason),
-            (None, StatusCode::TOO_MANY_REQUESTS) => Some("too_many"),
-            (None, StatusCode::INSUFFICIENT_STORAGE) => Some("no_space"),
-            (None, StatusCode::FORBIDDEN) => Some("role"),
-            _ => match text("windlass-status") {
-                Some("429") => Some("too_many"),
-                Some("507") => Some("no_space"),
-                _ if grpc && status == "7" => Some("role"),
-                _ => None,
-            },
-        };
-        if let Some(reason) = reason {
+        let is_grpc_denial = grpc && status == "7";
+        if let Some(reason) = refusal_reason(answer, is_grpc_denial) {
             self.refused.get_or_create(&Reason { reason }).inc();
         }
         self.all.get_or_create(&Kind { route, method, status }).inc();
     }
+}
+
+/// The label under which a response counts as a refusal, if it is one.
+fn refusal_reason(answer: &Response, is_grpc_denial: bool) -> Option<&'static str> {
+    if let Some(RefusalReason(reason)) = answer.extensions().get::<RefusalReason>() {
+        return Some(*reason);
+    }
+
+    match answer.status() {
+        StatusCode::TOO_MANY_REQUESTS => Some("too_many"),
+        StatusCode::INSUFFICIENT_STORAGE => Some("no_space"),
+        StatusCode::FORBIDDEN => Some("role"),
+        _ => match header_text(answer, "windlass-status") {
+            Some("429") => Some("too_many"),
+            Some("507") => Some("no_space"),
+            _ if is_grpc_denial => Some("role"),
+            _ => None,
+        },
+    }
+}
+
+fn header_text<'a>(answer: &'a Response, name: &str) -> Option<&'a str> {
+    answer.headers().get(name)?.to_str().ok()
 }
 
 fn method_label(method: &http::Method) -> &'static str {

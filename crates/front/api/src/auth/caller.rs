@@ -100,16 +100,13 @@ impl Caller {
         TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm, narrowing }: TaskCaller,
     ) -> Caller {
         let name = format!("run:{}", parent.attempt.element.run);
-        let run_as = (!run_as.is_empty()).then_some(run_as).into_iter().collect();
-        let token = Some(name.clone());
-        let task = Some(parent);
         Caller {
+            token: Some(name.clone()),
             name,
             role: Role::Viewer,
-            token,
             owner,
-            run_as,
-            task,
+            run_as: if run_as.is_empty() { Vec::new() } else { vec![run_as] },
+            task: Some(parent),
             is_member: is_for_gang,
             is_slurm_job: is_for_slurm,
             narrowing,
@@ -165,9 +162,9 @@ impl Caller {
         }
     }
 
-    /// The attempt whose children the runs become that this caller submits.
+    /// The attempt that becomes the parent of the runs this caller submits.
     pub(crate) fn parent(&self) -> Option<Parent> {
-        self.task.filter(|_| !self.is_slurm_job)
+        if self.is_slurm_job { None } else { self.task }
     }
 
     /// Denies callers that are neither submitters nor jobs of Slurm's commands.
@@ -191,6 +188,7 @@ impl Caller {
         if self.role >= role {
             return Ok(());
         }
+
         if self.task.is_some() {
             let who = if self.is_slurm_job {
                 "a job may submit and change the runs of its owner"
@@ -199,8 +197,10 @@ impl Caller {
             };
             return Err(Refused::Forbidden(format!("{who}, but not {what}")));
         }
+
         let Caller { name, role: has, address, .. } = self;
         tracing::warn!(target: LOG_TARGET, token = name, role = %has, address, needed = %role, what, "a call was refused for its role");
+
         if self.person.is_some() {
             let how = match self.credential {
                 Credential::User { .. } if role > Role::Submitter => {

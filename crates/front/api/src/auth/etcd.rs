@@ -42,12 +42,14 @@ pub(crate) async fn authenticate(
     if request.uri().path() == AUTHENTICATE {
         return next.run(request).await;
     }
+
     let headers = request.headers();
     let text = headers.get("token").map(|token| token.as_bytes()).or(token_of(headers).ok());
     let Some(text) = text else {
         let why = "the token is missing; hint: give a token of Windlass as the password of any user, as in `--user me:TOKEN`";
         return Status::unauthenticated(why).into_http();
     };
+
     let Some(caller) = auth.find(text) else {
         // Clients know this text, and authenticate again.
         return Status::unauthenticated("etcdserver: invalid auth token").into_http();
@@ -56,8 +58,12 @@ pub(crate) async fn authenticate(
         let why = "the keyspace has the details of all runs, and this token is restricted; hint: ask an admin for one with `windlass token create NAME --role viewer`";
         return Status::permission_denied(why).into_http();
     }
-    request.extensions().get().into_iter().for_each(ConnectionInfo::set_authenticated);
+
+    if let Some(connection) = request.extensions().get::<ConnectionInfo>() {
+        connection.set_authenticated();
+    }
     let response = while_valid(&auth, caller, request, next).await;
+
     match Status::from_header_map(response.headers()) {
         Some(status) if status.code() == Code::Unimplemented && status.message().is_empty() => {
             let why = "the keyspace of Windlass is read only and does not support this call; hint: it supports `get`, `watch`, `endpoint` and `member list`";

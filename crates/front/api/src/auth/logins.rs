@@ -55,13 +55,16 @@ impl Logins {
         let text = self.handle.tokens().random_text()?;
         let now_ms = now_ms();
         let expires_ms = login.expires_ms.min(now_ms + TICKET_MS);
+
         let mut tickets = self.tickets();
         tickets.retain(|_, ticket| ticket.expires_ms > now_ms);
-        let own = || tickets.iter().filter(|(_, ticket)| ticket.token == token);
-        let oldest = own().min_by_key(|(_, ticket)| ticket.expires_ms).map(|(hash, _)| *hash);
-        if let Some(oldest) = oldest.filter(|_| own().count() >= TICKETS_MAX) {
+        let of_token = || tickets.iter().filter(|(_, ticket)| ticket.token == token);
+        if of_token().count() >= TICKETS_MAX
+            && let Some((&oldest, _)) = of_token().min_by_key(|(_, ticket)| ticket.expires_ms)
+        {
             tickets.remove(&oldest);
         }
+
         tickets.insert(Sha256::digest(&text).into(), Ticket { token, login, expires_ms });
         Ok((text, expires_ms))
     }
@@ -70,7 +73,10 @@ impl Logins {
     pub(crate) fn redeem(&self, text: &[u8]) -> Option<Caller> {
         let ticket = self.tickets().remove::<[u8; 32]>(&Sha256::digest(text).into())?;
         let Ticket { token, login, expires_ms } = ticket;
-        (expires_ms > now_ms()).then(|| self.caller(token, login))?
+        if expires_ms <= now_ms() {
+            return None;
+        }
+        self.caller(token, login)
     }
 
     /// The text of a login.
@@ -93,8 +99,12 @@ impl Logins {
         let expires_ms = claims.next()?.parse().ok()?;
         let token = claims.next()?.parse().ok()?;
         let login = Login { user: claims.next()?.to_owned(), expires_ms };
+
         let is_issued = TokenCheck::new(&self.text(&token, &login)).admits(given);
-        (is_issued && expires_ms > now_ms()).then(|| self.caller(token, login))?
+        if !is_issued || expires_ms <= now_ms() {
+            return None;
+        }
+        self.caller(token, login)
     }
 
     /// With the rights that the token has, if it is still valid.

@@ -131,11 +131,16 @@ impl Authenticator {
 
     /// Whether a caller that was accepted would still be.
     async fn still_accepts(&self, caller: &Caller) -> bool {
-        caller.login.as_ref().is_none_or(|login| login.expires_ms > system::now_ms())
-            && match self.logins.as_ref().filter(|_| caller.person.is_some()) {
-                Some(logins) => people::still_has_rights(&logins.handle, caller).await,
-                None => caller.token.is_none() || self.tokens.has(caller),
-            }
+        if caller.login.as_ref().is_some_and(|login| login.expires_ms <= system::now_ms()) {
+            return false;
+        }
+
+        if caller.person.is_some()
+            && let Some(logins) = &self.logins
+        {
+            return people::still_has_rights(&logins.handle, caller).await;
+        }
+        caller.token.is_none() || self.tokens.has(caller)
     }
 
     /// The caller of a request. A token wins over the user at a socket.
@@ -233,24 +238,16 @@ pub(crate) async fn authenticate(
     next: Next,
 ) -> Response {
     if is_public(request.uri()) {
-        let checked = auth
-            .names
-            .iter()
-            .try_for_each(|names| check_host_and_origin(names, request.uri(), request.headers()));
-        return match checked {
-            Ok(()) if is_webhook(request.uri()) => next.run(request).await,
-            Ok(()) => {
-                next.run(request.map(|body| Body::new(Limited::new(body, PUBLIC_BYTES_MAX)))).await
-            }
-            Err(denied) => denied.response(request.headers()),
-        };
+        return serve_public(&auth, request, next).await;
     }
+
     let (head, body) = request.into_parts();
     let mut caller = match auth.identify(&head).await {
         Ok(caller) => caller,
         Err(response) => return response,
     };
     let mut request = Request::from_parts(head, body);
+
     if let Some(peer) = request.extensions().get::<ConnectionInfo>() {
         peer.set_authenticated();
         caller.address = peer.addr.map_or_else(|| "socket".to_owned(), |addr| addr.to_string());
@@ -258,17 +255,14 @@ pub(crate) async fn authenticate(
     if let Some(address) = forwarded::address(request.extensions(), request.headers()) {
         caller.address = address;
     }
+
     if let Err(refusal) = job_routes::check(&caller, &request) {
         return refused(&refusal, is_grpc(request.headers()));
     }
     caller.span = trace_parent::caller_span(request.headers());
-    let revocable = (caller.token.is_some() || caller.login.is_some()).then(|| caller.clone());
+
     let was_forwarded = forwarded::is_forwarded(request.extensions());
-    // Only these calls depend on that right.
-    let is_exec =
-        matches!(request.uri().path(), "/windlass.v1.Exec/Exec" | "/windlass.v1.Exec/Forward");
-    let revocable =
-        revocable.map(|caller| Caller { allow_exec: caller.allow_exec && is_exec, ..caller });
+    let revocable = revocable_rights(&caller, &request);
     request.extensions_mut().insert(caller);
     let mut answer = match revocable {
         None => next.run(request).await,
@@ -276,6 +270,32 @@ pub(crate) async fn authenticate(
     };
     forwarded::mark_authenticated(was_forwarded, &mut answer);
     answer
+}
+
+/// Serves a route that needs no token. Webhooks limit the size of their bodies themselves.
+async fn serve_public(auth: &Authenticator, request: Request, next: Next) -> Response {
+    if let Some(names) = &auth.names
+        && let Err(denied) = check_host_and_origin(names, request.uri(), request.headers())
+    {
+        return denied.response(request.headers());
+    }
+
+    if is_webhook(request.uri()) {
+        return next.run(request).await;
+    }
+    next.run(request.map(|body| Body::new(Limited::new(body, PUBLIC_BYTES_MAX)))).await
+}
+
+/// The rights that the caller must keep during this request; `None` if they cannot be revoked.
+fn revocable_rights(caller: &Caller, request: &Request) -> Option<Caller> {
+    if caller.token.is_none() && caller.login.is_none() {
+        return None;
+    }
+
+    // Only these calls end when the caller loses `allow_exec`.
+    let is_exec =
+        matches!(request.uri().path(), "/windlass.v1.Exec/Exec" | "/windlass.v1.Exec/Forward");
+    Some(Caller { allow_exec: caller.allow_exec && is_exec, ..caller.clone() })
 }
 
 #[cfg(test)]

@@ -32,34 +32,39 @@ pub(super) async fn while_valid(
     next: Next,
 ) -> Response {
     let headers = request.headers().clone();
-    let revoked = |auth: Arc<Authenticator>, caller: Caller| async move {
-        loop {
-            // At the same moments for all calls, so that the node wakes once for them.
-            let since_check_ms = system::now_ms() % CHECK_INTERVAL_MS;
-            tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS - since_check_ms)).await;
-            if !auth.still_accepts(&caller).await {
-                return;
-            }
-        }
-    };
-    // A person may still have the rights for this call. Her client makes it again, and learns that.
-    let again = caller
+    let grpc = is_grpc(&headers);
+    // A person whose rights have changed may still have enough, so the client is told to retry.
+    let retry = caller
         .person
         .is_some()
         .then(|| Refused::Unavailable("your rights have changed".to_owned()));
-    let grpc = is_grpc(&headers);
+
     let response = tokio::select! {
         response = next.run(request) => response,
         () = revoked(auth.clone(), caller.clone()) => {
-            return again.map_or_else(|| Denied::Token.response(&headers), |again| refused(&again, grpc));
+            return match retry {
+                Some(retry) => refused(&retry, grpc),
+                None => Denied::Token.response(&headers),
+            };
         }
     };
+
     let status =
-        grpc.then(|| again.as_ref().map_or_else(|| Denied::Token.status(), refusal::status));
-    let revoked = revoked(auth.clone(), caller);
-    response.map(|body| {
-        Body::new(UntilRevoked { body, revoked: Box::pin(revoked), status, ended: false })
-    })
+        grpc.then(|| retry.as_ref().map_or_else(|| Denied::Token.status(), refusal::status));
+    let revoked = Box::pin(revoked(auth.clone(), caller));
+    response.map(|body| Body::new(UntilRevoked { body, revoked, status, ended: false }))
+}
+
+/// Completes when the caller is no longer accepted.
+async fn revoked(auth: Arc<Authenticator>, caller: Caller) {
+    loop {
+        // All calls check at the same moments, so that the node wakes once for them.
+        let since_check_ms = system::now_ms() % CHECK_INTERVAL_MS;
+        tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS - since_check_ms)).await;
+        if !auth.still_accepts(&caller).await {
+            return;
+        }
+    }
 }
 
 /// A response body that ends when the caller's token becomes invalid.

@@ -122,9 +122,11 @@ pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
 }
 
 pub(crate) fn task(task: &TaskSpec, counts: &BTreeMap<TaskState, u64>) -> api::TaskStatus {
-    let name = task.name.clone();
-    let elements = u64::from(task.indices().count());
-    api::TaskStatus { name, elements, counts: query::state_counts(counts) }
+    api::TaskStatus {
+        name: task.name.clone(),
+        elements: u64::from(task.indices().count()),
+        counts: query::state_counts(counts),
+    }
 }
 
 pub(crate) fn element(status: query::ElementStatus) -> api::ElementStatus {
@@ -156,10 +158,12 @@ pub(crate) fn elements_of_runs(
 pub(crate) fn attempt(status: query::AttemptStatus) -> api::AttemptStatus {
     let mut outcome = status.outcome;
     // A list may be larger than a whole response.
-    outcome
-        .iter_mut()
-        .filter(|of| of.results.items.is_some())
-        .for_each(|of| of.results.items = None);
+    if let Some(outcome) = &mut outcome
+        && outcome.results.items.is_some()
+    {
+        outcome.results.items = None;
+    }
+
     let is_continued = status.state == model::TaskState::Lost
         && outcome.as_ref().is_some_and(model::Outcome::is_checkpointed);
     api::AttemptStatus {
@@ -253,7 +257,8 @@ mod tests {
             fill_defaults(&mut spec);
             spec
         };
-        let (spec, none) = (spec(task), spec(none));
+        let none = spec(none);
+        let spec = spec(task);
         assert_eq!(spec.faults(), []);
         assert_eq!((spec.actor.as_str(), spec.origin.as_str()), ("user:api", "api"));
         assert_eq!(spec.tasks[0].resources.cpu_milli, 1000);
@@ -297,7 +302,8 @@ mod tests {
             heard: None,
         };
         let shown = json::Node::from(&node(status));
-        let (capacity, reserved) = (shown.capacity.unwrap(), shown.reserved.unwrap());
+        let capacity = shown.capacity.unwrap();
+        let reserved = shown.reserved.unwrap();
         assert_eq!((u64::from(capacity.cpu_milli), capacity.counted["license"]), (2_000, 4));
         assert_eq!(reserved.counted["license"], 1);
     }

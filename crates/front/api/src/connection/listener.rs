@@ -176,9 +176,15 @@ impl Connection {
         };
         let begun = Instant::now();
         let deadline = Some(Box::pin(tokio::time::sleep_until(begun + FIRST_BYTE_TIMEOUT)));
-        let _permit = permit;
-        let _counted = counted;
-        Connection { stream, peer, begun, has_received: false, deadline, _permit, _counted }
+        Connection {
+            stream,
+            peer,
+            begun,
+            has_received: false,
+            deadline,
+            _permit: permit,
+            _counted: counted,
+        }
     }
 
     /// Ready when the time for authentication is over.

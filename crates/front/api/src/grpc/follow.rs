@@ -45,15 +45,16 @@ pub(super) async fn wait(
 ) -> Result<(), Status> {
     use wait_event::Kind;
     let event = |kind| WaitEvent { kind: Some(kind) };
+
     let nothing = Progress { ended: 0, total: 0, is_done: false };
-    let (all, mut seen) = watched::channel(vec![nothing; ids.len()]);
-    let handle = &handle;
-    let all = &all;
-    let mut ends: FuturesOrdered<_> = ids
-        .iter()
-        .enumerate()
-        .map(|(at, id)| handle.runs().wait(id, move |one| all.send_modify(|all| all[at] = one)))
-        .collect();
+    let (progress, mut seen) = watched::channel(vec![nothing; ids.len()]);
+    let progress = &progress;
+    let mut ends = FuturesOrdered::new();
+    for (at, id) in ids.iter().enumerate() {
+        let report = move |of_run| progress.send_modify(|all| all[at] = of_run);
+        ends.push_back(handle.runs().wait(id, report));
+    }
+
     loop {
         tokio::select! {
             biased;

@@ -218,19 +218,19 @@ impl Windlass for Service {
         let id = self.locate_output(&caller, &id).await.map_err(|refused| status(&refused))?;
         let streams = output::streams(streams).map_err(|refused| status(&refused))?;
         let grep = node_services::Pattern::parse(&grep).map_err(|refused| status(&refused))?;
+
         let request = node_services::LogsRequest { follow, streams, grep: grep.clone() };
         let logs =
             self.handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
-        let past = match tail {
-            Some(_) => Some(
-                self.handle
-                    .runs()
-                    .logs(&id, node_services::LogsRequest { follow: false, streams, grep })
-                    .await,
-            ),
-            None => None,
+
+        // To find where the tail begins, the lines so far are counted in a separate pass.
+        let past = if tail.is_some() {
+            let request = node_services::LogsRequest { follow: false, streams, grep };
+            Some(self.handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?)
+        } else {
+            None
         };
-        let past = past.transpose().map_err(|refused| status(&refused))?;
+
         Ok(stream_response(|responses| async move {
             let skipper = match past.zip(tail) {
                 Some((past, lines)) => output::skip_to_last(past, since_ms, lines).await?,

@@ -47,6 +47,7 @@ pub(crate) fn status(
         }
         _ => {}
     }
+
     details.set_error_info(name.to_uppercase().replace('-', "_"), "windlass", metadata);
     if let Some(seconds) = retry_after_s {
         details.set_retry_info(Some(Duration::from_secs(seconds.into())));

@@ -144,7 +144,9 @@ pub(crate) fn status(refused: &Refused) -> Status {
     };
     let again_s = retry_after_s(refused);
     let mut status = details::status(code, message, refused, name, again_s);
-    if let (Code::ResourceExhausted, Some(seconds)) = (code, again_s) {
+    if code == Code::ResourceExhausted
+        && let Some(seconds) = again_s
+    {
         let metadata = status.metadata_mut();
         let reason = MetadataValue::try_from(http.as_str()).expect("digits are valid metadata");
         metadata.insert("windlass-status", reason);
@@ -186,7 +188,8 @@ mod tests {
 
     #[test]
     fn an_exhausted_resource_comes_with_a_retry_delay() {
-        let (why, retry_after) = ("x".to_owned(), std::time::Duration::from_millis(1_200));
+        let why = "x".to_owned();
+        let retry_after = std::time::Duration::from_millis(1_200);
         let check = |refused: Refused, reason: &str| {
             let status = status(&refused);
             let get = |name: &str| status.metadata().get(name).unwrap().to_str().unwrap();

@@ -133,17 +133,19 @@ impl ChangeFeed {
         if let Some(sent) = self.waiting.pop_front() {
             return Ok(Some(sent));
         }
+
         let batch = if self.follow {
             Some(self.changes.next().await?)
         } else {
             self.changes.try_next().await?
         };
         let Some(batch) = batch.map(batch_to_message) else { return Ok(None) };
+
         let mut changes = batch.changes.iter().peekable();
         while let Some(change) = changes.next() {
             let text = serde_json::to_string(&Change::from(change));
             let text = text.expect("an event is valid JSON");
-            let sent = SseEvent::default().event("change").data(text);
+            let mut sent = SseEvent::default().event("change").data(text);
             // Only the last change of a journal index has an id: a client must not resume in the
             // middle.
             let id = match changes.peek() {
@@ -151,8 +153,12 @@ impl ChangeFeed {
                 Some(_) => Some(change.index),
                 None => Some(batch.index),
             };
-            self.waiting.push_back(id.into_iter().fold(sent, |sent, id| sent.id(id.to_string())));
+            if let Some(id) = id {
+                sent = sent.id(id.to_string());
+            }
+            self.waiting.push_back(sent);
         }
+
         if batch.damaged > 0 {
             let note = format!(
                 "{} parts of the audit log are damaged, changes may be missing",
@@ -160,8 +166,9 @@ impl ChangeFeed {
             );
             self.waiting.push_back(SseEvent::default().comment(note));
         }
-        let nothing = || SseEvent::default().id(batch.index.to_string());
-        Ok(Some(self.waiting.pop_front().unwrap_or_else(nothing)))
+
+        let only_id = || SseEvent::default().id(batch.index.to_string());
+        Ok(Some(self.waiting.pop_front().unwrap_or_else(only_id)))
     }
 }
 

@@ -40,10 +40,15 @@ pub(super) fn link(uri: &Uri, cursor: &str) -> Option<HeaderValue> {
     HeaderValue::from_str(&target).ok()
 }
 
-/// The headers of a page whose next one has this cursor; it is empty for the last page.
+/// The headers that link to the page with the cursor `next`, which is empty after the last page.
 pub(super) fn headers(uri: &Uri, next: &str) -> HeaderMap {
-    let link = link(uri, next).filter(|_| !next.is_empty());
-    link.map(|link| (LINK, link)).into_iter().collect()
+    let mut headers = HeaderMap::new();
+    if !next.is_empty()
+        && let Some(link) = link(uri, next)
+    {
+        headers.insert(LINK, link);
+    }
+    headers
 }
 
 #[cfg(test)]

@@ -96,6 +96,7 @@ async fn watch(
     runs: Vec<String>,
 ) -> Result<Response, Problem> {
     choose(headers, &[EVENTS])?;
+
     let filter = api::EventFilter {
         runs,
         kinds: params.kind,
@@ -110,6 +111,7 @@ async fn watch(
         kept: false,
         follow: params.follow.unwrap_or(true),
     };
+
     let permit = rest.streams.acquire()?;
     let events = rest.service.events(caller, &request).await?;
     let feed = EventFeed {

@@ -40,8 +40,10 @@ pub(super) async fn approve(
     body: Body<Approve>,
 ) -> Result<Json<Approved>, Problem> {
     let Approve { task, reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::ApproveRequest { id: id.select(task.as_deref()), reason, actor };
+    let request = api::ApproveRequest {
+        id: id.select(task.as_deref()),
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(rest.service.approve(&caller, request).await?))
 }

@@ -29,9 +29,11 @@ pub(super) async fn hold(
     body: Body<Hold>,
 ) -> Result<Json<HeldRuns>, Problem> {
     let Hold { reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::HoldRunsRequest { ids: vec![id.0], reason, actor };
+    let request = api::HoldRunsRequest {
+        ids: vec![id.0],
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(rest.service.hold_runs(&caller, request).await?))
 }
 
@@ -50,9 +52,11 @@ pub(super) async fn release(
     body: Body<Release>,
 ) -> Result<Json<ReleasedRuns>, Problem> {
     let Release { reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::ReleaseRunsRequest { ids: vec![id.0], reason, actor };
+    let request = api::ReleaseRunsRequest {
+        ids: vec![id.0],
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(rest.service.release_runs(&caller, request).await?))
 }
 
@@ -72,13 +76,15 @@ pub(super) async fn set_priority(
 ) -> Result<Json<PrioritySet>, Problem> {
     let SetPriority { priority, reason, actor } = body.validated()?;
     let Some(priority) = priority else {
-        let field = "priority".to_owned();
-        let problem = "is missing".to_owned();
-        return Err(Problem::faults(vec![Fault { field, problem }]));
+        let fault = Fault { field: "priority".to_owned(), problem: "is missing".to_owned() };
+        return Err(Problem::faults(vec![fault]));
     };
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::SetPriorityRequest { ids: vec![id.0], priority, reason, actor };
+    let request = api::SetPriorityRequest {
+        ids: vec![id.0],
+        priority,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(rest.service.set_priority(&caller, request).await?))
 }
 
@@ -98,12 +104,14 @@ pub(super) async fn set_timeout(
 ) -> Result<Json<TimeoutSet>, Problem> {
     let SetTimeout { timeout_ms, reason, actor } = body.validated()?;
     let Some(timeout_ms) = timeout_ms else {
-        let field = "timeout_ms".to_owned();
-        let problem = "is missing".to_owned();
-        return Err(Problem::faults(vec![Fault { field, problem }]));
+        let fault = Fault { field: "timeout_ms".to_owned(), problem: "is missing".to_owned() };
+        return Err(Problem::faults(vec![fault]));
     };
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::SetTimeoutRequest { ids: vec![id.0], timeout_ms, reason, actor };
+    let request = api::SetTimeoutRequest {
+        ids: vec![id.0],
+        timeout_ms,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(rest.service.set_timeout(&caller, request).await?))
 }

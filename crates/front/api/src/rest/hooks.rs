@@ -35,16 +35,19 @@ pub(super) async fn deliver(
         .ok()
         .filter(|job| triggers.may_be_delivery(job, &header))
         .ok_or_else(unsigned)?;
+
     let length = header(CONTENT_LENGTH.as_str()).and_then(|length| length.parse::<u64>().ok());
     let kib = length.map_or(Ok(BODY_KIB_MAX), |bytes| u32::try_from(bytes.div_ceil(1 << 10)));
     let kib = kib.ok().filter(|kib| *kib <= BODY_KIB_MAX).ok_or_else(too_large)?;
-    let _room = BODIES_KIB
+    let _memory_permit = BODIES_KIB
         .try_acquire_many(kib.max(BODY_KIB_MIN))
         .map_err(|_| unavailable("too many deliveries are being read"))?;
+
     let body = tokio::time::timeout(BODY_TIMEOUT, to_bytes(body, (kib as usize) << 10)).await;
     let body = body
         .map_err(|_| Problem::bad_request("the body took longer than 20 s"))?
         .map_err(|_| too_large())?;
+
     let event =
         triggers.deliver(&job, &header, &body).await.map_err(unavailable)?.ok_or_else(unsigned)?;
     match event.outcome.as_str() {

@@ -86,6 +86,7 @@ pub(super) async fn apply(
         if_version: params.if_version,
     };
     drop(definition);
+
     let request = api::ApplyJobsRequest {
         jobs: vec![job],
         source: params.source.unwrap_or_default(),
@@ -94,6 +95,7 @@ pub(super) async fn apply(
         reason: params.reason.unwrap_or_default(),
         actor: params.actor.unwrap_or_default(),
     };
+
     match rest.service.apply_jobs(&caller, request).await {
         Ok(answer) => Ok(Json(AppliedJobs::new(&answer.jobs, jobfile::diff))),
         Err(Refused::InvalidJob(faults)) => {

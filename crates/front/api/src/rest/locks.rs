@@ -32,13 +32,11 @@ pub(super) async fn set(
     body: Body<SetLock>,
 ) -> Result<Json<Lock>, Problem> {
     let SetLock { size, reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    Ok(Json(
-        (&rest
-            .service
-            .set_lock(&caller, api::SetLockRequest { name, size, reason, actor })
-            .await?)
-            .into(),
-    ))
+    let request = api::SetLockRequest {
+        name,
+        size,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
+    Ok(Json(Lock::from(&rest.service.set_lock(&caller, request).await?)))
 }

@@ -27,9 +27,11 @@ pub(super) async fn create_ticket(
     body: Body<CreateTicket>,
 ) -> Result<(StatusCode, Json<Ticket>), Problem> {
     let CreateTicket { lasts_ms, actor } = body.validated()?;
-    let lasts_ms = lasts_ms.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let made = rest.service.create_ticket(&caller, api::CreateTicketRequest { lasts_ms, actor })?;
+    let request = api::CreateTicketRequest {
+        lasts_ms: lasts_ms.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
+    let made = rest.service.create_ticket(&caller, request)?;
     let ticket = Ticket { ticket: made.ticket, expires_at: rfc3339_ms(made.expires_ms) };
     Ok((StatusCode::CREATED, Json(ticket)))
 }

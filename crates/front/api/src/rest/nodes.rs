@@ -75,9 +75,12 @@ pub(super) async fn drain(
     body: Body<Drain>,
 ) -> Result<Json<Node>, Problem> {
     let Drain { wait_ms, reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::DrainNodeRequest { id, wait_ms, reason, actor };
+    let request = api::DrainNodeRequest {
+        id,
+        wait_ms,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(Node::from(&rest.service.drain_node(&caller, request).await?)))
 }
 
@@ -110,9 +113,11 @@ pub(super) async fn resume(
     body: Body<Resume>,
 ) -> Result<Json<Resumed>, Problem> {
     let Resume { reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::ResumeNodeRequest { id, reason, actor };
+    let request = api::ResumeNodeRequest {
+        id,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(Resumed::from(&rest.service.resume_node(&caller, request).await?)))
 }
 
@@ -135,9 +140,12 @@ pub(super) async fn remove(
     body: Body<Remove>,
 ) -> Result<Json<Removed>, Problem> {
     let Remove { force, reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::RemoveNodeRequest { id, force, reason, actor };
+    let request = api::RemoveNodeRequest {
+        id,
+        force,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(Removed::from(&rest.service.remove_node(&caller, request).await?)))
 }
 
@@ -153,9 +161,10 @@ pub(super) async fn down(
     body: Body<Down>,
 ) -> Result<(StatusCode, Json<GoingDown>), Problem> {
     let Down { reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = proto::api::DownRequest { reason, actor };
+    let request = proto::api::DownRequest {
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     let tasks_left = rest.service.shut_down(&caller, request).await?;
     Ok((StatusCode::ACCEPTED, Json(GoingDown { tasks_left })))
 }

@@ -94,7 +94,9 @@ impl Modify for Common {
         openapi.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
         for (path, item) in &mut openapi.paths.paths {
             let operations = [&mut item.get, &mut item.post].into_iter().flatten();
-            operations.for_each(|operation| refusals(path, operation));
+            for operation in operations {
+                add_refusals(path, operation);
+            }
         }
     }
 }
@@ -124,7 +126,8 @@ const BODY_OPTIONAL: &[&str] = &[
     "upload_list",
 ];
 
-fn refusals(path: &str, operation: &mut Operation) {
+/// Adds the error responses that an operation can give, unless it describes them itself.
+fn add_refusals(path: &str, operation: &mut Operation) {
     let mut common = vec![
         ("400", "The request cannot be parsed"),
         ("401", "The token is missing or unknown"),
@@ -135,6 +138,7 @@ fn refusals(path: &str, operation: &mut Operation) {
         ("500", "An internal error"),
         ("503", "The node cannot answer now; try again after `Retry-After`"),
     ];
+
     let id = operation.operation_id.as_deref().unwrap_or_default();
     if path.contains('{') || ["find_elements", "change_rule"].contains(&id) {
         common.push(("404", "The object does not exist"));
@@ -150,14 +154,18 @@ fn refusals(path: &str, operation: &mut Operation) {
         _ => None,
     };
     common.extend(conflict.map(|description| ("409", description)));
+
     if let Some(body) = &mut operation.request_body {
-        if let (true, RefOr::T(body)) = (BODY_OPTIONAL.contains(&id), body) {
+        if BODY_OPTIONAL.contains(&id)
+            && let RefOr::T(body) = body
+        {
             body.required = Some(Required::False);
         }
         common.push(("408", "The body took too long"));
         common.push(("413", "The body is too large"));
         common.push(("415", "The body is not JSON"));
     }
+
     let responses = &mut operation.responses.responses;
     for (status, description) in common {
         let problem = ContentBuilder::new().schema(Some(Ref::from_schema_name("Problem"))).build();

@@ -92,13 +92,16 @@ pub(super) async fn read(
     Params(params): Params<ReadOutput>,
 ) -> Result<Response, Problem> {
     let form = choose(&headers, &[BYTES, NDJSON, EVENTS])?;
-    let seen = match headers.get("last-event-id").filter(|_| form == EVENTS) {
-        None => Positions::default(),
-        Some(id) => id.to_str().ok().and_then(Positions::parse).ok_or_else(|| {
-            Problem::parameter("Last-Event-ID", "it is not the id of an output event")
-        })?,
+    let seen = match headers.get("last-event-id") {
+        Some(id) if form == EVENTS => {
+            id.to_str().ok().and_then(Positions::parse).ok_or_else(|| {
+                Problem::parameter("Last-Event-ID", "it is not the id of an output event")
+            })?
+        }
+        _ => Positions::default(),
     };
     let since_ms = instant("since", params.since.as_deref())?;
+
     let permit = rest.streams.acquire()?;
     let grep = node_services::Pattern::parse(&params.grep.unwrap_or_default())?;
     let request = LogsRequest { follow: params.follow, streams: params.stream.into(), grep };
@@ -106,6 +109,7 @@ pub(super) async fn read(
     let logs = rest.service.handle.runs().logs(&id, request).await?;
     let output =
         OutputStream { logs, since_ms, offsets: Offsets::default(), seen, _permit: permit };
+
     let kind = [(CONTENT_TYPE, form)];
     Ok(match form {
         EVENTS => sse::response(events(output)),

@@ -52,8 +52,11 @@ pub(super) async fn remove(
     body: Body<RemovePool>,
 ) -> Result<Json<Pool>, Problem> {
     let RemovePool { force, reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::RemovePoolRequest { name, force, reason, actor };
+    let request = api::RemovePoolRequest {
+        name,
+        force,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json((&rest.service.remove_pool(&caller, request).await?).into()))
 }

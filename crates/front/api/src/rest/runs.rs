@@ -103,6 +103,7 @@ pub(super) async fn list(
         Some(cursor) => cursor::decode::<1>('r', cursor)?[0],
         None => 0,
     };
+
     let mut list = RunList { runs: Vec::new(), next_cursor: None, damaged: 0 };
     for _ in 0..QUERIES_MAX {
         let request = api::ListRunsRequest {
@@ -119,6 +120,7 @@ pub(super) async fn list(
             break;
         }
     }
+
     let mut headers = HeaderMap::new();
     if before > 0 {
         let next = cursor::encode('r', &[before]);

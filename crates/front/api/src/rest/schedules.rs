@@ -23,9 +23,11 @@ pub(super) async fn list(
     uri: Uri,
     Params(page): Params<Page>,
 ) -> Result<(HeaderMap, Json<Schedules>), Problem> {
-    let limit = limit(page.limit)?;
-    let after = page.cursor.unwrap_or_default();
-    let request = api::ListSchedulesRequest { schedule: String::new(), limit, after };
+    let request = api::ListSchedulesRequest {
+        schedule: String::new(),
+        limit: limit(page.limit)?,
+        after: page.cursor.unwrap_or_default(),
+    };
     let page = rest.service.list_schedules(&caller, request).await?;
     Ok((cursor::headers(&uri, &page.next_after), Json(Schedules::from(&page))))
 }
@@ -54,10 +56,12 @@ pub(super) async fn ticks(
     uri: Uri,
     Params(page): Params<Page>,
 ) -> Result<(HeaderMap, Json<Ledger>), Problem> {
-    let limit = limit(page.limit)?;
-    let cursor = page.cursor.unwrap_or_default();
-    let page =
-        rest.service.list_ticks(&caller, api::ListTicksRequest { schedule, limit, cursor }).await?;
+    let request = api::ListTicksRequest {
+        schedule,
+        limit: limit(page.limit)?,
+        cursor: page.cursor.unwrap_or_default(),
+    };
+    let page = rest.service.list_ticks(&caller, request).await?;
     Ok((cursor::headers(&uri, &page.next_cursor), Json((&page).into())))
 }
 
@@ -117,9 +121,12 @@ pub(super) async fn run(
     body: Body<RunSchedule>,
 ) -> Result<Json<RequestedTick>, Problem> {
     let RunSchedule { force, reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::RunScheduleRequest { schedule, force, reason, actor };
+    let request = api::RunScheduleRequest {
+        schedule,
+        force,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json((&rest.service.run_schedule(&caller, request).await?).into()))
 }
 
@@ -148,13 +155,17 @@ pub(super) async fn backfill(
         reason,
         actor,
     } = body.validated()?;
+
     let from = from.as_deref();
     let to = to.as_deref();
     let range = if local {
-        rest.service.local_range(&caller, &schedule, (from, to)).await?
+        rest.service.local_range(&caller, &schedule, from, to).await?
     } else {
-        instant("from", from)?..=if to.is_some() { instant("to", to)? } else { u64::MAX }
+        let from_ms = instant("from", from)?;
+        let to_ms = if to.is_some() { instant("to", to)? } else { u64::MAX };
+        from_ms..=to_ms
     };
+
     let params =
         params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });
     let request = api::BackfillScheduleRequest {

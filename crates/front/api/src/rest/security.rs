@@ -68,9 +68,12 @@ pub(super) async fn revoke(
     body: Body<Revoke>,
 ) -> Result<Json<RevokedToken>, Problem> {
     let Revoke { dry_run, reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::RevokeTokenRequest { token, reason, actor, dry_run };
+    let request = api::RevokeTokenRequest {
+        token,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+        dry_run,
+    };
     Ok(Json(RevokedToken::from(&rest.service.revoke_token(&caller, request).await?)))
 }
 
@@ -88,8 +91,12 @@ pub(super) async fn rotate(
     body: Body<RotateToken>,
 ) -> Result<Json<CreatedToken>, Problem> {
     let RotateToken { overlap_ms, lasts_ms, reason, actor } = body.validated()?;
-    let reason = reason.unwrap_or_default();
-    let actor = actor.unwrap_or_default();
-    let request = api::RotateTokenRequest { token, overlap_ms, lasts_ms, reason, actor };
+    let request = api::RotateTokenRequest {
+        token,
+        overlap_ms,
+        lasts_ms,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
     Ok(Json(CreatedToken::from(&rest.service.rotate_token(&caller, request).await?)))
 }

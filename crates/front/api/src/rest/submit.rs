@@ -149,9 +149,6 @@ pub(super) async fn purge(
     body: Body<Purge>,
 ) -> Result<Json<Purged>, Problem> {
     let purge = body.validated()?;
-    let dry_run = purge.dry_run;
-    let actor = purge.actor.unwrap_or_default();
-    let reason = purge.reason.unwrap_or_default();
     let labels = purge.labels.iter();
     let filter = api::RunFilter {
         states: purge.states,
@@ -165,7 +162,9 @@ pub(super) async fn purge(
         exit_code: purge.exit_code,
         ended_before_ms: instant("ended_before", purge.ended_before.as_deref())?,
     };
-    if (filter == api::RunFilter::default()) != purge.all {
+
+    let selects_all = filter == api::RunFilter::default();
+    if selects_all != purge.all {
         let problem = if purge.all {
             "cannot be combined with other filters"
         } else {
@@ -174,7 +173,13 @@ pub(super) async fn purge(
         let fault = model::job::Fault { field: "all".to_owned(), problem: problem.to_owned() };
         return Err(Problem::faults(vec![fault]));
     }
-    let request = api::PurgeRequest { filter: Some(filter), dry_run, actor, reason };
+
+    let request = api::PurgeRequest {
+        filter: Some(filter),
+        dry_run: purge.dry_run,
+        actor: purge.actor.unwrap_or_default(),
+        reason: purge.reason.unwrap_or_default(),
+    };
     let answer = rest.service.purge(&caller, request).await?;
-    Ok(Json(Purged::new(&answer, dry_run)))
+    Ok(Json(Purged::new(&answer, purge.dry_run)))
 }

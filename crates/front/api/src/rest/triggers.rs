@@ -49,7 +49,7 @@ pub(super) async fn pause(
     Path(job): Path<String>,
     body: Body<ChangeRequest>,
 ) -> Result<Json<Trigger>, Problem> {
-    change(&rest, &caller, (job, body), Verb::Pause).await
+    change(&rest, &caller, job, body, Verb::Pause).await
 }
 
 /// Resume the webhook and the watch of a job
@@ -65,7 +65,7 @@ pub(super) async fn resume(
     Path(job): Path<String>,
     body: Body<ChangeRequest>,
 ) -> Result<Json<Trigger>, Problem> {
-    change(&rest, &caller, (job, body), Verb::Resume).await
+    change(&rest, &caller, job, body, Verb::Resume).await
 }
 
 /// Forget the keys that a watch does not print at its next execution
@@ -79,21 +79,17 @@ pub(super) async fn forget(
     Path(job): Path<String>,
     body: Body<ChangeRequest>,
 ) -> Result<Json<Trigger>, Problem> {
-    change(&rest, &caller, (job, body), Verb::Forget).await
+    change(&rest, &caller, job, body, Verb::Forget).await
 }
 
 async fn change(
     rest: &Rest,
     caller: &Caller,
-    (job, body): (String, Body<ChangeRequest>),
+    job: String,
+    body: Body<ChangeRequest>,
     verb: Verb,
 ) -> Result<Json<Trigger>, Problem> {
     let (reason, actor) = body.validated()?.into_parts();
-    Ok(Json(
-        (&rest
-            .service
-            .change_triggers(caller, ChangeTriggersRequest { job, reason, actor }, verb)
-            .await?)
-            .into(),
-    ))
+    let request = ChangeTriggersRequest { job, reason, actor };
+    Ok(Json(Trigger::from(&rest.service.change_triggers(caller, request, verb).await?)))
 }

@@ -52,9 +52,6 @@ const PONG_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long running calls may continue after the node was told to stop.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
-/// The port, and the sockets beside it.
-type Listeners = (TcpListener, Vec<UnixListener>);
-
 /// Why the server failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -111,7 +108,7 @@ pub(crate) async fn serve(
     let auth = Authenticator::new(names.clone(), token, tokens);
     let auth = Arc::new(auth.with_logins(service.logins.clone()));
     let routes = routes(service, auth, requests, redirects).await?;
-    listen((listener, sockets), routes, names, connections, shutdown).await
+    listen(listener, sockets, routes, names, connections, shutdown).await
 }
 
 /// Serves calls of etcd's API, and nothing else.
@@ -124,7 +121,8 @@ pub(crate) fn serve_etcd(
     let authenticate = axum::middleware::from_fn_with_state(auth, auth::etcd::authenticate);
     let routes = routes.into_axum_router().layer(authenticate);
     Box::pin(accept(
-        (listener, Vec::new()),
+        listener,
+        Vec::new(),
         routes,
         tls,
         Gauge::default(),
@@ -134,7 +132,8 @@ pub(crate) fn serve_etcd(
 
 /// Serves these routes and the dashboard, until `shutdown` completes and running calls have had a moment to finish.
 pub(crate) async fn listen(
-    (listener, sockets): Listeners,
+    listener: TcpListener,
+    sockets: Vec<UnixListener>,
     routes: Router,
     names: HostNames,
     connections: Gauge,
@@ -142,11 +141,12 @@ pub(crate) async fn listen(
 ) -> Result<(), Error> {
     let tls = names.certificate.clone();
     let routes = routes.layer(axum::middleware::from_fn_with_state(Arc::new(names), pages::serve));
-    accept((listener, sockets), routes, tls, connections, shutdown.boxed()).await
+    accept(listener, sockets, routes, tls, connections, shutdown.boxed()).await
 }
 
 async fn accept(
-    (listener, sockets): Listeners,
+    listener: TcpListener,
+    sockets: Vec<UnixListener>,
     routes: Router,
     tls: Option<SharedCertificate>,
     connections: Gauge,
@@ -156,11 +156,15 @@ async fn accept(
     let listener = tokio::net::TcpListener::from_std(listener).map_err(Error::Listener)?;
     let listening = listener.local_addr().map_err(Error::Listener)?;
     let optional_tls = optional_tls(listening, tls.as_ref())?;
+
     let local = sockets
         .into_iter()
         .map(|socket| listener::local_connections(socket, connections.clone()).map(Box::pin));
     let local =
         futures::stream::select_all(local.collect::<Result<Vec<_>, _>>().map_err(Error::Listener)?);
+    let incoming =
+        futures::stream::select(listener::connections(listener, optional_tls, connections), local);
+
     // Clients that drop off the network do not close their connections.
     let ping = tls.is_some().then_some(PING_INTERVAL);
     let shutdown = shutdown.shared();
@@ -170,13 +174,8 @@ async fn accept(
         .http2_keepalive_interval(ping)
         .http2_keepalive_timeout(Some(PONG_TIMEOUT))
         .add_routes(routes.into())
-        .serve_with_incoming_shutdown(
-            futures::stream::select(
-                listener::connections(listener, optional_tls, connections),
-                local,
-            ),
-            shutdown.clone(),
-        );
+        .serve_with_incoming_shutdown(incoming, shutdown.clone());
+
     // A client that follows logs would delay a graceful shutdown forever.
     let grace_period = async {
         shutdown.await;
@@ -206,7 +205,7 @@ async fn routes(
     requests: Arc<RequestMetrics>,
     redirects: bool,
 ) -> Result<Router, Error> {
-    let grpc = calls(Arc::clone(&service));
+    // A second set of routes serves the requests that accept stale data.
     let handle = service.handle.clone();
     let stale = Arc::new(Service { handle: handle.stale(), logins: service.logins.clone() });
     let stale = calls(Arc::clone(&stale))
@@ -214,17 +213,19 @@ async fn routes(
         .layer(axum::middleware::from_fn(rest::only_grpc))
         .merge(rest::router(stale));
     let hints = Hints { handle, stale, redirects };
+
     let health = HealthServer::new(HealthService(service.handle.clone()));
     let reflection = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let grpc = grpc
+    let grpc = calls(Arc::clone(&service))
         .add_service(health)
         .add_service(reflection().build_v1().map_err(Error::Descriptors)?)
         // For `grpcio-reflection` of Python and other older tools.
         .add_service(reflection().build_v1alpha().map_err(Error::Descriptors)?);
+
     let router = grpc
         .into_axum_router()
         .layer(axum::middleware::from_fn(rest::only_grpc))

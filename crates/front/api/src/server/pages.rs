@@ -35,28 +35,23 @@ pub(crate) async fn serve(
 ) -> Response {
     let below = request.uri().path().strip_prefix("/ui");
     let Some(below) = below.filter(|below| below.is_empty() || below.starts_with('/')) else {
-        let is_for_link = request.uri().path() == "/windlass.v1.Logins/CreateTicket";
-        let mut response = next.run(request).await;
-        let base = is_for_link.then(|| HeaderValue::try_from(names.base()).ok()).flatten();
-        response.headers_mut().extend(base.map(|base| (BASE, base)));
-        // nginx would hold back the events and the output of a stream.
-        if response.body().size_hint().exact().is_none() {
-            response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
-        }
-        return response;
+        return pass_to_api(&names, request, next).await;
     };
+
     if let Err(denied) = auth::check_host(&names, request.uri(), request.headers()) {
         return denied.response(request.headers());
     }
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "GET, HEAD")]).into_response();
     }
+
     let Some(path) = below.strip_prefix('/') else {
         return Redirect::permanent("/ui/").into_response();
     };
     let Some(file) = dashboard::find(path) else {
         return (StatusCode::NOT_FOUND, HEADERS, "The dashboard is at /ui/.\n").into_response();
     };
+
     let (tag, bytes) = file.read();
     let is_known =
         request.headers().get(IF_NONE_MATCH).zip(tag).is_some_and(|(had, tag)| had == tag);
@@ -66,4 +61,19 @@ pub(crate) async fn serve(
     } else {
         (HEADERS, tag, [(CONTENT_TYPE, file.media_type())], bytes).into_response()
     }
+}
+
+/// Passes a request on, and adds the response headers that are needed behind a reverse proxy.
+async fn pass_to_api(names: &HostNames, request: Request, next: Next) -> Response {
+    let is_for_link = request.uri().path() == "/windlass.v1.Logins/CreateTicket";
+    let mut response = next.run(request).await;
+
+    if is_for_link && let Ok(base) = HeaderValue::try_from(names.base()) {
+        response.headers_mut().insert(BASE, base);
+    }
+    // nginx would hold back the events and the output of a stream.
+    if response.body().size_hint().exact().is_none() {
+        response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    }
+    response
 }

@@ -89,12 +89,9 @@ impl Certificate {
 
     /// Whether it is valid for this host name or address.
     pub fn is_for(&self, host: &str) -> bool {
-        let (Ok(name), Ok(read)) =
-            (ServerName::try_from(host), EndEntityCert::try_from(self.own()))
-        else {
-            return false;
-        };
-        read.verify_is_valid_for_subject_name(&name).is_ok()
+        let Ok(name) = ServerName::try_from(host) else { return false };
+        let Ok(parsed) = EndEntityCert::try_from(self.own()) else { return false };
+        parsed.verify_is_valid_for_subject_name(&name).is_ok()
     }
 
     /// The server's own certificate, without the chain.

@@ -71,7 +71,7 @@ pub(crate) async fn serve(
     };
     let routes: Router =
         local::router(handle).layer(from_fn_with_state(Arc::new(frontend), authenticate));
-    server::listen((listener, sockets), routes, names, Gauge::default(), shutdown).await
+    server::listen(listener, sockets, routes, names, Gauge::default(), shutdown).await
 }
 
 /// Denies requests that fail the checks, and forwards those that are not for this node.
@@ -85,8 +85,12 @@ async fn authenticate(
     if let Err(denied) = auth::check_host_and_origin(&frontend.names, request.uri(), headers) {
         return denied.response(headers);
     }
-    let is_own = match (auth::token_of(headers), peer.as_ref().and_then(|peer| peer.uid)) {
-        _ if auth::is_public(request.uri()) => false,
+    if auth::is_public(request.uri()) {
+        return frontend.forward_request(request, peer.as_ref(), None).await;
+    }
+
+    let uid = peer.as_ref().and_then(|peer| peer.uid);
+    let has_node_token = match (auth::token_of(headers), uid) {
         (Ok(text), _) => frontend.token.admits(text),
         (Err(_), Some(uid)) if !headers.contains_key(AUTHORIZATION) => {
             let key = users::Key::Uid(uid);
@@ -98,14 +102,14 @@ async fn authenticate(
         }
         (Err(denied), _) => return denied.response(headers),
     };
-    if is_own {
-        if let Some(peer) = peer {
-            peer.set_authenticated();
-        }
-        next.run(request).await
-    } else {
-        frontend.forward_request(request, peer.as_ref(), None).await
+    if !has_node_token {
+        return frontend.forward_request(request, peer.as_ref(), None).await;
     }
+
+    if let Some(peer) = peer {
+        peer.set_authenticated();
+    }
+    next.run(request).await
 }
 
 impl Frontend {
@@ -119,6 +123,7 @@ impl Frontend {
         if let Some(why) = local::refuse_forwarding(request.method(), request.uri()) {
             return refused(&why, grpc);
         }
+
         // The control node verifies the token, and may take as long as its response does.
         let _remote_check = peer.map(ConnectionInfo::begin_remote_check);
         let (mut parts, body) = request.into_parts();
@@ -126,26 +131,27 @@ impl Frontend {
         forwarded::set_caller_address(&mut parts.headers, peer.and_then(|peer| peer.addr));
         forwarded::set_user(&mut parts.headers, user);
         let request = http::Request::from_parts(parts, Body::new(body));
-        match self.handle.forward_request(request).await {
-            Ok(mut answer) => {
-                if let (true, Some(peer)) =
-                    (forwarded::take_authenticated(answer.headers_mut()), peer)
-                {
-                    peer.set_authenticated();
-                }
-                // The server sets the version for the client's connection.
-                *answer.version_mut() = Version::default();
-                answer.map(axum::body::Body::new)
-            }
-            Err(refusal) => refused(&refusal, grpc),
+        let mut answer = match self.handle.forward_request(request).await {
+            Ok(answer) => answer,
+            Err(refusal) => return refused(&refusal, grpc),
+        };
+
+        let is_authenticated = forwarded::take_authenticated(answer.headers_mut());
+        if is_authenticated && let Some(peer) = peer {
+            peer.set_authenticated();
         }
+        // The server sets the version for the client's connection.
+        *answer.version_mut() = Version::default();
+        answer.map(axum::body::Body::new)
     }
 }
 
 /// Removes headers that must not be forwarded.
 fn remove_hop_by_hop(headers: &mut HeaderMap) {
     headers.remove(HOST);
-    HOP_BY_HOP.iter().for_each(|name| drop(headers.remove(name)));
+    for name in &HOP_BY_HOP {
+        headers.remove(name);
+    }
     // The one value that HTTP/2 allows, and gRPC requires.
     if headers.remove(TE).is_some_and(|te| te.as_bytes().eq_ignore_ascii_case(b"trailers")) {
         headers.insert(TE, HeaderValue::from_static("trailers"));

@@ -44,9 +44,11 @@ impl Service {
     ) -> Result<ChangeStream, Refused> {
         caller.require_role(Role::Admin, "follow the audit")?;
         let text = |text: &String| (!text.is_empty()).then(|| text.clone());
-        let actor = text(&request.actor);
-        let action = text(&request.action);
-        let filter = ChangeFilter { since_ms: 0, actor, action };
+        let filter = ChangeFilter {
+            since_ms: 0,
+            actor: text(&request.actor),
+            action: text(&request.action),
+        };
         self.handle.activity().changes_after(filter, request.after).await
     }
 }

@@ -89,34 +89,40 @@ impl Service {
     }
 }
 
-/// What a request asks for, if its fields fit each other and its subject.
+/// The change that a request asks for, if its fields fit each other and its subject.
 fn change(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<RuleChange, Refused> {
     let ChangeRuleRequest {
         effect, role, jobs, details, allow_exec, owner, run_as, map_user, ..
     } = request;
-    let says_more = [role, details, owner, run_as].iter().any(|text| !text.is_empty())
+    let grants_rights = [role, details, owner, run_as].iter().any(|text| !text.is_empty())
         || !jobs.is_empty()
         || *allow_exec
         || *map_user;
     let plain =
         |is_denied| RuleChange::Set(Box::new(AccessRule { is_denied, ..AccessRule::default() }));
+
     match (effect.as_str(), kind) {
-        ("allow", SubjectKind::Node) if says_more => {
-            return Err(invalid(
-                "a node only vouches for its users; their own rules give them a role and rights",
-            ));
+        ("allow", SubjectKind::Node) if grants_rights => Err(invalid(
+            "a node only vouches for its users; their own rules give them a role and rights",
+        )),
+        ("allow", SubjectKind::Node) => Ok(plain(false)),
+        ("allow", _) => Ok(RuleChange::Set(Box::new(allowing_rule(kind, request)?))),
+        ("deny" | "remove", _) if grants_rights => {
+            Err(invalid(format!("`{effect}` accepts only a subject")))
         }
-        ("allow", SubjectKind::Node) => return Ok(plain(false)),
-        ("allow", _) => {}
-        ("deny" | "remove", _) if says_more => {
-            return Err(invalid(format!("`{effect}` accepts only a subject")));
-        }
-        ("deny", _) => return Ok(plain(true)),
-        ("remove", _) => return Ok(RuleChange::Remove),
-        _ => return Err(invalid(format!("effect: `{effect}` is not one of allow, deny, remove"))),
+        ("deny", _) => Ok(plain(true)),
+        ("remove", _) => Ok(RuleChange::Remove),
+        _ => Err(invalid(format!("effect: `{effect}` is not one of allow, deny, remove"))),
     }
+}
+
+/// The rule that gives a user or a group the requested role and rights.
+fn allowing_rule(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<AccessRule, Refused> {
+    let ChangeRuleRequest { role, jobs, details, allow_exec, owner, run_as, map_user, .. } =
+        request;
     let role: Role =
         role.parse().map_err(|()| invalid(format!("role: needs one of {}", roles())))?;
+
     if !kind.is_oidc() && role > Role::Submitter {
         return Err(invalid(format!(
             "role: a Unix user is at most a submitter, because any task that runs as that user can use the user's permissions\nhint: make an {role} with `windlass token create`, or with a rule for `oidc-group:NAME`"
@@ -133,12 +139,14 @@ fn change(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<RuleChange, 
     if *map_user && !run_as.is_empty() {
         return Err(invalid("`run_as` and `map_user` exclude each other"));
     }
-    let users = Vec::from_iter(Some(run_as.clone()).filter(|user| !user.is_empty()));
+
+    let users = if run_as.is_empty() { Vec::new() } else { vec![run_as.clone()] };
     check_names(owner, &users)?;
     let details =
         if details.is_empty() && role == Role::Submitter { Details::Own.name() } else { details };
     let narrowing = narrowing(role, jobs, details, *allow_exec, &users)?;
-    Ok(RuleChange::Set(Box::new(AccessRule {
+
+    Ok(AccessRule {
         role: role.to_string(),
         narrowing: Some((&narrowing).into()),
         allow_exec: *allow_exec,
@@ -146,7 +154,7 @@ fn change(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<RuleChange, 
         run_as: run_as.clone(),
         maps_user: *map_user,
         ..AccessRule::default()
-    })))
+    })
 }
 
 /// A warning about the user that tasks run as by a rule for single sign-on.

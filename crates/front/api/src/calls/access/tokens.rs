@@ -34,20 +34,25 @@ impl Service {
             jobs,
             details,
         } = request;
-        let nobody = || invalid(format!("role: `{role}` is not one of {}", roles()));
-        let role = role.parse().map_err(|()| nobody())?;
+
+        let role = role
+            .parse()
+            .map_err(|()| invalid(format!("role: `{role}` is not one of {}", roles())))?;
         let cause = caller.cause(&actor, reason)?;
         let narrowing = narrowing(role, &jobs, &details, allow_exec, &run_as)?;
         require_rights(caller, &run_as, allow_exec)?;
+
         let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms, narrowing };
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
-        let warning = match token.jobs.is_empty() {
-            true if runs_as_root(role, &token.run_as) => Some(ROOT_WARNING.to_owned()),
-            true if role < Role::Submitter => {
-                allow_exec.then(|| "`exec` also requires the role submitter".to_owned())
-            }
-            true => self.handle.access().admitted_among(&token.run_as).await,
-            false => self.missing_jobs(&token.jobs),
+
+        let warning = if !token.jobs.is_empty() {
+            self.missing_jobs(&token.jobs)
+        } else if runs_as_root(role, &token.run_as) {
+            Some(ROOT_WARNING.to_owned())
+        } else if role < Role::Submitter {
+            allow_exec.then(|| "`exec` also requires the role submitter".to_owned())
+        } else {
+            self.handle.access().admitted_among(&token.run_as).await
         };
         Ok(CreateTokenResponse { text, token: Some(token), warning: warning.unwrap_or_default() })
     }
@@ -118,7 +123,7 @@ pub(super) fn require_rights(
     Ok(())
 }
 
-/// The narrowing of a token or a rule, if it fits the rest of it.
+/// The restrictions of a token or a rule, if they fit its role and its other rights.
 pub(super) fn narrowing(
     role: Role,
     jobs: &[String],
@@ -131,33 +136,34 @@ pub(super) fn narrowing(
         Err(()) if details.is_empty() => false,
         Err(()) => return Err(invalid(format!("details: `{details}` is neither `own` nor `all`"))),
     };
+
     let is_only_jobs = !jobs.is_empty();
-    let problem = match () {
-        () if is_own_details && role > Role::Submitter => {
-            format!(
-                "details: an {role} can change all runs, and so sees them; `own` is for viewers and submitters"
-            )
-        }
-        () if is_only_jobs && role != Role::Submitter => {
-            "jobs: needs the role submitter".to_owned()
-        }
-        () if is_only_jobs && allow_exec => "jobs: cannot be combined with `allow_exec`".to_owned(),
-        () if is_only_jobs && !run_as.is_empty() => {
-            "jobs: they run as their own users, so leave out `run_as`".to_owned()
-        }
-        () if jobs.len() > JOBS_MAX => format!("jobs: at most {JOBS_MAX} are allowed"),
-        () => {
-            let jobs = jobs.iter().map(|job| job.parse()).collect::<Result<BTreeSet<JobId>, _>>();
-            let jobs = jobs.map_err(|error| invalid(format!("jobs: {error}")))?;
-            return Ok(Narrowing {
-                jobs: Vec::from_iter(jobs),
-                is_only_jobs,
-                is_own_details,
-                ..Narrowing::default()
-            });
-        }
-    };
-    Err(invalid(problem))
+    if is_own_details && role > Role::Submitter {
+        return Err(invalid(format!(
+            "details: an {role} can change all runs, and so sees them; `own` is for viewers and submitters"
+        )));
+    }
+    if is_only_jobs && role != Role::Submitter {
+        return Err(invalid("jobs: needs the role submitter"));
+    }
+    if is_only_jobs && allow_exec {
+        return Err(invalid("jobs: cannot be combined with `allow_exec`"));
+    }
+    if is_only_jobs && !run_as.is_empty() {
+        return Err(invalid("jobs: they run as their own users, so leave out `run_as`"));
+    }
+    if jobs.len() > JOBS_MAX {
+        return Err(invalid(format!("jobs: at most {JOBS_MAX} are allowed")));
+    }
+
+    let jobs = jobs.iter().map(|job| job.parse()).collect::<Result<BTreeSet<JobId>, _>>();
+    let jobs = jobs.map_err(|error| invalid(format!("jobs: {error}")))?;
+    Ok(Narrowing {
+        jobs: Vec::from_iter(jobs),
+        is_only_jobs,
+        is_own_details,
+        ..Narrowing::default()
+    })
 }
 
 pub(super) fn roles() -> String {

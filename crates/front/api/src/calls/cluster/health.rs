@@ -33,8 +33,9 @@ pub(crate) async fn leads(handle: &Handle) -> Result<(), Refused> {
     if handle.cluster().leads() {
         ready(handle).await?;
     }
-    // It may have been the next leader that has answered.
-    handle.cluster().leads().then_some(()).ok_or_else(does_not_lead)
+
+    // A new leader may have answered the readiness check, so look again.
+    if handle.cluster().leads() { Ok(()) } else { Err(does_not_lead()) }
 }
 
 pub(crate) fn does_not_lead() -> Refused {

@@ -101,8 +101,8 @@ impl Service {
         let overdue =
             self.handle.state().applied_view().overdue(node.id, system::now_ms()).min(node.running);
         let mut node_status = convert::node(node);
-        (node_status.running, node_status.waiting) =
-            (node_status.running - overdue, node_status.waiting + overdue);
+        node_status.running -= overdue;
+        node_status.waiting += overdue;
         node_status
     }
 }

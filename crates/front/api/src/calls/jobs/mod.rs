@@ -35,32 +35,39 @@ impl Service {
         let ApplyJobsRequest { jobs: sent, dry_run, reason, actor, source, prune } = request;
         caller.require_role(Role::Submitter, "apply a job")?;
         let because = caller.cause(&actor, reason)?;
+
         let mut jobs = decode::jobs(sent)?;
         let view = self.handle.state().view().await?;
         rights::authorize_jobs(caller, &view, &because.actor.to_string(), &mut jobs)?;
         let mut warnings = sources::assign(&view, &mut jobs, &source)?;
+
         let owner = caller.owner_acting_as(&because.actor.to_string());
-        let other = jobs.iter().position(|job| prune && job.definition.job.owner != owner);
-        other.into_iter().for_each(|at| {
+        if prune && let Some(at) = jobs.iter().position(|job| job.definition.job.owner != owner) {
             let JobDefinition { job, .. } = &jobs[at].definition;
             warnings[at] = Some(format!(
                 "`{}` belongs to `{}`, and only the jobs of `{owner}` are pruned",
                 job.name, job.owner
             ));
-        });
+        }
         let gone = if prune {
             in_place(|| sources::gone(&view, &jobs, &source, &owner))?
         } else {
             Vec::new()
         };
+
         let author = (!dry_run)
             .then(|| Author { because: because.clone(), is_operator: caller.may_change_all() });
         let handle = self.handle_for(caller);
         let mut jobs = handle.jobs().apply(jobs, author).await?;
-        jobs.iter_mut().zip(warnings).for_each(|(job, warning)| job.warnings.extend(warning));
-        for found in gone.iter().filter(|_| !dry_run) {
-            handle.jobs().prune(found, because.clone()).await?;
+        for (job, warning) in jobs.iter_mut().zip(warnings) {
+            job.warnings.extend(warning);
         }
+        if !dry_run {
+            for found in &gone {
+                handle.jobs().prune(found, because.clone()).await?;
+            }
+        }
+
         Ok(ApplyJobsResponse {
             jobs,
             removed: gone.iter().map(|found| found.id.to_string()).collect(),
@@ -88,8 +95,8 @@ impl Service {
         Ok(GetJobResponse { definition: Some(proto::public_definition(&definition)), ..answer })
     }
 
-    /// A job, and apart from the message its definition, which still has the sealed values of its
-    /// secrets.
+    /// Returns the response for a job and, separately, its definition, which still has the sealed
+    /// values of its secrets.
     pub(crate) async fn find_job(
         &self,
         caller: &Caller,
@@ -102,6 +109,7 @@ impl Service {
         {
             return Err(caller.only_its_jobs());
         }
+
         let FoundJob { job, version, definition, .. } =
             self.handle.jobs().find(&id, version).await?;
         let sight = caller.observer().of_job(&job.owner, &id);
@@ -109,6 +117,7 @@ impl Service {
         if !caller.may_change(&job.owner) {
             definition.hide_urls();
         }
+
         let answer = GetJobResponse {
             job: Some(FoundJob::current(&id, &job).summary(&mut Zones::default()).seen(sight)),
             version: version.number,
@@ -147,15 +156,17 @@ impl Service {
         if !caller.narrowing.jobs.contains(&id) {
             rights::require_own_rights(caller)?;
         }
+
         let view = self.handle.state().view().await?;
-        let found = match (
-            FoundJob::find(&view, &id, version),
-            view.state.run_by_idempotency_key(&owner, key),
-        ) {
+        let found = FoundJob::find(&view, &id, version);
+        if found.is_err()
+            && let Some(run) = view.state.run_by_idempotency_key(&owner, key)
+        {
             // The job was removed between a request and its repetition.
-            (Err(_), Some(run)) => return Ok(node_services::Submitted::before(run)),
-            (found, _) => found?,
-        };
+            return Ok(node_services::Submitted::before(run));
+        }
+        let found = found?;
+
         let given: Vec<_> =
             request.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
         let mut job = if rights::starts_as_it_is(caller, &found) {
@@ -163,14 +174,19 @@ impl Service {
         } else {
             self.instance(caller, &found, &given, system::now_ms()).await?
         };
+
         let added = request.alerts.iter().cloned().map(Alert::try_from).collect::<Result<_, _>>();
         let mut added =
             JobSpec { owner: owner.clone(), alerts: added.map_err(invalid)?, ..JobSpec::default() };
         self.authorize_run(caller, &mut added).await?;
         job.alerts.extend(added.alerts);
+
         job.origin =
             if request.origin.is_empty() { "api".to_owned() } else { request.origin.clone() };
         job.source = Some(Box::new(Source { version: found.version.number, ..Source::default() }));
+        job.owner = owner;
+        job.actor = actor;
+
         let links = proto::job::JobGraph { after: request.after.clone(), ..Default::default() };
         let after = JobGraph::try_from(links).map_err(invalid)?.after;
         let RegisteredRun { not_before_ms, starts_held, .. } = request;
@@ -182,7 +198,7 @@ impl Service {
             ..JobGraph::clone(&job.graph)
         }
         .into();
-        (job.owner, job.actor) = (owner, actor);
+
         self.handle_for(caller)
             .submissions()
             .submit_registered(job, key, &request.encode_to_vec())

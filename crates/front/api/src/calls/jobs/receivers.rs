@@ -103,16 +103,22 @@ impl Receivers<'_> {
 
     /// The fault of a job that would be started again by the jobs that it starts.
     fn circle(&self, definition: &JobDefinition) -> Option<Fault> {
-        let own = definition.id();
+        let start = definition.id();
         let mut visited = BTreeSet::new();
-        let from_here = |(field, next): (String, JobId)| (field, format!("`{own}`"), next);
-        let mut open = Vec::from_iter(successors(definition).map(from_here));
-        while let Some((field, path, id)) = open.pop().filter(|_| visited.len() < VISITED_MAX) {
+        let mut open = Vec::from_iter(
+            successors(definition).map(|(field, next)| (field, format!("`{start}`"), next)),
+        );
+
+        while visited.len() < VISITED_MAX
+            && let Some((field, path, id)) = open.pop()
+        {
             let path = format!("{path} starts `{id}`");
-            if id == own {
+            if id == start {
                 return Some(Fault::new(&field, &format!("closes a circle: {path}")));
             }
-            if let Some(job) = visited.insert(id.clone()).then(|| self.find(&id)).flatten() {
+            if visited.insert(id.clone())
+                && let Some(job) = self.find(&id)
+            {
                 open.extend(successors(&job).map(|(_, next)| (field.clone(), path.clone(), next)));
             }
         }

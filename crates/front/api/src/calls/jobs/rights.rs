@@ -6,7 +6,7 @@
 use model::definition::AlertTarget;
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{JobSpec, Narrowing, SecretRef, Sight};
+use model::{JobDefinition, JobSpec, Narrowing, SecretRef, Sight};
 use node_services::query::jobs::FoundJob;
 use node_services::{JobToApply, Refused, View};
 use proto::api::RegisteredRun;
@@ -23,51 +23,62 @@ pub(super) fn authorize_jobs(
     jobs: &mut [JobToApply],
 ) -> Result<(), Refused> {
     for JobToApply { definition, .. } in jobs.iter_mut() {
-        let registered = view.state.jobs().get(&definition.id());
-        let job = &mut definition.job;
-        job.owner = match registered {
-            // It keeps its owner if an operator changes it.
-            Some(registered) => {
-                caller.require_owner(&registered.owner, "change another user's job")?;
-                // The owner's token may have chosen the user. A file that names none must not run
-                // with more rights because somebody else applies it.
-                if job.run_as.is_empty() && caller.owner_acting_as(actor) != *registered.owner {
-                    job.run_as = registered.current().definition().job.run_as;
-                }
-                registered.owner.to_string()
-            }
-            None if job.owner.is_empty() => caller.owner_acting_as(actor),
-            None => caller.resolve_owner(&job.owner),
-        };
-        convert::accept_job(caller, job)?;
-        let of_schedules =
-            definition.schedules.iter_mut().flat_map(|schedule| &mut schedule.alerts);
-        of_schedules.for_each(|alert| alert.author = Default::default());
+        assign_owner_and_user(caller, view, actor, definition)?;
+        for alert in definition.schedules.iter_mut().flat_map(|schedule| &mut schedule.alerts) {
+            alert.author = Default::default();
+        }
     }
+
     let mut faults = Vec::new();
     for at in 0..jobs.len() {
         let mut of_job =
             Receivers { caller, view, request: jobs }.of_definition(&jobs[at].definition)?;
-        if let Some(field) = jobs[at].definition.job.graph.field_of_one_run() {
-            let flag =
-                if field == "after" { "after ID".to_owned() } else { field.replace('_', "-") };
-            let problem = format!(
-                "is for one run, not for a registered job; use `windlass run NAME --{flag}`"
-            );
-            of_job.push(Fault { field: field.to_owned(), problem });
-        }
+        of_job.extend(single_run_fault(&jobs[at].definition.job));
         match authorize_secrets(caller, view, jobs[at].definition.named_secrets()) {
             Err(Refused::InvalidJob(missing)) => of_job.extend(missing),
             other => other?,
         }
-        faults.extend(
-            of_job
-                .into_iter()
-                .map(|fault| Fault { field: format!("jobs[{at}].{}", fault.field), ..fault }),
-        );
+        for fault in of_job {
+            faults.push(Fault { field: format!("jobs[{at}].{}", fault.field), ..fault });
+        }
     }
+
     faults.truncate(FAULTS_MAX);
     if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
+}
+
+fn assign_owner_and_user(
+    caller: &Caller,
+    view: &View,
+    actor: &str,
+    definition: &mut JobDefinition,
+) -> Result<(), Refused> {
+    let registered = view.state.jobs().get(&definition.id());
+    let job = &mut definition.job;
+    job.owner = match registered {
+        // A job keeps its owner if an operator changes it.
+        Some(registered) => {
+            caller.require_owner(&registered.owner, "change another user's job")?;
+            // The owner's token may have chosen the user. A file that names none must not run
+            // with more rights because somebody else applies it.
+            if job.run_as.is_empty() && caller.owner_acting_as(actor) != *registered.owner {
+                job.run_as = registered.current().definition().job.run_as;
+            }
+            registered.owner.to_string()
+        }
+        None if job.owner.is_empty() => caller.owner_acting_as(actor),
+        None => caller.resolve_owner(&job.owner),
+    };
+    convert::accept_job(caller, job)
+}
+
+/// The fault of a registered job that sets a field which only a single run may have.
+fn single_run_fault(job: &JobSpec) -> Option<Fault> {
+    let field = job.graph.field_of_one_run()?;
+    let flag = if field == "after" { "after ID".to_owned() } else { field.replace('_', "-") };
+    let problem =
+        format!("is for one run, not for a registered job; use `windlass run NAME --{flag}`");
+    Some(Fault { field: field.to_owned(), problem })
 }
 
 /// Denies callers who may start only the jobs that they are given.
@@ -99,10 +110,12 @@ pub(super) fn instance_as_it_is(
             "{who} may start only the current version of `{id}`"
         )));
     }
-    if !(request.alerts.is_empty() && request.after.is_empty())
+
+    let has_options = !request.alerts.is_empty()
+        || !request.after.is_empty()
         || request.starts_held
-        || request.not_before_ms > 0
-    {
+        || request.not_before_ms > 0;
+    if has_options {
         return Err(Refused::Forbidden(format!(
             "{who} may start `{id}` only now and as it is\nhint: give it nothing but parameters"
         )));
@@ -113,6 +126,7 @@ pub(super) fn instance_as_it_is(
             found.job.owner
         )));
     }
+
     let moment = timetable::moment(&found.definition, system::now_ms());
     let mut job = found.definition.instantiate(params, moment).map_err(Refused::InvalidJob)?;
     job.set_alert_author(&found.version.alert_author(&found.job.owner));

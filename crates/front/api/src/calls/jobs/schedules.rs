@@ -119,11 +119,13 @@ impl Service {
         if parallel > model::definition::limits::BACKFILL_PARALLEL_MAX {
             return Err(invalid("parallel: must be at most 100"));
         }
+
         let (id, name) = JobId::parse_with_schedule(&schedule).map_err(invalid)?;
         let found = self.startable_job(caller, &id).await?;
         let because = caller.cause(&actor, reason)?;
         let handle = self.handle_for(caller);
         let schedules = handle.schedules();
+
         let mut ticks = Vec::new();
         if !(cancel || missed || failed) {
             ticks = schedules.past_ticks(&found, name, from_ms, to_ms)?;
@@ -138,6 +140,7 @@ impl Service {
             schedules.require_earlier_params(&found, name, &ticks, &params).await?;
         }
         check_params(&found, name, &params)?;
+
         let (ticks_ms, offsets_s) = ticks.iter().map(|tick| (tick.at_ms, tick.offset_s)).unzip();
         let dropped = if !dry_run && (cancel || !ticks.is_empty()) {
             schedules.backfill(&found, name, ticks, (parallel, params), because).await?
@@ -152,7 +155,8 @@ impl Service {
         &self,
         caller: &Caller,
         schedule: &str,
-        (from, to): (Option<&str>, Option<&str>),
+        from: Option<&str>,
+        to: Option<&str>,
     ) -> Result<RangeInclusive<u64>, Refused> {
         let (id, name) = JobId::parse_with_schedule(schedule).map_err(invalid)?;
         let found = self.startable_job(caller, &id).await?;

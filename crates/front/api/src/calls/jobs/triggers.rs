@@ -25,8 +25,12 @@ impl Service {
             triggers.iter_mut().filter(|one| self.sight_of_job(caller, &one.job) != Sight::Details)
         {
             hidden.events.clear();
-            hidden.watch.iter_mut().for_each(|watch| watch.error.clear());
-            hidden.paused.iter_mut().for_each(|because| because.reason.clear());
+            if let Some(watch) = &mut hidden.watch {
+                watch.error.clear();
+            }
+            if let Some(because) = &mut hidden.paused {
+                because.reason.clear();
+            }
         }
         Ok(ListTriggersResponse { triggers })
     }

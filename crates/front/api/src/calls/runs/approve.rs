@@ -19,21 +19,30 @@ impl Service {
         caller.require_role(Role::Submitter, "approve a task")?;
         let cause = caller.cause(&actor, reason)?;
         let handle = self.handle_for(caller);
-        let found = handle.run_control().find_approval(&self.locate(caller, &id).await?.1).await;
-        let pinned = found.as_ref().map_or(id, |found| found.run.to_string());
-        match found.as_ref().ok().and_then(|found| Some((approvers(found)?, &found.job))) {
-            Some((who, job))
-                if caller.is_approver(&cause.actor.to_string(), who, (&job.owner, &job.actor)) => {}
-            Some((who, _)) => {
+
+        let (_, located) = self.locate(caller, &id).await?;
+        let found = handle.run_control().find_approval(&located).await;
+
+        // Permission is checked before a failed search is reported.
+        if let Ok(found) = &found
+            && let Some(who) = approvers(found)
+        {
+            if !caller.is_approver(
+                &cause.actor.to_string(),
+                who,
+                &found.job.owner,
+                &found.job.actor,
+            ) {
                 let hint = "ask somebody else who has permission to approve; `windlass whoami` shows your owner and your groups";
                 return Err(Refused::Forbidden(format!(
                     "the task needs an approval by {who}\nhint: {hint}"
                 )));
             }
-            None => {
-                _ = self.locate_own(caller, &pinned, "approve a task of another user's run").await?
-            }
+        } else {
+            let pinned = found.as_ref().map_or(id, |found| found.run.to_string());
+            self.locate_own(caller, &pinned, "approve a task of another user's run").await?;
         }
+
         let found = found?;
         Ok(ApproveResponse {
             run: found.run.0,
@@ -43,15 +52,11 @@ impl Service {
 
     /// Whether `id` is a task that waits for an approval which names the caller, who may then turn it down too.
     pub(crate) async fn waits_for(&self, caller: &Caller, id: &str) -> bool {
-        let (Ok(found), Ok(me)) =
-            (self.handle.run_control().find_approval(id).await, caller.resolve_actor(""))
-        else {
-            return false;
-        };
+        let Ok(found) = self.handle.run_control().find_approval(id).await else { return false };
+        let Ok(me) = caller.resolve_actor("") else { return false };
         found.waits_as_named
-            && approvers(&found).is_some_and(|who| {
-                caller.is_approver(&me, who, (&found.job.owner, &found.job.actor))
-            })
+            && approvers(&found)
+                .is_some_and(|who| caller.is_approver(&me, who, &found.job.owner, &found.job.actor))
     }
 }
 
@@ -60,26 +65,27 @@ fn approvers(found: &FoundApproval) -> Option<&Approvers> {
 }
 
 impl Caller {
-    /// Whether it may give this approval as the actor `me`, in a run with this owner and actor. No role replaces a name.
+    /// Whether the caller, acting as `me`, may give this approval in a run with this owner and
+    /// actor. If the approvers are named, even an admin must be among them.
     pub(crate) fn is_approver(
         &self,
         me: &str,
         who: &Approvers,
-        (owner, actor): (&str, &str),
+        run_owner: &str,
+        run_actor: &str,
     ) -> bool {
-        let own = self.owner_acting_as(me);
+        let my_owner = self.owner_acting_as(me);
         let names_me = |name: &String| {
-            *name == own
-                || self.person.as_ref().is_some_and(|person| {
-                    [name.clone(), name.replacen("oidc-user:", "oidc:", 1)]
-                        .iter()
-                        .any(|name| name == me)
-                        || is_named_by(person, name)
-                })
+            if *name == my_owner {
+                return true;
+            }
+            let Some(person) = &self.person else { return false };
+            name == me || name.replacen("oidc-user:", "oidc:", 1) == me || is_named_by(person, name)
         };
+
         let is_named =
             if who.by.is_empty() { self.may_change_all() } else { who.by.iter().any(names_me) };
-        let is_excluded = who.excludes_owner && (own == owner || me == actor);
+        let is_excluded = who.excludes_owner && (my_owner == run_owner || me == run_actor);
         self.role >= Role::Submitter && !self.narrowing.is_only_jobs && is_named && !is_excluded
     }
 }

@@ -21,23 +21,25 @@ impl Service {
         caller.require_role(Role::Submitter, "rerun a run")?;
         let actor = caller.resolve_actor(&request.actor)?;
         let states = filter::rerun_states(request.failed, &request.states)?;
+
+        let (_, id) = self.locate(caller, &request.id).await?;
         // A name or `last` may refer to another run by the time it is repeated.
-        let (old, id) =
-            self.handle.runs().pinned(&self.locate(caller, &request.id).await?.1).await?;
+        let (old, id) = self.handle.runs().pinned(&id).await?;
         caller.require_run_of(&old, "rerun another user's run")?;
-        let mut job = match (&request.job, request.latest || !request.params.is_empty()) {
-            (Some(_), true) => {
+
+        let wants_other_instance = request.latest || !request.params.is_empty();
+        let mut job = if let Some(job) = &request.job {
+            if wants_other_instance {
                 return Err(invalid("job: cannot be combined with `latest` or `params`"));
             }
-            (Some(job), false) => Some(self.sent_job(caller, &old, job).await?),
-            (None, true) => {
-                Some(self.other_instance(caller, &old, request.latest, request.params).await?)
-            }
-            (None, false) => {
-                caller.require_rights_of(&old, &format!("run `{}`", request.id))?;
-                None
-            }
+            Some(self.sent_job(caller, &old, job).await?)
+        } else if wants_other_instance {
+            Some(self.other_instance(caller, &old, request.latest, request.params).await?)
+        } else {
+            caller.require_rights_of(&old, &format!("run `{}`", request.id))?;
+            None
         };
+
         let has_new_files = request.job.is_some() || !request.uploads.is_empty();
         if !request.uploads.is_empty() {
             let files = proto::job::Files { uploads: request.uploads, ..Default::default() };
@@ -48,11 +50,13 @@ impl Service {
         {
             return Err(Refused::InvalidJob(faults));
         }
+
         let memory_bytes = Some(request.memory_bytes).filter(|bytes| *bytes > 0);
         let mut narrowing = model::Narrowing::clone(&old.narrowing);
         narrowing.is_own_details |= caller.narrowing.is_own_details;
-        let handle = self.handle_for(caller);
         let changes = Changes { job, has_new_files, memory_bytes, narrowing };
+
+        let handle = self.handle_for(caller);
         let key = &request.idempotency_key;
         handle.reruns().rerun(&id, &states, changes, actor, key).await.map(submit_response)
     }
@@ -112,7 +116,9 @@ fn replace_uploads(job: &mut JobSpec, uploads: Vec<Upload>) -> Result<(), Refuse
             let has = if paths.is_empty() { "none".to_owned() } else { paths.join(", ") };
             return Err(invalid(format!("the run has no upload `{}`; it has {has}", new.path)));
         }
-        same.into_iter().for_each(|old| old.clone_from(new));
+        for old in same {
+            old.clone_from(new);
+        }
     }
     match uploads.len() {
         ..=TaskFiles::ENTRIES_MAX => Ok(()),

@@ -39,6 +39,7 @@ impl Service {
                 request.id
             ))
         };
+
         let mut elements = Vec::new();
         let mut after = None;
         let mut seen = 0;
@@ -49,14 +50,13 @@ impl Service {
             if seen > ELEMENTS_MAX {
                 return Err(too_many("100,000 elements"));
             }
+
             for element in page.elements {
                 let Some((artifacts, left_out)) = last_artifacts(&element) else { continue };
                 let index = element.id.ends_with(']').then_some(element.element.index);
-                let id = element.id;
-                let task = element.task;
                 let mut listed = ElementArtifacts {
-                    id,
-                    task,
+                    id: element.id,
+                    task: element.task,
                     index,
                     artifacts: Some(artifacts.into()),
                     left_out,
@@ -69,11 +69,17 @@ impl Service {
                     }
                     match self.handle.files().tree(artifacts.tree).await {
                         Err(Refused::NotFound(..)) => listed.is_gone = true,
-                        tree => listed.files = tree?.entries().filter_map(file).collect(),
+                        tree => {
+                            listed.files = tree?
+                                .entries()
+                                .filter_map(|(path, entry)| file(path, entry))
+                                .collect()
+                        }
                     }
                 }
                 elements.push(listed);
             }
+
             after = page.resume_after;
             if after.is_none() {
                 return Ok(ListArtifactsResponse { elements });
@@ -104,7 +110,7 @@ impl Service {
     }
 }
 
-fn file((path, entry): (&[u8], &Entry)) -> Option<ArtifactFile> {
+fn file(path: &[u8], entry: &Entry) -> Option<ArtifactFile> {
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     let (bytes, link) = match entry {
         Entry::Dir => return None,

@@ -49,9 +49,12 @@ mod tests {
 
     fn check(lines: u32, pieces: &[&str], expected: &str) {
         let mut counter = LineCounter::default();
-        pieces.iter().for_each(|piece| counter.add(piece.as_bytes()));
+        for piece in pieces {
+            counter.add(piece.as_bytes());
+        }
         let mut skipper = counter.skip_to_last(lines);
-        let (mut offset, mut text) = (0, Vec::new());
+        let mut offset = 0;
+        let mut text = Vec::new();
         for piece in pieces {
             let chunk = OutputChunk { offset, data: (*piece).into(), ..OutputChunk::default() };
             offset += piece.len() as u64;

@@ -85,6 +85,7 @@ impl Service {
     ) -> Result<api::ListElementsResponse, Refused> {
         let api::FindElementsRequest { states, all, node, limit, after, owner } = request;
         caller.require_role(Role::Viewer, "list elements")?;
+
         let mut states = filter::states(&states)?;
         if states.is_empty() {
             states.extend(TaskState::ALL.into_iter().filter(|state| all || !state.is_final()));
@@ -97,17 +98,10 @@ impl Service {
         })?;
         let limit = if limit == 0 { ELEMENTS_DEFAULT } else { limit.min(ELEMENTS_MAX) };
         let node = Some(node.as_str()).filter(|node| !node.is_empty());
-        let page = self
-            .handle
-            .runs()
-            .find_elements(
-                states,
-                node,
-                Some(owner).filter(|owner| !owner.is_empty()),
-                cursor,
-                limit as usize,
-            )
-            .await?;
+        let owner = Some(owner).filter(|owner| !owner.is_empty());
+
+        let page =
+            self.handle.runs().find_elements(states, node, owner, cursor, limit as usize).await?;
         Ok(api::ListElementsResponse {
             elements: converted::elements_of_runs(caller, page.elements),
             next: page.next.map(|cursor| cursor.to_string()).unwrap_or_default(),
@@ -146,6 +140,7 @@ impl Service {
                 return Err(invalid(format!("{field}: at most {FILTER_ITEMS_MAX} are allowed")));
             }
         }
+
         let mut runs = Vec::new();
         for id in &ids {
             // A numeric id need not exist: the run may come later, or be deleted already.
@@ -154,6 +149,7 @@ impl Service {
                 _ => self.handle.runs().run_id(&self.locate(caller, id).await?.1).await?,
             });
         }
+
         let kind = |name: &String| {
             name.parse::<EventKind>().map_err(|()| {
                 invalid(format!("kinds: `{name}` is not an event kind such as `run_ended`"))

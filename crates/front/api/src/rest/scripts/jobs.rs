@@ -25,7 +25,7 @@ const UPDATE_BYTES_MAX: usize = 64 << 10;
 
 /// The run with this id. Below `/scheduler` that may also be the number of any run.
 async fn find(rest: &Rest, caller: &Caller, uri: &Uri, id: &str) -> Result<u64, Refused> {
-    let number = id.parse().ok().filter(|_| uri.path().starts_with("/scheduler"));
+    let number = if uri.path().starts_with("/scheduler") { id.parse().ok() } else { None };
     let found = status::find(&rest.service, caller, id).await?.or(number);
     found.ok_or_else(|| Refused::no_such(Missing::Job, id))
 }
@@ -85,6 +85,7 @@ pub(super) async fn update(
     let run = find(&rest, &caller, &uri, &id).await?;
     let Update { status, priority } =
         parse(&request::read(request.into_body(), UPDATE_BYTES_MAX).await?)?;
+
     if let Some(priority) = priority {
         let request = SetPriorityRequest {
             ids: vec![run.to_string()],
@@ -93,17 +94,17 @@ pub(super) async fn update(
         };
         rest.service.set_priority(&caller, request).await?;
     }
+
     match status {
         Some(Verdict::Good) => cancel(&rest, &caller, run, SET_GOOD).await?,
         Some(Verdict::Error) => cancel(&rest, &caller, run, "its status was set to error").await?,
         None if priority.is_some() || uri.path().starts_with("/scheduler") => {}
         _ => {
-            return Err(Refused::Invalid(
-                "give a `status` of `good` or `error`, or a `priority`".to_owned(),
-            )
-            .into());
+            let problem = "give a `status` of `good` or `error`, or a `priority`";
+            return Err(Refused::Invalid(problem.to_owned()).into());
         }
     }
+
     Ok(Json(status::of(&rest.service, &caller, run).await?))
 }
 

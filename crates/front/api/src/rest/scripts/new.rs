@@ -1,6 +1,7 @@
 //! New jobs, from JSON or from a form, which may have files.
 
 use axum::Json;
+use axum::extract::multipart::Field;
 use axum::extract::{FromRequest, Multipart, Request, State};
 use driver_http::{Command, Job};
 use http::header::CONTENT_TYPE;
@@ -42,7 +43,8 @@ pub(super) async fn for_processor(
         return Err(Refused::Invalid("request_id: is missing".to_owned()).into());
     }
     // A job has one log, and whoever has asked for it decides whether it runs again.
-    (task.process.merge_output, task.on_lost) = (true, OnLost::Fail);
+    task.process.merge_output = true;
+    task.on_lost = OnLost::Fail;
     start(&rest, &caller, job, task).await
 }
 
@@ -73,26 +75,41 @@ async fn start(
         let problem = "there is nothing to run\nhint: send `command=…`, or `{\"commands\": [{\"exec\": [\"date\"]}]}`";
         return Err(Refused::Invalid(problem.to_owned()).into());
     }
-    environment
-        .extend((!request_id.is_empty()).then(|| ("REQUEST_ID".to_owned(), request_id.clone())));
-    // A job cannot set these, but those of the cluster that has sent it are the ones that count.
-    let (outer, own): (Vec<_>, _) =
+
+    if !request_id.is_empty() {
+        environment.insert("REQUEST_ID".to_owned(), request_id.clone());
+    }
+    // A job cannot set `WINDLASS_` variables, but those of the cluster that has sent it must
+    // prevail, so its command sets them.
+    let (reserved, ordinary) =
         environment.into_iter().partition(|(name, _)| name.starts_with("WINDLASS_"));
-    let outer = outer.into_iter().map(|(name, value)| format!("{name}={value}"));
-    let prefix: Vec<_> = std::iter::once("env".to_owned()).chain(outer).collect();
-    let words = match &commands[..] {
-        [only] if prefix.len() == 1 || !only.exec[0].contains('=') => only.exec.clone(),
+    task.command = command_line(&commands, reserved);
+    task.env = ordinary;
+    if let Some(seconds) = grace_seconds {
+        task.grace_ms = u64::from(seconds) * 1000;
+    }
+
+    let run = status::submit(&rest.service, caller, &request_id, task).await?;
+    Ok(Json(status::of(&rest.service, caller, run).await?))
+}
+
+/// One command line that runs the commands in order with these variables, until one fails.
+fn command_line(commands: &[Command], variables: Vec<(String, String)>) -> Vec<String> {
+    let words = match commands {
+        // `env` would take a program with `=` in its name for a variable.
+        [only] if variables.is_empty() || !only.exec[0].contains('=') => only.exec.clone(),
         all => {
             let lines: Vec<_> =
                 all.iter().map(|command| format!("(exec {})", quoted(&command.exec))).collect();
             shell(&lines.join(" && ")).exec
         }
     };
-    task.command = if prefix.len() > 1 { [prefix, words].concat() } else { words };
-    (task.env, task.grace_ms) =
-        (own, grace_seconds.map_or(task.grace_ms, |seconds| u64::from(seconds) * 1000));
-    let run = status::submit(&rest.service, caller, &request_id, task).await?;
-    Ok(Json(status::of(&rest.service, caller, run).await?))
+    if variables.is_empty() {
+        return words;
+    }
+
+    let assignments = variables.into_iter().map(|(name, value)| format!("{name}={value}"));
+    std::iter::once("env".to_owned()).chain(assignments).chain(words).collect()
 }
 
 /// The words as any `sh` reads them back.
@@ -141,20 +158,15 @@ async fn read_parts(
 ) -> Result<Form, Problem> {
     let mut form = Form::default();
     let mut uploads = None;
-    let mut room = TEXT_BYTES_MAX;
+    let mut bytes_left = TEXT_BYTES_MAX;
     while let Some(mut part) = files::in_time(parts.next_field()).await? {
         let name = part.name().unwrap_or_default().to_owned();
         if part.file_name().is_some() && name != "job" {
             uploads.get_or_insert_with(|| FormFiles::new(rest)).add(&mut part).await?;
             continue;
         }
-        let mut bytes = Vec::new();
-        let too_large = || Problem::bad_request("the fields of the form have more than 4 MiB");
-        room = room.checked_sub(64).ok_or_else(too_large)?;
-        while let Some(piece) = files::in_time(part.chunk()).await? {
-            room = room.checked_sub(piece.len()).ok_or_else(too_large)?;
-            bytes.extend(piece);
-        }
+
+        let bytes = read_field(&mut part, &mut bytes_left).await?;
         let text = String::from_utf8(bytes)
             .map_err(|_| Problem::bad_request(format!("{name}: must be UTF-8")))?;
         match name.as_str() {
@@ -169,6 +181,7 @@ async fn read_parts(
             }
         }
     }
+
     if let Some(uploads) = uploads {
         task.files.uploads = vec![Upload {
             path: ".".to_owned(),
@@ -177,6 +190,19 @@ async fn read_parts(
         }];
     }
     Ok(form)
+}
+
+/// Reads a field of a form and deducts it from `bytes_left`. Even an empty field has a cost.
+async fn read_field(part: &mut Field<'_>, bytes_left: &mut usize) -> Result<Vec<u8>, Problem> {
+    let too_large = || Problem::bad_request("the fields of the form have more than 4 MiB");
+    *bytes_left = bytes_left.checked_sub(64).ok_or_else(too_large)?;
+
+    let mut bytes = Vec::new();
+    while let Some(piece) = files::in_time(part.chunk()).await? {
+        *bytes_left = bytes_left.checked_sub(piece.len()).ok_or_else(too_large)?;
+        bytes.extend(piece);
+    }
+    Ok(bytes)
 }
 
 /// `curl -d` calls every body a form, so its first character decides.

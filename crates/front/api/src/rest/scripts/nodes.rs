@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use model::{Constraint, NodeState, Resources, text};
+use node_services::View;
 use node_services::query::NodeStatus;
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +39,7 @@ pub(super) async fn available(
     Params(filter): Params<Filter>,
 ) -> Result<Json<Available>, Problem> {
     let all = rest.service.all_nodes(&caller).await?;
+
     let invalid = |name: &'static str| {
         move |error: text::InvalidAmount| Problem::parameter(name, error.to_string())
     };
@@ -50,28 +52,30 @@ pub(super) async fn available(
     let constraints =
         filter.label.iter().map(|text| Constraint::parse(text)).collect::<Result<Vec<_>, _>>();
     let constraints = constraints.map_err(invalid("label"))?;
+
     let is_wanted = |node: &NodeStatus| {
-        (node.state == NodeState::Ready
+        node.state == NodeState::Ready
             && node.epoch > 0
-            && node.capacity.has_room(node.reserved, wants))
+            && node.capacity.has_room(node.reserved, wants)
             && filter.name.as_ref().is_none_or(|name| *name == node.name)
             && constraints.iter().all(|constraint| constraint.is_met(&node.labels))
     };
     let view = rest.service.handle.state().applied_view();
-    let describe = |node: NodeStatus| {
-        let member = view.state.members().get(node.id);
-        let api = member.map(|member| &member.api_address).filter(|address| !address.is_empty());
-        let uri = node
-            .processor
-            .filter(|processor| processor.ecs.is_none())
-            .map(|processor| processor.url)
-            .or(api.map(|api| format!("https://{api}/processor")));
-        let of_uri = uri
-            .as_ref()
-            .and_then(|uri| Some(uri.parse::<http::Uri>().ok()?.authority()?.to_string()));
-        let peer =
-            member.map(|member| member.address.clone()).filter(|address| !address.is_empty());
-        Node { name: node.name, addresses: of_uri.into_iter().chain(peer).collect(), uri }
-    };
-    Ok(Json(Available { nodes: all.into_iter().filter(is_wanted).map(describe).collect() }))
+    let nodes = all.into_iter().filter(is_wanted).map(|node| describe(&view, node)).collect();
+    Ok(Json(Available { nodes }))
+}
+
+fn describe(view: &View, node: NodeStatus) -> Node {
+    let member = view.state.members().get(node.id);
+    let api = member.map(|member| &member.api_address).filter(|address| !address.is_empty());
+    let uri = node
+        .processor
+        .filter(|processor| processor.ecs.is_none())
+        .map(|processor| processor.url)
+        .or(api.map(|api| format!("https://{api}/processor")));
+
+    let of_uri =
+        uri.as_ref().and_then(|uri| Some(uri.parse::<http::Uri>().ok()?.authority()?.to_string()));
+    let peer = member.map(|member| member.address.clone()).filter(|address| !address.is_empty());
+    Node { name: node.name, addresses: of_uri.into_iter().chain(peer).collect(), uri }
 }

@@ -3,6 +3,7 @@
 use driver_http::{State, Status, Verdict};
 use model::{Ending, JobSpec, Keep, Outcome, Retention, Role, Runner, TaskSpec, TaskState};
 use node_services::Refused;
+use node_services::query::RunDetail;
 use serde::Serialize;
 
 use crate::auth::caller::Caller;
@@ -83,16 +84,30 @@ pub(super) async fn find(
 
 pub(super) async fn of(service: &Service, caller: &Caller, run: u64) -> Result<JobStatus, Refused> {
     let detail = service.find_run(caller, &run.to_string()).await?;
-    let summary = detail.summary;
+    let summary = &detail.summary;
     let last = detail.elements.first().and_then(|element| element.attempts.last());
-    let outcome = last.and_then(|attempt| attempt.outcome.as_ref());
+    Ok(JobStatus {
+        request_id: summary
+            .name
+            .strip_prefix(PREFIX)
+            .map_or_else(|| run.to_string(), str::to_owned),
+        status: protocol_status(&detail),
+        node: last.map(|attempt| attempt.node.clone()),
+        created_at: model::instant::rfc3339_ms(summary.submitted_ms),
+        run,
+    })
+}
+
+/// The state and the result of a run, in the terms of the protocol.
+fn protocol_status(detail: &RunDetail) -> Status {
+    let summary = &detail.summary;
     let is_forbidden = detail.spec.tasks.iter().all(|task| task.runner == Runner::Noop);
-    let is_set_good = detail.canceled.is_some_and(|because| because.reason == SET_GOOD)
-        && summary.state == TaskState::Canceled;
-    let state = match summary.ended_ms > 0 || is_forbidden {
-        true => State::Stopped,
-        false if summary.started_us > 0 => State::Running,
-        false => State::Queued,
+    let state = if summary.ended_ms > 0 || is_forbidden {
+        State::Stopped
+    } else if summary.started_us > 0 {
+        State::Running
+    } else {
+        State::Queued
     };
     let mut status = Status {
         state,
@@ -103,31 +118,34 @@ pub(super) async fn of(service: &Service, caller: &Caller, run: u64) -> Result<J
         log_bytes: None,
         message: None,
     };
-    if state == State::Stopped {
-        let is_good = !is_forbidden && (summary.state == TaskState::Succeeded || is_set_good);
-        let ending = outcome.map(|outcome| &outcome.ending).filter(|_| !is_forbidden);
-        let has_run = ending.is_some_and(|ending| !matches!(ending, Ending::NotStarted(_)));
-        status.status = if is_good { Verdict::Good } else { Verdict::Error };
-        status.lost = ending == Some(&Ending::Gone) && !is_good;
-        status.started = (!has_run && !is_good).then_some(false);
-        let code =
-            if is_good { Some(0) } else { summary.exit_code.filter(|_| has_run && !status.lost) };
-        status.exit_code = code.and_then(|code| code.try_into().ok());
-        let has_size = outcome.is_none_or(|outcome| outcome.remote.get().is_none());
-        status.log_bytes = (summary.elements == 1 && has_size)
-            .then(|| outcome.map_or(0, |outcome| outcome.output_bytes));
-        status.message = last
-            .filter(|_| !is_good && !is_forbidden)
-            .map(|_| outcome.map(Outcome::describe).unwrap_or_default());
+    if state != State::Stopped {
+        return status;
     }
-    Ok(JobStatus {
-        request_id: summary
-            .name
-            .strip_prefix(PREFIX)
-            .map_or_else(|| run.to_string(), str::to_owned),
-        status,
-        node: last.map(|attempt| attempt.node.clone()),
-        created_at: model::instant::rfc3339_ms(summary.submitted_ms),
-        run,
-    })
+
+    let last = detail.elements.first().and_then(|element| element.attempts.last());
+    let outcome = last.and_then(|attempt| attempt.outcome.as_ref());
+    let has_size = outcome.is_none_or(|outcome| outcome.remote.get().is_none());
+    if summary.elements == 1 && has_size {
+        status.log_bytes = Some(outcome.map_or(0, |outcome| outcome.output_bytes));
+    }
+
+    if is_forbidden {
+        return Status { status: Verdict::Error, started: Some(false), ..status };
+    }
+    let is_set_good = summary.state == TaskState::Canceled
+        && detail.canceled.as_ref().is_some_and(|because| because.reason == SET_GOOD);
+    if summary.state == TaskState::Succeeded || is_set_good {
+        return Status { status: Verdict::Good, exit_code: Some(0), ..status };
+    }
+
+    status.status = Verdict::Error;
+    match outcome.map(|outcome| &outcome.ending) {
+        None | Some(Ending::NotStarted(_)) => status.started = Some(false),
+        Some(Ending::Gone) => status.lost = true,
+        Some(_) => status.exit_code = summary.exit_code.and_then(|code| code.try_into().ok()),
+    }
+    if last.is_some() {
+        status.message = Some(outcome.map(Outcome::describe).unwrap_or_default());
+    }
+    status
 }

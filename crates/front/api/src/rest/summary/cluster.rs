@@ -35,6 +35,7 @@ pub(in crate::rest) async fn overview(
             Ok(summary::day(view, history, now_ms()).seen_by(view, &caller.observer()))
         })
         .await?;
+
     let hours = day.hours.iter().zip(0..).map(|(counts, hour)| Hour {
         at: rfc3339_ms(day.since_ms + hour * HOUR_MS),
         counts: counts.iter().map(|(state, runs)| (state.to_string(), *runs)).collect(),
@@ -48,24 +49,10 @@ pub(in crate::rest) async fn overview(
         since: rfc3339_ms(one.since_ms),
         last_success: one.last_success.map(|run| run.0),
     });
-    let text = |text: String| Some(text).filter(|text| !text.is_empty());
     let me = caller.resolve_actor("")?;
-    let approvals = day.approvals.into_iter().map(|one| {
-        let may_approve = match &one.approvers {
-            Some(approvers) => caller.is_approver(&me, approvers, (&one.owner, &one.actor)),
-            None => caller.may_change(&one.owner),
-        };
-        let is_shown = may_approve || caller.sight_of_owner(&one.owner) == model::Sight::Details;
-        WaitingApproval {
-            run: one.run.0,
-            name: text(one.name),
-            owner: one.owner,
-            task: one.task,
-            question: text(one.question).filter(|_| is_shown),
-            may_approve,
-            since: rfc3339_ms(one.since_ms),
-        }
-    });
+    let approvals =
+        day.approvals.into_iter().map(|approval| waiting_approval(&caller, &me, approval));
+
     Ok(Json(Overview {
         failing: failing.collect(),
         approvals: approvals.collect(),
@@ -80,6 +67,27 @@ pub(in crate::rest) async fn overview(
     }))
 }
 
+/// An approval as the caller sees it, who acts as `me`.
+fn waiting_approval(caller: &Caller, me: &str, approval: summary::Approval) -> WaitingApproval {
+    let may_approve = match &approval.approvers {
+        Some(approvers) => caller.is_approver(me, approvers, &approval.owner, &approval.actor),
+        None => caller.may_change(&approval.owner),
+    };
+    let sees_question =
+        may_approve || caller.sight_of_owner(&approval.owner) == model::Sight::Details;
+
+    let non_empty = |text: String| Some(text).filter(|text| !text.is_empty());
+    WaitingApproval {
+        run: approval.run.0,
+        name: non_empty(approval.name),
+        owner: approval.owner,
+        task: approval.task,
+        question: if sees_question { non_empty(approval.question) } else { None },
+        may_approve,
+        since: rfc3339_ms(approval.since_ms),
+    }
+}
+
 /// List queued tasks, grouped by resource request
 #[utoipa::path(get, path = "/v1/queue", tag = "runs", operation_id = "get_queue",
     responses((status = 200, description = "The queue", body = Queue)))]
@@ -88,47 +96,53 @@ pub(in crate::rest) async fn queue(State(rest): State<Rest>) -> Result<Json<Queu
     let read =
         runs.read(|view, _| Ok((summary::queue(view), sharing::reservations(view, now_ms()))));
     let (queue, reservations) = read.await?;
+
     let reservations: Vec<json::Reservation> = reservations.iter().map(Into::into).collect();
     let reservation = reservations.first().cloned();
     let reserved_nodes = reservation.iter().flat_map(|first| first.nodes.clone()).collect();
-    let group = |(request, waiting): (Request, Waiting)| {
-        let (since_ms, run, task) = waiting.oldest;
-        QueueGroup {
-            resources: Resources::new(request.resources, &request.counted),
-            gang: request.gang,
-            priority: request.priority.0,
-            nodes: request.nodes,
-            constraints: request.constraints.iter().map(ToString::to_string).collect(),
-            locks: request.locks.iter().map(|(name, _)| name.to_owned()).collect(),
-            held: request.is_held,
-            elements: waiting.elements,
-            runs: waiting.runs,
-            run: run.0,
-            task,
-            since: rfc3339_ms(since_ms),
-        }
-    };
-    let task = |one: summary::WaitingTask| QueuedTask {
-        run: one.run.0,
-        name: Some(one.name).filter(|name| !name.is_empty()),
-        task: one.task,
-        owner: one.owner,
-        resources: Resources::new(one.request.resources, &one.request.counted),
-        gang: one.request.gang,
-        priority: one.request.priority.0,
-        held: one.request.is_held,
-        elements: one.elements,
-        since: rfc3339_ms(one.since_ms),
-    };
-    let groups = queue.groups.into_iter().map(group).collect();
+
+    let groups = queue.groups.into_iter().map(|(request, waiting)| queue_group(request, waiting));
     Ok(Json(Queue {
-        tasks: queue.tasks.into_values().map(task).collect(),
-        groups,
+        tasks: queue.tasks.into_values().map(queued_task).collect(),
+        groups: groups.collect(),
         reservations,
         reservation,
         reserved_nodes,
         complete: queue.is_complete,
     }))
+}
+
+fn queue_group(request: Request, waiting: Waiting) -> QueueGroup {
+    let (since_ms, run, task) = waiting.oldest;
+    QueueGroup {
+        resources: Resources::new(request.resources, &request.counted),
+        gang: request.gang,
+        priority: request.priority.0,
+        nodes: request.nodes,
+        constraints: request.constraints.iter().map(ToString::to_string).collect(),
+        locks: request.locks.iter().map(|(name, _)| name.to_owned()).collect(),
+        held: request.is_held,
+        elements: waiting.elements,
+        runs: waiting.runs,
+        run: run.0,
+        task,
+        since: rfc3339_ms(since_ms),
+    }
+}
+
+fn queued_task(waiting: summary::WaitingTask) -> QueuedTask {
+    QueuedTask {
+        run: waiting.run.0,
+        name: Some(waiting.name).filter(|name| !name.is_empty()),
+        task: waiting.task,
+        owner: waiting.owner,
+        resources: Resources::new(waiting.request.resources, &waiting.request.counted),
+        gang: waiting.request.gang,
+        priority: waiting.request.priority.0,
+        held: waiting.request.is_held,
+        elements: waiting.elements,
+        since: rfc3339_ms(waiting.since_ms),
+    }
 }
 
 /// Periods of the same length, until now.

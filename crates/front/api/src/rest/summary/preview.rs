@@ -49,13 +49,10 @@ pub(in crate::rest) async fn get(
         Subject { cron: Some(cron), schedule: None, zone, name, .. } => {
             let expression = Expression::parse(&cron, false).map_err(|error| refusal(&error))?;
             let zone = zone.as_deref().map_or(Some(Zone::default()), Zone::find);
-            let unknown =
-                || Problem::parameter("zone", "is not a time zone such as `Europe/Berlin`");
-            Preview::of_expression(
-                &expression,
-                &name.unwrap_or_default(),
-                zone.ok_or_else(unknown)?,
-            )
+            let zone = zone.ok_or_else(|| {
+                Problem::parameter("zone", "is not a time zone such as `Europe/Berlin`")
+            })?;
+            Preview::of_expression(&expression, &name.unwrap_or_default(), zone)
         }
         Subject { schedule: Some(id), cron: None, zone: None, name: None, .. } => {
             let (job, name) = JobId::parse_with_schedule(&id).map_err(invalid)?;
@@ -71,6 +68,7 @@ pub(in crate::rest) async fn get(
             ));
         }
     };
+
     let ticks = in_place(|| preview.ticks(now_ms(), limit));
     Ok(Json(SchedulePreview::new(preview, &ticks)))
 }

@@ -54,6 +54,7 @@ pub(in crate::rest) async fn map(
 ) -> Result<Json<ElementMap>, Problem> {
     let (_, id) = rest.service.locate(&caller, &id.select(Some(&task))).await?;
     let runs = rest.service.handle.runs();
+
     let measure = values.map(|values| match values {
         Values::Time => Measure::Time,
         Values::Memory => Measure::Memory,
@@ -63,10 +64,17 @@ pub(in crate::rest) async fn map(
             summary::map(view, history, &resolve(view, history, &id)?, from, measure)?;
         let states =
             states.iter().map(|(state, ranges)| (state.to_string(), text(ranges))).collect();
-        let elements = indices.count();
         let model::ArraySpec { first, step, .. } = indices.bounds();
-        let indices = indices.list().map(ToString::to_string);
-        Ok(ElementMap { elements, first, step, indices, from, count, states, values })
+        Ok(ElementMap {
+            elements: indices.count(),
+            first,
+            step,
+            indices: indices.list().map(ToString::to_string),
+            from,
+            count,
+            states,
+            values,
+        })
     });
     Ok(Json(map.await?))
 }

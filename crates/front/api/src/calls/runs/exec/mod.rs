@@ -34,37 +34,48 @@ impl Service {
         caller: &Caller,
         ExecStart { id, command, actor }: ExecStart,
     ) -> Result<ExecStreams, Refused> {
-        let what = "run a command inside of a task";
         let command = command.unwrap_or_default();
-        if let Some(own) = caller.task.filter(|_| caller.is_member || caller.is_slurm_job) {
-            // It learns nothing about other runs, not even whether they exist.
-            if model::Selector::parse(&id)?.run != model::RunSelector::Id(own.attempt.element.run) {
+        if let Some(task) = caller.task
+            && (caller.is_member || caller.is_slurm_job)
+        {
+            // A task learns nothing about other runs, not even whether they exist.
+            if model::Selector::parse(&id)?.run != model::RunSelector::Id(task.attempt.element.run)
+            {
                 return Err(Refused::Forbidden(format!("`{id}` is not a member of the same gang")));
             }
             let cause = caller.cause("", String::new())?;
-            return self.handle_for(caller).execs().start(&id, command, Some(own), cause).await;
+            return self.handle_for(caller).execs().start(&id, command, Some(task), cause).await;
         }
-        caller.require_role(Role::Submitter, what)?;
-        if !caller.allow_exec && caller.person.is_some() {
-            let hint = "ask an admin for a rule with `--allow-exec`";
-            return Err(Refused::Forbidden(format!(
-                "{} may not {what}\nhint: {hint}",
-                caller.who()
-            )));
-        }
-        if !caller.allow_exec {
-            let hint = "an admin can create a token with this permission: `windlass token create --allow-exec`";
-            return Err(Refused::Forbidden(format!("this token may not {what}\nhint: {hint}")));
-        }
+
+        require_exec(caller)?;
+        let (_, id) = self.locate(caller, &id).await?;
         // A name or `last` could mean another run a moment later.
-        let (spec, id) = self.handle.runs().pinned(&self.locate(caller, &id).await?.1).await?;
+        let (spec, id) = self.handle.runs().pinned(&id).await?;
         caller.require_run_of(&spec, "run a command inside of another user's task")?;
         if caller.token.is_some() {
             caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;
         }
+
         let cause = caller.cause(&actor, String::new())?;
         self.handle_for(caller).execs().start(&id, command, None, cause).await
     }
+}
+
+/// Denies callers who may not run commands inside of tasks.
+fn require_exec(caller: &Caller) -> Result<(), Refused> {
+    let what = "run a command inside of a task";
+    caller.require_role(Role::Submitter, what)?;
+    if caller.allow_exec {
+        return Ok(());
+    }
+
+    if caller.person.is_some() {
+        let hint = "ask an admin for a rule with `--allow-exec`";
+        return Err(Refused::Forbidden(format!("{} may not {what}\nhint: {hint}", caller.who())));
+    }
+    let hint =
+        "an admin can create a token with this permission: `windlass token create --allow-exec`";
+    Err(Refused::Forbidden(format!("this token may not {what}\nhint: {hint}")))
 }
 
 #[tonic::async_trait]

@@ -49,7 +49,9 @@ impl Service {
         if port > u16::MAX.into() {
             return Err(invalid("port: must be at most 65535"));
         }
-        let (spec, id) = self.handle.runs().pinned(&self.locate(caller, &id).await?.1).await?;
+
+        let (_, id) = self.locate(caller, &id).await?;
+        let (spec, id) = self.handle.runs().pinned(&id).await?;
         caller.require_run_of(&spec, "forward a port of another user's task")?;
         // Whoever may submit any command as that owner and user could reach the port anyway.
         if !caller.allow_exec && spec.owner != caller.owner {
@@ -61,10 +63,12 @@ impl Service {
         if caller.token.is_some() {
             caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;
         }
+
         let wanted = OpenPort { number: port, is_probe };
         let cause = caller.cause(&actor, String::new())?;
         let (opened, ExecStreams { input, output }) =
             self.handle_for(caller).execs().forward(&id, wanted, cause).await?;
+
         tokio::spawn(async move {
             let pass = async {
                 let mut sent = std::pin::pin!(sent);
@@ -83,6 +87,7 @@ impl Service {
                 () = input.closed() => {}
             }
         });
+
         let received = ReceiverStream::new(output).map(|message| match message.kind {
             Some(exec_output::Kind::Stdout(data)) => Ok(data),
             Some(exec_output::Kind::Error(why)) => Err(why),

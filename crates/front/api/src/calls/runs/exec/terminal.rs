@@ -50,20 +50,20 @@ impl Service {
         if term.len() > TERM_BYTES_MAX || term.contains(char::is_control) {
             return Err(invalid("term: must be at most 256 bytes without control characters"));
         }
+
         let mut job = convert::job(&job).map_err(invalid)?;
         self.admit(caller, &mut job).await?;
         let cause = caller.cause(&job.actor, "its terminal is gone".to_owned())?;
         let handle = self.handle_for(caller);
         let submitted = handle.submissions().submit_at_terminal(job, &idempotency_key).await?;
         let run = submitted.run;
+
         let mut unattended =
             CancelOnDrop { run: Some((handle.clone(), run, cause)), streams: None };
         Ok(stream_response(|events| async move {
-            send(
-                &events,
-                Kind::Submitted(TerminalRun { run: run.0, warnings: submitted.warnings }),
-            )
-            .await?;
+            let announced = TerminalRun { run: run.0, warnings: submitted.warnings };
+            send(&events, Kind::Submitted(announced)).await?;
+
             let terminal = ExecCommand { terminal: size, term, ..ExecCommand::default() };
             let attached = handle.execs().attach(run, terminal).await;
             // The caller may try again at another node, and another call may have the terminal.
@@ -75,6 +75,7 @@ impl Service {
                 send(&events, Kind::Attached(node)).await?;
                 pass(requests, streams, &events).await?;
             }
+
             unattended.disarm();
             Ok(())
         }))
