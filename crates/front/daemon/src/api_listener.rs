@@ -29,33 +29,15 @@ pub(crate) struct ApiListener {
 }
 
 impl ApiListener {
-    /// Binds the address. If it is in use, the data directory may be the actual cause.
+    /// Binds the address and its Unix sockets, and publishes the token if there is one already.
     pub(crate) fn at(
         api: SocketAddr,
         mode: TlsMode,
         data_dir: &Path,
     ) -> Result<ApiListener, Failure> {
-        let taken = |error: &io::Error| error.kind() == io::ErrorKind::AddrInUse;
-        let listener = match TcpListener::bind(api) {
-            Err(error) if taken(&error) => match node::lock_holder(data_dir) {
-                Some(pid) => {
-                    let path = data_dir.to_owned();
-                    return Err(Failure::from_error(&node::StartError::InUse { path, pid }));
-                }
-                // A node of this directory may have been killed a moment ago and have held the address until then.
-                None => TcpListener::bind(api),
-            },
-            bound => bound,
-        };
-        let listener = listener.map_err(|error| if taken(&error) {
-            Failure::new(format!("cannot listen at {api}: another program uses this address")).hint(
-                "stop it (if it is a node: `windlass down`), or use any free port: `--api 127.0.0.1:0`",
-            )
-        } else {
-            Failure::new(format!("cannot listen at {api}: {error}"))
-                .hint("choose another address with `--api ADDR`")
-        })?;
+        let listener = bind_port(api, data_dir)?;
         let addr = listener.local_addr().map_err(|error| Failure::new(error.to_string()))?;
+
         // Publish the token early, so that clients calling during the start wait instead of lacking a token.
         let token = client::token::read(&data_dir.join("token")).ok();
         let published_tokens = token.map_or_else(Vec::new, |token| publish(&local(addr), &token));
@@ -121,13 +103,15 @@ impl ApiServer {
         node: &Node,
         api_listener: ApiListener,
         advertised: Option<String>,
-        (redirects, public_url): (bool, Option<String>),
+        redirects: bool,
+        public_url: Option<String>,
     ) -> Result<ApiServer, Failure> {
         let token = load_or_create(&node.info().data_dir)?;
         let (stop, stopped) = oneshot::channel::<()>();
         let stopped = async {
             let _ = stopped.await;
         };
+
         let ApiListener { listener, addr, mode, sockets, mut published_tokens } = api_listener;
         let local = local(addr);
         let tls = Tls::begin(mode, addr.ip(), advertised, node.authority(), &local)?;
@@ -139,6 +123,7 @@ impl ApiServer {
             public_url,
             sockets,
         };
+
         let task = match node.part() {
             NodeHandle::Control(handle) => {
                 tokio::spawn(api::serve(listener, handle, config, Box::pin(stopped)))
@@ -147,6 +132,7 @@ impl ApiServer {
                 tokio::spawn(api::serve_worker(listener, handle, config, Box::pin(stopped)))
             }
         };
+
         if published_tokens.is_empty() {
             published_tokens = publish(&local, &token);
         }
@@ -192,13 +178,39 @@ fn publish(addrs: &[String], token: &str) -> Vec<PublishedToken> {
     addrs.iter().filter_map(publish).collect()
 }
 
+/// Binds the address. If it is in use, a node with the same data directory may be the cause.
+fn bind_port(api: SocketAddr, data_dir: &Path) -> Result<TcpListener, Failure> {
+    let is_in_use = |error: &io::Error| error.kind() == io::ErrorKind::AddrInUse;
+    let mut bound = TcpListener::bind(api);
+    if bound.as_ref().is_err_and(is_in_use) {
+        if let Some(pid) = node::lock_holder(data_dir) {
+            let path = data_dir.to_owned();
+            return Err(Failure::from_error(&node::StartError::InUse { path, pid }));
+        }
+        // A node of this directory may have held the address until it was killed a moment ago.
+        bound = TcpListener::bind(api);
+    }
+
+    bound.map_err(|error| {
+        if is_in_use(&error) {
+            let hint = "stop it (if it is a node: `windlass down`), or use any free port: `--api 127.0.0.1:0`";
+            Failure::new(format!("cannot listen at {api}: another program uses this address"))
+                .hint(hint)
+        } else {
+            Failure::new(format!("cannot listen at {api}: {error}"))
+                .hint("choose another address with `--api ADDR`")
+        }
+    })
+}
+
 /// The addresses at which clients on this machine reach the listener.
 fn local(listen_addr: SocketAddr) -> Vec<String> {
     let mut addrs = vec![listen_addr];
     if listen_addr.ip().is_unspecified() {
         addrs.push((Ipv4Addr::LOCALHOST, listen_addr.port()).into());
-        let six = SocketAddr::from((Ipv6Addr::LOCALHOST, listen_addr.port()));
-        addrs.extend(listen_addr.is_ipv6().then_some(six));
+        if listen_addr.is_ipv6() {
+            addrs.push((Ipv6Addr::LOCALHOST, listen_addr.port()).into());
+        }
     }
     addrs.iter().map(SocketAddr::to_string).collect()
 }

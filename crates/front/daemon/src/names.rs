@@ -33,13 +33,18 @@ pub(crate) fn names(
     names
 }
 
-fn all_addresses(six: bool) -> Vec<ServerName<'static>> {
+fn all_addresses(with_ipv6: bool) -> Vec<ServerName<'static>> {
     let mut ips = vec![IpAddr::V4(Ipv4Addr::LOCALHOST)];
-    ips.extend(six.then_some(IpAddr::V6(Ipv6Addr::LOCALHOST)));
-    let mut others: Vec<_> = interfaces().into_iter().filter(|ip| six || ip.is_ipv4()).collect();
+    if with_ipv6 {
+        ips.push(IpAddr::V6(Ipv6Addr::LOCALHOST));
+    }
+
+    let mut others: Vec<_> =
+        interfaces().into_iter().filter(|ip| with_ipv6 || ip.is_ipv4()).collect();
     // Sort them, since the order of interfaces may change.
     others.sort();
     ips.extend(others);
+
     let localhost = ServerName::try_from("localhost").into_iter();
     localhost.chain(ips.into_iter().map(|ip| ServerName::IpAddress(ip.into()))).collect()
 }

@@ -92,7 +92,7 @@ async fn run_node(
     };
     let traces = Traces::start(&mut node, config.collector);
     let keyspace = keyspace.map(|listener| listener.open(&node, advertised.clone())).transpose()?;
-    let mut api = ApiServer::open(&node, api_listener, advertised, (config.redirect, public_url))?;
+    let mut api = ApiServer::open(&node, api_listener, advertised, config.redirect, public_url)?;
     let keyspace_url = keyspace.as_ref().map(|keyspace| keyspace.url.clone());
     let ready = describe(&node, addr, api.speaks_tls(), keyspace_url);
     let ready_file = config.ready_file.as_deref().map(|path| ready.write(path)).transpose()?;
@@ -136,6 +136,7 @@ async fn shut_down(
     let down = matches!(cause, ShutdownCause::NodeStopped(StopReason::Down));
     tracing::info!(target: LOG_TARGET, tasks, down, "the node goes down");
     api.close().await;
+
     let supervisor = Process::open(node.supervisor_pid());
     match cause {
         ShutdownCause::Interrupt => {

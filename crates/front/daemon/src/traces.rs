@@ -19,16 +19,23 @@ const DISABLED: &str = "OTEL_SDK_DISABLED";
 /// The collector that is given, or else that of the standard variables. They may be meant for other programs, so an
 /// invalid value is only logged.
 pub fn collector(given: Option<Endpoint>) -> Option<Endpoint> {
-    let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let disabled = set(DISABLED).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    given.or_else(|| {
-        let name = VARIABLES.into_iter().filter(|_| !disabled).find(|name| set(name).is_some())?;
-        let read = set(name)?.parse::<Endpoint>();
-        read.inspect_err(
-            |problem| tracing::warn!(target: LOG_TARGET, "${name}: {problem}; nothing is traced"),
-        )
-        .ok()
-    })
+    if given.is_some() {
+        return given;
+    }
+
+    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    if variable(DISABLED).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        return None;
+    }
+
+    let name = VARIABLES.into_iter().find(|name| variable(name).is_some())?;
+    match variable(name)?.parse::<Endpoint>() {
+        Ok(endpoint) => Some(endpoint),
+        Err(problem) => {
+            tracing::warn!(target: LOG_TARGET, "${name}: {problem}; nothing is traced");
+            None
+        }
+    }
 }
 
 /// The export task, if tracing is enabled.
@@ -37,11 +44,10 @@ pub(crate) struct Traces(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
 impl Traces {
     /// Starts the export. If it fails, traces are dropped and counted, and the node continues.
     pub(crate) fn start(node: &mut Node, collector: Option<Endpoint>) -> Traces {
-        let (Some(endpoint), Some(records), NodeHandle::Control(handle)) =
-            (collector, node.take_traces(), node.part())
-        else {
-            return Traces(None);
-        };
+        let Some(records) = node.take_traces() else { return Traces(None) };
+        let Some(endpoint) = collector else { return Traces(None) };
+        let NodeHandle::Control(handle) = node.part() else { return Traces(None) };
+
         let (end, ended) = oneshot::channel();
         let exporter = Exporter::new(records, handle, endpoint, &machine_name());
         Traces(Some((end, tokio::spawn(exporter.run(ended)))))

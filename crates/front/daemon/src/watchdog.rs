@@ -52,7 +52,8 @@ mod tests {
     fn a_runtime_whose_threads_are_all_blocked_does_not_count_as_alive() {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
-        let ((blocks, is_blocked), (release, released)) = (channel(), channel::<()>());
+        let (blocks, is_blocked) = channel();
+        let (release, released) = channel::<()>();
         runtime.spawn(async move { (blocks.send(()), released.recv()) });
         is_blocked.recv().unwrap();
         assert!(!runs_tasks(runtime.handle(), Duration::from_millis(50)));

@@ -49,12 +49,14 @@ impl CertificateFiles {
     ) -> Result<(CertificateFiles, Certificate), Failure> {
         let seen = stamps(certificate, key);
         let first = read(certificate, key, clock)?;
-        let certificate = certificate.to_owned();
-        let key = key.to_owned();
-        Ok((
-            CertificateFiles { certificate, key, clock: clock.clone(), seen, shown: first.clone() },
-            first,
-        ))
+        let files = CertificateFiles {
+            certificate: certificate.to_owned(),
+            key: key.to_owned(),
+            clock: clock.clone(),
+            seen,
+            shown: first.clone(),
+        };
+        Ok((files, first))
     }
 
     /// Reloads the files if they have changed. If certificate and key do not match, they may be in the middle of a

@@ -78,7 +78,8 @@ impl IssuedCertificate {
         let made = self.authority.certify_server(&names, &key.public(), self.life, now_s);
         let made = Certificate::new(vec![made.map_err(text)?], key.to_der());
         let made = made.map_err(|error| error.to_string())?;
-        (self.names, self.issued_s) = (names, now_s);
+        self.names = names;
+        self.issued_s = now_s;
         Ok(made)
     }
 }

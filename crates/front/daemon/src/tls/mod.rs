@@ -86,14 +86,16 @@ impl Tls {
             TlsMode::IssuedCertificate { mut extra_names, life } => {
                 let authority = authority.ok_or_else(no_authority)?;
                 extra_names.extend(advertised.and_then(|host| ServerName::try_from(host).ok()));
-                let (own, first) =
+                let (issued, first) =
                     IssuedCertificate::issue(authority, listen_ip, extra_names, life, clock)?;
-                (Source::IssuedCertificate(own), first)
+                (Source::IssuedCertificate(issued), first)
             }
         };
+
         let mut pins = Pins::at(local);
         pin(&mut pins, &first);
         let certificate = SharedCertificate::new(first);
+
         let (end, ended) = channel();
         let renewer = CertificateRenewer {
             source,
