@@ -39,10 +39,10 @@ pub struct Context {
 pub(crate) type GetContext = fn() -> Result<Context, Failure>;
 
 impl Context {
-    /// Inside of a job, its token counts before any in a file.
+    /// Connects to the node. Inside of a job, the job's token is used instead of a token file.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
-        let token_file =
-            self.target.token_file.clone().filter(|_| std::env::var_os(ALLOCATION).is_none());
+        let is_inside_job = std::env::var_os(ALLOCATION).is_some();
+        let token_file = if is_inside_job { None } else { self.target.token_file.clone() };
         Client::connect(&Target { token_file, ..self.target.clone() }).await
     }
 
@@ -73,7 +73,8 @@ pub(crate) fn parse<A: Args>(name: &'static str, words: &[OsString]) -> Result<A
     Ok(parse_with_matches(name, &all)?.0)
 }
 
-/// It reads flags as `getopt_long` does: by unique prefixes, with any word as a value, and the last one counts.
+/// A parser that reads flags as `getopt_long` does: by unique prefixes, with any word as a value,
+/// and the last one counts.
 pub(crate) fn parser<A: Args>(name: &'static str) -> Command {
     let takes_word = |arg: &Arg| {
         !arg.is_positional() && arg.get_action().takes_values() && !arg.is_require_equals_set()
@@ -81,26 +82,28 @@ pub(crate) fn parser<A: Args>(name: &'static str) -> Command {
     let command = A::augment_args(Command::new(name))
         .args(manual::of(name).args())
         .mut_args(|arg| if takes_word(&arg) { arg.allow_hyphen_values(true) } else { arg });
+
     let short_help = command.get_arguments().all(|arg| arg.get_short() != Some('h')).then_some('h');
-    let version = Arg::new("version").short('V').long("version").action(ArgAction::Version);
+    let help = Arg::new("help")
+        .short(short_help)
+        .long("help")
+        .alias("usage")
+        .action(ArgAction::Help)
+        .help("Print help");
+    let clusters = Arg::new("clusters")
+        .short('M')
+        .long("clusters")
+        .alias("cluster")
+        .value_name("NAME")
+        .help("Accepted: there is one cluster");
+    let version = Arg::new("version")
+        .short('V')
+        .long("version")
+        .action(ArgAction::Version)
+        .help("Print the version of Slurm that this follows");
+
     command
-        .arg(
-            Arg::new("clusters")
-                .short('M')
-                .long("clusters")
-                .alias("cluster")
-                .value_name("NAME")
-                .help("Accepted: there is one cluster"),
-        )
-        .arg(
-            Arg::new("help")
-                .short(short_help)
-                .long("help")
-                .alias("usage")
-                .action(ArgAction::Help)
-                .help("Print help"),
-        )
-        .arg(version.help("Print the version of Slurm that this follows"))
+        .args([clusters, help, version])
         .version(VERSION)
         .about(format!("Slurm's {name}, answered by Windlass; see `windlass help sbatch`"))
         .disable_help_flag(true)
@@ -120,26 +123,28 @@ pub(crate) fn parse_with_matches<A: Args>(
         .try_get_matches_from(words)
         .and_then(|matches| Ok((A::from_arg_matches(&matches)?, matches)));
     let (flags, matches) = parsed.map_err(|error| {
-        let message = match (error.kind(), error.get(ContextKind::InvalidArg)) {
-            (ErrorKind::DisplayHelp, _) => error.exit(),
-            (ErrorKind::DisplayVersion, _) => {
-                std::process::exit(print(&format!("{VERSION}\n")).map_or(1, i32::from))
-            }
-            (ErrorKind::UnknownArgument, Some(flag)) => format!("unrecognized option '{flag}'"),
-            _ => {
-                let text = error.to_string();
-                let first =
-                    text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
-                first.split_whitespace().collect::<Vec<_>>().join(" ")
-            }
-        };
-        Failure {
-            exit,
-            ..Failure::new(message).hint(format!("`{name} --help` lists what Windlass supports"))
-        }
+        let hint = format!("`{name} --help` lists what Windlass supports");
+        Failure { exit, ..Failure::new(message_or_exit(&error)).hint(hint) }
     })?;
+
     manual::of(name).check(&matches).map_err(|failure| Failure { exit, ..failure })?;
     Ok((flags, matches))
+}
+
+/// A parser error as one line. For `--help` and `--version`, prints the answer and exits instead.
+fn message_or_exit(error: &clap::Error) -> String {
+    match (error.kind(), error.get(ContextKind::InvalidArg)) {
+        (ErrorKind::DisplayHelp, _) => error.exit(),
+        (ErrorKind::DisplayVersion, _) => {
+            std::process::exit(print(&format!("{VERSION}\n")).map_or(1, i32::from))
+        }
+        (ErrorKind::UnknownArgument, Some(flag)) => format!("unrecognized option '{flag}'"),
+        _ => {
+            let text = error.to_string();
+            let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
+            first.split_whitespace().collect::<Vec<_>>().join(" ")
+        }
+    }
 }
 
 /// Prints what `show` writes, and with `seconds` again and again.
@@ -150,13 +155,15 @@ pub(crate) async fn iterate(
     loop {
         let mut lines = Lines::default();
         show(&mut lines).await?;
-        lines.text.extend(seconds.map(|_| '\n'));
-        match (lines.finish()?, seconds) {
-            (true, Some(seconds)) => {
-                tokio::time::sleep(std::time::Duration::from_secs(seconds.max(1).into())).await;
-            }
-            _ => return Ok(0),
+        if seconds.is_some() {
+            lines.text.push('\n');
         }
+        if !lines.finish()? {
+            return Ok(0);
+        }
+
+        let Some(seconds) = seconds else { return Ok(0) };
+        tokio::time::sleep(std::time::Duration::from_secs(seconds.max(1).into())).await;
     }
 }
 

@@ -47,10 +47,13 @@ pub(crate) fn constraints(list: &str, nodes: &[NodeStatus]) -> Result<Vec<Constr
     if wanted.len() == 1 && !wanted.contains(DEFAULT) {
         return Ok(vec![Constraint::Is(LABEL.to_owned(), list.to_owned())]);
     }
-    let others = known
+
+    let mut constraints: Vec<_> = known
         .difference(&wanted)
-        .map(|other| Constraint::IsNot(LABEL.to_owned(), (*other).to_owned()));
-    Ok(others
-        .chain((!wanted.contains(DEFAULT)).then(|| Constraint::Has(LABEL.to_owned())))
-        .collect())
+        .map(|other| Constraint::IsNot(LABEL.to_owned(), (*other).to_owned()))
+        .collect();
+    if !wanted.contains(DEFAULT) {
+        constraints.push(Constraint::Has(LABEL.to_owned()));
+    }
+    Ok(constraints)
 }

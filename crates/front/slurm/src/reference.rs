@@ -23,11 +23,12 @@ fn quoted<'a>(words: impl Iterator<Item = impl AsRef<str> + 'a>) -> String {
 }
 
 fn section(text: &mut String, mut command: Command, fields: &[String]) -> std::fmt::Result {
-    // It panics if two flags have one name.
+    // Building panics if two flags have one name.
     command.build();
     let name = command.get_name();
     let shown = |flag: &str| flag.trim_end_matches(['[', '=', ']']).replace(',', " ");
     let page = manual::of(name);
+
     writeln!(text, "\n## `{name}`\n\n| flags | effect |\n| --- | --- |")?;
     for arg in command.get_arguments().filter(|arg| !arg.is_hide_set() && !arg.is_positional()) {
         let short = arg.get_short().map(|short| format!("-{short} ")).unwrap_or_default();
@@ -38,21 +39,23 @@ fn section(text: &mut String, mut command: Command, fields: &[String]) -> std::f
     for (flags, why) in page.refused.iter().flat_map(|groups| groups.iter()) {
         writeln!(text, "| {} | Refused: {why} |", quoted(flags.split_whitespace().map(shown)))?;
     }
+
     if !fields.is_empty() {
         writeln!(text, "\nFields: {}.", quoted(fields.iter()))?;
     }
-    let variable = |(variable, flag): (String, &str)| {
+
+    for (_, flag) in page.variables() {
         let flag = flag.trim_end_matches('=');
         assert!(
             command.get_arguments().any(|arg| arg.get_long() == Some(flag)),
             "{name} has no --{flag}"
         );
-        variable
-    };
-    match quoted(page.variables().map(variable)) {
-        none if none.is_empty() => Ok(()),
-        all => writeln!(text, "\nVariables that stand for their flags: {all}."),
     }
+    let variables = quoted(page.variables().map(|(variable, _)| variable));
+    if !variables.is_empty() {
+        writeln!(text, "\nVariables that stand for their flags: {variables}.")?;
+    }
+    Ok(())
 }
 
 #[test]

@@ -43,5 +43,5 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     let job = job::new(&mut client, &context, &flags.job, work).await?;
     let streams =
         if terminal::is_there() { Streams::Terminal } else { Streams::Pipes { has_stdin: None } };
-    attended::run(&mut client, &context, job, (streams, &flags.waiting)).await
+    attended::run(&mut client, &context, job, streams, &flags.waiting).await
 }

@@ -74,35 +74,41 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     if given.is_empty() && !has_filter {
         return Err(Failure::new("No job identification provided"));
     }
+
     let context = context()?;
     let mut client = context.connect().await?;
     // As in Slurm, a name alone does not reach the jobs of others, unless root gives it.
-    let is_own = flags.me
+    let only_own_jobs = flags.me
         || given.is_empty() && flags.user.is_empty() && !rustix::process::geteuid().is_root();
     let request = ListSlurmJobsRequest {
         ids: rows::selectors(&given)?,
         names: squeue::names(&flags.name),
-        ..rows::of_users(&context, &flags.user, is_own)
+        ..rows::of_users(&context, &flags.user, only_own_jobs)
     };
     let jobs = rows::list(&mut client, request).await?;
+
     let signal = flags.signal.filter(|signal| *signal != KILL || flags.batch || flags.full);
     let found = rows::rows(&jobs)
         .filter(|row| filter.allows(row) && (signal.is_none() || row.state() != PENDING));
     let (ids, missing) =
         targets(&found.collect::<Vec<_>>(), rows::resolve(&given, &jobs)?, filter.is_empty())?;
     let Some(signal) = signal else { return cancel(&mut client, &ids, &context.actor()).await };
-    let to = match (flags.full, flags.batch) {
-        (true, _) => SignalTarget::All,
-        (_, true) => SignalTarget::Main,
-        _ => SignalTarget::Steps,
-    };
+
     let mut exit = 0;
-    for id in missing.iter().filter(|_| !flags.quiet && !has_filter) {
-        exit = report(
-            "scancel",
-            &Failure::new(format!("Kill job error on job id {id}: Invalid job id specified")),
-        );
+    if !flags.quiet && !has_filter {
+        for id in &missing {
+            let message = format!("Kill job error on job id {id}: Invalid job id specified");
+            exit = report("scancel", &Failure::new(message));
+        }
     }
+
+    let to = if flags.full {
+        SignalTarget::All
+    } else if flags.batch {
+        SignalTarget::Main
+    } else {
+        SignalTarget::Steps
+    };
     for id in ids {
         let request = SignalElementsRequest {
             id: id.clone(),
@@ -111,7 +117,7 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
             actor: context.actor(),
             ..Default::default()
         };
-        // It is not repeated, since it may have arrived.
+        // A failed request is not repeated, since the signal may have arrived.
         if let Err(status) = client.rpc.signal_elements(request).await {
             exit = report("scancel", &client.failure(&format!("signal {id}"), &status));
         }
@@ -139,7 +145,7 @@ fn targets(
     Ok([ids, missing].map(|some| some.iter().map(Selector::to_string).collect()).into())
 }
 
-/// A node refuses all ids of a request for one of them, so those are then tried one by one.
+/// Cancels in batches. One bad id fails its whole batch, whose ids are then tried one by one.
 pub(crate) async fn cancel(
     client: &mut Client,
     ids: &[String],
@@ -156,6 +162,7 @@ pub(crate) async fn cancel(
         })
         .await
     };
+
     let mut exit = 0;
     for some in ids.chunks(IDS_MAX) {
         match send(some).await {
@@ -165,10 +172,12 @@ pub(crate) async fn cancel(
             }
             Err(_) => {}
         }
+
         for one in some.chunks(1) {
-            match send(one).await {
-                Err(failure) if failure.missing.is_none() => exit = report("scancel", &failure),
-                _ => {}
+            if let Err(failure) = send(one).await
+                && failure.missing.is_none()
+            {
+                exit = report("scancel", &failure);
             }
         }
     }

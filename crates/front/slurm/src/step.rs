@@ -76,7 +76,9 @@ pub(crate) fn execute() -> Result<u8, Failure> {
                 to_step::Kind::Order(order) => stdin = Some(start(&order)),
                 to_step::Kind::Stdin(piece) => _ = stdin.as_ref().map(|stdin| stdin.send(piece)),
                 to_step::Kind::Signal(number) => {
-                    Signal::from_named_raw(number.cast_signed()).into_iter().for_each(signal_all)
+                    if let Some(signal) = Signal::from_named_raw(number.cast_signed()) {
+                        signal_all(signal);
+                    }
                 }
             }
         }
@@ -85,7 +87,7 @@ pub(crate) fn execute() -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Starts the tasks, and returns the way to their standard input.
+/// Starts the tasks, and returns a sender for their standard input.
 fn start(order: &Order) -> mpsc::Sender<Vec<u8>> {
     let mut inputs: Vec<ChildStdin> = Vec::new();
     system::limits::adopt(&order.limits);
@@ -100,19 +102,14 @@ fn start(order: &Order) -> mpsc::Sender<Vec<u8>> {
             Err(error) => {
                 let program =
                     String::from_utf8_lossy(order.words.first().map_or(&[], Vec::as_slice));
-                send(
-                    rank,
-                    Kind::Stderr(
-                        format!("srun: error: cannot execute `{program}`: {error}\n").into(),
-                    ),
-                );
-                send(
-                    rank,
-                    Kind::Exited(error.raw_os_error().map_or(NOT_EXECUTED, i32::unsigned_abs)),
-                );
+                let message = format!("srun: error: cannot execute `{program}`: {error}\n");
+                let code = error.raw_os_error().map_or(NOT_EXECUTED, i32::unsigned_abs);
+                send(rank, Kind::Stderr(message.into()));
+                send(rank, Kind::Exited(code));
             }
         }
     }
+
     let (sender, pieces) = mpsc::channel::<Vec<u8>>();
     thread::spawn(move || {
         send(0, Kind::WantsStdin(true));
@@ -149,6 +146,7 @@ pub(crate) fn command(order: &Order, task: &Task) -> Command {
     let mut command =
         Command::new(if is_here { cwd.join(program).into() } else { program.to_owned() });
     command.args(words).current_dir(cwd).env_clear();
+
     for variable in order.env.iter().map(Vec::as_slice).chain(task.env.iter().map(String::as_bytes))
     {
         if let Some(at) = variable.iter().position(|byte| *byte == b'=') {
@@ -156,24 +154,34 @@ pub(crate) fn command(order: &Order, task: &Task) -> Command {
         }
     }
     command.envs(std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"WINDLASS_")));
+
     let gpus = if task.gpus.is_empty() { &order.gpus } else { &task.gpus };
+    set_visible_gpus(&mut command, gpus);
+    command
+}
+
+/// Narrows the job's GPU variables to the GPUs at these positions; an empty list keeps all.
+fn set_visible_gpus(command: &mut Command, gpus: &[u32]) {
     for name in GPU_VARIABLES {
         let Ok(all) = std::env::var(name) else { continue };
-        let is_own = |(_, at): &(&str, u32)| gpus.is_empty() || gpus.contains(at);
         // With AMD, CUDA's variable counts within what that of ROCr has left.
         let is_relative = name == "CUDA_VISIBLE_DEVICES"
             && std::env::var(task_variables::gpus::VENDOR)
                 .is_ok_and(|vendor| vendor == task_variables::gpus::AMD);
-        let own = all.split(',').zip(0..).filter(is_own).zip(0..).map(|((id, _), at): (_, u32)| {
-            if is_relative { at.to_string() } else { id.to_owned() }
-        });
-        let own = own.collect::<Vec<_>>().join(",");
-        if name == task_variables::gpus::IDS {
-            command.env("SLURM_STEP_GPUS", &own);
+
+        let mut visible = Vec::new();
+        for (id, position) in all.split(',').zip(0..) {
+            if gpus.is_empty() || gpus.contains(&position) {
+                visible.push(if is_relative { visible.len().to_string() } else { id.to_owned() });
+            }
         }
-        command.env(name, own);
+
+        let visible = visible.join(",");
+        if name == task_variables::gpus::IDS {
+            command.env("SLURM_STEP_GPUS", &visible);
+        }
+        command.env(name, visible);
     }
-    command
 }
 
 fn path(order: &Order) -> &OsStr {

@@ -14,7 +14,8 @@ pub(crate) fn shown_memory(bytes: u64) -> String {
     let mut amount = bytes.div_ceil(1 << 20);
     let mut units = &["M", "G", "T"][..];
     while amount.is_multiple_of(1024) && units.len() > 1 {
-        (amount, units) = (amount / 1024, &units[1..]);
+        amount /= 1024;
+        units = &units[1..];
     }
     if bytes == 0 { "0".to_owned() } else { format!("{amount}{}", units[0]) }
 }
@@ -43,21 +44,27 @@ pub(crate) fn gpus(text: &str) -> Result<Count, String> {
 
 /// Parses `gpu`, `gpu:2`, `gpu:a100:2` and `scratch:10G`, joined by commas.
 pub(crate) fn gres(text: &str) -> Result<Vec<(String, Count)>, String> {
-    let one = |text: &str| {
-        let mut parts: Vec<&str> = text.trim_start_matches("gres:").split(':').collect();
-        let count = parts.last().filter(|_| parts.len() > 1).and_then(|last| parse_size(last).ok());
-        parts.truncate(parts.len() - usize::from(count.is_some()));
-        let count = count.unwrap_or(1);
-        match parts[..] {
-            [name] if !name.is_empty() => Ok((name.to_owned(), Count { kind: None, count })),
-            ["gpu", kind] => Ok(("gpu".to_owned(), Count { kind: Some(kind.to_owned()), count })),
-            _ => Err(format!("--gres: `{text}` is not NAME:COUNT or gpu:TYPE:COUNT")),
-        }
-    };
     text.split(',')
-        .filter(|one| !one.is_empty() && !one.eq_ignore_ascii_case("none"))
-        .map(one)
+        .filter(|entry| !entry.is_empty() && !entry.eq_ignore_ascii_case("none"))
+        .map(gres_entry)
         .collect()
+}
+
+fn gres_entry(text: &str) -> Result<(String, Count), String> {
+    let mut parts: Vec<&str> = text.trim_start_matches("gres:").split(':').collect();
+    let mut count = 1;
+    if let [_, .., last] = parts[..]
+        && let Ok(given) = parse_size(last)
+    {
+        count = given;
+        parts.pop();
+    }
+
+    match parts[..] {
+        [name] if !name.is_empty() => Ok((name.to_owned(), Count { kind: None, count })),
+        ["gpu", kind] => Ok(("gpu".to_owned(), Count { kind: Some(kind.to_owned()), count })),
+        _ => Err(format!("--gres: `{text}` is not NAME:COUNT or gpu:TYPE:COUNT")),
+    }
 }
 
 /// `gpu:2,license:1`, with `prefix` before each; `None` if there are none.

@@ -108,7 +108,10 @@ impl Fields {
         let pieces = match by_name {
             Some(fields) => self.by_name(fields),
             None if by_letter == "%all" => Err("the field `%all` is not supported".to_owned()),
-            None => parse(by_letter, |letter| self.heading(letter).filter(|_| letter.is_ascii())),
+            None => parse(
+                by_letter,
+                |letter| if letter.is_ascii() { self.heading(letter) } else { None },
+            ),
         };
         pieces
             .map_err(|why| Failure::new(why).hint(format!("there are {}", self.names().join(", "))))
@@ -149,17 +152,16 @@ impl Fields {
             let letter = letter.ok_or_else(|| {
                 Failure::new(format!("--sort: the field `{key}` is not supported"))
             })?;
+
             // A longer number or time is a larger one.
             let order = |row: &T| {
                 let value = value(row, letter);
-                (
-                    if value.starts_with(|c: char| c.is_ascii_digit()) {
-                        value.split('_').next().map_or(0, str::len)
-                    } else {
-                        usize::MAX
-                    },
-                    value,
-                )
+                let length = if value.starts_with(|c: char| c.is_ascii_digit()) {
+                    value.split('_').next().map_or(0, str::len)
+                } else {
+                    usize::MAX
+                };
+                (length, value)
             };
             if key.starts_with('-') {
                 rows.sort_by_cached_key(|row| std::cmp::Reverse(order(row)))

@@ -19,17 +19,28 @@ pub(crate) fn expand(list: &str) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
+/// Appends the names that `entry` expands to; `None` if it is malformed or exceeds a limit.
 fn add(prefix: &str, entry: &str, names: &mut Vec<String>) -> Option<()> {
     let Some((before, rest)) = entry.split_once('[') else {
+        if names.len() >= NAMES_MAX || entry.contains(']') {
+            return None;
+        }
         names.push(format!("{prefix}{entry}"));
-        return (names.len() <= NAMES_MAX && !entry.contains(']')).then_some(());
+        return Some(());
     };
-    let (ranges, after) = rest.split_once(']').filter(|_| prefix.len() < 255)?;
+    if prefix.len() >= 255 {
+        return None;
+    }
+
+    let (ranges, after) = rest.split_once(']')?;
     for range in ranges.split(',') {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         let width = first.len().min(20);
         let numbers = first.parse::<u64>().ok()?..=last.parse().ok()?;
-        for number in Some(numbers).filter(|numbers| !numbers.is_empty())? {
+        if numbers.is_empty() {
+            return None;
+        }
+        for number in numbers {
             add(&format!("{prefix}{before}{number:0width$}"), after, names)?;
         }
     }

@@ -58,21 +58,30 @@ pub(crate) async fn run(
     client: &mut Client,
     context: &Context,
     mut job: JobSpec,
-    (streams, waiting): (Streams, &Waiting),
+    streams: Streams,
+    waiting: &Waiting,
 ) -> Result<u8, Failure> {
     let name = job.origin.clone();
     let task = &mut job.tasks[0];
-    // Its caller has had the output.
-    (task.on_lost, task.at_most_once) = (OnLost::Fail, true);
+    // The job is never repeated, since its caller has already seen the output.
+    task.on_lost = OnLost::Fail;
+    task.at_most_once = true;
     task.pending_timeout_ms =
         waiting.immediate.map_or(0, |seconds| u64::from(seconds.max(1)) * 1_000);
+
     let say = |text: String| {
-        _ = (!waiting.quiet).then(|| eprintln!("{name}: {}", text.replace(char::is_control, "?")))
+        if !waiting.quiet {
+            eprintln!("{name}: {}", text.replace(char::is_control, "?"));
+        }
     };
-    let granted =
-        |run| _ = (name == "salloc").then(|| say(format!("Granted job allocation {run}")));
+    let granted = |run| {
+        if name == "salloc" {
+            say(format!("Granted job allocation {run}"));
+        }
+    };
+
     let (run, signal) = match streams {
-        Streams::Terminal => at_terminal(client, &job, (&say, &granted)).await?,
+        Streams::Terminal => at_terminal(client, &job, &say, &granted).await?,
         Streams::Pipes { has_stdin } => {
             if has_stdin != Some(false) {
                 task.process.stdin = upload(client, read_stdin(has_stdin.is_some())?).await?;
@@ -83,10 +92,12 @@ pub(crate) async fn run(
     if let Some(signal) = signal {
         return Ok(128 | signal as u8);
     }
+
     let end = client.end_of(run).await?;
-    if end.run.is_some_and(|run| {
+    let is_abnormal = end.run.is_some_and(|run| {
         !matches!(run.state.parse(), Ok(TaskState::Succeeded | TaskState::Failed))
-    }) {
+    });
+    if is_abnormal {
         eprintln!("{name}: error: job {run}: {}", end.summary.replace(char::is_control, "?"));
     }
     if name == "salloc" {
@@ -95,17 +106,19 @@ pub(crate) async fn run(
     Ok(end.exit_code.try_into().unwrap_or(1))
 }
 
-/// Returns the run, and the signal that has ended this first.
+/// Returns the run, and the signal that has interrupted the session, if any.
 async fn at_terminal(
     client: &mut Client,
     job: &JobSpec,
-    (say, granted): (&impl Fn(String), &impl Fn(u64)),
+    say: &impl Fn(String),
+    granted: &impl Fn(u64),
 ) -> Result<(u64, Option<i32>), Failure> {
     super::check(job)?;
     let key = format!("slurm-{}", uuid::Uuid::new_v4());
     let mut session = Session::submit(client, job, key).await.map_err(super::with_flags)?;
     let run = session.submitted().run;
     let mut rpc = client.rpc.clone();
+
     let explain = async {
         tokio::time::sleep(PATIENCE).await;
         let groups =
@@ -125,6 +138,7 @@ async fn at_terminal(
     if node.is_none() {
         return Ok((run, None));
     }
+
     granted(run);
     Ok((run, session.pass(client).await?))
 }
@@ -213,24 +227,16 @@ async fn follow(client: &mut Client, run: u64) -> Result<(), Failure> {
     client.discover_other_nodes();
     let mut backoff = Retry::new();
     let mut printed = BTreeMap::<_, u64>::new();
+
     loop {
         let followed = async {
-            let mut chunks = client
-                .rpc
-                .logs(LogsRequest { id: run.to_string(), follow: true, ..Default::default() })
-                .await?
-                .into_inner();
+            let request = LogsRequest { id: run.to_string(), follow: true, ..Default::default() };
+            let mut chunks = client.rpc.logs(request).await?.into_inner();
             backoff.stream_opened();
-            while let Some(OutputChunk { index, attempt, stream, offset, data, .. }) =
-                chunks.message().await?
-            {
-                let printed = printed.entry((index, attempt, stream)).or_default();
-                let new = data.get(printed.saturating_sub(offset) as usize..).unwrap_or_default();
-                *printed = (offset + data.len() as u64).max(*printed);
-                let _ = match stream {
-                    1 => io::stdout().write_all(new).and_then(|()| io::stdout().flush()),
-                    _ => io::stderr().write_all(new),
-                };
+            while let Some(chunk) = chunks.message().await? {
+                let printed =
+                    printed.entry((chunk.index, chunk.attempt, chunk.stream)).or_default();
+                print_new_bytes(&chunk, printed);
             }
             Ok::<_, Status>(())
         };
@@ -239,4 +245,16 @@ async fn follow(client: &mut Client, run: u64) -> Result<(), Failure> {
             Err(status) => backoff.wait(client, &format!("follow job {run}"), &status).await?,
         }
     }
+}
+
+/// Prints the part of a chunk beyond the offset `printed` of its stream, and advances that offset.
+fn print_new_bytes(chunk: &OutputChunk, printed: &mut u64) {
+    let repeated = printed.saturating_sub(chunk.offset) as usize;
+    let new = chunk.data.get(repeated..).unwrap_or_default();
+    *printed = (chunk.offset + chunk.data.len() as u64).max(*printed);
+
+    let _ = match chunk.stream {
+        1 => io::stdout().write_all(new).and_then(|()| io::stdout().flush()),
+        _ => io::stderr().write_all(new),
+    };
 }

@@ -118,6 +118,7 @@ pub(super) async fn alerts(
     if kinds.is_empty() {
         return Ok(Vec::new());
     }
+
     let get = async |client: &mut Client| {
         client.jobs().get_alert_settings(GetAlertSettingsRequest::default()).await
     };
@@ -125,20 +126,19 @@ pub(super) async fn alerts(
     else {
         return Ok(Vec::new());
     };
+
     let domain = server.domains.iter().find(|domain| *domain != "*");
     let address = |user: &str| match domain {
         Some(domain) if !user.contains('@') => format!("{user}@{domain}"),
         _ => user.to_owned(),
     };
-    let targets = flags
-        .mail_user
-        .as_deref()
-        .unwrap_or(&context.user)
-        .split(',')
-        .map(|user| AlertTarget::mail(&address(user)));
-    Ok(targets
-        .flat_map(|target| kinds.iter().map(move |kind| Alert::new(*kind, target.clone())))
-        .collect())
+
+    let mut alerts = Vec::new();
+    for user in flags.mail_user.as_deref().unwrap_or(&context.user).split(',') {
+        let target = AlertTarget::mail(&address(user));
+        alerts.extend(kinds.iter().map(|kind| Alert::new(*kind, target.clone())));
+    }
+    Ok(alerts)
 }
 
 #[cfg(test)]
@@ -163,7 +163,8 @@ mod tests {
             ]
         );
         let merged = |kinds: &[&str]| {
-            let (mut all, id) = (Vec::new(), crate::forms::ids::parse("1")?);
+            let mut all = Vec::new();
+            let id = crate::forms::ids::parse("1")?;
             kinds.iter().try_for_each(|kind| add(&mut all, rule(kind, &id)?)).map(|()| all)
         };
         assert_eq!(merged(&["after", "afterok", "afterany", "afterok"]), merged(&["afterok"]));

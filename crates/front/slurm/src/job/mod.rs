@@ -66,6 +66,7 @@ pub(crate) async fn new(
     let cluster =
         if shape::needs_nodes(flags) { partitions::nodes(client).await? } else { Vec::new() };
     let shape = shape::new(flags, &cluster).map_err(Failure::new)?;
+
     let name = flags.job_name.clone().unwrap_or_else(|| work.name.clone());
     let recorded = [
         (TITLE, Some(&name)),
@@ -90,15 +91,13 @@ pub(crate) async fn new(
         tasks: vec![task(context, flags, shape, &name, work)?],
         ..JobSpec::default()
     };
-    let begin = flags
-        .begin
-        .as_deref()
-        .map(|text| time::instant(text, system::now_ms(), &context.zone, true));
-    job.graph.not_before_ms =
-        begin.transpose().map_err(|why| Failure::new(format!("--begin: {why}")))?.unwrap_or(0);
-    job.graph.after =
-        links::after(client, context, flags.dependency.as_deref().unwrap_or_default(), &name)
-            .await?;
+
+    if let Some(begin) = &flags.begin {
+        job.graph.not_before_ms = time::instant(begin, system::now_ms(), &context.zone, true)
+            .map_err(|why| Failure::new(format!("--begin: {why}")))?;
+    }
+    let dependency = flags.dependency.as_deref().unwrap_or_default();
+    job.graph.after = links::after(client, context, dependency, &name).await?;
     job.graph.starts_held = flags.hold;
     Ok(job)
 }
@@ -116,24 +115,14 @@ fn task(
     let raw = (0..).zip(work.command).filter(|(_, word)| word.to_str().is_none());
     task.process.raw_words =
         raw.map(|(position, word)| RawWord { position, bytes: word.as_bytes().to_vec() }).collect();
+
     let here = context.directory.as_deref();
-    task.cwd = match (flags.chdir.as_deref(), here) {
-        (Some(dir), _) if dir.starts_with('/') => dir.to_owned(),
-        (Some(dir), Some(here)) => Path::new(here).join(dir).display().to_string(),
-        (None, Some(here)) => here.to_owned(),
-        (_, None) => {
-            return Err(Failure::new("the current directory cannot be used")
-                .hint("name another with `--chdir /DIR`"));
-        }
-    };
-    let nodes = shape.tasks.len() as u32;
-    task.env = variables::at_submission(
-        flags,
-        &shape,
-        work.array.as_ref(),
-        (name, here.unwrap_or(&task.cwd)),
-    );
+    task.cwd = working_directory(flags.chdir.as_deref(), here)?;
+    let submit_dir = here.unwrap_or(&task.cwd);
+    task.env = variables::at_submission(flags, &shape, work.array.as_ref(), name, submit_dir);
     task.env.push((task_variables::slurm::LIMITS.to_owned(), flags.limits()));
+
+    let nodes = shape.tasks.len() as u32;
     match work.array {
         Some(_) if nodes > 1 => {
             return Err(Failure::new(
@@ -142,17 +131,20 @@ fn task(
             .hint("submit a job for each index"));
         }
         Some(indices) => task.set_indices(indices),
-        None => {
-            task.gang =
-                (nodes > 1).then_some(Gang { size: nodes, share_nodes: false, first_only: true })
+        None if nodes > 1 => {
+            task.gang = Some(Gang { size: nodes, share_nodes: false, first_only: true })
         }
+        None => {}
     }
     task.fill_gang();
+
     if flags.mem != Some(0) && flags.mem_per_cpu != Some(0) {
         task.limits.memory_bytes = shape.resources.memory_bytes;
     }
-    (task.resources, task.counted, task.nodes) =
-        (shape.resources, shape.counted, shape.nodes.into());
+    task.resources = shape.resources;
+    task.counted = shape.counted;
+    task.nodes = shape.nodes.into();
+
     let lower_by = flags
         .nice
         .map_or(0, |nice| nice.signum() * nice.unsigned_abs().div_ceil(100).min(50).cast_signed());
@@ -164,21 +156,39 @@ fn task(
     task.locks =
         flags.licenses.iter().flat_map(|all| all.split(',')).map(lock).collect::<Result<_, _>>()?;
     task.timeout_ms = flags.time.unwrap_or(0);
-    task.warn = flags.signal.filter(|_| task.timeout_ms > 0);
+    if task.timeout_ms > 0 {
+        task.warn = flags.signal;
+    }
+
+    // The umask can only be read by setting it.
     let umask = rustix::process::umask(Mode::empty());
     rustix::process::umask(umask);
     task.process.umask = Some(umask.bits()).filter(|umask| *umask != 0o022);
+
     let (exported, environment) = exported(flags, &mut task)?;
-    task.secrets.extend((!exported.is_empty()).then(|| Secret {
-        name: ENVIRONMENT.to_owned(),
-        key: 0,
-        value: environment.into(),
-    }));
+    if !exported.is_empty() {
+        task.secrets.push(Secret {
+            name: ENVIRONMENT.to_owned(),
+            key: 0,
+            value: environment.into(),
+        });
+    }
     task.process.slurm = Some(SlurmJob { script: work.script, exported, numbers_elements: false });
     Ok(task)
 }
 
-/// The names of the exported variables, and the one value that has them all.
+/// Resolves `--chdir` against the current directory `here`.
+fn working_directory(chdir: Option<&str>, here: Option<&str>) -> Result<String, Failure> {
+    match (chdir, here) {
+        (Some(dir), _) if dir.starts_with('/') => Ok(dir.to_owned()),
+        (Some(dir), Some(here)) => Ok(Path::new(here).join(dir).display().to_string()),
+        (None, Some(here)) => Ok(here.to_owned()),
+        (_, None) => Err(Failure::new("the current directory cannot be used")
+            .hint("name another with `--chdir /DIR`")),
+    }
+}
+
+/// The names of the exported variables, and all their `NAME=VALUE` pairs, each ended by a NUL.
 fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, String), Failure> {
     let mut names = Vec::new();
     let mut all = String::new();
@@ -187,7 +197,7 @@ fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, Strin
             return Err(Failure::new(format!("the variable `{}` is not UTF-8", name.display()))
                 .hint("unset it, or name the others with `--export`"));
         };
-        // They describe the job that this one is submitted from.
+        // These variables describe the job that this one is submitted from.
         let is_of_job = std::env::var_os(task_variables::slurm::ALLOCATION).is_some()
             && (name.starts_with("SLURM_") || name.ends_with("_VISIBLE_DEVICES"));
         if !is_of_job && !matches!(name, "PWD" | "SLURMD_NODENAME") {
@@ -195,11 +205,13 @@ fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, Strin
             names.push(name.to_owned());
         }
     }
-    // The script still has to find `srun`.
+
+    // Without an exported PATH, the script still has to find `srun`.
     let path = std::env::var("PATH").unwrap_or_default();
     let links =
         path.split(':').find(|dir| dir.starts_with('/') && Path::new(dir).join("srun").exists());
-    if let Some(links) = links.filter(|_| !names.iter().any(|name| name == "PATH")) {
+    let exports_path = names.iter().any(|name| name == "PATH");
+    if !exports_path && let Some(links) = links {
         task.env.push(("PATH".to_owned(), format!("{links}:/usr/local/bin:/usr/bin:/bin")));
     }
     Ok((names, all))

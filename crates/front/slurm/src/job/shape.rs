@@ -21,6 +21,14 @@ pub(super) struct Shape {
     pub(super) nodes: NodeSelection,
 }
 
+/// A job spread over a given number of nodes.
+struct Layout {
+    /// The number of tasks on each node.
+    tasks: Vec<u32>,
+    cpus_per_node: u64,
+    gpus_per_node: u64,
+}
+
 /// Whether the shape depends on the nodes that the cluster has.
 pub(super) fn needs_nodes(flags: &JobFlags) -> bool {
     let may_spread = flags.nodes.is_none() && (flags.ntasks > Some(1) || flags.gpus.is_some());
@@ -36,33 +44,76 @@ pub(super) fn new(flags: &JobFlags, cluster: &[NodeStatus]) -> Result<Shape, Str
     let kind = [on_node, flags.gpus.as_ref(), flags.gpus_per_task.as_ref()]
         .into_iter()
         .flatten()
-        .find_map(|own| own.kind.clone());
+        .find_map(|gpus| gpus.kind.clone());
+
     let (selection, named) = selection(flags, kind, cluster)?;
     let suitable: Vec<_> = cluster
         .iter()
         .filter(|node| is_suitable(node, &selection))
         .filter_map(|node| node.capacity.clone())
         .collect();
-    let on = |nodes: u32| on_nodes(flags, nodes, on_node);
-    let fits = |(_, cpus, gpus): &(Vec<u32>, u64, u64)| {
-        let has_room = |own: &&proto::job::Resources| {
-            own.cpu_milli >= cpus * 1_000
-                && Counted::from(*own).get(gpus::NAME) >= gpus.saturating_mul(gpus::WHOLE)
-        };
-        suitable.iter().filter(has_room).count()
+
+    let nodes = node_count(flags, on_node, named, &suitable)?;
+    let Layout { tasks, cpus_per_node, gpus_per_node: gpus } = layout(flags, nodes, on_node);
+
+    // The size of a whole node is the largest amount that enough suitable nodes have.
+    let whole_node = |amount: fn(&proto::job::Resources) -> u64| {
+        let mut amounts: Vec<_> = suitable.iter().map(amount).collect();
+        amounts.sort_by(|a, b| b.cmp(a));
+        amounts.get(nodes as usize - 1).copied().unwrap_or(0)
     };
+    let mut cpu_milli = cpus_per_node * 1_000;
+    if flags.is_exclusive() {
+        cpu_milli = cpu_milli.max(whole_node(|capacity| capacity.cpu_milli));
+    }
+    let cpus = cpu_milli / 1_000;
+    let memory_bytes = match (flags.mem, flags.mem_per_cpu, flags.mem_per_gpu) {
+        (Some(0), ..) | (_, Some(0), _) => whole_node(|capacity| capacity.memory_bytes),
+        (Some(bytes), ..) => bytes,
+        (_, Some(bytes), _) => bytes.saturating_mul(cpus),
+        (.., bytes) => bytes.unwrap_or(0).saturating_mul(gpus),
+    };
+
+    let needs_gpus =
+        flags.mem_per_gpu.is_some() || flags.cpus_per_gpu.or(flags.ntasks_per_gpu).is_some();
+    if needs_gpus && gpus == 0 {
+        return Err("--cpus-per-gpu, --mem-per-gpu and --ntasks-per-gpu need GPUs; add `--gpus N`"
+            .to_owned());
+    }
+    let counted = gres
+        .into_iter()
+        .map(|(name, wanted)| (name, wanted.count))
+        .chain([(gpus::NAME.to_owned(), gpus.saturating_mul(gpus::WHOLE))]);
+    let counted = counted.filter(|(_, amount)| *amount > 0).collect();
+    Ok(Shape { tasks, resources: Resources { cpu_milli, memory_bytes }, counted, nodes: selection })
+}
+
+/// The number of nodes: as many as are requested or named, or else the fewest that hold the job.
+fn node_count(
+    flags: &JobFlags,
+    gpus_on_node: Option<&Count>,
+    named: u32,
+    suitable: &[proto::job::Resources],
+) -> Result<u32, String> {
+    let fits_on = |nodes: &u32| {
+        let Layout { cpus_per_node, gpus_per_node, .. } = layout(flags, *nodes, gpus_on_node);
+        let large_enough = suitable.iter().filter(|capacity| {
+            capacity.cpu_milli >= cpus_per_node * 1_000
+                && Counted::from(*capacity).get(gpus::NAME)
+                    >= gpus_per_node.saturating_mul(gpus::WHOLE)
+        });
+        large_enough.count() >= *nodes as usize
+    };
+
     let least =
         flags.ntasks.zip(flags.ntasks_per_node).map_or(1, |(tasks, most)| tasks.div_ceil(most));
-    let fewest = || {
-        (least..=suitable.len() as u32)
-            .find(|nodes| fits(&on(*nodes)) >= *nodes as usize)
-            .unwrap_or(least)
+    let nodes = match flags.nodes {
+        Some(nodes) => nodes,
+        None if named > 0 => named,
+        None => (least..=suitable.len() as u32).find(fits_on).unwrap_or(least),
     };
-    let nodes = flags
-        .nodes
-        .or((named > 0).then_some(named))
-        .unwrap_or_else(fewest)
-        .min(flags.ntasks.unwrap_or(u32::MAX));
+    let nodes = nodes.min(flags.ntasks.unwrap_or(u32::MAX));
+
     if nodes < least || nodes > model::Gang::SIZE_MAX {
         return Err("--ntasks: these tasks do not fit on these nodes with this --ntasks-per-node"
             .to_owned());
@@ -70,65 +121,39 @@ pub(super) fn new(flags: &JobFlags, cluster: &[NodeStatus]) -> Result<Shape, Str
     if named > 0 && named < nodes {
         return Err(format!("--nodelist: name all {nodes} nodes, or none"));
     }
-    let (tasks, mut cpus, gpus) = on(nodes);
-    // As much as the largest nodes have, of which there are enough.
-    let all = |amount: fn(&proto::job::Resources) -> u64| {
-        let mut amounts: Vec<_> = suitable.iter().map(amount).collect();
-        amounts.sort_by(|a, b| b.cmp(a));
-        amounts.get(nodes as usize - 1).copied().unwrap_or(0)
-    };
-    let cpu_milli =
-        (cpus * 1_000).max(if flags.is_exclusive() { all(|own| own.cpu_milli) } else { 0 });
-    cpus = cpu_milli / 1_000;
-    let memory_bytes = match (flags.mem, flags.mem_per_cpu, flags.mem_per_gpu) {
-        (Some(0), ..) | (_, Some(0), _) => all(|own| own.memory_bytes),
-        (Some(bytes), ..) => bytes,
-        (_, Some(bytes), _) => bytes.saturating_mul(cpus),
-        (.., bytes) => bytes.unwrap_or(0).saturating_mul(gpus),
-    };
-    if gpus == 0
-        && (flags.mem_per_gpu.is_some() || flags.cpus_per_gpu.or(flags.ntasks_per_gpu).is_some())
-    {
-        return Err("--cpus-per-gpu, --mem-per-gpu and --ntasks-per-gpu need GPUs; add `--gpus N`"
-            .to_owned());
-    }
-    let counted = gres
-        .into_iter()
-        .map(|(name, own)| (name, own.count))
-        .chain([(gpus::NAME.to_owned(), gpus.saturating_mul(gpus::WHOLE))]);
-    let counted = counted.filter(|(_, amount)| *amount > 0).collect();
-    Ok(Shape { tasks, resources: Resources { cpu_milli, memory_bytes }, counted, nodes: selection })
+    Ok(nodes)
 }
 
 /// The tasks on each of this many nodes, and the CPUs and GPUs that each has to reserve.
-fn on_nodes(flags: &JobFlags, nodes: u32, on_node: Option<&Count>) -> (Vec<u32>, u64, u64) {
-    let shared = flags.gpus.as_ref().map(|own| own.count.div_ceil(nodes.into()));
-    let asked = on_node.map(|own| own.count).max(shared).map(|gpus| gpus.min(1 << 10) as u32);
-    let per_task = flags.gpus_per_task.as_ref().map_or(0, |own| own.count);
-    let by_gpus = match (asked, flags.ntasks_per_gpu) {
+fn layout(flags: &JobFlags, nodes: u32, gpus_on_node: Option<&Count>) -> Layout {
+    let share_of_total = flags.gpus.as_ref().map(|gpus| gpus.count.div_ceil(nodes.into()));
+    let requested_gpus = gpus_on_node.map(|gpus| gpus.count).max(share_of_total);
+    let per_task = flags.gpus_per_task.as_ref().map_or(0, |gpus| gpus.count);
+
+    let capped_gpus = requested_gpus.map(|gpus| gpus.min(1 << 10) as u32);
+    let tasks_by_gpus = match (capped_gpus, flags.ntasks_per_gpu) {
         (Some(gpus @ 1..), Some(tasks)) => Some(gpus * tasks),
         (Some(gpus), None) if per_task > 0 => Some(((u64::from(gpus) / per_task) as u32).max(1)),
         _ => None,
     };
-    let total = flags
-        .ntasks
-        .unwrap_or(flags.ntasks_per_node.or(by_gpus).unwrap_or(1).saturating_mul(nodes));
+    let tasks_per_node = flags.ntasks_per_node.or(tasks_by_gpus).unwrap_or(1);
+    let total = flags.ntasks.unwrap_or(tasks_per_node.saturating_mul(nodes));
     let tasks = amounts::spread(total, nodes, flags.ntasks_per_node);
-    let for_tasks =
-        flags.ntasks_per_gpu.filter(|_| flags.ntasks.is_some()).map(|each| tasks[0].div_ceil(each));
-    let gpus = on_node
-        .map(|own| own.count)
-        .max(shared)
-        .or(for_tasks.map(u64::from))
-        .unwrap_or(0)
-        .max(per_task * u64::from(tasks[0]));
+
+    let gpus_by_tasks = match flags.ntasks_per_gpu {
+        Some(each) if flags.ntasks.is_some() => u64::from(tasks[0].div_ceil(each)),
+        _ => 0,
+    };
+    let gpus_per_node = requested_gpus.unwrap_or(gpus_by_tasks).max(per_task * u64::from(tasks[0]));
+
     let at_once = if flags.overcommit { 1 } else { tasks[0] };
-    let cpus = (u64::from(at_once) * u64::from(flags.cpus_per_task.unwrap_or(1)))
-        .max(flags.mincpus.unwrap_or(0).into());
-    (tasks, cpus.max(gpus.min(1 << 20) * u64::from(flags.cpus_per_gpu.unwrap_or(0))), gpus)
+    let cpus_by_tasks = u64::from(at_once) * u64::from(flags.cpus_per_task.unwrap_or(1));
+    let cpus_by_gpus = gpus_per_node.min(1 << 20) * u64::from(flags.cpus_per_gpu.unwrap_or(0));
+    let cpus_per_node = cpus_by_tasks.max(cpus_by_gpus).max(flags.mincpus.unwrap_or(0).into());
+    Layout { tasks, cpus_per_node, gpus_per_node }
 }
 
-/// The nodes that come into question, and how many of them are named.
+/// The nodes that the job may use, and how many nodes its flags name.
 fn selection(
     flags: &JobFlags,
     gpu_kind: Option<String>,
@@ -140,6 +165,7 @@ fn selection(
     };
     constraints.extend(gpu_kind.map(|kind| Constraint::Is(gpus::SHORT_NAME.to_owned(), kind)));
     constraints.extend(labels("--constraint", flags.constraint.as_deref())?);
+
     let mut names = flags.named_nodes()?;
     let excluded = hosts::expand(flags.exclude.as_deref().unwrap_or_default())?;
     let named = names.len() as u32;
@@ -157,10 +183,9 @@ fn selection(
             return Err("--exclude: no node is left".to_owned());
         }
     }
-    Ok((
-        NodeSelection { constraints, prefer: labels("--prefer", flags.prefer.as_deref())?, names },
-        named,
-    ))
+
+    let prefer = labels("--prefer", flags.prefer.as_deref())?;
+    Ok((NodeSelection { constraints, prefer, names }, named))
 }
 
 fn labels(flag: &str, list: Option<&str>) -> Result<Vec<Constraint>, String> {

@@ -9,7 +9,7 @@ use crate::command::Context;
 use crate::forms::time;
 use crate::partitions;
 
-/// Slurm's line. The start is `Unknown` unless the job has room now.
+/// The line that `sbatch --test-only` prints. The start is `Unknown` unless the job has room now.
 pub(crate) async fn describe(
     client: &mut Client,
     context: &Context,
@@ -17,30 +17,21 @@ pub(crate) async fn describe(
 ) -> Result<String, Failure> {
     super::check(job)?;
     let task = &job.tasks[0];
-    let holds = |node: &NodeStatus, beside: &proto::job::Resources| {
-        let has = node.capacity.clone().unwrap_or_default();
-        let counted = Counted::from(&has);
-        let taken = Counted::from(beside);
-        has.cpu_milli >= beside.cpu_milli + task.resources.cpu_milli
-            && has.memory_bytes >= beside.memory_bytes + task.resources.memory_bytes
-            && task
-                .counted
-                .iter()
-                .all(|(name, amount)| counted.get(name) >= taken.get(name) + amount)
-    };
     let has_room = |node: &NodeStatus| {
         node.state.parse() == Ok(NodeState::Ready)
-            && holds(node, &node.reserved.clone().unwrap_or_default())
+            && fits(task, node, &node.reserved.clone().unwrap_or_default())
     };
+
     let mut nodes = partitions::nodes(client).await?;
     nodes.retain(|node| {
-        super::shape::is_suitable(node, &task.nodes) && holds(node, &Default::default())
+        super::shape::is_suitable(node, &task.nodes) && fits(task, node, &Default::default())
     });
     nodes.sort_by_key(|node| !has_room(node));
     let count = task.at_once();
     let nodes = nodes.get(..count as usize).ok_or_else(|| {
         Failure::new("allocation failure: Requested node configuration is not available")
     })?;
+
     let start_ms =
         if nodes.iter().all(has_room) { system::now_ms().max(job.graph.not_before_ms) } else { 0 };
     Ok(format!(
@@ -50,4 +41,14 @@ pub(crate) async fn describe(
         nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(","),
         partitions::of(&nodes[0]),
     ))
+}
+
+/// Whether the node's capacity holds the task in addition to `reserved`.
+fn fits(task: &model::TaskSpec, node: &NodeStatus, reserved: &proto::job::Resources) -> bool {
+    let capacity = node.capacity.clone().unwrap_or_default();
+    let counted = Counted::from(&capacity);
+    let taken = Counted::from(reserved);
+    capacity.cpu_milli >= reserved.cpu_milli + task.resources.cpu_milli
+        && capacity.memory_bytes >= reserved.memory_bytes + task.resources.memory_bytes
+        && task.counted.iter().all(|(name, amount)| counted.get(name) >= taken.get(name) + amount)
 }

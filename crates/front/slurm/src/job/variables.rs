@@ -13,14 +13,17 @@ pub(super) fn at_submission(
     flags: &JobFlags,
     shape: &Shape,
     array: Option<&Indices>,
-    (name, directory): (&str, &str),
+    name: &str,
+    directory: &str,
 ) -> Vec<(String, String)> {
     let nodes = shape.tasks.len();
     let cpus = (shape.resources.cpu_milli / 1_000) as u32;
+    let gpus = shape.counted.get(model::gpus::NAME) / model::gpus::WHOLE;
     let asks_for_tasks = flags.ntasks.or(flags.ntasks_per_node).or(flags.ntasks_per_gpu).is_some();
     let tasks = asks_for_tasks.then(|| shape.tasks.iter().sum::<u32>().to_string());
-    let text = |value: &dyn ToString| Some(value.to_string());
     let bounds = array.map(Indices::bounds);
+
+    let text = |value: &dyn ToString| Some(value.to_string());
     let mebibytes = |bytes: u64| bytes.div_ceil(1 << 20).to_string();
     let number = |number: Option<u32>| number.map(|number| number.to_string());
     let all = [
@@ -46,12 +49,7 @@ pub(super) fn at_submission(
         ("MEM_PER_NODE", flags.mem.map(|_| mebibytes(shape.resources.memory_bytes))),
         ("MEM_PER_CPU", flags.mem_per_cpu.map(mebibytes)),
         ("GPUS", flags.gpus.as_ref().map(ToString::to_string)),
-        (
-            "GPUS_ON_NODE",
-            Some(shape.counted.get(model::gpus::NAME) / model::gpus::WHOLE)
-                .filter(|gpus| *gpus > 0)
-                .map(|gpus| gpus.to_string()),
-        ),
+        ("GPUS_ON_NODE", (gpus > 0).then(|| gpus.to_string())),
         ("GPUS_PER_NODE", flags.gpus_per_node.as_ref().map(ToString::to_string)),
         ("GPUS_PER_TASK", flags.gpus_per_task.as_ref().map(ToString::to_string)),
         ("GPU_BIND", flags.gpu_bind.clone()),

@@ -97,6 +97,8 @@ pub(crate) async fn stream(
     write: impl Fn(&mut String, &mut Vec<SlurmJob>),
 ) -> Result<Vec<SlurmJob>, Failure> {
     let heading = lines.text.len();
+
+    // `call` may retry after the outer error. The inner one is final: a retry would repeat output.
     let list = async |client: &mut Client| {
         lines.text.truncate(heading);
         let mut pages = client.rpc.list_slurm_jobs(request.clone()).await?.into_inner();
@@ -110,6 +112,7 @@ pub(crate) async fn stream(
                 }
                 Err(status) => return Err(status),
             };
+
             write(&mut lines.text, &mut page);
             rest.append(&mut page);
             match lines.pass_on() {
@@ -118,6 +121,7 @@ pub(crate) async fn stream(
             }
         }
     };
+
     call(client, "list jobs", list).await?
 }
 

@@ -151,7 +151,11 @@ pub(super) fn value(row: Row<'_>, field: &str, now_ms: u64, zone: &Zone) -> Stri
 
 /// A value in the unit of `--units`, if it is an amount of memory.
 pub(super) fn in_unit(field: &str, value: String, unit: Option<&str>) -> String {
-    let Some(unit) = unit.filter(|_| ["ReqMem", "MaxRSS"].contains(&field)) else { return value };
+    let Some(unit) = unit else { return value };
+    if !["ReqMem", "MaxRSS"].contains(&field) {
+        return value;
+    }
+
     let size = |text: &str| model::text::parse_size(text).ok().map(|bytes| bytes as f64);
     match size(&value).zip(size(&format!("1{unit}"))).map(|(bytes, one)| bytes / one) {
         Some(amount) if amount.fract() == 0.0 => format!("{amount}{unit}"),

@@ -87,26 +87,14 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     if flags.helpformat {
         return print(&fields::names().map(|name| name.to_owned() + "\n").collect::<String>());
     }
+
     let filter = Filter::new(
         &flags.state,
         [&flags.partition, &flags.accounts, &flags.qos],
         flags.nodelist.as_deref(),
     )?;
-    let usual = if flags.brief {
-        BRIEF_FORMAT
-    } else if flags.long {
-        LONG_FORMAT
-    } else {
-        FORMAT
-    };
-    let columns = flags
-        .format
-        .as_deref()
-        .unwrap_or(usual)
-        .split(',')
-        .filter(|field| !field.is_empty())
-        .map(column)
-        .collect::<Result<Vec<_>, _>>()?;
+    let columns = flags.columns()?;
+
     let context = context()?;
     let now_ms = system::now_ms();
     let at = |text: &str| time::instant(text, now_ms, &context.zone, false).map_err(Failure::new);
@@ -115,17 +103,23 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     ids.retain(|id| !id.contains('.'));
     let sees_all =
         has_ids || flags.allusers || !flags.user.is_empty() || rustix::process::geteuid().is_root();
+
     // The clock of the cluster may be ahead of the caller's.
     let until_ms = flags.endtime.as_deref().filter(|text| *text != "now").map(at).transpose()?;
+    let selectors = rows::selectors(&ids)?;
+    let since_ms = match &flags.starttime {
+        Some(start) => at(start)?,
+        None if has_ids => 0,
+        None => at("today")?,
+    };
     let request = ListSlurmJobsRequest {
-        ids: rows::selectors(&ids)?,
+        ids: selectors,
         names: squeue::names(&flags.name),
-        ended_since_ms: Some(
-            flags.starttime.as_deref().or((!has_ids).then_some("today")).map_or(Ok(0), at)?,
-        ),
+        ended_since_ms: Some(since_ms),
         until_ms: until_ms.map_or(0, |ms| ms + 1_000),
         ..rows::of_users(&context, &flags.user, !sees_all)
     };
+
     let mut lines = Lines::default();
     flags.write_heading(&mut lines.text, &columns);
     let write = |text: &mut String, jobs: &mut Vec<_>| {
@@ -142,6 +136,16 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
 }
 
 impl Flags {
+    fn columns(&self) -> Result<Vec<Column>, Failure> {
+        let format = match self.format.as_deref() {
+            Some(format) => format,
+            None if self.brief => BRIEF_FORMAT,
+            None if self.long => LONG_FORMAT,
+            None => FORMAT,
+        };
+        format.split(',').filter(|field| !field.is_empty()).map(column).collect()
+    }
+
     fn write_heading(&self, text: &mut String, columns: &[Column]) {
         if !self.noheader {
             self.write(text, columns, |(name, _)| name.to_owned());
@@ -155,9 +159,9 @@ impl Flags {
         for (at, column) in columns.iter().enumerate() {
             if self.parsable || self.parsable2 {
                 text.push_str(&value(*column));
-                text.extend(
-                    (self.parsable || at + 1 < columns.len()).then_some(self.delimiter.as_str()),
-                );
+                if self.parsable || at + 1 < columns.len() {
+                    text.push_str(&self.delimiter);
+                }
             } else {
                 column.1.write(text, &value(*column), "+");
                 text.push(' ');

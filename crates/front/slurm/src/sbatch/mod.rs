@@ -70,17 +70,9 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         Some(_) => Default::default(),
         None => read(given.script.first().map(Path::new))?,
     };
-    let variables = crate::manual::of("sbatch").flags_of_variables(|_, _| true);
-    let mut all: Vec<OsString> =
-        directives.into_iter().chain(variables).chain(words.iter().cloned()).collect();
-    if !parse_with_matches::<Flags>("sbatch", &all)?.0.ignore_pbs {
-        // Slurm refuses none of them.
-        let is_valid = |flag: &OsString| {
-            parse_with_matches::<Flags>("sbatch", std::slice::from_ref(flag)).is_ok()
-        };
-        all.splice(..0, pbs::flags(&script).into_iter().map(OsString::from).filter(is_valid));
-    }
+    let all = all_words(words, directives, &script)?;
     let (flags, matches) = parse_with_matches::<Flags>("sbatch", &all)?;
+
     let (name, command) = match (flags.wrap, flags.script.first()) {
         (Some(text), _) => ("wrap".into(), vec!["/bin/sh".into(), "-c".into(), text]),
         (None, Some(path)) => (
@@ -89,11 +81,13 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         ),
         (None, None) => ("sbatch".into(), vec!["sbatch".into()]),
     };
+
     let context = context()?;
     let mut client = context.connect().await?;
     let usual = if flags.array.is_some() { "slurm-%A_%a.out" } else { "slurm-%j.out" };
     let work = Work { origin: "sbatch", name, command: &command, script, array: flags.array };
     let mut job = job::new(&mut client, &context, &flags.job, work).await?;
+
     let task = &mut job.tasks[0];
     let file = |name: Option<String>| {
         name.filter(|name| !name.is_empty())
@@ -105,21 +99,54 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     task.process.output =
         OutputFiles { stdout, stderr, append: flags.job.open_mode.as_deref() == Some("append") };
     if flags.no_requeue {
-        (task.on_lost, task.at_most_once) = (OnLost::Fail, true);
+        task.on_lost = OnLost::Fail;
+        task.at_most_once = true;
     }
+
     if flags.test_only {
         eprintln!("sbatch: {}", job::trial::describe(&mut client, &context, &job).await?);
         return Ok(0);
     }
+
     let run = job::submit(&mut client, &job).await?;
-    print(&match (matches.get_one::<String>("clusters"), flags.parsable) {
-        _ if flags.quiet => String::new(),
-        (None, true) => format!("{run}\n"),
-        (Some(cluster), true) => format!("{run};{cluster}\n"),
-        (None, false) => format!("Submitted batch job {run}\n"),
-        (Some(cluster), false) => format!("Submitted batch job {run} on cluster {cluster}\n"),
-    })?;
-    if flags.wait { Ok(client.end_of(run).await?.exit_code.try_into().unwrap_or(1)) } else { Ok(0) }
+    if !flags.quiet {
+        print(&confirmation(run, matches.get_one::<String>("clusters"), flags.parsable))?;
+    }
+    if !flags.wait {
+        return Ok(0);
+    }
+    Ok(client.end_of(run).await?.exit_code.try_into().unwrap_or(1))
+}
+
+/// The flags from all sources, weakest first: `#PBS`, `#SBATCH`, variables, the command line.
+fn all_words(
+    words: &[OsString],
+    directives: Vec<OsString>,
+    script: &[u8],
+) -> Result<Vec<OsString>, Failure> {
+    let variables = crate::manual::of("sbatch").flags_of_variables(|_, _| true);
+    let mut all: Vec<OsString> =
+        directives.into_iter().chain(variables).chain(words.iter().cloned()).collect();
+
+    let (flags, _) = parse_with_matches::<Flags>("sbatch", &all)?;
+    if !flags.ignore_pbs {
+        // Slurm refuses no `#PBS` directive, so invalid ones are dropped.
+        let is_valid = |flag: &OsString| {
+            parse_with_matches::<Flags>("sbatch", std::slice::from_ref(flag)).is_ok()
+        };
+        all.splice(..0, pbs::flags(script).into_iter().map(OsString::from).filter(is_valid));
+    }
+    Ok(all)
+}
+
+/// The line that reports a submitted job.
+fn confirmation(run: u64, cluster: Option<&String>, is_parsable: bool) -> String {
+    match cluster {
+        None if is_parsable => format!("{run}\n"),
+        Some(cluster) if is_parsable => format!("{run};{cluster}\n"),
+        None => format!("Submitted batch job {run}\n"),
+        Some(cluster) => format!("Submitted batch job {run} on cluster {cluster}\n"),
+    }
 }
 
 /// A flag of the command line replaces another kind in the script, but one place may have only one kind.

@@ -9,6 +9,7 @@ pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
     if script.trim_ascii().is_empty() {
         return Err("Batch script is empty!".to_owned());
     }
+
     if !script.starts_with(b"#!") {
         let has_mark = script.starts_with(b"\xef\xbb\xbf")
             || script.starts_with(b"\xff\xfe")
@@ -22,11 +23,13 @@ pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
             "This does not look like a batch script.  The first\nline must start with #! followed by the path to an interpreter.\nFor instance: #!/bin/sh{cure}"
         ));
     }
+
     if script.windows(2).any(|pair| pair == b"\r\n")
         || !script.contains(&b'\n') && script.contains(&b'\r')
     {
         return Err("Batch script contains DOS line breaks (\\r\\n)\ninstead of expected UNIX line breaks (\\n).".to_owned());
     }
+
     let mut words = Vec::new();
     for (line, number) in script.split(|byte| *byte == b'\n').map(String::from_utf8_lossy).zip(1..)
     {
@@ -50,14 +53,22 @@ pub(super) fn split(line: &str) -> Option<Vec<OsString>> {
     while let Some(c) = chars.next() {
         match (c, quote) {
             ('\\', _) => word.get_or_insert_default().extend(chars.next()),
-            ('"' | '\'', None) => (word, quote) = (word.or(Some(String::new())), Some(c)),
+            ('"' | '\'', None) => {
+                // Even empty quotes make a word.
+                word.get_or_insert_default();
+                quote = Some(c);
+            }
             (_, Some(open)) if c == open => quote = None,
             ('#', None) => break,
             (_, None) if c.is_whitespace() => words.extend(word.take()),
             _ => word.get_or_insert_default().push(c),
         }
     }
-    quote.is_none().then(|| words.into_iter().chain(word).map(OsString::from).collect())
+
+    if quote.is_some() {
+        return None;
+    }
+    Some(words.into_iter().chain(word).map(OsString::from).collect())
 }
 
 #[cfg(test)]

@@ -38,20 +38,10 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         }
         _ => words,
     };
+
     let lower: Vec<String> = words.iter().take(2).map(|word| word.to_ascii_lowercase()).collect();
     match lower.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["show", "hostname" | "hostnames"] => {
-            let given = Some(words[2..].join(",")).filter(|list| !list.is_empty());
-            let list = given.or_else(|| std::env::var("SLURM_JOB_NODELIST").ok());
-            let names = hosts::expand(&list.ok_or_else(|| Failure::new("host list is empty"))?);
-            print(
-                &names
-                    .map_err(Failure::new)?
-                    .into_iter()
-                    .map(|name| name + "\n")
-                    .collect::<String>(),
-            )
-        }
+        ["show", "hostname" | "hostnames"] => show_hostnames(&words[2..]),
         ["show", "config"] => print(&format!(
             "ClusterName             = {CLUSTER}\nMaxArraySize            = {INDICES_MAX}\nMinJobAge               = {ENDED_SECONDS} sec\n"
         )),
@@ -128,7 +118,19 @@ async fn show_jobs(context: &Context, ids: &[&str], is_one_line: bool) -> Result
     show(rows::rows(&jobs).map(|row| records::job(row, &context.zone)), is_one_line)
 }
 
-/// Nodes, or else partitions; all of them unless some are named.
+/// Prints the names in these host lists, or else those of the current job, one on each line.
+fn show_hostnames(lists: &[String]) -> Result<u8, Failure> {
+    let mut list = lists.join(",");
+    if list.is_empty() {
+        list =
+            std::env::var("SLURM_JOB_NODELIST").map_err(|_| Failure::new("host list is empty"))?;
+    }
+
+    let names = hosts::expand(&list).map_err(Failure::new)?;
+    print(&names.into_iter().map(|name| name + "\n").collect::<String>())
+}
+
+/// Prints nodes, or else partitions; all of them unless some are named.
 async fn show_nodes(
     context: &Context,
     are_nodes: bool,
@@ -141,22 +143,19 @@ async fn show_nodes(
     } else {
         nodes.iter().map(partitions::of).chain([partitions::usual(&nodes)]).collect()
     };
+
     let named = hosts::expand(&named.join(",")).map_err(Failure::new)?;
     if let Some(unknown) = named.iter().find(|name| !known.contains(name.as_str())) {
         print(&format!("{} {unknown} not found\n", if are_nodes { "Node" } else { "Partition" }))?;
         return Ok(1);
     }
+
     let is_wanted = |name: &str| named.is_empty() || named.iter().any(|one| one == name);
     if are_nodes {
         show(nodes.iter().filter(|node| is_wanted(&node.name)).map(records::node), is_one_line)
     } else {
-        show(
-            known
-                .iter()
-                .filter(|name| is_wanted(name))
-                .map(|name| records::partition(name, &nodes)),
-            is_one_line,
-        )
+        let wanted = known.iter().filter(|name| is_wanted(name));
+        show(wanted.map(|name| records::partition(name, &nodes)), is_one_line)
     }
 }
 

@@ -22,6 +22,7 @@ pub(super) fn job(row: Row<'_>, zone: &Zone) -> Vec<String> {
     let [submitted, started, ended] =
         [job.submitted_ms, row.start_ms(), row.end_ms()].map(|ms| time::shown(ms, zone));
     let [output, error] = row.files();
+
     let lines = [
         Some(format!("JobId={}{array} JobName={}", row.number(), job.name)),
         Some(format!("UserId={} Partition={}", job.owner, row.partition())),
@@ -71,16 +72,8 @@ pub(super) fn node(node: &NodeStatus) -> Vec<String> {
         "drained" => "IDLE+DRAIN".to_owned(),
         other => other.to_ascii_uppercase(),
     };
-    let trackable = |cpus: u64, of: &Option<proto::job::Resources>| {
-        let of = of.clone().unwrap_or_default();
-        let gres =
-            amounts::shown_gres(&of, "gres/").map(|all| format!(",{}", all.replace(':', "=")));
-        format!(
-            "cpu={cpus},mem={}{}",
-            amounts::shown_memory(of.memory_bytes),
-            gres.unwrap_or_default()
-        )
-    };
+    let allocated = if reserved > 0 { trackable(reserved, &node.reserved) } else { String::new() };
+
     let mut lines = vec![
         format!("NodeName={} CoresPerSocket=1", node.name),
         format!("CPUAlloc={reserved} CPUEfctv={all} CPUTot={all} CPULoad={}", field('O')),
@@ -97,13 +90,22 @@ pub(super) fn node(node: &NodeStatus) -> Vec<String> {
         format!("State={state} ThreadsPerCore=1 TmpDisk=0 Weight=1"),
         format!("Partitions={}", partitions::of(node)),
         format!("CfgTRES={}", trackable(all, &node.capacity)),
-        format!(
-            "AllocTRES={}",
-            if reserved > 0 { trackable(reserved, &node.reserved) } else { String::new() }
-        ),
+        format!("AllocTRES={allocated}"),
     ];
-    lines.extend((!node.reason.is_empty()).then(|| format!("Reason={}", node.reason)));
+    if !node.reason.is_empty() {
+        lines.push(format!("Reason={}", node.reason));
+    }
     lines
+}
+
+/// Resources in the form of Slurm's trackable resources: `cpu=2,mem=1G,gres/gpu=1`.
+fn trackable(cpus: u64, resources: &Option<proto::job::Resources>) -> String {
+    let resources = resources.clone().unwrap_or_default();
+    let memory = amounts::shown_memory(resources.memory_bytes);
+    match amounts::shown_gres(&resources, "gres/") {
+        Some(gres) => format!("cpu={cpus},mem={memory},{}", gres.replace(':', "=")),
+        None => format!("cpu={cpus},mem={memory}"),
+    }
 }
 
 /// `nodes` are those of the cluster.

@@ -9,6 +9,35 @@ use crate::rows;
 
 /// `words` are `JobId=7 TimeLimit=+30`, or `job 7 TimeLimit=2:00:00`.
 pub(super) async fn execute(context: &Context, words: &[String]) -> Result<u8, Failure> {
+    let (id, limit) = parse(words)?;
+
+    let mut client = context.connect().await?;
+    let request = ListSlurmJobsRequest { ids: rows::selectors(&[id])?, ..Default::default() };
+    let jobs = rows::list(&mut client, request).await?;
+    let job = jobs
+        .first()
+        .ok_or_else(|| Failure::new(format!("Invalid job id specified for job {id}")))?;
+    if id != job.run.to_string() {
+        return Err(Failure::new(format!(
+            "the elements of an array have one time limit; write `JobId={}`",
+            job.run
+        )));
+    }
+
+    let request = SetTimeoutRequest {
+        ids: vec![id.to_owned()],
+        timeout_ms: new_timeout_ms(&limit, job.timeout_ms)?,
+        reason: String::new(),
+        actor: context.actor(),
+    };
+    match client.rpc.set_timeout(request).await {
+        Ok(_) => Ok(0),
+        Err(status) => Err(client.failure(&format!("update {id}"), &status)),
+    }
+}
+
+/// Returns the id of the job and the time limit, which begins with a sign if it is relative.
+fn parse(words: &[String]) -> Result<(&str, String), Failure> {
     let mut id = None;
     let mut limit = None;
     let mut words = words.iter();
@@ -31,43 +60,23 @@ pub(super) async fn execute(context: &Context, words: &[String]) -> Result<u8, F
             }
         }
     }
-    let (id, limit) = id
-        .zip(limit.as_deref())
-        .ok_or_else(|| Failure::new("write `scontrol update JobId=ID TimeLimit=TIME`"))?;
-    let mut client = context.connect().await?;
-    let jobs = rows::list(
-        &mut client,
-        ListSlurmJobsRequest { ids: rows::selectors(&[id])?, ..Default::default() },
-    )
-    .await?;
-    let job = jobs
-        .first()
-        .ok_or_else(|| Failure::new(format!("Invalid job id specified for job {id}")))?;
-    if id != job.run.to_string() {
-        return Err(Failure::new(format!(
-            "the elements of an array have one time limit; write `JobId={}`",
-            job.run
-        )));
-    }
+
+    id.zip(limit).ok_or_else(|| Failure::new("write `scontrol update JobId=ID TimeLimit=TIME`"))
+}
+
+fn new_timeout_ms(limit: &str, current_ms: u64) -> Result<u64, Failure> {
     let ms = |text| time::limit(text).map_err(|why| Failure::new(format!("TimeLimit: {why}")));
-    let timeout_ms = match limit.split_at_checked(1).filter(|_| limit != "-1") {
-        Some(("+" | "-", _)) if job.timeout_ms == 0 => {
-            return Err(Failure::new("the job has no time limit to add to"));
+    // `-1` means no limit, not a minute less.
+    if limit == "-1" {
+        return ms(limit);
+    }
+
+    match limit.split_at_checked(1) {
+        Some(("+" | "-", _)) if current_ms == 0 => {
+            Err(Failure::new("the job has no time limit to add to"))
         }
-        Some(("+", more)) => job.timeout_ms + ms(more)?,
-        Some(("-", less)) => job.timeout_ms.saturating_sub(ms(less)?).max(1),
-        _ => ms(limit)?,
-    };
-    let request = SetTimeoutRequest {
-        ids: vec![id.to_owned()],
-        timeout_ms,
-        reason: String::new(),
-        actor: context.actor(),
-    };
-    client
-        .rpc
-        .set_timeout(request)
-        .await
-        .map(|_| 0)
-        .map_err(|status| client.failure(&format!("update {id}"), &status))
+        Some(("+", more)) => Ok(current_ms + ms(more)?),
+        Some(("-", less)) => Ok(current_ms.saturating_sub(ms(less)?).max(1)),
+        _ => ms(limit),
+    }
 }

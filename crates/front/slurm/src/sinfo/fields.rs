@@ -75,11 +75,12 @@ pub(crate) fn takes_work(node: &NodeStatus) -> bool {
 
 /// A field that keeps nodes with different values in different lines; `None` for one that sums them up.
 pub(crate) fn of_node(node: &NodeStatus, letter: char) -> Option<String> {
-    let [reserved, capacity] =
-        [&node.reserved, &node.capacity].map(|own| own.clone().unwrap_or_default());
+    let reserved = node.reserved.clone().unwrap_or_default();
+    let capacity = node.capacity.clone().unwrap_or_default();
     let load = |show: &dyn Fn(&proto::job::Load) -> String| {
         node.load.as_ref().map_or("N/A".to_owned(), show)
     };
+
     Some(match letter {
         'D' | 'A' | 'F' | 'N' | 'C' => return None,
         'P' | 'R' => one_line(partitions::of(node)),

@@ -109,35 +109,40 @@ impl Flags {
         let pieces = FIELDS.parse(self.fields.as_deref(), &format)?;
         let names =
             hosts::expand(self.nodes.as_deref().unwrap_or_default()).map_err(Failure::new)?;
+
         // Nodes share a line unless a field tells them apart.
+        let mut letters = Vec::from_iter(columns::letters(&pieces));
+        if self.by_node {
+            letters.insert(0, 'n');
+        }
         let mut lines = BTreeMap::<Vec<String>, Vec<&NodeStatus>>::new();
         for node in nodes.iter().filter(|node| self.allows(node, &names)) {
-            let letters = self.by_node.then_some('n').into_iter().chain(columns::letters(&pieces));
-            lines
-                .entry(letters.filter_map(|letter| of_node(node, letter)).collect())
-                .or_default()
-                .push(node);
+            let key = letters.iter().filter_map(|letter| of_node(node, *letter)).collect();
+            lines.entry(key).or_default().push(node);
         }
+
         let value = |line: &Vec<&NodeStatus>, letter| match of_node(line[0], letter) {
             Some(name) if letter == 'P' && name == partitions::usual(nodes) => name + "*",
-            own => own.unwrap_or_else(|| of_all(line, letter)),
+            Some(shared) => shared,
+            None => of_all(line, letter),
         };
         let mut lines: Vec<_> = lines.into_values().collect();
         let usual = if self.by_node { "n" } else { "R,n" };
         FIELDS.sort(&mut lines, self.sort.as_deref().unwrap_or(usual), value)?;
+
         let mut text = String::new();
         if !self.noheader {
-            text.extend(
-                (self.long || self.iterate.is_some())
-                    .then(|| time::date_line(system::now_ms(), zone)),
-            );
+            if self.long || self.iterate.is_some() {
+                text.push_str(&time::date_line(system::now_ms(), zone));
+            }
             columns::write(&mut text, &pieces, |letter| {
                 FIELDS.heading(letter).unwrap_or_default().to_owned()
             });
         }
-        lines
-            .iter()
-            .for_each(|line| columns::write(&mut text, &pieces, |letter| value(line, letter)));
+        for line in &lines {
+            columns::write(&mut text, &pieces, |letter| value(line, letter));
+        }
+
         // Clients ask for the default partition before a pool has started any node.
         if nodes.is_empty() && !self.by_node && !self.list_reasons {
             let none = NodeStatus::default();

@@ -60,6 +60,7 @@ pub(crate) const FIELDS: Fields = Fields(&[
 pub(crate) fn value(row: Row<'_>, letter: char, now_ms: u64, zone: &Zone) -> String {
     let Row { job, element } = row;
     let at = |ms| if ms == 0 { "N/A".to_owned() } else { time::shown(ms, zone) };
+
     match letter {
         'i' => row.id(),
         'A' => row.number().to_string(),
@@ -112,10 +113,10 @@ pub(crate) fn value(row: Row<'_>, letter: char, now_ms: u64, zone: &Zone) -> Str
         'δ' | 'ε' => row.files()[usize::from(letter == 'ε')].clone(),
         'ζ' => (element.exit_code << 8 | element.signal).to_string(),
         'η' => CLUSTER.to_owned(),
-        'θ' => (if element.started_ms > 0 { element.started_ms } else { now_ms }
-            .saturating_sub(job.submitted_ms)
-            / 1_000)
-            .to_string(),
+        'θ' => {
+            let waited_until_ms = if element.started_ms > 0 { element.started_ms } else { now_ms };
+            (waited_until_ms.saturating_sub(job.submitted_ms) / 1_000).to_string()
+        }
         _ => element.nodes.join(","),
     }
 }

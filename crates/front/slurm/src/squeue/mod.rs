@@ -118,6 +118,7 @@ async fn show(
         .states
         .get_or_insert_with(|| if flags.start { vec![PENDING] } else { unfinished.into() });
     let has_ended = states.iter().any(|state| !unfinished.contains(state));
+
     let now_ms = system::now_ms();
     let ids = ids::split(&flags.jobs);
     let is_only_id = ids.len() == 1 && flags.name.is_empty() && flags.user.is_empty() && !flags.me;
@@ -128,21 +129,25 @@ async fn show(
         with_starts: columns::letters(pieces).any(|letter| matches!(letter, 'S' | 'e')),
         ..rows::of_users(context, &flags.user, flags.me)
     };
+
     let keys = flags.sort.as_deref().unwrap_or(if flags.start { "S" } else { "" });
     let write = |text: &mut String, row: Row<'_>| {
         columns::write(text, pieces, |letter| value(row, letter, now_ms, &context.zone));
     };
     write_heading(&mut lines.text, flags, pieces, time::date_line(now_ms, &context.zone));
+
     let is_known = Cell::new(false);
-    // What has ended comes first, and there may be millions of it.
+    // Unless the rows are sorted, ended jobs are written page by page: there may be millions.
     let write_ended = |text: &mut String, jobs: &mut Vec<SlurmJob>| {
         is_known.set(is_known.get() || rows::rows(jobs).next().is_some());
-        for job in jobs.iter_mut().filter(|_| keys.is_empty()) {
-            for element in std::mem::take(&mut job.elements) {
-                match (Row { job, element: &element }) {
-                    row if unfinished.contains(&row.state()) => job.elements.push(element),
-                    row if filter.allows(&row) => write(text, row),
-                    _ => {}
+        if keys.is_empty() {
+            for job in jobs.iter_mut() {
+                for element in std::mem::take(&mut job.elements) {
+                    match (Row { job, element: &element }) {
+                        row if unfinished.contains(&row.state()) => job.elements.push(element),
+                        row if filter.allows(&row) => write(text, row),
+                        _ => {}
+                    }
                 }
             }
         }
@@ -153,6 +158,7 @@ async fn show(
     if is_only_id && !is_known.get() {
         return Err(Failure::new(UNKNOWN_JOB));
     }
+
     // Only these fields tell the waiting elements of an array apart.
     if flags.array && keys.contains(['i', 'A', 'K', 'δ', 'ε']) {
         for job in &mut jobs {
@@ -167,7 +173,9 @@ async fn show(
 
 fn write_heading(text: &mut String, flags: &Flags, pieces: &[Piece], date: String) {
     if !flags.noheader {
-        text.extend((flags.long || flags.iterate.is_some()).then_some(date));
+        if flags.long || flags.iterate.is_some() {
+            text.push_str(&date);
+        }
         columns::write(text, pieces, |letter| {
             FIELDS.heading(letter).unwrap_or_default().to_owned()
         });
@@ -181,8 +189,12 @@ fn write_rows(
     write: impl Fn(&mut String, Row<'_>),
 ) -> Result<(), Failure> {
     for row in rows {
-        let whole = (!splits).then(|| row.element.clone());
-        for element in splits.then(|| one_by_one(row.element)).into_iter().flatten().chain(whole) {
+        let elements: &mut dyn Iterator<Item = SlurmElement> = if splits {
+            &mut one_by_one(row.element)
+        } else {
+            &mut std::iter::once(row.element.clone())
+        };
+        for element in elements {
             write(&mut lines.text, Row { element: &element, ..row });
             if !lines.pass_on()? {
                 return Ok(());

@@ -97,23 +97,24 @@ impl Allocation {
             .find(|(name, _)| name == "gpu");
         let shared = flags.gpus.as_ref().map(|all| all.count.div_ceil(tasks.len() as u64));
         let on_node = shared
-            .or(flags.gpus_per_node.as_ref().map(|own| own.count))
-            .or(of_gres.map(|(_, own)| own.count));
-        let is_own = on_node.is_some()
+            .or(flags.gpus_per_node.as_ref().map(|gpus| gpus.count))
+            .or(of_gres.map(|(_, gpus)| gpus.count));
+
+        // A step inherits the job's GPU settings only if it has none of its own.
+        let has_gpu_flags = on_node.is_some()
             || flags.gres.is_some()
             || flags.gpus_per_task.is_some()
             || flags.ntasks_per_gpu.is_some();
         let inherited = |name| {
-            self.variables
-                .get(name)
-                .filter(|_| !is_own)
-                .and_then(|text| amounts::gpus(text).ok())
-                .map(|own| own.count)
+            if has_gpu_flags {
+                return None;
+            }
+            amounts::gpus(self.variables.get(name)?).ok().map(|gpus| gpus.count)
         };
         let per_task = flags
             .gpus_per_task
             .as_ref()
-            .map(|own| own.count)
+            .map(|gpus| gpus.count)
             .or_else(|| inherited("GPUS_PER_TASK"))
             .filter(|count| *count > 0);
         let per_gpu = flags
@@ -121,6 +122,7 @@ impl Allocation {
             .map(u64::from)
             .or_else(|| inherited("NTASKS_PER_GPU"))
             .filter(|count| *count > 0);
+
         let needed = |tasks: &u32| {
             let by_tasks = per_task
                 .map(|each| each * u64::from(*tasks))
@@ -144,27 +146,32 @@ impl Allocation {
         mebibytes.is_none_or(|own| wanted.unwrap_or(0) >> 20 <= own)
     }
 
-    /// The step for these flags, unless it could never start.
-    pub(super) fn step(&self, flags: &JobFlags, relative: usize) -> Result<Step, String> {
-        let (candidates, are_named) = self.candidates(flags, relative)?;
-        let asked = flags.nodes.or(are_named.then_some(candidates.len() as u32));
-        let nodes = asked.unwrap_or(candidates.len() as u32);
+    /// The number of tasks on each node of a step that has this many candidate nodes.
+    fn tasks_by_node(&self, flags: &JobFlags, candidates: u32, are_named: bool) -> Vec<u32> {
+        let nodes = flags.nodes.unwrap_or(candidates);
         let per_node = flags.ntasks_per_node.or(self.number("NTASKS_PER_NODE"));
-        let of_job = self
-            .number("NTASKS")
-            .filter(|_| flags.ntasks_per_node.is_none() && nodes as usize == self.hosts.len());
+        let inherits_tasks = flags.ntasks_per_node.is_none() && nodes as usize == self.hosts.len();
+        let of_job = if inherits_tasks { self.number("NTASKS") } else { None };
         let tasks = flags.ntasks.or(of_job).or(per_node.map(|tasks| tasks * nodes));
         let tasks = tasks.unwrap_or_else(|| {
             self.number::<u32>("NTASKS").unwrap_or(1).div_ceil(self.hosts.len() as u32) * nodes
         });
-        let fewest =
-            flags.ntasks_per_node.filter(|_| asked.is_none()).map(|most| tasks.div_ceil(most));
-        let nodes = fewest.unwrap_or(nodes).min(nodes).min(tasks);
-        let tasks = amounts::spread(
-            tasks,
-            nodes,
-            per_node.filter(|most| most.saturating_mul(nodes) >= tasks),
-        );
+
+        let mut nodes = nodes.min(tasks);
+        if flags.nodes.is_none()
+            && !are_named
+            && let Some(most) = flags.ntasks_per_node
+        {
+            nodes = nodes.min(tasks.div_ceil(most));
+        }
+        amounts::spread(tasks, nodes, per_node.filter(|most| most.saturating_mul(nodes) >= tasks))
+    }
+
+    /// The step for these flags, unless it could never start.
+    pub(super) fn step(&self, flags: &JobFlags, relative: usize) -> Result<Step, String> {
+        let (candidates, are_named) = self.candidates(flags, relative)?;
+        let tasks = self.tasks_by_node(flags, candidates.len() as u32, are_named);
+
         let cpus = self.number("CPUS_ON_NODE").unwrap_or(1);
         // `mpirun` starts one task on each node, whatever the job has asked for.
         let inherited = self
@@ -174,12 +181,13 @@ impl Allocation {
         if !self.has_memory(flags, cpus_per_task.saturating_mul(tasks[0])) {
             return Err("Memory required by task is not available".to_owned());
         }
+
         let (gpus, binding) = self.gpus(flags, &tasks)?;
         let cpus_per_task = if flags.overcommit { 0 } else { cpus_per_task };
         let step = Step { tasks, cpus_per_task, gpus, binding, candidates };
         match self.place(&step, &[]) {
             Some(_) => Ok(step),
-            None if nodes as usize > step.candidates.len() => {
+            None if step.tasks.len() > step.candidates.len() => {
                 Err("Requested node configuration is not available".to_owned())
             }
             None if step.gpus[0] > self.number("GPUS_ON_NODE").unwrap_or(0) => {

@@ -49,29 +49,35 @@ pub(super) async fn execute(
         .map_err(|why| Failure::new(format!("Unable to create step for job {id}: {why}")))?;
     let (number, shares) =
         step_file::enter(&job, &step, flags.overlap).await.map_err(failed("note the step"))?;
-    let orders = order::all(&job, &step, (number, &shares), &flags)?;
+
+    let orders = order::all(&job, &step, number, &shares, &flags)?;
     let variable = |name| std::env::var(name).unwrap_or_default();
-    let own: usize = variable("WINDLASS_GANG_RANK").parse().unwrap_or(0);
+    let this_node: usize = variable("WINDLASS_GANG_RANK").parse().unwrap_or(0);
     if flags.pty {
-        return Err(at_terminal(&orders[0], shares[0].0 == own));
+        return Err(at_terminal(&orders[0], shares[0].0 == this_node));
     }
-    let client = if shares.iter().all(|(node, ..)| *node == own) {
+
+    let client = if shares.iter().all(|(node, ..)| *node == this_node) {
         None
     } else {
         Some(context()?.connect().await?)
     };
     let mut signals = step::catch_signals().map_err(failed("handle signals"))?;
+
     let (sender, mut events) = mpsc::channel(16);
     let mut nodes = Vec::new();
     for (at, (order, (node, ..))) in orders.into_iter().zip(&shares).enumerate() {
         let ranks = order.tasks.iter().map(|task| task.rank).collect();
         let member = format!("{}/{}[{node}]", variable("WINDLASS_RUN"), variable("WINDLASS_TASK"));
-        let link = match client.clone().filter(|_| *node != own) {
-            Some(client) => Link::remote(order, at, sender.clone(), (client, member)),
-            None => Link::local(order, at, sender.clone()).map_err(failed("start the tasks"))?,
+        let link = match &client {
+            Some(client) if *node != this_node => {
+                Link::remote(order, at, sender.clone(), client.clone(), member)
+            }
+            _ => Link::local(order, at, sender.clone()).map_err(failed("start the tasks"))?,
         };
         nodes.push((job.names[*node].clone(), link, ranks));
     }
+
     let count: u32 = step.tasks.iter().sum();
     let mut tasks = Tasks {
         reading: (0..nodes.len()).collect(),
@@ -81,8 +87,8 @@ pub(super) async fn execute(
         kills_on_failure: flags.kill_on_bad_exit.as_deref() == Some("1"),
         exit_code: 0,
     };
-    let place = format!("STEP {id}.{number} ON {}", job.names[own.min(job.names.len() - 1)]);
-    tasks.attend(&flags, &place, (&mut events, &mut signals)).await;
+    let place = format!("STEP {id}.{number} ON {}", job.names[this_node.min(job.names.len() - 1)]);
+    tasks.attend(&flags, &place, &mut events, &mut signals).await;
     Ok(tasks.exit_code)
 }
 
@@ -124,31 +130,44 @@ fn read_stdin(is_wanted: bool) -> mpsc::Receiver<Vec<u8>> {
             }
         }
     };
-    is_wanted.then(|| std::thread::spawn(read));
+    if is_wanted {
+        std::thread::spawn(read);
+    }
     pieces
 }
 
+/// The instant `ms` from now; `None` for 0, which means no limit.
+fn deadline_in(ms: u64) -> Option<Instant> {
+    if ms == 0 {
+        return None;
+    }
+    Instant::now().checked_add(Duration::from_millis(ms))
+}
+
 impl Tasks {
-    /// Passes streams and signals on until all have ended, and ends them at the limits of the step.
+    /// Passes streams and signals on until all tasks have ended, and enforces the step's time limits.
     async fn attend(
         &mut self,
         flags: &Flags,
         place: &str,
-        (events, signals): (&mut mpsc::Receiver<Event>, &mut mpsc::UnboundedReceiver<u32>),
+        events: &mut mpsc::Receiver<Event>,
+        signals: &mut mpsc::UnboundedReceiver<u32>,
     ) {
         let mut stdin = read_stdin(flags.input.as_deref() != Some("none"));
-        let left = |tasks: &Tasks| tasks.nodes.iter().map(|(.., ranks)| ranks.len()).sum::<usize>();
-        let after =
-            |ms: u64| Instant::now().checked_add(Duration::from_millis(ms)).filter(|_| ms > 0);
-        let count = left(self);
-        let mut limit = flags.job.time.and_then(after);
+        let count = self.running();
+        let mut limit = flags.job.time.and_then(deadline_in);
         let mut kill = None;
         let at = |time: Option<Instant>| sleep_until(time.unwrap_or_else(Instant::now));
         let mut wait = flags.wait;
-        while left(self) > 0 {
-            if let Some(seconds) = wait.take_if(|_| left(self) < count) {
-                kill = kill.or(after(u64::from(seconds) * 1_000));
+
+        while self.running() > 0 {
+            // `--wait` counts from the end of the first task.
+            if self.running() < count
+                && let Some(seconds) = wait.take()
+            {
+                kill = kill.or(deadline_in(u64::from(seconds) * 1_000));
             }
+
             tokio::select! {
                 Some((at, event)) = events.recv() => self.handle(at, event),
                 Some(signal) = signals.recv() => self.send(&to_step::Kind::Signal(signal)),
@@ -159,7 +178,8 @@ impl Tasks {
                 () = at(limit), if limit.is_some() => {
                     let _ = writeln!(io::stderr(), "slurmstepd: error: *** {place} CANCELLED DUE TO TIME LIMIT ***");
                     self.send(&to_step::Kind::Signal(Signal::TERM.as_raw().unsigned_abs()));
-                    (limit, kill) = (None, after(model::TaskSpec::GRACE_MS_DEFAULT));
+                    limit = None;
+                    kill = deadline_in(model::TaskSpec::GRACE_MS_DEFAULT);
                 }
                 () = at(kill), if kill.is_some() => {
                     self.send(&to_step::Kind::Signal(Signal::KILL.as_raw().unsigned_abs()));
@@ -169,21 +189,28 @@ impl Tasks {
         }
     }
 
+    fn running(&self) -> usize {
+        self.nodes.iter().map(|(.., ranks)| ranks.len()).sum()
+    }
+
     fn send(&self, kind: &to_step::Kind) {
-        self.nodes.iter().for_each(|(_, link, _)| link.send(kind.clone()));
+        for (_, link, _) in &self.nodes {
+            link.send(kind.clone());
+        }
     }
 
     fn handle(&mut self, at: usize, event: Result<FromStep, String>) {
         let FromStep { rank, kind } = match event {
             Ok(message) => message,
             Err(why) => {
-                return self.nodes[at]
-                    .2
-                    .clone()
-                    .into_iter()
-                    .for_each(|rank| self.end(at, rank, 1, &why));
+                let (.., ranks) = &self.nodes[at];
+                for rank in ranks.clone() {
+                    self.end(at, rank, 1, &why);
+                }
+                return;
             }
         };
+
         match kind {
             Some(from_step::Kind::Stdout(bytes)) => self.write(rank, false, &bytes),
             Some(from_step::Kind::Stderr(bytes)) => self.write(rank, true, &bytes),
@@ -206,10 +233,13 @@ impl Tasks {
     fn end(&mut self, at: usize, rank: u32, code: u8, how: &str) {
         for is_stderr in [false, true] {
             let rest = self.partial.as_mut().and_then(|partial| partial.remove(&(rank, is_stderr)));
-            rest.filter(|rest| !rest.is_empty())
-                .into_iter()
-                .for_each(|rest| self.print(rank, is_stderr, &rest));
+            if let Some(rest) = rest
+                && !rest.is_empty()
+            {
+                self.print(rank, is_stderr, &rest);
+            }
         }
+
         let (name, _, ranks) = &mut self.nodes[at];
         ranks.remove(&rank);
         if ranks.is_empty() {
@@ -238,18 +268,8 @@ impl Tasks {
 
     fn print(&self, rank: u32, is_stderr: bool, bytes: &[u8]) {
         let width = self.label_width;
-        let mut labeled = Vec::new();
-        for line in bytes.split_inclusive(|byte| *byte == b'\n').filter(|_| width > 0) {
-            labeled.extend(
-                [
-                    format!("{rank:>width$}: ").as_bytes(),
-                    line.strip_suffix(b"\n").unwrap_or(line),
-                    b"\n",
-                ]
-                .concat(),
-            );
-        }
-        let bytes = if width > 0 { &labeled } else { bytes };
+        let bytes = if width > 0 { &labeled(bytes, &format!("{rank:>width$}: ")) } else { bytes };
+
         let written = if is_stderr {
             io::stderr().write_all(bytes)
         } else {
@@ -260,4 +280,15 @@ impl Tasks {
             self.send(&to_step::Kind::Signal(Signal::PIPE.as_raw().unsigned_abs()));
         }
     }
+}
+
+/// Puts the label before each line, and ends the last one.
+fn labeled(bytes: &[u8], label: &str) -> Vec<u8> {
+    let mut labeled = Vec::new();
+    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+        labeled.extend_from_slice(label.as_bytes());
+        labeled.extend_from_slice(line.strip_suffix(b"\n").unwrap_or(line));
+        labeled.push(b'\n');
+    }
+    labeled
 }

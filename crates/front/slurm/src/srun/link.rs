@@ -46,13 +46,14 @@ impl Link {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;
-        let (Some(mut input), Some(mut output)) = (child.stdin.take(), child.stdout.take()) else {
-            return Err(io::ErrorKind::BrokenPipe.into());
-        };
+        let mut input = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let mut output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+
         let (sender, mut frames) = unbounded_channel::<Vec<u8>>();
         std::thread::Builder::new().name("to-step".to_owned()).spawn(move || {
             while frames.blocking_recv().is_some_and(|frame| input.write_all(&frame).is_ok()) {}
         })?;
+
         std::thread::Builder::new().name("from-step".to_owned()).spawn(move || {
             let mut decoder = Decoder::new();
             let mut buffer = vec![0; 64 << 10];
@@ -68,6 +69,7 @@ impl Link {
             );
             let _ = events.blocking_send((at, Err(why)));
         })?;
+
         let link = Link(sender);
         link.send(to_step::Kind::Order(order));
         Ok(link)
@@ -78,7 +80,8 @@ impl Link {
         order: Order,
         at: usize,
         events: Sender<Event>,
-        (client, member): (Client, String),
+        client: Client,
+        member: String,
     ) -> Link {
         let (sender, mut frames) = unbounded_channel();
         let order = encode(to_step::Kind::Order(order));
@@ -86,7 +89,7 @@ impl Link {
             let begun = Instant::now();
             let mut pauses = PAUSES;
             let why = loop {
-                match exec((&client, &member), &order, &mut frames, (at, &events)).await {
+                match exec(&client, &member, &order, &mut frames, at, &events).await {
                     End::NotStarted(_) if begun.elapsed() < START_TIMEOUT => {
                         tokio::time::sleep(pauses.failed()).await
                     }
@@ -106,10 +109,12 @@ enum End {
 }
 
 async fn exec(
-    (client, member): (&Client, &str),
+    client: &Client,
+    member: &str,
     order: &[u8],
     frames: &mut UnboundedReceiver<Vec<u8>>,
-    (at, events): (usize, &Sender<Event>),
+    at: usize,
+    events: &Sender<Event>,
 ) -> End {
     let (requests, sent) = unbounded_channel();
     let request = |kind| _ = requests.send(ExecRequest { kind: Some(kind) });
@@ -127,6 +132,7 @@ async fn exec(
         }
         Err(status) => return End::Over(client.failure("start them", &status).message),
     };
+
     let write = |frame: &[u8]| {
         for piece in frame.chunks(INPUT_BYTES_MAX) {
             request(exec_request::Kind::Input(ExecInput {
@@ -135,6 +141,7 @@ async fn exec(
         }
     };
     write(order);
+
     let mut decoder = Decoder::new();
     let mut has_answered = false;
     loop {
@@ -145,6 +152,7 @@ async fn exec(
             }
             output = outputs.message() => output,
         };
+
         match output.ok().flatten().and_then(|output| output.kind) {
             Some(exec_output::Kind::Stdout(bytes)) => decoder.push(&bytes),
             Some(exec_output::Kind::Stderr(bytes)) => _ = io::stderr().write_all(&bytes),
@@ -158,6 +166,7 @@ async fn exec(
                 );
             }
         }
+
         while let Ok(Some(message)) = decoder.next_message() {
             has_answered = true;
             let _ = events.send((at, Ok(message))).await;

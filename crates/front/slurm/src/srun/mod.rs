@@ -22,6 +22,7 @@ use crate::{manual, step};
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let job = Allocation::current();
     let mut flags = parse(words, job.as_ref())?;
+
     if let Some(path) = flags.input.take_if(|who| !matches!(who.as_str(), "all" | "none")) {
         let file = File::open(&path).map_err(failed(&format!("read `{path}`")))?;
         rustix::stdio::dup2_stdin(file).map_err(|error| failed("read its input")(error.into()))?;
@@ -30,17 +31,11 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         eprintln!("srun: error: Not using a pseudo-terminal, disregarding --pty option");
         flags.pty = false;
     }
-    let own = |name| job.as_ref().and_then(|job| job.variables.get(name));
-    if let Some(id) =
-        flags.jobid.as_ref().filter(|id| ![own("JOB_ID"), own("ARRAY_JOB_ID")].contains(&Some(id)))
-    {
-        return Err(Failure::new("--jobid: a step can only be started inside of its job").hint(
-            format!(
-                "`windlass exec '{}'` opens a shell there",
-                crate::forms::ids::parse(id).map_or(id.clone(), |id| id.to_string())
-            ),
-        ));
+
+    if let Some(id) = &flags.jobid {
+        require_current_job(id, job.as_ref())?;
     }
+
     let Some(job) = job else { return outside::execute(flags, context()?).await };
     if flags.job.dependency.is_some() || flags.job.begin.is_some() || flags.job.hold {
         return Err(Failure::new(
@@ -48,8 +43,21 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         )
         .hint("give them to `sbatch`"));
     }
+
     step::name_process();
     inside::execute(job, flags, context).await
+}
+
+/// Refuses a `--jobid` that does not name the job in which `srun` runs.
+fn require_current_job(id: &str, job: Option<&Allocation>) -> Result<(), Failure> {
+    let variable = |name| job?.variables.get(name).map(String::as_str);
+    if [variable("JOB_ID"), variable("ARRAY_JOB_ID")].contains(&Some(id)) {
+        return Ok(());
+    }
+
+    let selector = crate::forms::ids::parse(id).map_or(id.to_owned(), |id| id.to_string());
+    Err(Failure::new("--jobid: a step can only be started inside of its job")
+        .hint(format!("`windlass exec '{selector}'` opens a shell there")))
 }
 
 /// A variable that only repeats the size of the job is no flag: a step that names some of its nodes has their tasks.

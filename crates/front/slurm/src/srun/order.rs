@@ -19,11 +19,12 @@ use crate::job::export;
 /// The position of no GPU of any job.
 const NO_GPU: u32 = u32::MAX;
 
-/// One for each share. The files for output are emptied now, unless they are to be appended to.
+/// One order for each node of the step. Output files are emptied now, unless they are appended to.
 pub(super) fn all(
     job: &Allocation,
     step: &Step,
-    (number, shares): (u32, &[Share]),
+    number: u32,
+    shares: &[Share],
     flags: &Flags,
 ) -> Result<Vec<Order>, Failure> {
     let cwd = std::env::current_dir()
@@ -32,15 +33,17 @@ pub(super) fn all(
     let shared = Order {
         words: flags.command.iter().map(|word| word.as_bytes().to_vec()).collect(),
         cwd: cwd.as_os_str().as_bytes().to_vec(),
-        env: variables(job, step, (number, shares), flags),
+        env: variables(job, step, number, shares, flags),
         limits: flags.job.limits(),
         has_stdin: flags.input.as_deref() != Some("none"),
         ..Order::default()
     };
+
     let text = |name: &str| job.variables.get(name).map_or("", String::as_str);
     let appends =
         flags.job.open_mode.as_deref().map_or(text("OPEN_MODE") == "a", |mode| mode == "append");
     let id = job.number("JOB_ID").unwrap_or(0);
+
     let mut orders = Vec::new();
     let ranks = ranks(&step.tasks, flags.job.distribution.as_deref() == Some("cyclic"));
     for (((node, _, gpus), ranks), node_rank) in shares.iter().zip(ranks).zip(0..) {
@@ -50,10 +53,9 @@ pub(super) fn all(
         } else {
             gpus.clone()
         };
-        order.env.push(
-            format!("SLURM_GTIDS={}", Vec::from_iter(ranks.iter().map(u32::to_string)).join(","))
-                .into(),
-        );
+        let rank_list = Vec::from_iter(ranks.iter().map(u32::to_string)).join(",");
+        order.env.push(format!("SLURM_GTIDS={rank_list}").into());
+
         for (local, rank) in ranks.into_iter().enumerate() {
             let values = Placeholders {
                 id,
@@ -66,26 +68,22 @@ pub(super) fn all(
                 rank,
                 step: Some(number),
             };
-            let file = |pattern| file(pattern, &values, (&cwd, appends));
+            let file = |pattern| file(pattern, &values, &cwd, appends);
             let output = file(flags.job.output.as_ref())?;
             let error = file(flags.job.error.as_ref().or(flags.job.output.as_ref()))?;
+
             let env = vec![
                 format!("SLURM_PROCID={rank}"),
                 format!("SLURM_LOCALID={local}"),
                 format!("SLURM_NODEID={node_rank}"),
                 format!("SLURMD_NODENAME={}", job.hosts[*node]),
             ];
-            order.tasks.push(Task {
-                rank,
-                env,
-                output,
-                error,
-                gpus: if flags.job.wants_no_gpus() {
-                    vec![NO_GPU]
-                } else {
-                    step.binding.of_task(&gpus, local)
-                },
-            });
+            let gpus = if flags.job.wants_no_gpus() {
+                vec![NO_GPU]
+            } else {
+                step.binding.of_task(&gpus, local)
+            };
+            order.tasks.push(Task { rank, env, output, error, gpus });
         }
         orders.push(order);
     }
@@ -104,15 +102,18 @@ fn ranks(tasks: &[u32], is_cyclic: bool) -> Vec<Vec<u32>> {
         places.sort_unstable();
     }
     let mut ranks = vec![Vec::new(); tasks.len()];
-    places.into_iter().zip(0..).for_each(|((_, node), rank)| ranks[node].push(rank));
+    for ((_, node), rank) in places.into_iter().zip(0..) {
+        ranks[node].push(rank);
+    }
     ranks
 }
 
-/// The name of a file for output, once it is there; empty for none.
+/// Creates the output file for a pattern and returns its name, which is empty without a pattern.
 fn file(
     pattern: Option<&String>,
     values: &Placeholders<'_>,
-    (cwd, appends): (&Path, bool),
+    cwd: &Path,
+    appends: bool,
 ) -> Result<String, Failure> {
     let name = match pattern.map(String::as_str) {
         None => return Ok(String::new()),
@@ -142,11 +143,12 @@ fn against_lone_ranks(step: &Step, flags: &Flags) -> impl Iterator<Item = String
         .map(|name| format!("{name}=srun_has_no_PMI_use_mpirun"))
 }
 
-/// Those of the job, then the exported ones, then those of the step. A later one replaces an earlier one.
+/// The variables of the job, then the exported ones, then those of the step. The last one counts.
 fn variables(
     job: &Allocation,
     step: &Step,
-    (number, shares): (u32, &[Share]),
+    number: u32,
+    shares: &[Share],
     flags: &Flags,
 ) -> Vec<Vec<u8>> {
     let of_job =
@@ -154,6 +156,7 @@ fn variables(
     let exported = export::variables(flags.job.export.as_deref(), std::env::vars_os());
     let exported =
         exported.into_iter().map(|(name, value)| [name.into_vec(), value.into_vec()].join(&b'='));
+
     let hosts =
         shares.iter().map(|(node, ..)| job.hosts[*node].as_str()).collect::<Vec<_>>().join(",");
     let tasks = step.tasks.iter().sum::<u32>().to_string();
@@ -175,23 +178,21 @@ fn variables(
     let of_step = of_step.into_iter().map(|(name, value)| format!("SLURM_{name}={value}"));
     let cpus = flags.job.cpus_per_task.map(|cpus| format!("SLURM_CPUS_PER_TASK={cpus}"));
     let allocation = std::env::var(ALLOCATION).ok().map(|text| format!("{ALLOCATION}={text}"));
+
     let here = std::env::var(task_variables::gang::HOSTS).unwrap_or_default();
     let rank = std::env::var("WINDLASS_GANG_RANK").ok().and_then(|rank| rank.parse().ok());
     let here = rank.and_then(|rank| here.split(',').nth(rank)).unwrap_or("127.0.0.1");
     let launcher =
         ["LAUNCH_NODE_IPADDR", "SRUN_COMM_HOST"].map(|name| format!("SLURM_{name}={here}"));
-    of_job
-        .chain(exported)
-        .filter(|variable| !variable.starts_with(b"SLURM_TASK_PID="))
-        .chain(
-            of_step
-                .chain(launcher)
-                .chain(against_lone_ranks(step, flags))
-                .chain(cpus)
-                .chain(allocation)
-                .map(String::into_bytes),
-        )
-        .collect()
+
+    let inherited =
+        of_job.chain(exported).filter(|variable| !variable.starts_with(b"SLURM_TASK_PID="));
+    let added = of_step
+        .chain(launcher)
+        .chain(against_lone_ranks(step, flags))
+        .chain(cpus)
+        .chain(allocation);
+    inherited.chain(added.map(String::into_bytes)).collect()
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub(super) async fn execute(flags: Flags, context: Context) -> Result<u8, Failur
     } else {
         Streams::Pipes { has_stdin: flags.input.as_ref().map(|who| who != "none") }
     };
-    attended::run(&mut client, &context, job, (streams, &flags.waiting)).await
+    attended::run(&mut client, &context, job, streams, &flags.waiting).await
 }
 
 /// The `srun` inside of the job, which has all of the job's tasks.

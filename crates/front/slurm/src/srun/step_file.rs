@@ -41,15 +41,23 @@ fn try_to_enter(
     let Some(path) = std::env::var_os(STEPS) else {
         return Ok(job.place(step, &[]).map(|shares| (0, shares)));
     };
+
     let mut file = File::options().read(true).write(true).open(path)?;
     file.lock()?;
     let (number, mut steps): Content =
         serde_json::from_str(&io::read_to_string(&file)?).unwrap_or_default();
     steps.retain(|(pid, _)| is_running(*pid));
-    let taken: Vec<Share> =
-        steps.iter().filter(|_| !overlaps).flat_map(|(_, shares)| shares.clone()).collect();
+
+    let taken: Vec<Share> = if overlaps {
+        Vec::new()
+    } else {
+        steps.iter().flat_map(|(_, shares)| shares.clone()).collect()
+    };
     let Some(shares) = job.place(step, &taken) else { return Ok(None) };
-    steps.extend((!overlaps).then(|| (std::process::id(), shares.clone())));
+    if !overlaps {
+        steps.push((std::process::id(), shares.clone()));
+    }
+
     file.set_len(0)?;
     file.rewind()?;
     file.write_all(&serde_json::to_vec(&(number + 1, steps))?)?;
