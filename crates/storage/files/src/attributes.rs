@@ -37,10 +37,9 @@ impl StoredTree {
             .chunks(CHUNK_BYTES)
             .map(|part| (chunk::hash(part), Bytes::copy_from_slice(part)))
             .collect();
-        let bytes = file.len() as u64;
         let chunks = parts.iter().map(|(hash, _)| *hash).collect();
         let mut tree = Tree::default();
-        tree.insert(NAME, Entry::File { is_executable: false, bytes, chunks })?;
+        tree.insert(NAME, Entry::File { is_executable: false, bytes: file.len() as u64, chunks })?;
         Ok((tree.store()?, parts.into_iter().collect()))
     }
 

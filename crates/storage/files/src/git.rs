@@ -64,7 +64,9 @@ fn git(dir: &Path, args: &[&str]) -> Result<Vec<u8>, String> {
     let mut git = Command::new("git");
     // That setting names a program, which reading the index would start.
     git.args(["-c", "core.fsmonitor="]).args(args).current_dir(dir).stdin(Stdio::null());
-    VARIABLES.iter().for_each(|name| _ = git.env_remove(name));
+    for name in VARIABLES {
+        git.env_remove(name);
+    }
     let output = git.output().map_err(|error| format!("it cannot be started: {error}"))?;
     let said = String::from_utf8_lossy(&output.stderr);
     if output.status.success() {

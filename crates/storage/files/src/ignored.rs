@@ -42,7 +42,8 @@ impl Ignored {
             while let Some(path) = waiting.pop() {
                 let Ok(meta) = fs::symlink_metadata(&path) else { continue };
                 if !meta.is_dir() {
-                    (files, bytes) = (files + 1, bytes.saturating_add(meta.len()));
+                    files += 1;
+                    bytes = bytes.saturating_add(meta.len());
                     continue;
                 }
                 let entries = fs::read_dir(&path).into_iter().flatten().flatten();
@@ -51,17 +52,22 @@ impl Ignored {
             }
             sizes.push((Reverse(bytes), top.strip_prefix(&self.top).unwrap_or(top)));
         }
+        if files == 0 {
+            return None;
+        }
+
         sizes.sort_unstable();
-        let bytes = sizes.iter().fold(0u64, |all, (bytes, _)| all.saturating_add(bytes.0));
         let named =
             sizes.iter().take(NAMED_MAX).map(|(_, path)| quoted(path.as_os_str().as_bytes()));
         let mut names = named.collect::<Vec<_>>().join(", ");
         if sizes.len() > NAMED_MAX {
             names += &format!(" and {} more", sizes.len() - NAMED_MAX);
         }
+
+        let bytes = sizes.iter().fold(0u64, |all, (bytes, _)| all.saturating_add(bytes.0));
         let least = if seen > COUNTED_MAX { "at least " } else { "" };
         let plural = if files == 1 { "" } else { "s" };
         let size = model::text::size(bytes);
-        (files > 0).then(|| format!("{least}{files} file{plural}, {size}: {names}"))
+        Some(format!("{least}{files} file{plural}, {size}: {names}"))
     }
 }

@@ -51,11 +51,14 @@ impl Rules {
         let mut patterns = GitignoreBuilder::new(dir);
         let mut on_the_way = GitignoreBuilder::new(dir);
         let _ = patterns.case_insensitive(dialect == Dialect::Git { ignores_case: true });
+
         let mut has_exceptions = false;
         for (number, line) in (1..).zip(lines(text)) {
             let line = pattern(line, dialect).map_err(|why| format!("line {number} {why}"))?;
             // For git, a pattern that it cannot read matches nothing.
-            if let (Err(error), Dialect::Windlass) = (patterns.add_line(None, &line), dialect) {
+            if let Err(error) = patterns.add_line(None, &line)
+                && dialect == Dialect::Windlass
+            {
                 let why = if let ignore::Error::Glob { err, .. } = error {
                     err
                 } else {
@@ -63,13 +66,17 @@ impl Rules {
                 };
                 return Err(format!("line {number} is not a pattern: {why}"));
             }
+
             let Some(wanted) = line.strip_prefix('!') else { continue };
             let wanted = wanted.trim_end().trim_matches('/');
             has_exceptions |= !matches!(wanted, ".gitignore" | ".gitkeep" | ".keep");
-            for (slash, _) in wanted.match_indices('/').filter(|_| dialect == Dialect::Windlass) {
-                let _ = on_the_way.add_line(None, &format!("/{}/", &wanted[..slash]));
+            if dialect == Dialect::Windlass {
+                for (slash, _) in wanted.match_indices('/') {
+                    let _ = on_the_way.add_line(None, &format!("/{}/", &wanted[..slash]));
+                }
             }
         }
+
         let build = |rules: GitignoreBuilder| {
             rules.build().map_err(|_| "it has too many patterns".to_owned())
         };
@@ -96,10 +103,15 @@ fn from_utf16(bytes: &[u8]) -> Option<Vec<u8>> {
         _ => return None,
     };
     let (units, []) = rest.as_chunks() else { return None };
+
     // Lines that a shell has appended in UTF-8 would pass for letters of other scripts.
     let is_mixed = units.last().is_some_and(|last| last[1] == b'\n' && unit(*last) > 0xff);
+    if is_mixed {
+        return None;
+    }
+
     let units: Vec<u16> = units.iter().copied().map(unit).collect();
-    String::from_utf16(&units).ok().filter(|_| !is_mixed).map(String::into_bytes)
+    String::from_utf16(&units).ok().map(String::into_bytes)
 }
 
 /// Lines end with LF, CRLF or CR. The usual rules for macOS have a CR between brackets.

@@ -110,13 +110,14 @@ impl Scan {
         let found = found.into_iter().collect::<Vec<_>>();
         let total = AtomicU64::new(0);
         let entries = parallel::map(&found, |(path, kind), buffer| {
-            let entry = top.entry((path, *kind), &place(path), &total, buffer);
+            let entry = top.entry(path, *kind, &place(path), &total, buffer);
             tree::check_size(0, total.load(Ordering::Relaxed))?;
             match entry {
                 Ok(_) | Err(Error::Invalid(_)) => Ok(entry),
                 Err(error) => Err(error),
             }
         })?;
+
         let mut tree = Tree::default();
         let mut places = HashMap::new();
         for ((path, _), entry) in found.into_iter().zip(entries) {
@@ -127,6 +128,7 @@ impl Scan {
                     continue;
                 }
             };
+
             if let Entry::File { chunks, .. } = &entry {
                 let offsets = (0..).step_by(CHUNK_BYTES);
                 places.extend(
@@ -138,29 +140,25 @@ impl Scan {
                 tree.insert_with(&path, entry, attributes)?;
             }
         }
-        let stored = tree.store()?;
-        let top = Arc::new(top);
-        let held = BTreeMap::new();
+
         Ok(Scan {
-            stored,
+            stored: tree.store()?,
             left_out: LeftOut::default(),
             ignored: Ignored::default(),
-            top,
+            top: Arc::new(top),
             places,
-            held,
+            held: BTreeMap::new(),
         })
     }
 
     /// The tree that has the times and modes of this one.
     pub fn attributes(&self) -> Result<Scan, Error> {
         let (stored, held) = self.stored.store_attributes()?;
-        let top = self.top.clone();
-        let left_out = LeftOut::default();
         Ok(Scan {
             stored,
-            left_out,
+            left_out: LeftOut::default(),
             ignored: Ignored::default(),
-            top,
+            top: self.top.clone(),
             places: HashMap::new(),
             held,
         })
@@ -249,7 +247,8 @@ impl Top {
     /// Reads an entry, unless it cannot be at `to` in a tree. `total` adds up the sizes of files.
     fn entry(
         &self,
-        (path, kind): (&[u8], FileType),
+        path: &[u8],
+        kind: FileType,
         to: &[u8],
         total: &AtomicU64,
         buffer: &mut Vec<u8>,
@@ -271,6 +270,7 @@ impl Top {
             FileType::Unknown => return Err(unreadable(path, Errno::ACCESS)),
             _ => return Err(Error::invalid(path, NOT_A_FILE)),
         };
+
         if !to.is_empty() || entry != Entry::Dir {
             tree::check(to, &entry)?;
         }
@@ -333,6 +333,7 @@ impl Top {
             if !is_match && !wanted.may_match_below(&path) {
                 continue;
             }
+
             let open = || beneath::dir(self.dir.as_fd(), &path).and_then(Dir::new);
             let failed = |error| Error::io("read", &path, error);
             let entries = match (kind == FileType::Directory).then(open).transpose() {
@@ -342,6 +343,7 @@ impl Top {
                 }
                 entries => entries.map_err(failed)?,
             };
+
             for entry in entries.into_iter().flatten() {
                 let entry = entry.map_err(failed)?;
                 let name = entry.file_name().to_bytes();
@@ -349,11 +351,14 @@ impl Top {
                 tree::check_size(visited / (VISITED_MAX / tree::ENTRIES_MAX), 0)?;
                 if name != b"." && name != b".." {
                     let below = beneath::join(&path, name);
-                    let known = Some(entry.file_type()).filter(|kind| *kind != FileType::Unknown);
-                    let kind = if known.is_some() { known } else { self.kind(&below)? };
+                    let kind = match entry.file_type() {
+                        FileType::Unknown => self.kind(&below)?,
+                        known => Some(known),
+                    };
                     waiting.extend(kind.map(|kind| (below, kind, is_match)));
                 }
             }
+
             if is_match || kind == FileType::Unknown {
                 found.insert(path, kind);
                 tree::check_size(found.len(), 0)?;

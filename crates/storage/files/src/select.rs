@@ -74,17 +74,21 @@ impl Selection {
         kind: FileType,
     ) -> Result<Option<(PathBuf, Scope)>, Error> {
         let is_dir = kind == FileType::Directory;
-        let own = ignores(&scope.own, &path, is_dir);
-        let is_ignored = own.is_none() && scope.git_ignores(&path, is_dir);
-        let tracked = scope.repository.as_ref().filter(|_| is_ignored).and_then(|repository| {
+        let windlass_ignores = ignores(&scope.own, &path, is_dir);
+        let is_ignored = windlass_ignores.is_none() && scope.git_ignores(&path, is_dir);
+        let tracked = if is_ignored && let Some(repository) = &scope.repository {
             repository.first_tracked(&path).unwrap_or_else(|why| {
                 self.ignored.git_failure.get_or_insert_with(|| why.to_owned());
                 None
             })
-        });
-        let is_sent =
-            kind != FileType::Unknown && own != Some(true) && (!is_ignored || tracked.is_some());
-        let is_on_the_way = || {
+        } else {
+            None
+        };
+
+        let is_sent = kind != FileType::Unknown
+            && windlass_ignores != Some(true)
+            && (!is_ignored || tracked.is_some());
+        let may_contain_exceptions = || {
             is_dir
                 && is_ignored
                 && scope.own.iter().any(|rules| rules.reaches_into(&path))
@@ -92,12 +96,15 @@ impl Selection {
         };
         if is_sent {
             self.add(top, &path, kind)?;
-        } else if !is_on_the_way() {
+        } else if !may_contain_exceptions() {
             self.ignored.add(path);
             return Ok(None);
         }
-        let inner = match own {
-            _ if !is_dir => return Ok(None),
+
+        if !is_dir {
+            return Ok(None);
+        }
+        let inner = match windlass_ignores {
             Some(_) => scope.enter_wanted(&path, true)?,
             // A directory that is tracked itself is a submodule.
             None => scope.enter(&path, is_ignored && tracked != Some(&path))?,

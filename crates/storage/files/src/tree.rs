@@ -201,8 +201,28 @@ impl Tree {
         })
     }
 
-    /// Encodes it.
+    /// Encodes the tree as chunks: the list of its entries, and a root with their hashes.
     pub fn store(self) -> Result<StoredTree, Error> {
+        let list = self.encode_entries();
+        if list.len() > LIST_CHUNKS_MAX * CHUNK_BYTES {
+            return Err(Error::Invalid("the list of the files has more than 64 MiB".to_owned()));
+        }
+
+        let parts: Vec<_> = list
+            .chunks(CHUNK_BYTES)
+            .map(|part| (chunk::hash(part), Bytes::copy_from_slice(part)))
+            .collect();
+        let root: Bytes =
+            MAGIC.iter().chain(parts.iter().flat_map(|(hash, _)| hash)).copied().collect();
+        let id = chunk::hash(&root);
+        Ok(StoredTree {
+            id,
+            tree: self,
+            own_chunks: parts.into_iter().chain([(id, root)]).collect(),
+        })
+    }
+
+    fn encode_entries(&self) -> Vec<u8> {
         let mut list = Vec::new();
         let text = |list: &mut Vec<u8>, text: &[u8]| {
             list.extend((text.len() as u16).to_le_bytes());
@@ -224,21 +244,7 @@ impl Tree {
                 Entry::Link(target) => text(&mut list, target),
             }
         }
-        if list.len() > LIST_CHUNKS_MAX * CHUNK_BYTES {
-            return Err(Error::Invalid("the list of the files has more than 64 MiB".to_owned()));
-        }
-        let parts: Vec<_> = list
-            .chunks(CHUNK_BYTES)
-            .map(|part| (chunk::hash(part), Bytes::copy_from_slice(part)))
-            .collect();
-        let root: Bytes =
-            MAGIC.iter().chain(parts.iter().flat_map(|(hash, _)| hash)).copied().collect();
-        let id = chunk::hash(&root);
-        Ok(StoredTree {
-            id,
-            tree: self,
-            own_chunks: parts.into_iter().chain([(id, root)]).collect(),
-        })
+        list
     }
 }
 

@@ -42,6 +42,7 @@ pub fn unpack(
     let unfinished = format!(".windlass-{}.new", std::process::id());
     let mut last: Option<(&[u8], OwnedFd)> = None;
     let mut made = Vec::new();
+
     for (path, entry, attributes) in tree.entries_with_attributes() {
         let (parent, name) = beneath::split(path);
         let failed = |error| Error::io("write", path, error);
@@ -55,6 +56,7 @@ pub fn unpack(
             })?,
         };
         let dir = last.insert((parent, dir)).1.as_fd();
+
         let mode = mode(entry, attributes);
         let is_exact = modes == Modes::Exact && attributes.is_some();
         let written = match entry {
@@ -65,23 +67,27 @@ pub fn unpack(
             Entry::Link(target) => symlinkat(&target[..], dir, &unfinished).map_err(failed),
             Entry::File { bytes, chunks, .. } => create(dir, &unfinished, mode, is_exact)
                 .map_err(failed)
-                .and_then(|file| fill(file, path, (*bytes, chunks), &mut read)),
+                .and_then(|file| fill(file, path, *bytes, chunks, &mut read)),
         };
-        if *entry != Entry::Dir {
+        if *entry == Entry::Dir {
+            written?;
+        } else {
             let placed =
                 written.and_then(|()| renameat(dir, &unfinished, dir, name).map_err(failed));
             placed.inspect_err(|_| _ = unlinkat(dir, &unfinished, AtFlags::empty()))?;
-            attributes.into_iter().for_each(|attributes| set_time(dir, name, attributes));
-        } else {
-            written?;
+            if let Some(attributes) = attributes {
+                set_time(dir, name, attributes);
+            }
         }
+
         if let Some((uid, gid)) = owner {
             let uid = Some(Uid::from_raw(uid));
             let gid = Some(Gid::from_raw(gid));
             chownat(dir, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW).map_err(failed)?;
         }
     }
-    // Each entry has changed the time of its directory.
+
+    // Directories get their times last, since writing an entry changes that of its directory.
     for (path, attributes, mode) in made {
         let Some(attributes) = attributes else { continue };
         let failed = |error| Error::io("write", path, error);
@@ -126,13 +132,16 @@ fn create(dir: BorrowedFd<'_>, name: &str, mode: Mode, is_exact: bool) -> Result
 fn fill(
     mut file: File,
     path: &[u8],
-    (bytes, chunks): (u64, &[Hash]),
+    bytes: u64,
+    chunks: &[Hash],
     mut read: impl FnMut(&Hash) -> Result<Bytes, Error>,
 ) -> Result<(), Error> {
-    chunks.iter().zip(chunk::sizes(bytes)).try_for_each(|(hash, size)| match read(hash)? {
-        chunk if chunk.len() == size => {
-            file.write_all(&chunk).map_err(|error| Error::io("write", path, error))
+    for (hash, size) in chunks.iter().zip(chunk::sizes(bytes)) {
+        let chunk = read(hash)?;
+        if chunk.len() != size {
+            return Err(Error::invalid(path, "has a different size than in the file list"));
         }
-        _ => Err(Error::invalid(path, "has a different size than in the file list")),
-    })
+        file.write_all(&chunk).map_err(|error| Error::io("write", path, error))?;
+    }
+    Ok(())
 }

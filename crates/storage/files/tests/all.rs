@@ -223,9 +223,9 @@ fn changed_and_damaged_files_are_noticed() {
         send(&scan, &store).unwrap_err().to_string(),
         "a file has changed while it was read"
     );
-    fs::read_dir(stored.path())
-        .unwrap()
-        .for_each(|file| fs::write(file.unwrap().path(), "bad").unwrap());
+    for file in fs::read_dir(stored.path()).unwrap() {
+        fs::write(file.unwrap().path(), "bad").unwrap();
+    }
     assert_eq!(store.read(&scan.stored.id), Err(Error::Missing));
     assert_eq!(store.missing(&[scan.stored.id]).unwrap().len(), 1, "so it is fetched again");
 }
@@ -359,7 +359,9 @@ fn times_and_modes_travel_beside_a_tree_and_leave_its_hash_alone() {
     let before = Scan::upload(from.path(), "in/here").unwrap();
     let stamps =
         [("ssh/key", 0o600, 1), ("ssh", 0o500, 2), ("run", 0o4750, 3), ("shared", 0o666, 4)];
-    stamps.iter().for_each(|(path, mode, seconds)| stamp(&from.path().join(path), *mode, *seconds));
+    for (path, mode, seconds) in stamps.iter() {
+        stamp(&from.path().join(path), *mode, *seconds);
+    }
     let scan = Scan::upload(from.path(), "in/here").unwrap();
     let (attributes, [stored, to]) = (scan.attributes().unwrap(), [(); 2].map(|()| dir(&[])));
     assert_eq!(scan.stored.id, before.stored.id);
@@ -433,7 +435,9 @@ fn an_artifact_that_cannot_travel_does_not_cost_the_others() {
 fn an_artifact_that_may_not_be_read_does_not_cost_the_others() {
     let work = dir(&[("closed/a", ""), ("locked", ""), ("open", "")]);
     let modes = [(".", 0o755), ("closed", 0), ("locked", 0), ("open", 0o644)];
-    modes.iter().for_each(|(path, mode)| stamp(&work.path().join(path), *mode, 0));
+    for (path, mode) in modes.iter() {
+        stamp(&work.path().join(path), *mode, 0);
+    }
     let scanned = || {
         // Root may read everything. This concerns only this thread and those that it starts.
         if rustix::process::geteuid().is_root() {

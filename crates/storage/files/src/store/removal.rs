@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use super::{Store, StoreLimits, on_disk};
+use super::{Store, on_disk};
 use crate::error::Error;
 
 /// What a store remembers of removing.
@@ -36,57 +36,51 @@ impl Store {
 
     /// Makes room for `arriving` bytes, of which `unwritten` are not on the disk yet.
     pub(super) fn make_room(&self, arriving: u64, unwritten: u64) -> Result<(), Error> {
-        let StoreLimits { bytes_max, reserve_bytes, .. } = self.limits;
-        let lacking = || {
-            let free = rustix::fs::statvfs(&self.path)
-                .map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-            (
-                (self.bytes() + arriving).saturating_sub(bytes_max),
-                (reserve_bytes + unwritten).saturating_sub(free),
-            )
-        };
-        let (of_limit, of_disk) = lacking();
-        if of_limit + of_disk == 0 {
+        let excess = self.bytes_over_limit(arriving).max(self.bytes_short_on_disk(unwritten));
+        if excess == 0 {
             return Ok(());
         }
+
         if self.removal.was_pruned.load(Relaxed) {
-            // More than is needed now, because each time all files are listed.
-            self.remove_oldest(
-                SystemTime::now(),
-                Duration::MAX,
-                of_limit.max(of_disk) + bytes_max / 20,
-            )?;
+            // Remove more than is needed now, because each removal lists all files.
+            let bytes = excess + self.limits.bytes_max / 20;
+            self.remove_oldest(SystemTime::now(), Duration::MAX, bytes)?;
         }
-        match lacking() {
-            (0, 0) => Ok(()),
-            (0, _) => Err(Error::NoSpace(
-                "the disk of the node is nearly full; free some space".to_owned(),
-            )),
-            _ => Err(Error::NoSpace(self.when_full.clone())),
+
+        if self.bytes_over_limit(arriving) > 0 {
+            return Err(Error::NoSpace(self.when_full.clone()));
         }
+        if self.bytes_short_on_disk(unwritten) > 0 {
+            let why = "the disk of the node is nearly full; free some space";
+            return Err(Error::NoSpace(why.to_owned()));
+        }
+        Ok(())
+    }
+
+    fn bytes_over_limit(&self, arriving: u64) -> u64 {
+        (self.bytes() + arriving).saturating_sub(self.limits.bytes_max)
+    }
+
+    fn bytes_short_on_disk(&self, unwritten: u64) -> u64 {
+        let free = rustix::fs::statvfs(&self.path)
+            .map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        (self.limits.reserve_bytes + unwritten).saturating_sub(free)
     }
 
     /// Removes what was not needed for `keep`, and the oldest content until `bytes` are gone.
     fn remove_oldest(&self, now: SystemTime, keep: Duration, bytes: u64) -> Result<(), Error> {
         let mut newest = self.removal.newest.lock().unwrap_or_else(PoisonError::into_inner);
-        let unused = |path: &Path| {
-            let meta = fs::metadata(path).ok()?;
-            match now.duration_since(meta.modified().ok()?) {
-                Ok(age) => (age > Store::IN_USE).then_some((age, meta.len())),
-                // What a clock that was ahead has dated must not escape the limit of size.
-                Err(ahead) => {
-                    (ahead.duration() > Store::IN_USE).then_some((Store::IN_USE, meta.len()))
-                }
-            }
-        };
+        let unused = |path: &Path| Self::age_and_size_if_unused(path, now);
+
         let all = fs::read_dir(&self.path).map_err(|error| self.failed("read", error))?;
         let paths =
             all.flatten().map(|entry| entry.path()).filter(|path| path.extension().is_none());
         let mut by_age: Vec<_> = paths.filter_map(|path| Some((unused(&path)?.0, path))).collect();
         by_age.sort_unstable();
+
         let target = self.bytes().saturating_sub(bytes);
-        for (listed, path) in by_age.iter().rev() {
-            if *listed <= keep && self.bytes() <= target {
+        for (listed_age, path) in by_age.iter().rev() {
+            if *listed_age <= keep && self.bytes() <= target {
                 break;
             }
             // It may have been needed since it was listed.
@@ -96,6 +90,15 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    fn age_and_size_if_unused(path: &Path, now: SystemTime) -> Option<(Duration, u64)> {
+        let meta = fs::metadata(path).ok()?;
+        match now.duration_since(meta.modified().ok()?) {
+            Ok(age) => (age > Store::IN_USE).then_some((age, meta.len())),
+            // A file that is dated in the future must not escape the size limit.
+            Err(ahead) => (ahead.duration() > Store::IN_USE).then_some((Store::IN_USE, meta.len())),
+        }
     }
 
     pub(super) fn remove(&self, path: &Path, bytes: u64) {
