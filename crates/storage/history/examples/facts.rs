@@ -30,9 +30,11 @@ fn main() {
 fn attempt(run: u64, ordinal: u32, seed: &mut u64) -> AttemptFact {
     *seed = seed.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
     let noise = *seed >> 33;
+
     let placed_ms = 1_790_000_000_000 + u64::from(ordinal) / 100;
     let started_us = placed_ms * 1000 + 3_000 + noise % 20_000;
     let failed = noise.is_multiple_of(1000);
+
     AttemptFact {
         run: RunId(run),
         task: 0,

@@ -51,7 +51,9 @@ impl Record for Change {
     }
 
     fn encode(&self, to: &mut Encoder) {
-        self.texts().iter().for_each(|text| to.text(text));
+        for text in self.texts().iter() {
+            to.text(text);
+        }
     }
 
     fn decode(time_ms: u64, from: &mut Decoder<'_>) -> Option<Change> {

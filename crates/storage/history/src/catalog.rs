@@ -9,7 +9,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use crate::OpenError;
 use crate::error::open_failed;
 use crate::memory::MemTable;
-use crate::part::{self, Part};
+use crate::part::{self, Flushes, Part};
 use crate::ranges::Ranges;
 
 /// The contents of a history directory and the facts that are not in it yet.
@@ -37,7 +37,9 @@ impl Catalog {
     pub(crate) fn open(dir: &Path) -> Result<Catalog, OpenError> {
         let parts = open_parts(dir)?;
         let mut durable = Ranges::default();
-        parts.iter().for_each(|part| durable.extend(&part.cover));
+        for part in parts.iter() {
+            durable.extend(&part.cover);
+        }
         if durable.len() > 1 {
             tracing::error!(
                 dir = %dir.display(),
@@ -51,7 +53,9 @@ impl Catalog {
     /// Hides runs that were deleted before the start.
     pub(crate) fn set_deleted(&self, deleted: &Ranges) {
         let mut inner = self.write();
-        inner.parts.iter().for_each(|part| part.estimate_dead_bytes(deleted));
+        for part in inner.parts.iter() {
+            part.estimate_dead_bytes(deleted);
+        }
         inner.deleted = Arc::new(deleted.clone());
     }
 
@@ -99,21 +103,24 @@ fn open_parts(dir: &Path) -> Result<Vec<Arc<Part>>, OpenError> {
         names.push(entry.map_err(open_failed("list", dir))?.file_name());
     }
     let names: Vec<String> = names.into_iter().filter_map(|name| name.into_string().ok()).collect();
+
     for interim in names.iter().filter(|name| name.ends_with(".tmp")) {
         let path = dir.join(interim);
         fs::remove_file(&path).map_err(open_failed("remove", &path))?;
     }
-    let mut found: Vec<(u64, u64)> =
-        names.iter().filter_map(|name| part::parse_name(name)).collect();
+
+    let mut found: Vec<Flushes> = names.iter().filter_map(|name| part::parse_name(name)).collect();
     // The widest range first: a crash may have left the parts that it was merged from.
-    found.sort_by_key(|(first, last)| (*first, std::cmp::Reverse(*last)));
+    found.sort_by_key(|flushes| (flushes.first, std::cmp::Reverse(flushes.last)));
+
     let mut parts: Vec<Arc<Part>> = Vec::new();
     for flushes in found {
         let path = dir.join(part::format_name(flushes));
-        if parts.last().is_some_and(|wide| wide.flushes.1 >= flushes.1) {
+        if parts.last().is_some_and(|wide| wide.flushes.last >= flushes.last) {
             fs::remove_file(&path).map_err(open_failed("remove", &path))?;
             continue;
         }
+
         match Part::open(&path, flushes).map_err(open_failed("open", &path))? {
             Some(part) => {
                 if part.is_damaged() {

@@ -90,8 +90,7 @@ impl DeletedRuns {
 fn record(runs: &Ranges) -> Vec<u8> {
     let mut out = Encoder::default();
     runs.write(&mut out);
-    let keys = (Key::MIN, Key::MIN);
-    block::pack(Kind::DeletedRuns, out.0, 0, keys, StateSet::default(), 0).1
+    block::pack(Kind::DeletedRuns, out.0, 0, Key::MIN, Key::MIN, StateSet::default(), 0).1
 }
 
 fn first_record(bytes: &[u8]) -> Option<(Ranges, usize)> {

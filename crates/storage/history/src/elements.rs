@@ -111,10 +111,10 @@ impl History {
         let (parts, deleted) = {
             let inner = self.catalog.read();
             for memory in inner.mem_tables() {
-                let wanted = |a: &&AttemptFact| {
-                    (a.run, a.task) == (run, task)
-                        && states.contains(a.state)
-                        && ordinals.contains(a.ordinal)
+                let wanted = |attempt: &&AttemptFact| {
+                    (attempt.run, attempt.task) == (run, task)
+                        && states.contains(attempt.state)
+                        && ordinals.contains(attempt.ordinal)
                 };
                 attempts.extend(memory.attempts.iter().filter(wanted).cloned());
                 let wanted = |span: &&Span| (span.run, span.task) == (run.0, task);
@@ -122,6 +122,7 @@ impl History {
             }
             (inner.parts.clone(), inner.deleted.clone())
         };
+
         let block = move |meta: &Meta| {
             states.overlaps(meta.states) && overlaps(ordinals, within(meta, run, task))
         };
@@ -137,6 +138,7 @@ impl History {
             ScanItem::Row(attempt) => ElementRecord::Attempt(attempt),
             ScanItem::Damaged(meta) => ElementRecord::Damaged(within(&meta, run, task)),
         });
+
         let wanted = ScanFilter {
             block: Box::new(block),
             row: Box::new(move |row: &Span| {
@@ -150,6 +152,7 @@ impl History {
             ScanItem::Row(span) => ElementRecord::Ended(span.first..=span.last, span.end),
             ScanItem::Damaged(meta) => ElementRecord::Damaged(within(&meta, run, task)),
         });
+
         let attempts: Box<dyn Iterator<Item = ElementRecord> + Send + 'a> = Box::new(attempts);
         let spans: Box<dyn Iterator<Item = ElementRecord> + Send + 'a> = Box::new(spans);
         Elements { attempts: attempts.peekable(), spans: spans.peekable() }

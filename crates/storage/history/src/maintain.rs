@@ -84,6 +84,7 @@ impl Maintenance {
                 other => other,
             };
         }
+
         if self.merge_after.is_none_or(|after| now >= after)
             && let Some(parts) = self.choose_merge(catalog)
         {
@@ -95,6 +96,7 @@ impl Maintenance {
             }
             return Ok(true);
         }
+
         if self.over_limit(catalog) {
             return self.delete_oldest(catalog);
         }
@@ -106,36 +108,43 @@ impl Maintenance {
         let dead_before = merge.dead_bytes;
         let (progress, rest) = merge.step(until)?;
         self.merge = rest;
-        if let MergeProgress::Damaged = progress {
-            let damaged = parts.iter().find(|part| part.is_damaged());
-            if let Some(part) = damaged {
-                let path = part.path.display();
-                tracing::error!(%path, "a file of history is damaged; its intact parts are still served");
-            }
+
+        if let MergeProgress::Damaged = progress
+            && let Some(part) = parts.iter().find(|part| part.is_damaged())
+        {
+            let path = part.path.display();
+            tracing::error!(%path, "a file of history is damaged; its intact parts are still served");
         }
         if let MergeProgress::Done(part) = progress {
             // Runs that were deleted during the merge are still in the new part.
             let dead: u64 = parts.iter().map(|part| part.dead_bytes()).sum();
             part.dead_bytes.store(dead.saturating_sub(dead_before), Ordering::Relaxed);
-            let path = part.path.clone();
-            {
-                let mut inner = catalog.write();
-                let all = Arc::make_mut(&mut inner.parts);
-                let at = all.partition_point(|other| other.flushes < part.flushes);
-                let is_input = |other: &Arc<Part>| parts.iter().any(|old| Arc::ptr_eq(old, other));
-                let first = all.iter().position(is_input).unwrap_or(at);
-                all.retain(|other| !is_input(other));
-                all.insert(first, Arc::new(part));
-            }
-            // Readers that still use these files have them open.
-            for old in parts.iter().filter(|old| old.path != path) {
-                match fs::remove_file(&old.path) {
-                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                    _ => {}
-                }
-            }
+            Self::replace_parts(catalog, &parts, part)?;
         }
         Ok(true)
+    }
+
+    /// Puts a merged part in the place of the `parts` that it was made from, and removes their files.
+    fn replace_parts(catalog: &Catalog, parts: &[Arc<Part>], part: Part) -> io::Result<()> {
+        let path = part.path.clone();
+        {
+            let mut inner = catalog.write();
+            let all = Arc::make_mut(&mut inner.parts);
+            let at = all.partition_point(|other| other.flushes < part.flushes);
+            let is_input = |other: &Arc<Part>| parts.iter().any(|old| Arc::ptr_eq(old, other));
+            let first = all.iter().position(is_input).unwrap_or(at);
+            all.retain(|other| !is_input(other));
+            all.insert(first, Arc::new(part));
+        }
+
+        // Readers that still use these files have them open.
+        for old in parts.iter().filter(|old| old.path != path) {
+            match fs::remove_file(&old.path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// The neighbours to merge next, or a single part with much deleted data.
@@ -196,10 +205,12 @@ impl Maintenance {
                 Some(RetentionPass { before: u64::MAX, counts: RetentionCounts::default() });
         }
         let Some(pass) = &mut self.pass else { return Ok(false) };
+
         let (parts, deleted) = catalog.parts_and_deleted();
         let to = Key::of_run(pass.before.saturating_sub(1));
         let wanted = ScanFilter { backward: true, ..ScanFilter::all(Key::MIN, to, deleted) };
         let mut scan = Scan::<Heads>::begin(wanted, &parts, Vec::new());
+
         let mut expired: Vec<RunHead> = Vec::new();
         let mut scanned = 0;
         let more = loop {
@@ -222,6 +233,7 @@ impl Maintenance {
         if !more {
             self.pass = None;
         }
+
         needed.remove_from(&mut expired);
         self.delete_runs(catalog, &expired)?;
         Ok(more || !expired.is_empty())
@@ -233,7 +245,9 @@ impl Maintenance {
             return Ok(0);
         }
         let mut runs = Ranges::default();
-        heads.iter().for_each(|head| runs.insert(head.run.0));
+        for head in heads.iter() {
+            runs.insert(head.run.0);
+        }
         self.deleted.add(&runs)?;
         self.merge_after = None; // Deleted runs make space for a merge.
         let all = Arc::new(self.deleted.runs.clone());
@@ -260,14 +274,16 @@ fn mergeable_neighbours(sizes: &[Option<u64>]) -> Option<std::ops::Range<usize>>
         let mut sum = 0;
         for (at, size) in sizes.iter().enumerate() {
             let Some(size) = size.filter(|size| tier(*size) <= most) else {
-                (first, sum) = (at + 1, 0);
+                first = at + 1;
+                sum = 0;
                 continue;
             };
             if sum + size > PART_BYTES_MAX {
                 if at - first >= 2 && sum >= PART_BYTES_MAX / 2 {
                     return Some(first..at);
                 }
-                (first, sum) = (at, 0);
+                first = at;
+                sum = 0;
             }
             sum += size;
             if at + 1 - first >= MERGE_PARTS {

@@ -12,7 +12,7 @@ use std::time::Instant;
 use crate::block::{
     Attempts, Heads, Jobs, Key, Kind, MEMORY_BYTES_MAX, Meta, Names, ROWS_MAX, Spans, Table,
 };
-use crate::part::{Part, Writer};
+use crate::part::{Flushes, Part, Writer};
 use crate::ranges::Ranges;
 
 /// The temporary name of a merged part.
@@ -45,7 +45,9 @@ impl Merge {
         deleted: &Arc<Ranges>,
     ) -> io::Result<Merge> {
         let mut cover = Ranges::default();
-        parts.iter().for_each(|part| cover.extend(&part.cover));
+        for part in parts.iter() {
+            cover.extend(&part.cover);
+        }
         let mut writer = Writer::begin(dir, MERGE, cover)?;
         writer.oldest_ms = parts.iter().map(|part| part.oldest_ms).min().unwrap_or(u64::MAX);
         let tables: [Box<dyn TableMerger + Send>; Kind::TABLES.len()] = [
@@ -63,24 +65,31 @@ impl Merge {
     pub(crate) fn step(mut self, until: Instant) -> io::Result<(MergeProgress, Option<Merge>)> {
         while let Some(table) = self.tables.front_mut() {
             match table.step(&mut self.writer)? {
-                Some(true) => {}
-                Some(false) => _ = self.tables.pop_front(),
-                None => return Ok((MergeProgress::Damaged, None)),
+                TableProgress::More => {}
+                TableProgress::Done => _ = self.tables.pop_front(),
+                TableProgress::Damaged => return Ok((MergeProgress::Damaged, None)),
             }
             if Instant::now() >= until {
                 return Ok((MergeProgress::More, Some(self)));
             }
         }
-        let first = self.parts.first().map_or(0, |part| part.flushes.0);
-        let last = self.parts.last().map_or(0, |part| part.flushes.1);
-        Ok((MergeProgress::Done(self.writer.finish((first, last))?), None))
+        let first = self.parts.first().map_or(0, |part| part.flushes.first);
+        let last = self.parts.last().map_or(0, |part| part.flushes.last);
+        Ok((MergeProgress::Done(self.writer.finish(Flushes { first, last })?), None))
     }
 }
 
 /// The merge of one table.
 trait TableMerger {
-    /// Merges about one block; returns whether there is more, or `None` if a block cannot be read.
-    fn step(&mut self, writer: &mut Writer) -> io::Result<Option<bool>>;
+    /// Merges about one block.
+    fn step(&mut self, writer: &mut Writer) -> io::Result<TableProgress>;
+}
+
+enum TableProgress {
+    More,
+    Done,
+    /// A block cannot be read.
+    Damaged,
 }
 
 struct SortedMerger<T: Table> {
@@ -160,12 +169,13 @@ impl<T: Table> SortedMerger<T> {
 }
 
 impl<T: Table> TableMerger for SortedMerger<T> {
-    fn step(&mut self, writer: &mut Writer) -> io::Result<Option<bool>> {
+    fn step(&mut self, writer: &mut Writer) -> io::Result<TableProgress> {
         for _ in 0..ROWS_MAX {
             let Some((at, other)) = self.next() else {
                 self.write_pending(writer)?;
-                return Ok(Some(false));
+                return Ok(TableProgress::Done);
             };
+
             if self.sources[at].rows.is_empty() {
                 let source = &self.sources[at];
                 let Some(meta) = source.meta() else { continue };
@@ -174,24 +184,28 @@ impl<T: Table> TableMerger for SortedMerger<T> {
                 if all_deleted {
                     continue;
                 }
+
+                // A well-filled block that overlaps no other is copied without being decoded.
                 let part = self.sources[at].part.clone();
                 let alone = meta.last < other && self.latest.is_none_or(|key| key < meta.first);
                 if alone && none_deleted && meta.rows as usize >= ROWS_MAX / 2 {
                     let Some(payload) = part.payload(&meta) else {
                         part.mark_damaged();
-                        return Ok(None);
+                        return Ok(TableProgress::Damaged);
                     };
                     self.write_pending(writer)?;
                     writer.copy(&meta, &payload)?;
                     self.latest = Some(meta.last);
-                    return Ok(Some(true));
+                    return Ok(TableProgress::More);
                 }
+
                 let Some(rows) = part.read_rows::<T>(&meta) else {
                     part.mark_damaged();
-                    return Ok(None);
+                    return Ok(TableProgress::Damaged);
                 };
                 self.sources[at].rows = rows.into();
             }
+
             // Rows up to the next key of the other sources need no further comparison.
             while let Some(row) = self.sources[at].rows.pop_front_if(|row| T::key(row) <= other) {
                 if self.pending.len() >= ROWS_MAX
@@ -202,6 +216,6 @@ impl<T: Table> TableMerger for SortedMerger<T> {
                 self.take(row);
             }
         }
-        Ok(Some(true))
+        Ok(TableProgress::More)
     }
 }

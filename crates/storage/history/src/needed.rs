@@ -24,8 +24,12 @@ impl Needed {
 
     /// Takes the runs that are still needed out of those that are about to be deleted.
     pub(crate) fn remove_from(&self, heads: &mut Vec<RunHead>) {
+        if heads.is_empty() {
+            return;
+        }
+
         let needed = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some(needed) = needed.filter(|_| !heads.is_empty()) {
+        if let Some(needed) = needed {
             let needed = needed.needed_runs();
             heads.retain(|head| !needed.contains(&head.run));
         }

@@ -52,6 +52,7 @@ impl History {
         let to = Key::of_run(purge.before.saturating_sub(1));
         let wanted = ScanFilter { backward: true, ..ScanFilter::all(Key::MIN, to, deleted) };
         let mut scan = Scan::<Heads>::begin(wanted, &parts, Vec::new());
+
         let mut heads = Vec::new();
         let mut scanned = 0;
         let mut more = true;
@@ -68,9 +69,11 @@ impl History {
                 }
             }
         }
+
         let matching = heads.len();
         self.needed.remove_from(&mut heads);
         purge.purged.kept += (matching - heads.len()) as u64;
+
         purge.purged.bytes += if purge.dry {
             parts.iter().flat_map(|part| heads.iter().map(|h| part.bytes_of_run(h))).sum()
         } else {

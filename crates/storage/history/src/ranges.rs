@@ -66,7 +66,9 @@ impl Ranges {
     }
 
     pub(crate) fn extend(&mut self, other: &Ranges) {
-        other.iter().for_each(|(first, last)| self.insert_range(first, last));
+        for (first, last) in other.iter() {
+            self.insert_range(first, last);
+        }
     }
 
     pub(crate) fn write(&self, out: &mut Encoder) {

@@ -27,9 +27,14 @@ pub(crate) struct ScanFilter<'a, T: Table> {
 impl<'a, T: Table> ScanFilter<'a, T> {
     /// Matches all keys between `from` and `to`.
     pub(crate) fn all(from: Key, to: Key, deleted: Arc<Ranges>) -> ScanFilter<'a, T> {
-        let block = Box::new(|_: &Meta| true);
-        let row = Box::new(|_: &T::Row| true);
-        ScanFilter { from, to, block, row, deleted, backward: false }
+        ScanFilter {
+            from,
+            to,
+            block: Box::new(|_: &Meta| true),
+            row: Box::new(|_: &T::Row| true),
+            deleted,
+            backward: false,
+        }
     }
 
     fn matches(&self, row: &T::Row) -> bool {
@@ -121,6 +126,7 @@ impl<'a, T: Table> Scan<'a, T> {
         let (Some(part), Some(block)) = (&source.part, source.blocks.pop_front()) else {
             return None;
         };
+
         let meta = part.blocks(T::KIND)[block];
         let from = self.wanted.from.run;
         let to = self.wanted.to.run;
@@ -131,13 +137,14 @@ impl<'a, T: Table> Scan<'a, T> {
             }
             return Some(meta);
         };
+
         let mut rows = match Arc::try_unwrap(rows) {
-            Ok(mut own) => {
-                own.retain(|row| self.wanted.matches(row));
-                own
+            Ok(mut unshared) => {
+                unshared.retain(|row| self.wanted.matches(row));
+                unshared
             }
-            Err(kept) => {
-                let later = kept[kept.partition_point(|row| T::last(row).run < from)..].iter();
+            Err(cached) => {
+                let later = cached[cached.partition_point(|row| T::last(row).run < from)..].iter();
                 let within = later.take_while(|row| T::key(row).run <= to);
                 within.filter(|row| self.wanted.matches(row)).cloned().collect()
             }

@@ -19,7 +19,7 @@ use crate::log::{Log, LogPage, Position, Record, RecordsAfter};
 use crate::maintain::Maintenance;
 use crate::memory;
 use crate::needed::{Needed, NeededRuns};
-use crate::part::Writer;
+use crate::part::{Flushes, Writer};
 use crate::retention::Settings;
 use crate::{Error, OpenError};
 
@@ -115,23 +115,26 @@ impl History {
                 }
             };
             inner.last_added = Some(index);
-            if inner.is_missing(index) {
-                inner.active.cover.insert_range(first, index);
-                let mut changes = Vec::new();
-                let mut ticks = Vec::new();
-                for fact in facts {
-                    match fact {
-                        Fact::Change(change) => changes.push(*change),
-                        Fact::Tick(tick) => ticks.push(*tick),
-                        fact => inner.active.add(fact),
-                    }
+            if !inner.is_missing(index) {
+                continue;
+            }
+
+            inner.active.cover.insert_range(first, index);
+            let mut changes = Vec::new();
+            let mut ticks = Vec::new();
+            for fact in facts {
+                match fact {
+                    Fact::Change(change) => changes.push(*change),
+                    Fact::Tick(tick) => ticks.push(*tick),
+                    fact => inner.active.add(fact),
                 }
-                if !changes.is_empty() {
-                    self.audit.add(index, changes);
-                }
-                if !ticks.is_empty() {
-                    self.ledger.add(index, ticks);
-                }
+            }
+
+            if !changes.is_empty() {
+                self.audit.add(index, changes);
+            }
+            if !ticks.is_empty() {
+                self.ledger.add(index, ticks);
             }
         }
     }
@@ -187,11 +190,11 @@ impl History {
         let (frozen, number) = {
             let inner = self.catalog.read();
             let Some(frozen) = inner.frozen.clone() else { return Ok(()) };
-            (frozen, inner.parts.last().map_or(0, |part| part.flushes.1) + 1)
+            (frozen, inner.parts.last().map_or(0, |part| part.flushes.last) + 1)
         };
         let mut writer = Writer::begin(&self.catalog.dir, FLUSH, frozen.cover.clone())?;
         memory::write_all(&frozen, &mut writer)?;
-        let part = Arc::new(writer.finish((number, number))?);
+        let part = Arc::new(writer.finish(Flushes { first: number, last: number })?);
         let mut inner = self.catalog.write();
         inner.durable.extend(&part.cover);
         Arc::make_mut(&mut inner.parts).push(part);

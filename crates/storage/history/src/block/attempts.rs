@@ -67,6 +67,7 @@ impl Table for Attempts {
         for column in &mut columns {
             column.0.reserve(2 * rows.len());
         }
+
         let mut shapes = Dictionary::default();
         let mut nodes = Dictionary::default();
         let mut scratch = Encoder::default();
@@ -77,10 +78,14 @@ impl Table for Attempts {
             let node = nodes.number(row.node.0.as_bytes());
             last.write(&mut columns, row, shape, node);
         }
+
         let mut out = Encoder(Vec::with_capacity(16 * rows.len() + 64));
         shapes.write(&mut out);
         nodes.write(&mut out);
-        columns.iter().for_each(|column| out.bytes(&column.0));
+        for column in &columns {
+            out.bytes(&column.0);
+        }
+
         // Empty columns at the end are left out.
         let later = [
             results::column(rows),
@@ -92,7 +97,9 @@ impl Table for Attempts {
             occupancy::column(rows),
         ];
         let used = later.iter().rposition(|column| !column.is_empty()).map_or(0, |last| last + 1);
-        later[..used].iter().for_each(|column| out.bytes(column));
+        for column in &later[..used] {
+            out.bytes(column);
+        }
         out.0
     }
 
@@ -108,17 +115,19 @@ impl Table for Attempts {
         for column in &mut columns {
             *column = Decoder(bytes.bytes()?);
         }
+
         let mut last = Previous::default();
         let mut found = Vec::with_capacity(rows);
-        let mut text = 0;
+        let mut text_bytes = 0;
         for _ in 0..rows {
             let row = last.read(&mut columns, &shapes, &nodes)?;
-            text += failure_text(&row.outcome.ending).len();
-            if text > TEXT_MAX {
+            text_bytes += failure_text(&row.outcome.ending).len();
+            if text_bytes > TEXT_MAX {
                 return None;
             }
             found.push(row);
         }
+
         for read in [
             results::read,
             usage::read,
@@ -164,6 +173,7 @@ impl Previous {
             results: _,
             usage: _,
         } = &row.outcome;
+
         to[0].number(shape);
         to[1].number(node);
         to[2].number(row.run.0.wrapping_sub(self.run));
@@ -174,23 +184,33 @@ impl Previous {
         to[4].number(u64::from(row.ordinal.wrapping_sub(self.ordinal)));
         to[5].number(u64::from(row.number));
         to[6].delta(self.fence, row.fence.0);
+
         to[7].delta(self.placed_ms, row.placed_ms);
         let placed_us = row.placed_ms.wrapping_mul(1000);
         let begun_us = if *started_us > 0 { *started_us } else { placed_us };
         // If a time is unknown, the shape says so; every column still gets a value.
         to[8].delta(placed_us, begun_us);
         to[9].delta(begun_us, if *ended_us > 0 { *ended_us } else { begun_us });
+
         to[10].number(*cpu_us);
         to[11].number(memory_peak_bytes / PAGE);
         to[12].number(memory_peak_bytes % PAGE);
+
         let at = output.unwrap_or(OutputRef { segment: self.segment, offset: self.offset });
         to[13].delta(u64::from(self.segment), u64::from(at.segment));
         to[14].delta(self.offset, at.offset);
         to[15].number(*output_bytes);
         to[16].number(*output_dropped_bytes);
-        (self.run, self.task, self.ordinal) = (row.run.0, row.task, row.ordinal);
-        (self.fence, self.placed_ms) = (row.fence.0, row.placed_ms);
-        (self.segment, self.offset) = (at.segment, at.offset);
+
+        *self = Previous {
+            run: row.run.0,
+            task: row.task,
+            ordinal: row.ordinal,
+            fence: row.fence.0,
+            placed_ms: row.placed_ms,
+            segment: at.segment,
+            offset: at.offset,
+        };
     }
 
     fn read(
@@ -209,13 +229,16 @@ impl Previous {
         let ordinal = self.ordinal.wrapping_add(from[4].number32()?);
         let number = from[5].number32()?;
         let fence = from[6].delta(self.fence)?;
+
         let placed_ms = from[7].delta(self.placed_ms)?;
         let begun_us = from[8].delta(placed_ms.wrapping_mul(1000))?;
         let ended_us = from[9].delta(begun_us)?;
+
         let cpu_us = from[10].number()?;
         let memory = from[11].number()?.wrapping_mul(PAGE).wrapping_add(from[12].number()?);
         let segment = u32::try_from(from[13].delta(u64::from(self.segment))?).ok()?;
         let offset = from[14].delta(self.offset)?;
+
         let outcome = Outcome {
             ending: shape.ending.clone(),
             stopped: shape.stopped,
@@ -231,9 +254,9 @@ impl Previous {
             results: model::Rare::default(),
             usage: model::Rare::default(),
         };
-        (self.run, self.task, self.ordinal) = (run, task, ordinal);
-        (self.fence, self.placed_ms) = (fence, placed_ms);
-        (self.segment, self.offset) = (segment, offset);
+
+        *self = Previous { run, task, ordinal, fence, placed_ms, segment, offset };
+
         Some(AttemptFact {
             run: RunId(run),
             task,
@@ -277,7 +300,9 @@ impl Dictionary {
 
     fn write(&self, out: &mut Encoder) {
         out.number(self.all.len() as u64);
-        self.all.iter().for_each(|bytes| out.bytes(bytes));
+        for bytes in &self.all {
+            out.bytes(bytes);
+        }
     }
 }
 

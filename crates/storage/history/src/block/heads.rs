@@ -50,6 +50,7 @@ impl Table for Heads {
             if number == next {
                 profiles.push(profile.0);
             }
+
             body.number(number);
             body.number(row.run.0.wrapping_sub(run));
             body.delta(submitted_ms, row.submitted_ms);
@@ -58,11 +59,15 @@ impl Table for Heads {
             body.number(u64::from(row.started_us > 0));
             body.delta(submitted_us, started_us);
             body.delta(started_us / 1000, row.ended_ms);
-            (run, submitted_ms) = (row.run.0, row.submitted_ms);
+            run = row.run.0;
+            submitted_ms = row.submitted_ms;
         }
+
         let mut out = Encoder::default();
         out.number(profiles.len() as u64);
-        profiles.iter().for_each(|profile| out.bytes(profile));
+        for profile in &profiles {
+            out.bytes(profile);
+        }
         out.0.extend_from_slice(&body.0);
         out.0
     }
@@ -111,15 +116,20 @@ fn write_profile(out: &mut Encoder, profile: &Profile) {
         rerun_of,
         retention,
     } = profile;
-    [namespace, owner, name, command, summary].into_iter().for_each(|text| out.text(text));
+
+    for text in [namespace, owner, name, command, summary] {
+        out.text(text);
+    }
     out.number(labels.len() as u64);
     for (key, value) in labels {
         out.text(key);
         out.text(value);
     }
+
     out.number(u64::from(codes::state_code(*state)));
     out.delta(0, i64::from(*exit_code) as u64);
     codes::write_cause(out, canceled.as_ref());
+
     out.number(*elements);
     out.number(counts.len() as u64);
     for task in counts {
@@ -129,6 +139,7 @@ fn write_profile(out: &mut Encoder, profile: &Profile) {
             out.number(*count);
         }
     }
+
     out.number(*rerun_of);
     out.number(u64::from(retention.is_some()));
     for keep in retention.iter().flat_map(|kept| [kept.success, kept.failure]) {
@@ -146,13 +157,16 @@ fn read_profile(bytes: &[u8]) -> Option<Profile> {
     let summary = bytes.text()?;
     let label = |bytes: &mut Decoder<'_>| Some((bytes.text()?, bytes.text()?));
     let labels = (0..bytes.count()?).map(|_| label(&mut bytes)).collect::<Option<_>>()?;
+
     let state = codes::state(bytes.number()?)?;
     let exit_code = i32::try_from(bytes.delta(0)? as i64).ok()?;
     let canceled = codes::read_cause(&mut bytes)?.map(|because| (*because).clone());
+
     let elements = bytes.number()?;
     let one = |bytes: &mut Decoder<'_>| Some((codes::state(bytes.number()?)?, bytes.number()?));
     let task = |bytes: &mut Decoder<'_>| (0..bytes.count()?).map(|_| one(bytes)).collect();
     let counts = (0..bytes.count()?).map(|_| task(&mut bytes)).collect::<Option<_>>()?;
+
     let rerun_of = bytes.number()?;
     let keep =
         |bytes: &mut Decoder<'_>| Some(Keep { days: bytes.number32()?, runs: bytes.number32()? });
@@ -160,7 +174,10 @@ fn read_profile(bytes: &[u8]) -> Option<Profile> {
         0 => None,
         _ => Some(Retention { success: keep(&mut bytes)?, failure: keep(&mut bytes)? }),
     };
-    bytes.is_empty().then_some(())?;
+
+    if !bytes.is_empty() {
+        return None;
+    }
     Some(Profile {
         namespace,
         owner,

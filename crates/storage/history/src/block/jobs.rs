@@ -45,7 +45,9 @@ impl Table for Jobs {
         }
         let mut out = Encoder::default();
         out.number(jobs.len() as u64);
-        jobs.iter().for_each(|job| out.bytes(job));
+        for job in &jobs {
+            out.bytes(job);
+        }
         out.0.extend_from_slice(&body.0);
         out.0
     }

@@ -89,6 +89,10 @@ impl Meta {
         if header[..4] != MAGIC || crc32c::crc32c(fields).to_le_bytes() != crc {
             return None;
         }
+        if header[5] != VERSION {
+            return None;
+        }
+
         let number = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|i| header[at + i]));
         let key = |at: usize| Key {
             run: u64::from(number(at)) | u64::from(number(at + 4)) << 32,
@@ -96,7 +100,6 @@ impl Meta {
             ordinal: number(at + 12),
             number: number(at + 16),
         };
-        (header[5] == VERSION).then_some(())?;
         Some(Meta {
             kind: Kind::of(header[4])?,
             states: StateSet::from_bits(u16::from_le_bytes([header[6], header[7]])),
@@ -131,7 +134,8 @@ pub(crate) fn pack(
     kind: Kind,
     raw: Vec<u8>,
     rows: u32,
-    keys: (Key, Key),
+    first: Key,
+    last: Key,
     states: StateSet,
     offset: u64,
 ) -> (Meta, Vec<u8>) {
@@ -144,8 +148,8 @@ pub(crate) fn pack(
         stored: payload.len() as u32,
         raw: raw.len() as u32,
         crc: crc32c::crc32c(payload),
-        first: keys.0,
-        last: keys.1,
+        first,
+        last,
         offset,
     };
     let mut block = meta.header().to_vec();
@@ -160,7 +164,7 @@ pub(crate) fn pack_rows<T: Table>(rows: &[&T::Row], offset: u64) -> (Meta, Vec<u
     let states = rows.iter().fold(StateSet::default(), |all, row| {
         StateSet::from_bits(all.bits() | T::states(row).bits())
     });
-    pack(T::KIND, T::encode(rows), rows.len() as u32, (first, last), states, offset)
+    pack(T::KIND, T::encode(rows), rows.len() as u32, first, last, states, offset)
 }
 
 /// The rows of a block; `None` if it is damaged.

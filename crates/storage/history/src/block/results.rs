@@ -16,7 +16,9 @@ pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
         column.number(at as u64);
         for text in [result, items] {
             column.number(u64::from(text.is_some()));
-            text.iter().for_each(|text| column.text(text));
+            if let Some(text) = text {
+                column.text(text);
+            }
         }
         column.text(fault);
     }

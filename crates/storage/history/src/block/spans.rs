@@ -57,7 +57,9 @@ impl Table for Spans {
             // A cause is stored once, however many spans it ended.
             let same = latest == Some(&*row.end.because);
             codes::write_cause(&mut out, (!same).then_some(&*row.end.because));
-            (run, at, latest) = (row.run, u64::from(row.last), Some(&*row.end.because));
+            run = row.run;
+            at = u64::from(row.last);
+            latest = Some(&*row.end.because);
         }
         out.0
     }

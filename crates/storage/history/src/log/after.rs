@@ -31,12 +31,13 @@ impl<T: Record> Log<T> {
             let inner = self.lock();
             let from = inner.unwritten.partition_point(|entry| entry.at.0 <= after);
             let files = if after < inner.written { inner.files.clone() } else { Vec::new() };
-            // There are only a few: they are written within seconds.
+            // Unwritten records are cheap to copy: they are flushed within seconds.
             (files, inner.unwritten[from..].to_vec(), inner.last)
         };
         if let Some(first) = files.first().filter(|first| after > 0 && after + 1 < **first) {
             return Err(first - 1);
         }
+
         let begin = files.partition_point(|first| *first <= after + 1).saturating_sub(1);
         for (nth, first) in files[begin..].iter().enumerate() {
             if nth == FILES_PER_PAGE {
@@ -48,6 +49,7 @@ impl<T: Record> Log<T> {
                 return Ok(found);
             }
         }
+
         // Records that were flushed in the meantime were already found in their file.
         let seen = found.index;
         for entry in unwritten.into_iter().filter(|entry| entry.at.0 > seen) {
@@ -55,6 +57,7 @@ impl<T: Record> Log<T> {
                 return Ok(found);
             }
         }
+
         found.index = found.index.max(last);
         Ok(found)
     }

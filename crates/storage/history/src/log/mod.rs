@@ -16,7 +16,7 @@ mod tests;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use after::RecordsAfter;
@@ -97,20 +97,8 @@ struct Inner<T> {
 
 impl<T: Record> Log<T> {
     pub(crate) fn open(dir: PathBuf) -> io::Result<Log<T>> {
-        let mut files = Vec::new();
-        match fs::read_dir(&dir) {
-            Ok(entries) => {
-                for entry in entries {
-                    files.extend(entry?.file_name().to_str().and_then(parse_name::<T>));
-                }
-            }
-            // The directory is created with the first file.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
-        }
-        files.sort_unstable();
         let mut inner = Inner {
-            files,
+            files: Self::list_files(&dir)?,
             length: 0,
             last: 0,
             written: 0,
@@ -118,6 +106,8 @@ impl<T: Record> Log<T> {
             unwritten_bytes: 0,
             latest_ms: u64::MAX,
         };
+
+        // Find the last record, in the newest file that has one.
         for (nth, first) in inner.files.iter().rev().enumerate() {
             let bytes = fs::read(dir.join(file_name::<T>(*first)))?;
             let found = block::blocks(&bytes);
@@ -137,6 +127,23 @@ impl<T: Record> Log<T> {
             }
         }
         Ok(Log { dir, inner: Mutex::new(inner) })
+    }
+
+    /// The first journal index of each file in the directory, in order.
+    fn list_files(dir: &Path) -> io::Result<Vec<u64>> {
+        let entries = match fs::read_dir(dir) {
+            Ok(entries) => entries,
+            // The directory is created with the first file.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) => return Err(error),
+        };
+
+        let mut files = Vec::new();
+        for entry in entries {
+            files.extend(entry?.file_name().to_str().and_then(parse_name::<T>));
+        }
+        files.sort_unstable();
+        Ok(files)
     }
 
     /// Adds the records of a journal entry, unless they have been added before.
@@ -176,6 +183,7 @@ impl<T: Record> Log<T> {
         if inner.unwritten.is_empty() {
             return Ok(());
         }
+
         let first = inner.unwritten[0].at.0;
         let is_new = inner.files.is_empty() || inner.length >= FILE_BYTES;
         let name = if is_new { first } else { inner.files[inner.files.len() - 1] };
@@ -184,6 +192,7 @@ impl<T: Record> Log<T> {
             fs::create_dir_all(&self.dir)?;
             File::open(self.dir.parent().unwrap_or(&self.dir))?.sync_all()?;
         }
+
         let path = self.path(name);
         let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path)?;
         // The end of the file may contain an incomplete write from before a crash.
@@ -200,6 +209,7 @@ impl<T: Record> Log<T> {
                 inner.files.push(name);
             }
         }
+
         inner.length = length;
         inner.written = inner.unwritten.last().map_or(inner.written, |entry| entry.at.0);
         let now_ms = inner.unwritten.last().map_or(0, |entry| entry.record.time_ms());
@@ -247,6 +257,7 @@ impl<T: Record> Log<T> {
     ) -> LogPage<T> {
         let before = before.unwrap_or((u64::MAX, u32::MAX));
         let mut page = LogPage { records: Vec::new(), next: None, damaged: 0 };
+
         let files = {
             let inner = self.lock();
             for entry in inner.unwritten.iter().rev().filter(|entry| entry.at < before) {
@@ -256,6 +267,7 @@ impl<T: Record> Log<T> {
             }
             inner.files.clone()
         };
+
         let mut scanned_to = None;
         for (nth, first) in files.iter().rev().filter(|first| **first <= before.0).enumerate() {
             if nth == FILES_PER_PAGE {

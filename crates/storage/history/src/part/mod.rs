@@ -32,7 +32,7 @@ const TRAILER_MAGIC: [u8; 4] = *b"WHE1";
 #[derive(Debug)]
 pub(crate) struct Part {
     /// The range of flushes in it.
-    pub(crate) flushes: (u64, u64),
+    pub(crate) flushes: Flushes,
     pub(crate) path: PathBuf,
     file: File,
     /// The blocks of each table, in order.
@@ -53,19 +53,26 @@ pub(crate) struct Part {
 /// Its offset and its rows.
 type CachedBlock = (u64, Arc<dyn Any + Send + Sync>);
 
+/// The numbers of the first and the last flush in a part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Flushes {
+    pub(crate) first: u64,
+    pub(crate) last: u64,
+}
+
 /// The file name for a range of flushes.
-pub(crate) fn format_name(flushes: (u64, u64)) -> String {
-    format!("{:012}-{:012}{SUFFIX}", flushes.0, flushes.1)
+pub(crate) fn format_name(flushes: Flushes) -> String {
+    format!("{:012}-{:012}{SUFFIX}", flushes.first, flushes.last)
 }
 
 /// The range of flushes in a part's file name; `None` for other files.
-pub(crate) fn parse_name(name: &str) -> Option<(u64, u64)> {
+pub(crate) fn parse_name(name: &str) -> Option<Flushes> {
     let (first, last) = name.strip_suffix(SUFFIX)?.split_once('-')?;
     let number = |text: &str| {
         (!text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())).then(|| text.parse().ok())?
     };
-    let flushes: (u64, u64) = (number(first)?, number(last)?);
-    (flushes.0 <= flushes.1).then_some(flushes)
+    let flushes = Flushes { first: number(first)?, last: number(last)? };
+    (flushes.first <= flushes.last).then_some(flushes)
 }
 
 impl Part {
@@ -107,8 +114,10 @@ mod tests {
 
     #[test]
     fn only_valid_part_names_are_parsed() {
-        assert_eq!(parse_name(&format_name((1, 12))), Some((1, 12)));
-        assert_eq!(parse_name(&format_name((u64::MAX, u64::MAX))), Some((u64::MAX, u64::MAX)));
+        for (first, last) in [(1, 12), (u64::MAX, u64::MAX)] {
+            let flushes = Flushes { first, last };
+            assert_eq!(parse_name(&format_name(flushes)), Some(flushes));
+        }
         for other in
             ["merge.tmp", "2-1.part", "-.part", "+1-2.part", "1-2.part.damaged-5", "1.part"]
         {

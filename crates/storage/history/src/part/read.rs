@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::{Part, TRAILER_BYTES, TRAILER_MAGIC};
+use super::{Flushes, Part, TRAILER_BYTES, TRAILER_MAGIC};
 use crate::block::{self, HEADER_BYTES, Kind, MAGIC, Meta, Table};
 use crate::bytes::Decoder;
 use crate::ranges::Ranges;
@@ -18,7 +18,7 @@ const SEARCH_BYTES: usize = 64 << 10;
 impl Part {
     pub(super) fn new(
         path: PathBuf,
-        flushes: (u64, u64),
+        flushes: Flushes,
         file: File,
         bytes: u64,
         cover: Ranges,
@@ -37,6 +37,7 @@ impl Part {
             table.dedup_by_key(|meta| (meta.first, meta.last, meta.crc, meta.rows));
             table.shrink_to_fit();
         }
+
         Part {
             flushes,
             path,
@@ -52,10 +53,11 @@ impl Part {
     }
 
     /// Opens a part; `Ok(None)` if it is so damaged that its covered entries are unknown.
-    pub(crate) fn open(path: &Path, flushes: (u64, u64)) -> io::Result<Option<Part>> {
+    pub(crate) fn open(path: &Path, flushes: Flushes) -> io::Result<Option<Part>> {
         let file = File::open(path)?;
         let bytes = file.metadata()?.len();
         let path = path.to_owned();
+
         if let Some((cover, oldest_ms, metas)) = read_index(&file, bytes) {
             let oldest_ms = if metas.iter().any(|meta| meta.kind == Kind::Heads) {
                 oldest_ms
@@ -68,6 +70,8 @@ impl Part {
             }
             return Ok(Some(part));
         }
+
+        // The index is damaged, so the blocks have to be searched for.
         let metas = search(&file, bytes);
         let cover = metas.iter().find(|meta| meta.kind == Kind::Cover).and_then(|meta| {
             let raw = meta.unpack(&payload(&file, meta, bytes)?)?;

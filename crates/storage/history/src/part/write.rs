@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::{Part, TRAILER_MAGIC, format_name};
+use super::{Flushes, Part, TRAILER_MAGIC, format_name};
 use crate::block::{self, Key, Kind, Meta, Table};
 use crate::bytes::Encoder;
 use crate::fact::StateSet;
@@ -82,8 +82,8 @@ impl Writer {
     }
 
     fn put(&mut self, kind: Kind, raw: Vec<u8>) -> io::Result<()> {
-        let keys = (Key::MIN, Key::MIN);
-        let (meta, block) = block::pack(kind, raw, 0, keys, StateSet::default(), self.offset);
+        let (meta, block) =
+            block::pack(kind, raw, 0, Key::MIN, Key::MIN, StateSet::default(), self.offset);
         self.add(meta, &block)
     }
 
@@ -107,7 +107,7 @@ impl Writer {
     }
 
     /// Makes the part durable and gives it its final name.
-    pub(crate) fn finish(mut self, flushes: (u64, u64)) -> io::Result<Part> {
+    pub(crate) fn finish(mut self, flushes: Flushes) -> io::Result<Part> {
         let index_at = self.offset;
         let metas = std::mem::take(&mut self.metas);
         let mut out = Encoder::default();
@@ -120,16 +120,19 @@ impl Writer {
             out.0.extend_from_slice(&meta.header());
         }
         self.put(Kind::Index, out.0)?;
+
         let mut trailer = index_at.to_le_bytes().to_vec();
         trailer.extend_from_slice(&crc32c::crc32c(&trailer).to_le_bytes());
         trailer.extend_from_slice(&TRAILER_MAGIC);
         self.write(&trailer)?;
         self.write_buffer()?;
+
         let file = self.file.take().expect("only this function takes the file");
         file.sync_all()?;
         let path = self.dir.join(format_name(flushes));
         fs::rename(&self.interim, &path)?;
         File::open(&self.dir)?.sync_all()?;
+
         let bytes = self.offset + trailer.len() as u64;
         Ok(Part::new(
             path,

@@ -67,7 +67,9 @@ fn work(seed: u64) {
                 let deleted: Vec<u64> =
                     runs_there.iter().copied().filter(|n| NOW_MS + n + 10 < before).collect();
                 // They stay deleted when the journal replays them.
-                deleted.into_iter().for_each(|run| _ = elements.insert(run, BTreeSet::new()));
+                for run in deleted {
+                    elements.insert(run, BTreeSet::new());
+                }
             }
         }
         let run = 1 + random.below(12);
