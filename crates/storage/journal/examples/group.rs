@@ -124,10 +124,12 @@ async fn measure(
                 })
             })
             .collect();
+
         let mut took = Vec::new();
         for task in tasks {
             took.extend(task.await??);
         }
+
         took.sort();
         let rate = took.len() as f64 / start.elapsed().as_secs_f64();
         let [median, slow] = [50, 99].map(|percent| took[took.len() * percent / 100]);

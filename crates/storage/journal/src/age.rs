@@ -67,7 +67,7 @@ impl Age {
             .last
             .is_none_or(|last| arrived.saturating_duration_since(last) > self.transit_max);
         inner.last = inner.last.max(Some(arrived));
-        let since = inner.since.filter(|_| !gap).unwrap_or(arrived);
+        let since = if gap { arrived } else { inner.since.unwrap_or(arrived) };
         inner.since = Some(since);
         if let Some(sent) = arrived.checked_sub(self.transit_max).filter(|sent| *sent >= since) {
             inner.note(committed, sent);

@@ -180,7 +180,8 @@ impl Subscription {
             None => {
                 let load = || self.source.clone().load(next, committed, self.from_snapshot);
                 let loaded = self.loading.get_or_insert_with(load).await;
-                (self.loading, self.from_snapshot) = (None, false);
+                self.loading = None;
+                self.from_snapshot = false;
                 loaded.ok()??
             }
         };

@@ -38,7 +38,7 @@ impl Membership {
     /// The new voters, if a change has begun but not ended. If the leader fails during a change, it is not
     /// completed automatically: the next leader has to `promote` these voters again.
     pub fn changes_to(&self) -> Option<&BTreeSet<u64>> {
-        self.sets.last().filter(|_| self.sets.len() > 1)
+        if self.sets.len() > 1 { self.sets.last() } else { None }
     }
 }
 

@@ -82,13 +82,12 @@ impl Log {
         #[cfg(test)]
         let disruptions = options.disk.disruptions.clone();
         let disk_full_retry = Arc::new(DiskFullRetry::default());
-        let files = recovered.files;
-        let failure_sender = failure.clone();
+
         let writer = writer::Writer::new(
             options,
-            files,
+            recovered.files,
             memory.clone(),
-            failure_sender,
+            failure.clone(),
             disk_full_retry.clone(),
         );
         let wakeup = Arc::new(Notify::new());
@@ -103,6 +102,7 @@ impl Log {
                 None
             }
         };
+
         Ok(Self {
             member,
             memory,

@@ -55,9 +55,11 @@ pub(crate) fn open(options: &Options) -> Result<Recovered, OpenError> {
     };
     let expected = Member { node: options.node, life: state.life }.number();
     if state.node != expected {
-        let found = state.node;
-        let requested = expected;
-        return Err(OpenError::WrongNode { dir: dir.clone(), found, requested });
+        return Err(OpenError::WrongNode {
+            dir: dir.clone(),
+            found: state.node,
+            requested: expected,
+        });
     }
     let mut found = check_and_repair(options, &state).map_err(|error| match error {
         OpenError::Disk(error) => full(error),
@@ -72,7 +74,8 @@ pub(crate) fn open(options: &Options) -> Result<Recovered, OpenError> {
         spare => spare.ok(),
     };
 
-    let (segments, segment_offsets) = found.read.into_iter().map(split).unzip();
+    let (segments, segment_offsets) =
+        found.read.into_iter().map(|(segment, scan)| with_offsets(segment, scan)).unzip();
     let memory = Memory::new(positions, segment_offsets, options.cache_bytes);
     let files = Files { segments, spare, state, _lock: lock };
     Ok(Recovered { memory, files })
@@ -147,6 +150,7 @@ fn check_segments(dir: &Path, state: &State) -> Result<CheckedSegments, OpenErro
         let found = format!("the segment that holds entry {begin} is missing");
         return Err(OpenError::damaged(&dir.join(segment::name(begin)), 0, found));
     };
+
     let mut leftover = first_indices[..start].to_vec();
     let mut read: Vec<(Segment, Scan)> = Vec::new();
     for (at, first) in first_indices.iter().enumerate().skip(start) {
@@ -158,15 +162,17 @@ fn check_segments(dir: &Path, state: &State) -> Result<CheckedSegments, OpenErro
                 return Err(OpenError::damaged(&before.path, scan.end, found));
             }
         }
+
         let segment = Segment::open(dir, *first)?;
-        let cut = segment.mark.phase == Phase::Truncating;
-        let scan = if cut { segment.scan_below_mark()? } else { segment.scan()? };
+        let is_truncating = segment.mark.phase == Phase::Truncating;
+        let scan = if is_truncating { segment.scan_below_mark()? } else { segment.scan()? };
         read.push((segment, scan));
-        if cut {
+        if is_truncating {
             leftover.extend_from_slice(&first_indices[at + 1..]);
             break;
         }
     }
+
     if let Some((last, scan)) = read.last()
         && last.mark.phase == Phase::Sealed
     {
@@ -185,6 +191,7 @@ impl CheckedSegments {
             disk.remove(&dir.join(segment::name(first)))?;
         }
         disk.sync_dir(dir)?;
+
         let (last, sealed) = self.read.split_last_mut().expect("a log has a segment");
         for (segment, scan) in sealed {
             if segment.mark.phase != Phase::Sealed {
@@ -192,6 +199,7 @@ impl CheckedSegments {
                 segment.sync(disk)?;
             }
         }
+
         let (segment, scan) = last;
         report_tail(segment, scan);
         match disk.allocate(&segment.file, &segment.path, segment.capacity.max(segment_bytes)) {
@@ -200,6 +208,7 @@ impl CheckedSegments {
             Err(error) if error.is_full() => {}
             Err(error) => return Err(error),
         }
+
         // After a failed sync, the kernel may consider pages clean that exist only in its memory. Writing
         // them again makes them part of the next sync.
         disk.rewrite(&segment.file, &segment.path, segment.mark.end, scan.end)?;
@@ -207,6 +216,7 @@ impl CheckedSegments {
         // otherwise reappear later.
         disk.wipe(&segment.file, &segment.path, scan.end, segment.capacity)?;
         segment.sync(disk)?;
+
         segment.set_mark(disk, scan.end, scan.next(segment), Phase::Active)?;
         segment.sync(disk)?;
         Ok(self)
@@ -264,11 +274,13 @@ fn report_tail(segment: &Segment, scan: &Scan) {
     }
 }
 
-fn split((segment, scan): (Segment, Scan)) -> (Segment, SegmentOffsets) {
-    let Segment { first, path, file, .. } = &segment;
-    let path = path.clone();
-    let file = file.clone();
-    let segment_offsets =
-        SegmentOffsets { first: *first, path, file, offsets: scan.offsets, end: scan.end };
+fn with_offsets(segment: Segment, scan: Scan) -> (Segment, SegmentOffsets) {
+    let segment_offsets = SegmentOffsets {
+        first: segment.first,
+        path: segment.path.clone(),
+        file: segment.file.clone(),
+        offsets: scan.offsets,
+        end: scan.end,
+    };
     (segment, segment_offsets)
 }

@@ -226,6 +226,7 @@ impl Segment {
             let found = format!("the file ends here, but was synced up to byte {synced}");
             return Err(damaged(self.capacity, found));
         }
+
         let mut reader = Reader::new(self)?;
         let mut scan = Scan { end: RECORDS_OFFSET, ..Scan::default() };
         loop {
@@ -234,6 +235,7 @@ impl Segment {
                 let found = format!("entry {expected} comes next, but the mark says {next}");
                 return Err(damaged(scan.end, found));
             }
+
             let limit = if scan.end < synced { synced } else { end };
             match reader.next(scan.end, limit, expected)? {
                 Ok(head) => {

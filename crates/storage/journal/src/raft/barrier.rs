@@ -45,12 +45,24 @@ impl Barriers {
     ) -> Result<Index, Unconfirmed> {
         let ticket = self.requests.fetch_add(1, Ordering::SeqCst) + 1;
         let mut last = self.last.lock().await;
-        if let Some(result) = last.result.clone().filter(|_| last.covers >= ticket) {
-            return result;
+        if last.covers >= ticket
+            && let Some(result) = &last.result
+        {
+            return result.clone();
         }
+
         let covers = self.requests.load(Ordering::SeqCst);
+        let result = Self::ask_majority(raft, timeout).await;
+        *last = Confirmed { covers, result: Some(result.clone()) };
+        result
+    }
+
+    async fn ask_majority(
+        raft: &openraft::Raft<Types>,
+        timeout: Duration,
+    ) -> Result<Index, Unconfirmed> {
         let until = Instant::now() + timeout;
-        let result = loop {
+        loop {
             match raft.get_read_log_id().await {
                 Ok((read, _)) => break Ok(read.map_or(0, |id| id.index)),
                 Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(_))) => {
@@ -65,8 +77,6 @@ impl Barriers {
                 }
                 Err(RaftError::Fatal(fatal)) => break Err(Unconfirmed::Fatal(fatal)),
             }
-        };
-        *last = Confirmed { covers, result: Some(result.clone()) };
-        result
+        }
     }
 }

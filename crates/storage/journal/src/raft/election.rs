@@ -107,12 +107,14 @@ impl Elections {
         let mut leads_since = None;
         // Whether the last election was started by this member; then it tries again sooner.
         let mut campaigned = false;
+
         loop {
             let metrics = self.core.raft.metrics().borrow().clone();
             let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
             if metrics.state != ServerState::Leader {
                 leads_since = None;
             }
+
             match metrics.state {
                 ServerState::Shutdown => return,
                 ServerState::Leader => {
@@ -191,6 +193,7 @@ impl Elections {
             last: self.core.log.positions().last.map(log_id),
             membership: *metrics.membership_config.log_id(),
         };
+
         let mut pre_votes = JoinSet::new();
         let others = membership.voter_ids().filter(|id| *id != me).collect::<BTreeSet<_>>();
         for number in others {
@@ -202,6 +205,7 @@ impl Elections {
                 (number, link.call(target, &Message::PreVote(pre_vote), deadline).await)
             });
         }
+
         let mut votes = BTreeSet::from([me]);
         while let Some(answer) = pre_votes.join_next().await {
             let Ok((number, Ok(Reply::Opinion(Opinion { votes: yes, removed })))) = answer else {
@@ -213,6 +217,7 @@ impl Elections {
             if yes {
                 votes.insert(number);
             }
+
             let is_voter = membership.voter_ids().any(|id| id == me);
             if is_voter && is_quorum(metrics, &votes) {
                 return self.core.raft.trigger().elect().await.map_err(drop);

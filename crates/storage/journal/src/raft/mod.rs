@@ -147,11 +147,12 @@ impl Raft {
 
         let contact = LeaderContact::new(timing.election_min);
         let age = Arc::new(Age::new(timing.heartbeat * 3));
-        let log = core.log.clone();
-        let snapshots = core.snapshots.clone();
         let in_flight_max = (config.in_flight_bytes.max(RECORD_BYTES_MAX) >> 10) as u32 + 1;
         let journal = Self {
-            files: Arc::new(JournalFiles { log, snapshots }),
+            files: Arc::new(JournalFiles {
+                log: core.log.clone(),
+                snapshots: core.snapshots.clone(),
+            }),
             compactions: Compactions { core: core.clone(), in_progress: Arc::default() },
             barriers: Barriers::default(),
             members: Members { core: core.clone() },

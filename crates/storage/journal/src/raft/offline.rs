@@ -41,6 +41,7 @@ pub fn recover_as_only_voter(config: &Config) -> Result<Recovered, OpenError> {
         let reason = format!("there is no journal in `{dir}` to recover");
         return Err(OpenError::Raft { reason });
     }
+
     let Opened { log, memberships, committed, snapshots: _ } =
         open_files(options(config, Disk::default()))?;
     let member = log.member();
@@ -52,6 +53,7 @@ pub fn recover_as_only_voter(config: &Config) -> Result<Recovered, OpenError> {
         last: positions.last.map_or(0, |last| last.index),
         committed: committed.map_or(0, |id| id.index),
     };
+
     let terms =
         [positions.vote.map(|vote| vote.leader.term), positions.last.map(|id| id.leader.term)];
     let term = terms.into_iter().flatten().max().unwrap_or_default() + 1;
@@ -60,10 +62,12 @@ pub fn recover_as_only_voter(config: &Config) -> Result<Recovered, OpenError> {
     let body =
         serde_json::to_vec(&only_member(member)).expect("a membership can be serialized").into();
     let entry = Entry { id: EntryId { index, leader }, kind: Kind::Membership, body };
+
     let written = wait(|done| log.save_vote(Vote { leader, won: false }, done))
         .and_then(|()| wait(|done| log.append(vec![entry], done)));
     log.close();
     written.map_err(|reason| OpenError::Raft { reason: reason.to_string() })?;
+
     let Recovered { before, last, committed, .. } = &recovered;
     tracing::warn!(
         %member, members_before = before.len(), last, committed,
@@ -104,11 +108,13 @@ pub(super) fn restore_on(
             "a snapshot stands for an entry above 0, of a term above 0".to_owned(),
         ));
     }
+
     let Opened { log, snapshots, .. } = open_files(options(config, disk))?;
     let leader = LeaderId { term, node: log.member().number() };
     let id = EntryId { index: upto, leader };
     let membership = StoredMembership::new(Some(log_id(id)), only_member(log.member()));
     let head = SnapshotHeader { id, membership: encode_membership(&membership), installed: true };
+
     let written = snapshots
         .write(head, snapshot)
         .map_err(|error| refused(error.reason(snapshots.dir())))

@@ -37,6 +37,7 @@ impl Core {
         let snapshots = Arc::new(snapshots);
         let number = link.me.number();
         let shared = Arc::new(Shared::new(committed.map_or(0, |id| id.index), memberships));
+
         let (alive, applied) = oneshot::channel();
         let store = Store::new(log.clone(), snapshots.clone(), number);
         let machine = StateMachine::new(
@@ -50,6 +51,7 @@ impl Core {
         let network = Network(link.clone());
         let raft = openraft::Raft::new(number, Arc::new(settings), network, store, machine).await;
         let raft = raft.map_err(|error| refused(&error))?;
+
         let watcher = Watcher {
             node: number,
             shared: shared.clone(),

@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::Snapshot;
+use openraft::raft::AppendEntriesRequest;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::Instant;
 
 use super::election::{LeaderContact, is_committed};
 use super::raft_core::Core;
 use super::snapshot_file::SnapshotFile;
-use super::types::{Metrics, log_id};
+use super::types::{Metrics, Types, log_id};
 use super::wire::{Appended, Envelope, InstallSnapshot, Message, Opinion, PreVote, Refusal, Reply};
 use crate::Leadership;
 use crate::age::Age;
@@ -90,31 +91,34 @@ impl MessageHandler {
                 }
                 Ok(Reply::Vote(response))
             }
-            Message::Append(request) => {
-                // Openraft relies on there being only one leader in a term.
-                let vote = self.core.raft.metrics().borrow().vote;
-                let is_other_leader = vote.is_committed()
-                    && request.vote.is_committed()
-                    && vote.leader_id().term == request.vote.leader_id().term
-                    && vote.leader_id() != request.vote.leader_id();
-                if is_other_leader || !request.vote.is_committed() {
-                    return Err(Refusal::WrongSender);
-                }
-                let arrived = Instant::now();
-                let committed = request.leader_commit.map_or(0, |id| id.index);
-                let response = self.core.raft.append_entries(request).await;
-                let appended = Appended::from(response.map_err(|_| Refusal::Dead)?);
-                if !matches!(appended, Appended::Higher(_)) {
-                    self.contact.note(arrived);
-                    self.age.note_leader_message(committed, arrived);
-                }
-                Ok(Reply::Append(appended))
-            }
+            Message::Append(request) => self.append(request).await,
             Message::PreVote(pre_vote) => {
                 Ok(Reply::Opinion(self.answer_pre_vote(sender, &pre_vote)))
             }
             Message::Snapshot(_) => Err(Refusal::Malformed),
         }
+    }
+
+    async fn append(&self, request: AppendEntriesRequest<Types>) -> Result<Reply, Refusal> {
+        // Openraft relies on there being only one leader in a term.
+        let vote = self.core.raft.metrics().borrow().vote;
+        let is_other_leader = vote.is_committed()
+            && request.vote.is_committed()
+            && vote.leader_id().term == request.vote.leader_id().term
+            && vote.leader_id() != request.vote.leader_id();
+        if is_other_leader || !request.vote.is_committed() {
+            return Err(Refusal::WrongSender);
+        }
+
+        let arrived = Instant::now();
+        let committed = request.leader_commit.map_or(0, |id| id.index);
+        let response = self.core.raft.append_entries(request).await;
+        let appended = Appended::from(response.map_err(|_| Refusal::Dead)?);
+        if !matches!(appended, Appended::Higher(_)) {
+            self.contact.note(arrived);
+            self.age.note_leader_message(committed, arrived);
+        }
+        Ok(Reply::Append(appended))
     }
 
     fn answer_pre_vote(&self, sender: u64, pre_vote: &PreVote) -> Opinion {

@@ -184,12 +184,13 @@ impl Watcher {
             // Release the metrics before publishing. A subscriber that holds the published leadership may
             // want to read the metrics next, and with openraft waiting to update them, all three could
             // deadlock.
-            let (judged, next) = {
+            let (leadership, next) = {
                 let metrics = self.metrics.borrow_and_update();
                 let next = membership::read(&metrics, status.removed);
                 (leadership_of(&metrics, self.node, status), next)
             };
-            match judged {
+
+            match leadership {
                 Ok(leadership) => self.shared.publish(leadership),
                 Err(reason) => return reason,
             }
@@ -198,6 +199,7 @@ impl Watcher {
                 *now = next;
                 is_new
             });
+
             tokio::select! {
                 // This cannot fail, as `self` holds the sender.
                 _ = group_status.changed() => {}
@@ -235,11 +237,14 @@ fn leadership_of(
         Err(Fatal::Panicked) => return Err("the raft core has panicked".into()),
         Err(Fatal::Stopped) => return Err("the raft core has stopped".into()),
     }
+
     let term = metrics.vote.leader_id().term;
-    let elected = metrics.vote.leader_id().voted_for().filter(|_| metrics.vote.is_committed());
+    let elected =
+        if metrics.vote.is_committed() { metrics.vote.leader_id().voted_for() } else { None };
     // A leader is ready once the first entry of its own term is applied, because then everything before it is
     // too.
     let ready = metrics.last_applied.is_some_and(|applied| applied.leader_id.term == term);
+
     Ok(match (elected, metrics.state) {
         (_, ServerState::Shutdown) => return Err("the raft core has stopped".into()),
         (Some(leader), ServerState::Leader) if leader == node && ready => {

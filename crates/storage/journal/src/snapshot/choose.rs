@@ -39,6 +39,7 @@ pub(super) fn choose(
             Err(found) => unusable.push(UnusableSnapshot { path, found }),
         }
     }
+
     let Some(chosen) = chosen else {
         if let Some(purged) = bounds.purged {
             return Err(missing(dir, purged.index, unusable));
@@ -47,6 +48,7 @@ pub(super) fn choose(
         return Ok(Vec::new());
     };
     report(&unusable, Some(&chosen.path));
+
     let mut kept = Vec::new();
     let older = found.iter().rev().find(|index| **index < chosen.head.id.index);
     if let Some(older) = older {
@@ -74,6 +76,7 @@ fn check(
             purged.index
         )));
     }
+
     let head = match read(path, whole) {
         Ok(head) => head,
         Err(ReadFault::Damaged { at, found }) => return Ok(Err(format!("byte {at}: {found}"))),
@@ -82,6 +85,7 @@ fn check(
     if head.id.index != index {
         return Ok(Err(format!("it is of entry {}, and not of its name's", head.id.index)));
     }
+
     let is_after_log = bounds.last.is_none_or(|last| last.index < index);
     let in_log = match bounds.purged.filter(|purged| purged.index == index) {
         Some(purged) => Some(purged),
@@ -91,6 +95,7 @@ fn check(
     if in_log.is_some_and(|in_log| in_log.leader.term != head.id.leader.term) {
         return Ok(Err("it is of another journal than the log".to_owned()));
     }
+
     // A node makes snapshots only of entries in its own log.
     if is_after_log && !head.installed {
         let last = bounds.last.map_or(0, |last| last.index);

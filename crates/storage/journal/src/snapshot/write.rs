@@ -80,6 +80,7 @@ pub(crate) fn write(
         unsynced: 0,
         failed: None,
     };
+
     writer.put(&header)?;
     let written = snapshot(&mut writer);
     // Report a disk error first: the error of the snapshot function may only be its consequence.

@@ -71,10 +71,16 @@ impl Writer {
         failed: watch::Sender<Option<Arc<str>>>,
         disk_full_retry: Arc<DiskFullRetry>,
     ) -> Self {
-        let batch = Batch::default();
-        let warned = false;
-        let spare_retry_in = 0;
-        Self { options, files, memory, failed, batch, disk_full_retry, warned, spare_retry_in }
+        Self {
+            options,
+            files,
+            memory,
+            failed,
+            batch: Batch::default(),
+            disk_full_retry,
+            warned: false,
+            spare_retry_in: 0,
+        }
     }
 
     pub(crate) fn run(mut self, requests: Receiver<WriteRequest>) {
@@ -208,7 +214,9 @@ impl Writer {
         self.options.sync_observer.observe(begun.elapsed());
         let end = begin + bytes.len() as u64;
         last.set_mark(&disk, end, from + starts.len() as u64, Phase::Active)?;
-        starts.iter_mut().for_each(|start| *start += begin as u32);
+        for start in starts.iter_mut() {
+            *start += begin as u32;
+        }
         self.memory.lock().expect("no holder of the lock panics").mark_written(from, starts, end);
         bytes.clear();
         bytes.shrink_to(BATCH_BYTES);

@@ -79,17 +79,23 @@ impl Writer {
 
     pub(super) fn begin_segment(&mut self, first: Index, room: u64) -> Result<(), DiskError> {
         let Options { disk, dir, segment_bytes, .. } = &self.options;
-        let spare = self.files.spare.take().filter(|_| room <= *segment_bytes);
-        let file = match spare {
+        if room > *segment_bytes {
+            // The spare file is too small.
+            self.files.spare = None;
+        }
+        let file = match self.files.spare.take() {
             Some(file) => file,
             None => Segment::preallocate(disk, dir, room.max(*segment_bytes))?,
         };
         let segment = Segment::activate(disk, dir, file, first)?;
-        let Segment { path, file, .. } = &segment;
-        let path = path.clone();
-        let file = file.clone();
-        let segment_offsets =
-            SegmentOffsets { first, path, file, offsets: Vec::new(), end: RECORDS_OFFSET };
+
+        let segment_offsets = SegmentOffsets {
+            first,
+            path: segment.path.clone(),
+            file: segment.file.clone(),
+            offsets: Vec::new(),
+            end: RECORDS_OFFSET,
+        };
         self.memory().begin_segment(segment_offsets);
         self.files.segments.push(segment);
         self.spare_retry_in = 0;
@@ -108,7 +114,10 @@ impl Writer {
         }
         let Options { disk, dir, segment_bytes, .. } = &self.options;
         match Segment::preallocate(disk, dir, *segment_bytes) {
-            Ok(file) => (self.files.spare, self.warned) = (Some(file), false),
+            Ok(file) => {
+                self.files.spare = Some(file);
+                self.warned = false;
+            }
             Err(error) => {
                 if !std::mem::replace(&mut self.warned, true) {
                     let reason = error.reason();

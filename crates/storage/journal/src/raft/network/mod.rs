@@ -82,6 +82,7 @@ impl RaftNetwork<Types> for Connection {
         let prev = request.prev_log_id;
         let last = request.entries.last().map(|entry| *entry.get_log_id());
         let Some(last) = last else {
+            // A request without entries is a heartbeat or a probe, and is sent directly.
             let was_acknowledged = self.was_acknowledged(&vote, prev);
             let at = Instant::now();
             let message = Message::Append(request);
@@ -91,6 +92,7 @@ impl RaftNetwork<Types> for Connection {
                 .check_response(&vote, prev, prev, was_acknowledged, reply)
                 .map_err(|error| *error);
         };
+
         let same = |sent: &InFlightAppend| sent.vote == vote && sent.prev == prev;
         if !self.in_flight.as_ref().is_some_and(same) {
             self.in_flight = Some(self.send(request, last));
@@ -102,6 +104,7 @@ impl RaftNetwork<Types> for Connection {
         let was_acknowledged = sent.was_acknowledged;
         let at = sent.at;
         self.in_flight = None;
+
         self.timeouts =
             if matches!(reply, Ok(Ok(_))) { 0 } else { self.timeouts.saturating_add(1) };
         let reply = reply.unwrap_or_else(|error| Err(unreachable(self.target, error.to_string())));
@@ -109,6 +112,7 @@ impl RaftNetwork<Types> for Connection {
         let response = self
             .check_response(&vote, prev, upto, was_acknowledged, reply)
             .map_err(|error| *error)?;
+
         // The request may contain more or fewer entries than the append that was in flight.
         Ok(match response {
             AppendEntriesResponse::Success if upto < Some(last) => {
@@ -132,7 +136,9 @@ impl RaftNetwork<Types> for Connection {
         };
         match sent {
             Ok(Reply::Snapshot(theirs)) => {
-                if let Some(upto) = upto.filter(|_| theirs <= vote) {
+                if let Some(upto) = upto
+                    && theirs <= vote
+                {
                     self.note_matched(&vote, upto);
                 }
                 Ok(SnapshotResponse::new(theirs))
@@ -203,6 +209,7 @@ impl Connection {
             Ok(other) => return unreachable_for(self.unexpected(&other)),
             Err(error) => return unreachable_for(RaftUnreachable::new(&error)),
         };
+
         match appended {
             Appended::Success => {
                 if let Some(upto) = upto {

@@ -34,6 +34,7 @@ pub(super) async fn send(
     let head = head.encode(link.envelope(target.number()));
     let (chunks, out) = mpsc::channel(CHUNKS_AHEAD);
     let stall = link.timing.stall;
+
     // This future owns the file, which keeps it from being truncated while it is read.
     let feed = async {
         let mut source = snapshot.snapshot;
@@ -54,16 +55,19 @@ pub(super) async fn send(
             if chunk.is_empty() {
                 break;
             }
+
             sent += 1;
             if !matches!(tokio::time::timeout(stall, chunks.send(chunk)).await, Ok(Ok(()))) {
                 return unreachable(target, format!("it took no part of a snapshot for {stall:?}"));
             }
         }
         drop(chunks);
+
         // The receiver still has to check, copy and sync the snapshot.
         tokio::time::sleep(stall + INSTALL_CHUNK * sent).await;
         unreachable(target, "it did not say that the snapshot is installed".to_owned())
     };
+
     tokio::select! {
         biased;
         answer = link.transport.send_snapshot(target.node, head, out) => link.read(target, answer?),

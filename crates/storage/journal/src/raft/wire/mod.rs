@@ -74,11 +74,13 @@ impl Message {
             Self::PreVote(_) => 3,
             Self::Snapshot(_) => 4,
         });
+
         out.put_u128_le(envelope.cluster.id);
         out.put_u64_le(envelope.cluster.incarnation);
         out.put_u64_le(envelope.from.node);
         out.put_u64_le(envelope.from.life);
         out.put_u64_le(envelope.to);
+
         match self {
             Self::Vote(request) => {
                 put_vote(&mut out, &request.vote);
@@ -168,6 +170,7 @@ fn append(reader: &mut Reader) -> Option<AppendEntriesRequest<Types>> {
     if count > reader.0.len() / ENTRY_HEADER_BYTES {
         return None;
     }
+
     let mut entries = Vec::with_capacity(count);
     let mut next = prev_log_id.map_or(0, |id| id.index.saturating_add(1));
     for _ in 0..count {
@@ -180,11 +183,13 @@ fn append(reader: &mut Reader) -> Option<AppendEntriesRequest<Types>> {
             _ => return None,
         };
         let body = reader.bytes()?;
-        // Openraft relies on both.
+
+        // Openraft relies on consecutive indices, and on no term being above the leader's.
         if index != next || leader.term > vote.leader_id().term || body.len() > log::BODY_BYTES_MAX
         {
             return None;
         }
+
         next = index.checked_add(1)?;
         let entry = log::Entry { id: EntryId { index, leader }, kind, body };
         entries.push(Entry::from_log(entry).ok()?);

@@ -204,7 +204,9 @@ async fn survives(seed: u64) {
     world.group.net.heal();
     world.group.net.set(NetworkConditions::default());
     let last = world.group.commit("the end".into()).await;
-    world.tasks.iter().for_each(|client| client.abort());
+    for client in world.tasks.iter() {
+        client.abort();
+    }
     for task in &mut world.tasks {
         let _ = task.await;
     }

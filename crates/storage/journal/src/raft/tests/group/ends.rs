@@ -16,7 +16,9 @@ async fn check_leaves_nothing(end: impl AsyncFn(&mut Group)) {
     // A caller waits for a proposal that cannot be committed, and appends are in flight to members that are
     // unreachable.
     let away = group.others(leader_node);
-    away.iter().for_each(|node| group.net.isolate(*node));
+    for node in away.iter() {
+        group.net.isolate(*node);
+    }
     let waiting = tokio::spawn({
         let proposed = group.journal(leader_node).clone();
         async move { proposed.propose(leader, record(2)).await }
