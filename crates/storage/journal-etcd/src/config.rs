@@ -80,9 +80,15 @@ pub struct Config {
 impl Config {
     /// With [`Start::Create`] and [`LOCK_TTL`].
     pub fn new(connection: Connection, dir: PathBuf, member: Member, cluster: u128) -> Self {
-        let start = Start::Create;
-        let sync_observer = SyncObserver::default();
-        Self { connection, dir, member, cluster, start, lock_ttl: LOCK_TTL, sync_observer }
+        Self {
+            connection,
+            dir,
+            member,
+            cluster,
+            start: Start::Create,
+            lock_ttl: LOCK_TTL,
+            sync_observer: SyncObserver::default(),
+        }
     }
 }
 

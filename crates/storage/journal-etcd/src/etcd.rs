@@ -46,6 +46,7 @@ impl Etcd {
         let client = Client::new(&config.connection)?;
         let file = (config.start != Start::Inspect).then(|| SeenFile::new(&config.dir));
         let seen = file.as_ref().map(SeenFile::read).transpose()?.flatten();
+
         let new = Head::new(config.cluster, 1);
         let mut look = Look::take(&client, &seen.unwrap_or(new)).await?;
         if look.head.is_none() && seen.is_none() && config.start == Start::Create {
@@ -54,6 +55,7 @@ impl Etcd {
             look = Look::take(&client, &new).await?;
         }
         let head = look.head_of(config.cluster, client.address())?;
+
         let shared = Arc::new(Shared::new(config, client, head));
         let (proposals, proposed) = mpsc::channel(PROPOSALS_MAX);
         if let Some(file) = &file {
@@ -71,6 +73,7 @@ impl Etcd {
             }
             tokio::spawn(run(shared.clone(), proposed, file.clone()));
         }
+
         driver::note(&shared, &look);
         Ok(Etcd { shared, proposals, file, compaction: Arc::default() })
     }

@@ -126,8 +126,11 @@ impl Entry {
 
     pub(crate) fn decode(found: &KeyValue) -> Result<Entry, Error> {
         let mut value = found.value.clone();
-        let index = keys::number(&found.key).filter(|_| value.len() >= ENTRY_HEADER_BYTES);
-        let index = index.ok_or_else(|| unreadable(found))?;
+        if value.len() < ENTRY_HEADER_BYTES {
+            return Err(unreadable(found));
+        }
+
+        let index = keys::number(&found.key).ok_or_else(|| unreadable(found))?;
         let leader = LeaderId { term: value.get_u64(), node: value.get_u64() };
         let bytes = value.get_u64();
         let hash = value.get_u32();
@@ -135,6 +138,7 @@ impl Entry {
         let record_bytes = value.get_u32() as usize;
         let inline = (record_bytes <= INLINE_BYTES_MAX).then_some(value);
         let entry = Entry { index, leader, hash, bytes, checksum, record_bytes, inline };
+
         match &entry.inline {
             Some(record) if !entry.is_of(record) => Err(unreadable(found)),
             _ => Ok(entry),

@@ -71,20 +71,25 @@ pub(crate) async fn check(shared: &Shared) -> Health {
     let answers = futures::future::join_all((0..names.len()).map(ask));
     let (answers, members) = tokio::join!(answers, timeout(QUESTION_TIMEOUT, client.voters()));
     let members = members.ok().and_then(Result::ok);
+
+    // Endpoints of another etcd cluster say nothing about the health of this one.
     let id = |status: &StatusResponse| status.header.map(|header| header.cluster_id);
     let in_use = answers[client.current()].as_ref().ok().and_then(|(status, _)| id(status));
     let is_other = |status: &StatusResponse| id(status).zip(in_use).is_some_and(|(a, b)| a != b);
     let statuses = answers.iter().flatten().map(|(status, _)| status);
     let statuses: Vec<_> = statuses.filter(|status| !is_other(status)).collect();
+
     let revision = statuses.iter().filter_map(|status| Some(status.header?.revision)).max();
     let old = revision.unwrap_or_default() - REVISIONS_KEPT_MAX;
     let keeps_old =
         old > 0 && timeout(QUESTION_TIMEOUT, client.has_revision(old)).await == Ok(Ok(true));
+
     let (outage, append_took) = {
         let known = shared.known();
         (known.outage.clone(), known.append_took)
     };
-    let append_took = shared.leading().map_or(Duration::ZERO, |_| append_took);
+    let append_took = if shared.leading().is_some() { append_took } else { Duration::ZERO };
+
     let endpoint = |(endpoint, answer): (&String, &Result<(StatusResponse, Duration), Failure>)| {
         let status = match answer {
             Ok((status, _)) if is_other(status) => {
@@ -124,7 +129,9 @@ pub(crate) async fn warn(shared: &Shared) {
     loop {
         tokio::time::sleep(WARN_INTERVAL).await;
         if shared.leading().is_some() {
-            check(shared).await.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+            for warning in check(shared).await.warnings {
+                tracing::warn!("{warning}");
+            }
         }
     }
 }
@@ -157,6 +164,7 @@ fn warnings(statuses: &[&StatusResponse], keeps_old: bool, append_took: Duration
              fill up; start it with `--auto-compaction-mode=revision --auto-compaction-retention=10000`"
         ));
     }
+
     let quota = |status: &StatusResponse| match status.db_size_quota {
         ..=0 => QUOTA_BYTES,
         quota => quota,
@@ -173,6 +181,7 @@ fn warnings(statuses: &[&StatusResponse], keeps_old: bool, append_took: Duration
             quota(status) >> 20,
         ));
     }
+
     if append_took >= SLOW_APPEND {
         warnings.push(format!(
             "etcd is slow: the last commit took {:.1} s; check the disks of its members and the network",

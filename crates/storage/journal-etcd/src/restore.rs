@@ -71,7 +71,8 @@ pub async fn restore(
     let leader = LeaderId { term: restore.term, node: 0 };
     let snapshot = upload.send(content, restore.upto, leader, 0).await?;
     let mut head = Head::new(restore.cluster, restore.incarnation);
-    (head.term, head.index) = (restore.term, restore.upto);
+    head.term = restore.term;
+    head.index = restore.upto;
     let mut changes = snapshot::deletions(&client, &snapshot);
     let later = restore.upto + 1..Index::MAX;
     changes.extend([keys.entries(later.clone()), keys.records(later)].map(delete_all));

@@ -145,11 +145,14 @@ impl Shared {
     pub(crate) fn advance(&self, head: Head, entries: Vec<CommittedEntry>, sent: Instant) {
         let mut known = self.known();
         if known.head.index + entries.len() as Index == head.index {
-            entries.into_iter().for_each(|entry| known.remember(entry));
+            for entry in entries {
+                known.remember(entry);
+            }
         } else {
             (known.recent, known.recent_bytes) = Default::default();
         }
-        (known.head, known.confirmed) = (head, sent);
+        known.head = head;
+        known.confirmed = sent;
         drop(known);
         self.age.note(head.index, sent);
         self.commit_state.send_if_modified(|state| {

@@ -87,9 +87,14 @@ impl<'a> Upload<'a> {
             let mut writer = PartWriter { part: Vec::new(), sender };
             content(&mut writer).and_then(|()| writer.send())
         });
-        let id = self.snapshots.begun;
-        let leader = leader.into();
-        let mut stored = StoredSnapshot { id, index, leader, log_bytes, parts: 0, checksum: 0 };
+        let mut stored = StoredSnapshot {
+            id: self.snapshots.begun,
+            index,
+            leader: leader.into(),
+            log_bytes,
+            parts: 0,
+            checksum: 0,
+        };
         while let Some(part) = parts.recv().await {
             stored.checksum = crc32c::crc32c_append(stored.checksum, &part);
             self.put_parts(part, &mut stored).await?;
@@ -140,9 +145,13 @@ impl<'a> Upload<'a> {
         if self.client.write(self.conditions(before), changes).await? {
             return Ok(());
         }
+
         // The write may have succeeded at an endpoint that did not answer.
         let [found] = self.client.read([get(key)]).await?;
-        (format::decode(&found)? == Some(*after)).then_some(()).ok_or(Error::Overtaken)
+        if format::decode(&found)? != Some(*after) {
+            return Err(Error::Overtaken);
+        }
+        Ok(())
     }
 
     fn conditions(&self, snapshots: Option<Bytes>) -> Vec<Compare> {

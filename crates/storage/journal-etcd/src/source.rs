@@ -86,6 +86,7 @@ async fn attempt(
     let page = keys.entries(from..(to + 1).min(from + PAGE_ENTRIES));
     let ranges = [get(keys.head()), get(keys.snapshots()), get_all(page)];
     let [head, snapshots, found] = client.read(ranges).await?;
+
     let is_same = |head: Head| {
         (head.cluster, head.incarnation) == (seen.cluster, seen.incarnation)
             && head.index >= seen.index
@@ -94,10 +95,13 @@ async fn attempt(
     if !Head::read(&head)?.is_some_and(is_same) {
         return Ok(Attempt::OtherJournal);
     }
+
     let snapshots: Snapshots = format::decode(&snapshots)?.unwrap_or_default();
     let has_first = found.first().is_some_and(|first| first.key == keys.entry(from));
-    let covers = snapshots.newest.filter(|newest| newest.index >= from);
-    if let Some(newest) = covers.filter(|_| prefer_snapshot || !has_first) {
+    if let Some(newest) = snapshots.newest
+        && newest.index >= from
+        && (prefer_snapshot || !has_first)
+    {
         let index = newest.index;
         let leader = newest.leader.into();
         return Ok(match snapshot::download(client, &newest).await? {
@@ -105,6 +109,7 @@ async fn attempt(
             None => Attempt::Missing(snapshots),
         });
     }
+
     let mut entries = Vec::new();
     let mut bytes = 0;
     for (found, index) in found.iter().zip(from..) {
@@ -116,11 +121,10 @@ async fn attempt(
         bytes += record.len();
         entries.push(CommittedEntry { index, leader: entry.leader, record });
     }
-    Ok(if entries.is_empty() {
-        Attempt::Missing(snapshots)
-    } else {
-        Attempt::Loaded(LoadResult::Entries(entries))
-    })
+    if entries.is_empty() {
+        return Ok(Attempt::Missing(snapshots));
+    }
+    Ok(Attempt::Loaded(LoadResult::Entries(entries)))
 }
 
 /// The record of an entry; `None` if a part is missing or damaged.

@@ -103,6 +103,7 @@ impl From<Status> for Failure {
                 Failure::Unreachable(detail)
             };
         }
+
         // The texts are part of etcd's API: its own client tells errors apart by them.
         let text = status.message().trim_start_matches("etcdserver: ").to_owned();
         match (status.code(), text.as_str()) {

@@ -63,7 +63,7 @@ pub(super) async fn note_head(shared: &Shared, file: &SeenFile) {
         sleep(NOTE_INTERVAL).await;
         let head = shared.known().head;
         let written = file.write(head).await;
-        if let (Err(error), false) = (&written, has_failed) {
+        if !has_failed && let Err(error) = &written {
             tracing::warn!(%error, "after a restart, this node may not notice that etcd was restored");
         }
         has_failed = written.is_err();

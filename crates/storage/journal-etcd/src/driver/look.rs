@@ -30,25 +30,29 @@ impl Look {
     /// a member that has lost its disk may come back as an etcd of its own.
     pub(crate) async fn take(client: &Client, seen: &Head) -> Result<Look, Error> {
         let address = client.address();
-        let lacks = |look: &Look| {
+        let is_behind = |look: &Look| {
             matches!(
                 look.head_after(seen, address),
                 Err(Error::Missing { .. } | Error::Restored(_))
             )
         };
+
         let look = Look::at(client, None, seen).await?;
         let count = address.endpoints().len();
-        if count == 1 || !lacks(&look) {
+        if count == 1 || !is_behind(&look) {
             return Ok(look);
         }
+
         let all = join_all((0..count).map(|endpoint| Look::at(client, Some(endpoint), seen))).await;
         let answers = all.into_iter().enumerate().filter_map(|(at, look)| Some((at, look.ok()?)));
         let answers: Vec<(usize, Look)> = answers.collect();
         let is_majority = 2 * answers.len() > count;
-        let best = answers.into_iter().max_by_key(|(_, look)| (!lacks(look), look.head.is_some()));
+        let best =
+            answers.into_iter().max_by_key(|(_, look)| (!is_behind(look), look.head.is_some()));
+
         match best {
-            // Who has seen nothing has nothing to lose.
-            Some((endpoint, look)) if !lacks(&look) || is_majority || seen.index == 0 => {
+            // A node that has seen no entries cannot lose any.
+            Some((endpoint, look)) if !is_behind(&look) || is_majority || seen.index == 0 => {
                 client.prefer(endpoint);
                 Ok(look)
             }
@@ -137,7 +141,10 @@ impl Look {
     pub(super) fn entries_after(&self, seen: &Head, head: &Head) -> Vec<CommittedEntry> {
         let later = self.entries.iter().filter(|entry| entry.index > seen.index);
         let complete = |(entry, index): (&Entry, u64)| {
-            let record = entry.inline.clone().filter(|_| entry.index == index)?;
+            if entry.index != index {
+                return None;
+            }
+            let record = entry.inline.clone()?;
             Some(CommittedEntry { index, leader: entry.leader, record })
         };
         later.zip(seen.index + 1..=head.index).map_while(complete).collect()

@@ -118,6 +118,7 @@ impl Driver {
         if self.next_look <= Instant::now() {
             return;
         }
+
         let mut proposals = Vec::new();
         tokio::select! {
             biased;
@@ -125,13 +126,16 @@ impl Driver {
             1.. = self.proposals.recv_many(&mut proposals, PROPOSALS_MAX) => {}
             () = sleep_until(self.next_look) => {}
         }
+
         let leading = self.shared.leading();
         let current = self.shared.leadership.borrow().leader();
         for late in proposals.extract_if(.., |proposal| Some(proposal.leader) != leading) {
             let _ =
                 late.reply.send(Err(ProposeError::NotLeader { requested: late.leader, current }));
         }
-        if let Some(leader) = leading.filter(|_| !proposals.is_empty()) {
+        if let Some(leader) = leading
+            && !proposals.is_empty()
+        {
             let keys = &self.shared.client.keys;
             let head = self.shared.known().head;
             self.append = Some(Append::of_proposals(keys, head, leader, proposals));
@@ -171,6 +175,7 @@ impl Driver {
         if shared.leading().is_some() {
             return Ok(());
         }
+
         let lease = shared.known().lease;
         if let Some((leader, _)) = look.lock.filter(|(_, holder)| Some(*holder) == lease) {
             let held = keys::has(client.keys.lock(), Some(format::lock(leader)));
@@ -178,15 +183,17 @@ impl Driver {
             self.next_look = Instant::now();
             return Ok(());
         }
-        let lease = match lease.filter(|_| look.alive.contains(&shared.number())) {
-            Some(lease) => lease,
-            None => {
+
+        let lease = match lease {
+            Some(lease) if look.alive.contains(&shared.number()) => lease,
+            _ => {
                 let lease = client.grant(shared.config.lock_ttl).await?;
                 let key = client.keys.node(shared.number());
                 client.write(Vec::new(), vec![keys::put_leased(key, Bytes::new(), lease)]).await?;
                 *shared.known().lease.insert(lease)
             }
         };
+
         // The membership is read under this lock, so that it is the one of `members_at`.
         let known = shared.known();
         let is_admitted = known.members_at == Some(known.head.index) && shared.is_voter();

@@ -96,7 +96,9 @@ fn a_leader_that_has_lost_its_lock_writes_nothing() {
 fn old_records_are_deleted_and_nothing_else_is_touched() {
     let etcd = Etcd::start(1);
     let others = ["/o", "/p", "/p/log/1", "/p0", "/pq/@head", "p/@head"];
-    others.iter().for_each(|key| _ = etcd.ctl(&["put", key, "kept"]));
+    for key in &others {
+        etcd.ctl(&["put", key, "kept"]);
+    }
     let (cluster, nested) = (Cluster::new(&etcd, "p"), Cluster::new(&etcd, "p/log"));
     let (node, neighbor) = (cluster.start(1, &[1]), nested.start(1, &[1]));
     neighbor.commit("kept");
