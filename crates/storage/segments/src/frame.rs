@@ -197,9 +197,14 @@ impl Header {
         };
         let element = Element { run: RunId(u64_at(32)), task: u32_at(24), index: u32_at(28) };
         let attempt = Attempt { element, number: u32_at(20) };
-        let time_us = u64_at(40);
-        let position = u64_at(48);
-        Some(Header { kind, attempt, time_us, position, length, payload_crc: u32_at(8) })
+        Some(Header {
+            kind,
+            attempt,
+            time_us: u64_at(40),
+            position: u64_at(48),
+            length,
+            payload_crc: u32_at(8),
+        })
     }
 
     /// Whether these bytes are the payload that belongs to this header.
@@ -242,7 +247,8 @@ impl End {
         if outcome.results.bytes() > PAYLOAD_MAX / 2 {
             // The end is only read back if this supervisor dies before it is committed. Without its
             // results the attempt must not count as a success.
-            (outcome.ending, outcome.results) = (model::Ending::Gone, model::Rare::default());
+            outcome.ending = model::Ending::Gone;
+            outcome.results = model::Rare::default();
         }
         let mut end = End { outcome: Some(outcome.into()), extents };
         if end.encoded_len() > PAYLOAD_MAX

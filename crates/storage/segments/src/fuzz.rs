@@ -42,6 +42,7 @@ fn check(bytes: &[u8]) {
     fs::write(FileId::Segment(2).path(&dir.0), FILE_HEADER)
         .expect("a temporary file can be written");
     let store = Store::open(&dir.0);
+
     let mut attempts = BTreeSet::new();
     let mut ends = Vec::new();
     frames_of(&dir.0, id, |offset, header: &Header| {
@@ -53,8 +54,10 @@ fn check(bytes: &[u8]) {
             ends.push((header.attempt, OutputRef { segment: 1, offset }));
         }
     });
+
     let found = store.recover(&attempts);
     assert!(found.keys().all(|attempt| attempts.contains(attempt)));
+
     let all = [id.extent(FILE_HEADER.len() as u64, u64::MAX)];
     for attempt in &attempts {
         read(&store, *attempt, &all, bytes.len());
@@ -66,6 +69,7 @@ fn check(bytes: &[u8]) {
         }
     }
     read_all(&store, bytes.len());
+
     let first = attempts.first().copied();
     let limits = Limits { bytes_max: 0, oldest_us: 0 };
     let kept = |store: &Store| {

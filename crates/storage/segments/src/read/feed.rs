@@ -117,16 +117,19 @@ pub(super) fn unread_bytes(dir: &Path, cursor: &Cursor) -> io::Result<u64> {
 /// Each of these returns whether it has read all there is, which it has not if the portion is full.
 impl Reading<'_> {
     fn all(&mut self) -> io::Result<bool> {
-        // What exists before the segments are read comes after all that they have of its attempt.
+        // Look for per-attempt files first: if one exists now, the segments that are read next hold
+        // all earlier output of its attempt.
         let state = |attempt: &Attempt| {
             let has_own_files = attempt_dir(self.dir, *attempt).exists();
             (*attempt, has_own_files, lost::path(self.dir, *attempt).exists())
         };
         let mut begun: Vec<_> = self.cursor.attempts.keys().map(state).collect();
+
         let segments = numbers(self.dir, segment_number)?;
         if !self.segments(&segments)? {
             return Ok(false);
         }
+
         let first = self.cursor.turn.checked_rem(begun.len()).unwrap_or(0);
         begun.rotate_left(first);
         for (turn, (attempt, has_own_files, is_lost)) in begun.into_iter().enumerate() {
@@ -137,6 +140,7 @@ impl Reading<'_> {
                 self.cursor.turn = first + turn + 1;
                 return Ok(false);
             }
+
             if is_lost {
                 let time_us = self.cursor.last_us;
                 self.add(attempt, Stream::Mark, time_us, SUPERVISOR_ENDED.into(), 0);
@@ -153,11 +157,13 @@ impl Reading<'_> {
         if let Some(newest) = all.last().filter(|newest| **newest < self.cursor.segment.number) {
             self.cursor.segment = FilePlace::start_of(*newest);
         }
+
         let mut expected = self.cursor.segment.number;
         for &number in &all[all.partition_point(|number| *number < expected)..] {
             let id = FileId::Segment(number);
             let Some(mut window) = open(self.dir, id)? else { continue };
-            // What was deleted before the first read is no gap.
+
+            // Segments that were deleted before the first read are not a gap.
             if (1..number).contains(&expected) && Removed::read(self.dir).has_any(expected..number)
             {
                 let words = GapReason::Overtaken.mark_unknown();
@@ -166,12 +172,14 @@ impl Reading<'_> {
                 self.end(UNKNOWN);
             }
             expected = number.saturating_add(1);
+
             let first = window.header(FILE_HEADER.len() as u64)?;
             let first_us = first.map_or(0, |header| header.time_us);
             if (number, first_us) != (self.cursor.segment.number, self.cursor.first_us) {
-                (self.cursor.segment, self.cursor.first_us) =
-                    (FilePlace::start_of(number), first_us);
+                self.cursor.segment = FilePlace::start_of(number);
+                self.cursor.first_us = first_us;
             }
+
             let mut place = self.cursor.segment;
             let is_all = self.file(&mut window, id, &mut place);
             self.cursor.segment = place;
@@ -210,10 +218,11 @@ impl Reading<'_> {
                 place.offset = offset + header.frame_length();
                 place.searched = place.offset;
             }
-            if let (FileId::Segment(number), true) = (id, is_all) {
+            if is_all && let FileId::Segment(number) = id {
                 self.cursor.last_us = header.time_us;
-                let progress = self.cursor.attempts.get_mut(&header.attempt);
-                progress.into_iter().for_each(|progress| progress.segment = number);
+                if let Some(progress) = self.cursor.attempts.get_mut(&header.attempt) {
+                    progress.segment = number;
+                }
             }
             Ok(is_all)
         })?;

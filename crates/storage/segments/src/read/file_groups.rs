@@ -62,12 +62,14 @@ pub(super) fn file_groups(dir: &Path) -> io::Result<Vec<FileGroup>> {
     {
         *sealed = false;
     }
+
     for_each_entry(&dir.join("own"), |_, name| {
         if let Some(attempt) = parse_attempt_name(name) {
-            file_groups.push(own(dir, attempt)?);
+            file_groups.push(group_of_attempt(dir, attempt)?);
         }
         Ok(())
     })?;
+
     for_each_entry(&dir.join("lost"), |entry, name| {
         if let (Some(attempt), Some(metadata)) =
             (parse_attempt_name(name), if_exists(entry.metadata())?)
@@ -76,12 +78,13 @@ pub(super) fn file_groups(dir: &Path) -> io::Result<Vec<FileGroup>> {
         }
         Ok(())
     })?;
+
     file_groups.sort_by_key(|group| (group.written_us, group.kind));
     Ok(file_groups)
 }
 
 /// The own files of an attempt. An empty directory counts as very old.
-fn own(dir: &Path, attempt: Attempt) -> io::Result<FileGroup> {
+fn group_of_attempt(dir: &Path, attempt: Attempt) -> io::Result<FileGroup> {
     let mut files = Vec::new();
     for_each_entry(&attempt_dir(dir, attempt), |entry, _| {
         files.extend(if_exists(entry.metadata())?);

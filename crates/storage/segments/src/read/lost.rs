@@ -93,6 +93,7 @@ fn own_files(dir: &Path, attempt: Attempt) -> Vec<Extent> {
     let mut numbers: Vec<u32> =
         names.filter_map(|entry| own_number(entry.file_name().to_str()?)).collect();
     numbers.sort_unstable();
+
     let begin = FILE_HEADER.len() as u64;
     let mut extents = Vec::new();
     for number in numbers.into_iter().rev() {
@@ -104,7 +105,9 @@ fn own_files(dir: &Path, attempt: Attempt) -> Vec<Extent> {
         } else {
             fs::metadata(id.path(dir)).map_or(0, |metadata| metadata.len())
         };
-        extents.extend((end > begin).then(|| id.extent(begin, end - begin)));
+        if end > begin {
+            extents.push(id.extent(begin, end - begin));
+        }
     }
     extents.reverse();
     extents

@@ -104,22 +104,24 @@ pub(super) fn prune(
     let bytes_to_free = state.bytes_to_free(shortage, step.left());
     // A user whose task has just filled the disk wants to see the end of its output.
     let latest = file_groups.iter().rfind(|group| is_removable(group)).map(|group| group.kind);
+
     for group in &file_groups {
         let is_lost = matches!(group.kind, FileGroupKind::Lost(_));
-        let beyond = if is_lost {
+        let is_over_limit = if is_lost {
             lists > LISTS_MAX
         } else {
             step.left() > limits.bytes_max
                 || group.written_us < limits.oldest_us
                 || step.pruned.bytes < bytes_to_free && Some(group.kind) != latest
         };
-        if !beyond {
+        if !is_over_limit {
             continue;
         }
         if !step.has_room(group) || read_bytes > READ_BYTES_MAX {
             step.pruned.more = true;
             break;
         }
+
         let kept = match group.kind {
             FileGroupKind::Segment { sealed: false, .. } => true,
             FileGroupKind::Segment { number, .. } => {
@@ -132,6 +134,7 @@ pub(super) fn prune(
             step.take(group);
         }
     }
+
     state.pruned(&step.pruned);
     step.remove(dir)
 }
@@ -208,7 +211,9 @@ impl RemovalStep {
         let segments: Vec<u32> = segments.collect();
         if !segments.is_empty() {
             let mut removed = Removed::read(dir);
-            segments.into_iter().for_each(|number| removed.insert(number));
+            for number in segments {
+                removed.insert(number);
+            }
             // A full disk may refuse the list, but needs the space most.
             let _ = removed.write(dir);
         }
@@ -233,6 +238,7 @@ impl RetainedSegments {
         if holder.is_some_and(live) {
             return true;
         }
+
         let mut found = None;
         let mut at = from;
         let result = scan_frames_from(dir, FileId::Segment(number), from, |_, offset, header| {
@@ -243,15 +249,12 @@ impl RetainedSegments {
             Ok(found.is_none())
         });
         *read_bytes += at.saturating_sub(from);
-        match (result, found) {
-            (Ok(()), None) => {
-                self.0.remove(&number);
-                false
-            }
-            (_, holder) => {
-                self.0.insert(number, holder.unwrap_or((from, None)));
-                true
-            }
+
+        if result.is_ok() && found.is_none() {
+            self.0.remove(&number);
+            return false;
         }
+        self.0.insert(number, found.unwrap_or((from, None)));
+        true
     }
 }

@@ -133,7 +133,9 @@ impl AttemptReader {
 
     /// Starts where another reader stopped. Call it before reading.
     pub(super) fn begin_at(&mut self, place: ReadPosition) {
-        (self.position, self.returned, self.marks_to_skip) = (place.bytes, place, place.marks);
+        self.position = place.bytes;
+        self.returned = place;
+        self.marks_to_skip = place.marks;
     }
 
     /// Adds extents that were written since. Output that was already returned is skipped.
@@ -177,6 +179,7 @@ impl AttemptReader {
                 let text = gap_reason.or_else(|| self.final_mark.take())?;
                 return Some(self.mark(text, self.time_us));
             };
+
             self.at = None;
             let header = match self.header(at) {
                 Ok(Some(header)) => header,
@@ -194,27 +197,29 @@ impl AttemptReader {
                 }
                 Err(error) => return Some(self.failed(at, error)),
             };
+
             let after = Cursor { offset: at.offset + header.frame_length(), ..at };
-            let is_foreign = header.attempt != self.attempt || header.kind == Kind::End;
-            if !is_foreign && std::mem::take(&mut self.starts_at_next_frame) {
+            self.at = (after.offset < after.end).then_some(after);
+            if header.attempt != self.attempt || header.kind == Kind::End {
+                continue;
+            }
+
+            if std::mem::take(&mut self.starts_at_next_frame) {
                 self.position = header.position;
                 self.returned.bytes = header.position;
             }
-            if !is_foreign && header.position > self.position {
+            if header.position > self.position {
                 // Return the mark first. The next call finds this frame again.
                 self.at = Some(at);
                 return Some(self.gap(&header));
             }
-            self.at = Some(after).filter(|after| after.offset < after.end);
+
             // Marks do not advance the position. Within a file they are recognised by their offset.
             let is_returned_mark = |(file, offset)| file == at.file && at.offset <= offset;
-            let is_passed = header.position < self.position;
-            let is_returned = is_passed || self.last.is_some_and(is_returned_mark);
-            if !is_foreign && is_passed {
-                // So a gap before this frame has been passed as well.
+            if header.position < self.position {
+                // The reader is past this frame, and so also past any gap before it.
                 self.gap_reason = None;
-            }
-            if !is_foreign && !is_returned {
+            } else if !self.last.is_some_and(is_returned_mark) {
                 self.gap_reason = None;
                 return Some(NextItem::Frame { at, header });
             }
@@ -236,7 +241,11 @@ impl AttemptReader {
     fn header(&self, at: Cursor) -> io::Result<Option<Header>> {
         let mut bytes = [0; FRAME_HEADER];
         let read = self.blocks.read(at.file, at.offset, at.end, &mut bytes)?;
-        let header = Header::decode(&bytes, at.file, at.offset).filter(|_| read == FRAME_HEADER);
+        if read != FRAME_HEADER {
+            return Ok(None);
+        }
+
+        let header = Header::decode(&bytes, at.file, at.offset);
         Ok(header.filter(|header| at.offset + header.frame_length() <= at.end))
     }
 
@@ -301,17 +310,20 @@ impl AttemptReader {
     }
 
     fn mark(&self, text: String, time_us: u64) -> NextItem {
-        let attempt = self.attempt;
-        let data = text.into_bytes();
-        NextItem::Chunk(Chunk { attempt, stream: Stream::Mark, time_us, data })
+        NextItem::Chunk(Chunk {
+            attempt: self.attempt,
+            stream: Stream::Mark,
+            time_us,
+            data: text.into_bytes(),
+        })
     }
 
     /// Updates the position for a chunk; returns whether an earlier reader has returned the chunk
     /// already.
     fn count_returned(&mut self, chunk: &Chunk) -> bool {
         if chunk.stream != Stream::Mark || self.position > self.returned.bytes {
-            (self.returned, self.marks_to_skip) =
-                (ReadPosition { bytes: self.position, marks: 0 }, 0);
+            self.returned = ReadPosition { bytes: self.position, marks: 0 };
+            self.marks_to_skip = 0;
             return false;
         }
         if self.marks_to_skip > 0 {

@@ -93,7 +93,9 @@ impl Removed {
             let gaps =
                 self.ranges.windows(2).map(|pair| pair[1].first.saturating_sub(pair[0].last));
             let nearest = gaps.enumerate().min_by_key(|(_, gap)| *gap);
-            nearest.into_iter().for_each(|(left, _)| self.join(left));
+            if let Some((left, _)) = nearest {
+                self.join(left);
+            }
         }
     }
 
@@ -127,7 +129,9 @@ mod tests {
         let dir = tempfile::TempDir::new().unwrap();
         assert_eq!(Removed::read(dir.path()), Removed::default());
         let mut removed = Removed::default();
-        [4, 9, 10].into_iter().for_each(|number| removed.insert(number));
+        for number in [4, 9, 10] {
+            removed.insert(number);
+        }
         removed.write(dir.path()).unwrap();
         assert_eq!(Removed::read(dir.path()), removed);
         let path = dir.path().join(NAME);

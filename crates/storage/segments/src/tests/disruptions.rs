@@ -78,9 +78,9 @@ fn dropped_bytes_are_counted_for_their_attempt() {
     let mut harness = Harness::on(config, Box::new(disk.clone()));
     for order in [[0, 1], [1, 0]] {
         disk.stall(&mut harness);
-        order.iter().for_each(|index| {
+        for index in order.iter() {
             harness.write_words(attempt(*index), Stream::Stdout, 1, 200 + *index as u64)
-        });
+        }
         disk.set(|disruptions| disruptions.stalled = false);
         harness.end(attempt(100 + order[0]));
         harness.wait_ended(attempt(100 + order[0]));

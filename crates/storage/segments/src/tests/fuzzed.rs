@@ -47,7 +47,9 @@ fn random_damage_is_handled() {
     let config = ProptestConfig::with_cases(100);
     proptest!(config, |(hits in prop::collection::vec(hit(), 1..6))| {
         let mut bad = good.clone();
-        hits.iter().for_each(|hit| apply_damage(&mut bad, hit));
+        for hit in &hits {
+            apply_damage(&mut bad, hit);
+        }
         fuzz::segment(&bad);
         fuzz::lists(&bad);
     });

@@ -89,9 +89,13 @@ fn play(queue_bytes_max: usize, steps: Vec<Step>) {
             Step::Heal => disk.set(|disruptions| *disruptions = Disruptions::default()),
         }
     }
-    lives.iter().for_each(|index| harness.end(attempt(*index)));
+    for index in lives.iter() {
+        harness.end(attempt(*index));
+    }
     let all: Vec<_> = harness.positions.keys().copied().collect();
-    all.iter().for_each(|id| drop(harness.wait_ended(*id)));
+    for id in all.iter() {
+        drop(harness.wait_ended(*id));
+    }
     check_ended(&dir, &harness);
 }
 

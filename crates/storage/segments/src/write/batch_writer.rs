@@ -291,12 +291,14 @@ impl BatchWriter {
                 self.spare = full.into_buffer();
             }
         }
+
         if let Some(reason) = self.disk_error {
             return Err(reason);
         }
         if self.shared.is_none() {
             self.shared = Some(self.new_segment().map_err(|error| self.record_error(&error))?);
         }
+
         let file_buffer = self.shared.as_mut().expect("it was just created");
         let offset = file_buffer.push(&header, payload, content);
         Ok(file_buffer.id.extent(offset, header.frame_length()))
@@ -347,7 +349,10 @@ impl BatchWriter {
     /// Updates the accounting after a flush.
     pub(super) fn apply(&mut self, file: FileId, flushed: FlushResult) {
         self.disk_error = flushed.disk_error.or(self.disk_error);
-        self.unsynced.extend((!flushed.whole.is_empty()).then_some(file));
+        if !flushed.whole.is_empty() {
+            self.unsynced.push(file);
+        }
+
         for entry in flushed.whole {
             if let (FrameContent::End(outcome), FileId::Segment(segment)) = (entry.content, file) {
                 let at = OutputRef { segment, offset: entry.offset };
@@ -360,6 +365,7 @@ impl BatchWriter {
                 self.live(entry.attempt).unreported.push(file.extent(entry.offset, entry.length));
             }
         }
+
         let reason = flushed.disk_error.unwrap_or(GapReason::NeverWritten);
         for entry in flushed.failed {
             if let FrameContent::End(outcome) = entry.content {

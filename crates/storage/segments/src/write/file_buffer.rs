@@ -122,9 +122,12 @@ impl FileBuffer {
         let offset = self.length();
         self.buffer.extend_from_slice(&header.encode(self.id, offset));
         self.buffer.extend_from_slice(payload);
-        let attempt = header.attempt;
-        let length = header.frame_length();
-        self.entries.push(BufferedFrame { attempt, offset, length, content });
+        self.entries.push(BufferedFrame {
+            attempt: header.attempt,
+            offset,
+            length: header.frame_length(),
+            content,
+        });
         offset
     }
 
@@ -138,6 +141,7 @@ impl FileBuffer {
             self.buffer.clear();
             return FlushResult { whole: entries, ..FlushResult::default() };
         };
+
         let reason = reason(&error);
         let mut split = entries.partition_point(|entry| entry.offset + entry.length <= end);
         // A full disk often has room for a mark, but not for the output after it. Dropping such a
@@ -151,6 +155,7 @@ impl FileBuffer {
         }
         let mut whole = entries;
         let failed = whole.split_off(split);
+
         // Without a complete frame the file stays as it was; a new file then lacks even its header.
         let keep = whole.last().map_or(self.length, |last| last.offset + last.length);
         let cut = disk.truncate(&self.file, keep);

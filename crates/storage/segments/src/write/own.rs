@@ -27,13 +27,13 @@ impl BatchWriter {
     ) -> Result<(), GapReason> {
         let attempt = header.attempt;
         let frame_bytes = header.frame_length();
-        let fits = |of: &Attempt, file_buffer: &FileBuffer, max| {
-            *of == attempt && file_buffer.has_room(frame_bytes, max)
-        };
-        let max = self.config.own_file_bytes;
-        if self.own.as_ref().is_some_and(|(of, file_buffer)| !fits(of, file_buffer, max)) {
+        let bytes_max = self.config.own_file_bytes;
+        if let Some((owner, file_buffer)) = &self.own
+            && (*owner != attempt || !file_buffer.has_room(frame_bytes, bytes_max))
+        {
             self.close_own();
         }
+
         if let Some(reason) = self.disk_error {
             return Err(reason);
         }
@@ -42,16 +42,21 @@ impl BatchWriter {
                 self.open_own(attempt, frame_bytes).map_err(|error| self.record_error(&error))?;
             self.own = Some((attempt, file_buffer));
         }
+
         let (_, file_buffer) = self.own.as_mut().expect("it was just opened");
         let offset = file_buffer.push(&header, payload, content);
         let id = file_buffer.id;
-        let large = file_buffer.pending() >= FLUSH_BYTES;
+        let must_flush = file_buffer.pending() >= FLUSH_BYTES;
+
         let live = self.live(attempt);
         live.extents.push(id.extent(offset, frame_bytes));
-        if let (FileId::PerAttempt(_, number), true) = (id, header.kind != Kind::Mark) {
+        if header.kind != Kind::Mark
+            && let FileId::PerAttempt(_, number) = id
+        {
             live.own_file(number, |file| file.bytes += payload.len() as u64);
         }
-        if large {
+
+        if must_flush {
             self.close_own();
             self.check_space();
         }
@@ -114,7 +119,7 @@ impl BatchWriter {
         let unusable = flushed.unusable;
         self.apply(file_buffer.id, flushed);
         if let Some(own) = &mut self.live(attempt).own {
-            own.length = Some(file_buffer.length()).filter(|_| !unusable);
+            own.length = if unusable { None } else { Some(file_buffer.length()) };
             if file_buffer.length() == 0 {
                 // It lacks its header; the next file takes its number.
                 own.files.pop_back();

@@ -106,9 +106,13 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn new(cost_max: usize) -> io::Result<Queue> {
         let signal = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        let work = Condvar::new();
-        let end = Condvar::new();
-        Ok(Queue { state: Mutex::default(), work, end, signal, cost_max })
+        Ok(Queue {
+            state: Mutex::default(),
+            work: Condvar::new(),
+            end: Condvar::new(),
+            signal,
+            cost_max,
+        })
     }
 
     /// Copies the bytes, or counts them as dropped if they do not fit.

@@ -95,7 +95,9 @@ impl Writer {
             match one {
                 Written::Output { attempt, extents } => {
                     let live = self.live.entry(*attempt).or_default();
-                    extents.iter().for_each(|extent| live.push(*extent));
+                    for extent in extents.iter() {
+                        live.push(*extent);
+                    }
                     live.forget_own(live.own_newest().saturating_sub(self.own_files));
                 }
                 Written::Ended { attempt, .. } => {
@@ -116,7 +118,9 @@ impl Drop for Writer {
     /// Waits until everything is written, up to [`DROP_WAIT`].
     fn drop(&mut self) {
         let finished = self.queue.close(DROP_WAIT);
-        if let Some(thread) = self.thread.take().filter(|_| finished) {
+        if let Some(thread) = self.thread.take()
+            && finished
+        {
             // A panic of the thread has already been printed.
             let _ = thread.join();
         }
