@@ -70,9 +70,11 @@ impl Task {
         let launch = BASE64_STANDARD.decode(std::env::var(LAUNCH).ok()?).ok()?;
         let launch = Launch::decode(&launch[..]).ok()?;
         let number = |name| std::env::var(name).ok()?.parse().ok();
-        let run = RunId(launch.run);
-        let task = launch.task;
-        let element = Element { run, task, index: number(task_variables::INDEX)? };
+        let element = Element {
+            run: RunId(launch.run),
+            task: launch.task,
+            index: number(task_variables::INDEX)?,
+        };
         let attempt = Attempt { element, number: number(task_variables::ATTEMPT)? };
         let env = std::env::vars_os().filter(|(name, _)| name != LAUNCH).map(|(name, value)| {
             let bytes = name.as_bytes();
@@ -96,6 +98,7 @@ impl Task {
         };
         let mut container = Container::from(launch.container.take().unwrap_or_default());
         let dir = StateDir::at(&launch.state_dir).attempt(attempt);
+
         let name = if launch.dump_key.is_some() { state::DUMPED } else { &dir.name };
         let file = |kind| format!("{results_dir}/{name}.{kind}").into();
         let items = if launch.writes_items { file("items") } else { "/dev/null".into() };
@@ -103,19 +106,28 @@ impl Task {
             (task_variables::RESULT.into(), file("result")),
             (task_variables::ITEMS.into(), items),
         ]);
+
         if !launch.work_dir.is_empty() && !container.mounts_parts() {
-            let source = launch.work_dir.clone();
-            let target = work_dir.to_owned();
-            container.volumes.insert(0, Volume { source, target, read_only: false });
+            container.volumes.insert(
+                0,
+                Volume {
+                    source: launch.work_dir.clone(),
+                    target: work_dir.to_owned(),
+                    read_only: false,
+                },
+            );
             env.push((task_variables::WORKDIR.into(), work_dir.into()));
             if !launch.cwd.starts_with('/') {
                 launch.cwd = format!("{work_dir}/{}", launch.cwd).trim_end_matches('/').to_owned();
             }
         }
+
         if !launch.checkpoint_dir.is_empty() && launch.dump_key.is_none() {
-            let source = launch.checkpoint_dir.clone();
-            let target = CHECKPOINT_DIR.to_owned();
-            container.volumes.push(Volume { source, target, read_only: false });
+            container.volumes.push(Volume {
+                source: launch.checkpoint_dir.clone(),
+                target: CHECKPOINT_DIR.to_owned(),
+                read_only: false,
+            });
             env.push((Checkpoint::VARIABLE.into(), CHECKPOINT_DIR.into()));
         }
         Task { launch, container, command, env, dir }

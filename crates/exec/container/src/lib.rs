@@ -69,7 +69,8 @@ pub fn enter(command: impl Iterator<Item = OsString>) -> ExitCode {
         eprintln!("`{ENTER}` is an internal command: `windlass exec` runs it");
         return ExitCode::from(2);
     };
-    (task.container.entrypoint, task.launch.nice) = (Some(String::new()), None);
+    task.container.entrypoint = Some(String::new());
+    task.launch.nice = None;
     task.launch.has_terminal = false;
     let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
     let ended = if !task.container.image.is_empty() {

@@ -29,7 +29,9 @@ impl Processes {
         let is_init = |line: &str| {
             line.starts_with(&format!("NSpid:\t{}\t", pid.as_raw_pid())) && line.ends_with("\t1")
         };
-        if let Some(identity) = identity.filter(|_| status.lines().any(is_init)) {
+        if let Some(identity) = identity
+            && status.lines().any(is_init)
+        {
             // Without the note, only the engine can end it.
             let _ = dir.write(state::INIT, &identity);
         }
@@ -51,7 +53,9 @@ impl Processes {
     /// Kills them as far as this user may; returns whether there were none.
     pub(crate) fn kill(&self) -> bool {
         let pids = self.all();
-        pids.iter().for_each(|pid| self.signal(*pid, Signal::KILL));
+        for pid in pids.iter() {
+            self.signal(*pid, Signal::KILL);
+        }
         pids.is_empty()
     }
 

@@ -78,7 +78,9 @@ pub(crate) fn unblock_only(signals: &[i32]) {
     let mut set = set_mask(libc::sigfillset);
     // SAFETY: the set is initialised, and the calls use only that.
     unsafe {
-        signals.iter().for_each(|signal| _ = libc::sigdelset(&mut set, *signal));
+        for signal in signals {
+            libc::sigdelset(&mut set, *signal);
+        }
         libc::pthread_sigmask(libc::SIG_SETMASK, &set, std::ptr::null_mut());
     }
 }

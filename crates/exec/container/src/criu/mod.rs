@@ -157,18 +157,22 @@ impl Init<'_> {
 /// Starts the command. CRIU only dumps the leader of a session.
 fn spawn(task: &Task, umask: Mode, leads_session: bool) -> Result<i32, NotStarted> {
     let (program, arguments) = task.command.split_first().ok_or(NotStarted::Withdrawn)?;
-    let cwd = Some(task.launch.cwd.as_str()).filter(|cwd| !cwd.is_empty()).unwrap_or("/");
+    let cwd = if task.launch.cwd.is_empty() { "/" } else { &task.launch.cwd };
     fs::read_dir(cwd).map_err(cannot(format!("change to `{cwd}`")))?;
+
     let mut command = Command::new(program);
     command.args(arguments).env_clear().envs(task.env.clone()).env("PWD", cwd).current_dir(cwd);
     if leads_session {
         // CRIU only finds a file that was opened below the mounts of this namespace.
         command.stdin(Stdio::null());
     }
+
     let nice = task.launch.nice;
     let ulimits = task.launch.ulimits.clone();
     let prepare = move || {
-        leads_session.then(rustix::process::setsid).transpose()?;
+        if leads_session {
+            rustix::process::setsid()?;
+        }
         rustix::process::umask(umask);
         rootfs::limit_itself(nice, &ulimits)?;
         signals::unblock();
@@ -176,6 +180,7 @@ fn spawn(task: &Task, umask: Mode, leads_session: bool) -> Result<i32, NotStarte
     };
     // SAFETY: the process has a single thread, so its copy may do anything.
     let spawned = unsafe { command.pre_exec(prepare) }.spawn();
+
     let program = program.to_string_lossy();
     spawned.map(|child| child.id().cast_signed()).map_err(|error| {
         match (error.kind(), cannot(format!("execute `{program:.1000}`"))(error)) {

@@ -115,6 +115,7 @@ fn orphan(main: i32) -> Option<String> {
         let status = fs::read(format!("/proc/{pid}/status")).ok()?;
         let status = String::from_utf8_lossy(&status);
         let is_orphan = status.contains("\nPPid:\t1\n") && !status.contains("\nState:\tZ");
-        Some(status.lines().next()?.strip_prefix("Name:\t").filter(|_| is_orphan)?.to_owned())
+        let name = status.lines().next()?.strip_prefix("Name:\t")?;
+        is_orphan.then(|| name.to_owned())
     })
 }

@@ -34,10 +34,12 @@ pub fn try_out(exe: &Path, criu: &Path) -> Result<String, String> {
     let ran = ran.map_err(|error| format!("cannot start it: {error}"))?;
     let [out, err] = [&ran.stdout, &ran.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     let version = out.lines().find_map(|line| line.strip_prefix("Version: "));
-    match version.filter(|_| ran.status.success()) {
-        Some(version) => Ok(format!("{:.40}", version.trim())),
-        None => Err(err.lines().last().map_or_else(|| ran.status.to_string(), str::to_owned)),
+    if ran.status.success()
+        && let Some(version) = version
+    {
+        return Ok(format!("{:.40}", version.trim()));
     }
+    Err(err.lines().last().map_or_else(|| ran.status.to_string(), str::to_owned))
 }
 
 /// Runs a trial. The process must have no other threads.

@@ -99,12 +99,16 @@ impl Checkpoint {
 
 /// CRIU cannot restore a mount whose source is a symbolic link, as Debian's `docker-init` is.
 pub(super) fn resolve_mounts(host: &mut Value) {
-    let mut inits = std::env::split_paths(rootfs::PATH).map(|dir| dir.join("docker-init"));
-    let init = inits.find(|init| init.is_symlink()).filter(|_| host["Init"] == true);
+    let has_init = host["Init"] == true;
     let Some(mounts) = host["Mounts"].as_array_mut() else { return };
-    mounts.extend(init.map(
-        |init| json!({ "Type": "bind", "Source": init, "Target": INIT_TARGET, "ReadOnly": true }),
-    ));
+
+    let mut inits = std::env::split_paths(rootfs::PATH).map(|dir| dir.join("docker-init"));
+    if has_init && let Some(init) = inits.find(|init| init.is_symlink()) {
+        mounts.push(
+            json!({ "Type": "bind", "Source": init, "Target": INIT_TARGET, "ReadOnly": true }),
+        );
+    }
+
     for mount in mounts.iter_mut().filter(|mount| mount["Type"] == "bind") {
         if let Some(Ok(source)) = mount["Source"].as_str().map(fs::canonicalize) {
             mount["Source"] = source.to_string_lossy().into();

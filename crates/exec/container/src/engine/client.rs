@@ -83,10 +83,12 @@ impl Engine {
         let mut head = Vec::new();
         let mut bounded = response.by_ref().take(HEAD_BYTES_MAX);
         while !head.ends_with(b"\r\n\r\n") && bounded.read_until(b'\n', &mut head)? > 0 {}
+
         let mut headers = [httparse::EMPTY_HEADER; 64];
         let mut parsed = httparse::Response::new(&mut headers);
         let is_whole = parsed.parse(&head).is_ok_and(|status| status.is_complete());
-        match parsed.code.filter(|_| is_whole) {
+        let code = if is_whole { parsed.code } else { None };
+        match code {
             None => Err(io::Error::other("it has closed the connection").into()),
             Some(..400) => Ok(response),
             Some(status) => {

@@ -33,6 +33,7 @@ fn run(task: &Task) -> Result<Ending, Error> {
     if has_terminal {
         terminal::make_raw()?;
     }
+
     let body =
         engine.open(&format!("POST /exec/{id}/start"), "", &json!({ "Tty": has_terminal }))?;
     let mut streams = Streams::new(body, has_terminal)?;
@@ -40,6 +41,7 @@ fn run(task: &Task) -> Result<Ending, Error> {
     let resize = || terminal::resize(&engine, &format!("/exec/{id}"));
     resize();
     streams.send_stdin()?;
+
     loop {
         let mut sources = [streams.as_fd(), signals.as_fd()]
             .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
@@ -49,24 +51,25 @@ fn run(task: &Task) -> Result<Ending, Error> {
             if signal == libc::SIGWINCH {
                 resize();
             } else if signal == libc::SIGHUP {
-                // An engine has no call that ends it.
+                // Engines have no call that ends an executed command, so it is killed directly.
                 let pid = inspect()?["Pid"].as_i64().and_then(|pid| Pid::from_raw(pid as i32));
-                pid.inspect(|pid| Processes::of(&task.dir, &container).signal(*pid, Signal::KILL));
+                if let Some(pid) = pid {
+                    Processes::of(&task.dir, &container).signal(pid, Signal::KILL);
+                }
             }
         }
         if has_output && !streams.copy() {
             break;
         }
     }
+
     loop {
-        match inspect()? {
-            found if found["Running"] == true => std::thread::sleep(RETRY_INTERVAL),
-            found => {
-                return Ok(Ending::Exited {
-                    code: found["ExitCode"].as_i64().unwrap_or(125) as i32,
-                });
-            }
+        let state = inspect()?;
+        if state["Running"] != true {
+            let code = state["ExitCode"].as_i64().unwrap_or(125) as i32;
+            return Ok(Ending::Exited { code });
         }
+        std::thread::sleep(RETRY_INTERVAL);
     }
 }
 

@@ -37,6 +37,7 @@ pub(super) fn translate(name: &str, request: &Value) -> Value {
     let entrypoint = request["Entrypoint"]
         .as_array()
         .map(|words| Vec::from_iter(words.iter().filter(|word| *word != "")));
+
     let mut spec = json!({
         "name": name, "image": request["Image"], "command": request["Cmd"], "entrypoint": entrypoint,
         "env": env.map(|(name, value)| (name.to_owned(), value.into())).collect::<Map<_, _>>(),
@@ -51,13 +52,15 @@ pub(super) fn translate(name: &str, request: &Value) -> Value {
         "r_limits": list(&host["Ulimits"]).map(ulimit).collect::<Value>(),
         "devices": devices.map(|name| json!({ "path": name })).collect::<Value>(),
     });
+
     add_mounts(&mut spec, host);
     add_limits(&mut spec, host);
     match host["NetworkMode"].as_str().unwrap_or("default") {
         "default" => {}
         mode @ ("host" | "none" | "bridge") => spec["netns"] = json!({ "nsmode": mode }),
         name => {
-            (spec["netns"], spec["Networks"]) = (json!({ "nsmode": "bridge" }), json!({ name: {} }))
+            spec["netns"] = json!({ "nsmode": "bridge" });
+            spec["Networks"] = json!({ name: {} });
         }
     }
     spec
@@ -81,7 +84,8 @@ fn add_mounts(spec: &mut Value, host: &Value) {
             volumes.push(json!({ "Name": source, "Dest": target, "Options": [access] }));
         }
     }
-    (spec["mounts"], spec["volumes"]) = (mounts.into(), volumes.into());
+    spec["mounts"] = mounts.into();
+    spec["volumes"] = volumes.into();
 }
 
 fn add_limits(spec: &mut Value, host: &Value) {

@@ -46,6 +46,7 @@ impl Progress {
             return false;
         };
         let number = |name: &str| event["progressDetail"][name].as_u64().unwrap_or(0);
+
         let before = self.layers.get(id).copied();
         let mut layer = before.unwrap_or_default();
         match status {
@@ -54,21 +55,28 @@ impl Progress {
             "Downloading" => {
                 layer.step_max =
                     layer.step_max.max(number("current").saturating_sub(layer.downloaded));
-                (layer.phase, layer.downloaded, layer.size) =
-                    (Phase::Downloading, number("current"), number("total"));
+                layer.phase = Phase::Downloading;
+                layer.downloaded = number("current");
+                layer.size = number("total");
             }
             "Download complete" if self.is_podman => {
-                (layer.phase, layer.downloaded) = (Phase::Complete, layer.size)
+                layer.phase = Phase::Complete;
+                layer.downloaded = layer.size;
             }
             "Verifying Checksum" | "Download complete" => {
-                (layer.phase, layer.downloaded) = (Phase::Unpacking, layer.size)
+                layer.phase = Phase::Unpacking;
+                layer.downloaded = layer.size;
             }
-            "Extracting" => (layer.phase, layer.extracted) = (Phase::Unpacking, number("current")),
+            "Extracting" => {
+                layer.phase = Phase::Unpacking;
+                layer.extracted = number("current");
+            }
             "Pull complete" | "Already exists" => layer.phase = Phase::Complete,
-            // A layer that has waited has had its turn.
+            // A layer that is retried is no longer waiting.
             _ if status.starts_with("Retrying") => layer.phase = Phase::Downloading,
             _ => return false,
         }
+
         self.layers.insert(id.to_owned(), layer);
         before != Some(layer)
     }

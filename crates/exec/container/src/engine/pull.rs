@@ -88,6 +88,7 @@ impl Engine {
         let request = format!("POST /images/create?fromImage={}{tag}", escape(image));
         let header =
             login.map(|login| authorization(image, login)).transpose()?.unwrap_or_default();
+
         let stalled = |after: Duration| {
             let time = text::duration_ms(after.as_millis() as u64);
             PullError::Transient(format!("it has made no progress for {time}"))
@@ -99,6 +100,7 @@ impl Engine {
         };
         let opened = self.with_timeout(stall).open(&request, &header, &Value::Null);
         let mut body = opened.map_err(|error| failed(error, changed, stall))?;
+
         let mut progress = Progress::new(!traits.podman_version.is_empty());
         let mut line = Vec::new();
         let mut reported = None::<(Instant, Phase)>;
@@ -109,19 +111,21 @@ impl Engine {
             if read.map_err(|error| failed(error.into(), changed, patience))? == 0 {
                 return Ok(());
             }
+
             let event: Value = serde_json::from_slice(&line).unwrap_or_default();
             if let Some(message) =
                 event["error"].as_str().or(event["errorDetail"]["message"].as_str())
             {
                 return Err(refused(&shorten(message)));
             }
+
             if progress.advance(&event) {
                 let phase = progress.phase();
                 changed = Instant::now();
                 patience = if phase == Phase::Downloading { stall } else { stall * BUSY_FACTOR };
-                if reported
-                    .is_none_or(|(at, last)| last != phase || at.elapsed() >= REPORT_INTERVAL)
-                {
+                let is_report_due = reported
+                    .is_none_or(|(at, last)| last != phase || at.elapsed() >= REPORT_INTERVAL);
+                if is_report_due {
                     reported = Some((changed, phase));
                     report(progress.to_string());
                 }

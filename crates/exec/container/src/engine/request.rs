@@ -30,12 +30,14 @@ pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
     let traits = task.traits();
     let gpus = task.variable(gpus::IDS).and_then(OsStr::to_str);
     let has_amd_gpus = task.variable(gpus::VENDOR) == Some(gpus::AMD.as_ref());
+
     // NVIDIA's runtime passes only the chosen devices, and numbers them anew.
     let is_wrong = |name: &OsStr| gpus.is_some() && !has_amd_gpus && name == "CUDA_VISIBLE_DEVICES";
     let env = task.env.iter().filter(|(name, _)| !is_wrong(name));
     let env: Option<Vec<_>> =
         env.map(|(name, value)| Some(format!("{}={}", name.to_str()?, value.to_str()?))).collect();
     let command: Vec<_> = task.command.iter().map(|word| word.to_str()).collect::<Option<_>>()?;
+
     let ulimits = launch.ulimits.iter();
     let mut host = json!({
         "Init": !container.no_init,
@@ -45,7 +47,9 @@ pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
         "NetworkMode": if container.network.is_empty() { "default" } else { &container.network },
         "Ulimits": ulimits.map(|one| json!({ "Name": one.name, "Soft": one.soft as i64, "Hard": one.hard as i64 })).collect::<Vec<_>>(),
     });
-    if let Some(size) = launch.has_terminal.then(super::terminal::size).flatten() {
+    if launch.has_terminal
+        && let Some(size) = super::terminal::size()
+    {
         host["ConsoleSize"] = json!(size);
     }
     add_mounts(&mut host, task, results.to_str()?, gpus.is_some());
@@ -53,11 +57,15 @@ pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
         super::checkpoint::resolve_mounts(&mut host);
     }
     add_limits(&mut host, &task.limits(), launch.weight, Controllers::from_bits(traits.unenforced));
-    gpus.inspect(|ids| add_gpus(&mut host, ids, has_amd_gpus, &traits));
+    if let Some(ids) = gpus {
+        add_gpus(&mut host, ids, has_amd_gpus, &traits);
+    }
+
     let mut user = container.user.clone();
     if task.keeps_user() && traits.is_rootless {
         // Root is the only user inside who is the node's user outside, unless Podman is set up to keep ids.
-        (user, host["UsernsMode"]) = ("0:0".to_owned(), "host".into());
+        user = "0:0".to_owned();
+        host["UsernsMode"] = "host".into();
     } else if task.keeps_user() {
         user = format!("{}:{}", launch.uid, launch.gid);
         host["GroupAdd"] = launch.groups.iter().map(u32::to_string).collect();
@@ -66,6 +74,7 @@ pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
         host["CapDrop"] = json!(["ALL"]);
         push(&mut host["SecurityOpt"], "no-new-privileges".into());
     }
+
     Some(json!({
         "Image": launch.image_id,
         "Cmd": (!command.is_empty()).then_some(command),
@@ -101,10 +110,11 @@ fn add_mounts(host: &mut Value, task: &Task, results: &str, has_gpus: bool) {
         || task.container.volumes.iter().chain([&results]).map(|one| (one, task.path_of(one)));
     // Only `Binds` can ask for a label, and its parts are separated by colons.
     let takes_label = |volume: &Volume, path: &str| {
-        let is_own =
+        let belongs_to_attempt =
             volume.part().is_some() || task.owns(volume) || volume.source == results.source;
-        is_own && !path.contains(':') && !volume.target.contains(':')
+        belongs_to_attempt && !path.contains(':') && !volume.target.contains(':')
     };
+
     let has_selinux = task.traits().has_selinux;
     let is_confined = has_selinux
         && !has_gpus
@@ -112,8 +122,9 @@ fn add_mounts(host: &mut Value, task: &Task, results: &str, has_gpus: bool) {
     if has_selinux && !is_confined {
         push(&mut host["SecurityOpt"], "label=disable".into());
     }
+
     for (Volume { source, target, read_only }, path) in volumes() {
-        if let Some(path) = path.as_ref().filter(|_| is_confined) {
+        if is_confined && let Some(path) = &path {
             let options = if *read_only { "ro,Z" } else { "Z" };
             push(&mut host["Binds"], format!("{path}:{target}:{options}").into());
         } else {

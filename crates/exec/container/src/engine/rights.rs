@@ -8,13 +8,14 @@ use proto::supervisor::Rlimit;
 
 use crate::launch::Task;
 
-/// Says what the task may not have.
+/// Refuses the settings that are not allowed for a task of another user than the node's.
 pub(super) fn check(task: &Task) -> Result<(), String> {
     let launch = &task.launch;
     let container = &task.container;
     if !launch.is_other_user {
         return Ok(());
     }
+
     let only = |what: &str| Err(format!("only a task of the node's own user may {what}"));
     if task.traits().is_rootless {
         return only("use a rootless engine");
@@ -28,6 +29,7 @@ pub(super) fn check(task: &Task) -> Result<(), String> {
     if launch.nice.is_some_and(|nice| nice < 0) || launch.ulimits.iter().any(is_raised) {
         return only("have a negative nice value or raise a ulimit in an image");
     }
+
     // That user could put a link in the place of a part before the engine mounts it.
     if container.mounts_parts() {
         return only("mount a part of its directory");

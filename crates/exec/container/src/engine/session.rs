@@ -60,6 +60,7 @@ struct Attached {
 pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     rights::check(task).map_err(NotStarted::Refused)?;
     parts::prepare(task)?;
+
     let engine = Engine::new(&task.launch.engine);
     let dumps = Dumps::of(task)?;
     let (id, unenforced) = create(task, &engine)?;
@@ -68,13 +69,14 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
             "the container engine does not enforce its limits of {unenforced}"
         )));
     }
+
     let signals = Signals::block().map_err(cannot("watch for signals"))?;
     if task.launch.has_terminal {
-        // As its session's, it sends SIGWINCH.
+        // Only the controlling terminal of this session sends it SIGWINCH.
         let taken = rustix::process::ioctl_tiocsctty(io::stdin()).map_err(io::Error::from);
         taken.and_then(|()| terminal::make_raw()).map_err(cannot("use its terminal"))?;
     }
-    let samples = Samples::default();
+
     let kernel_log = KernelLog::open();
     let mut session = Session {
         task,
@@ -83,13 +85,14 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
         unenforced,
         signals,
         pid: None,
-        samples,
+        samples: Samples::default(),
         kernel_log,
         has_gap: false,
         owes_request: Cell::new(false),
         dumps,
         dumped: Cell::new(None),
     };
+
     let outcome = match session.restore() {
         Some(attached) => session.follow(attached),
         None => session.start()?,
@@ -98,17 +101,18 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     Ok(outcome.ending)
 }
 
-/// Returns the id of the container, and the limits that it lacks.
+/// Creates the container. Returns its id, and the limits that the engine does not enforce.
 fn create(task: &Task, engine: &Engine) -> Result<(String, Controllers), NotStarted> {
-    // Podman would create it.
+    // Podman would create a missing source of a mount.
     let mut paths = task.container.volumes.iter().filter(|volume| volume.is_path());
-    if let Some(volume) = paths.find(|one| Path::new(&one.source).try_exists().is_ok_and(|is| !is))
-    {
+    let missing = paths.find(|volume| matches!(Path::new(&volume.source).try_exists(), Ok(false)));
+    if let Some(volume) = missing {
         return Err(NotStarted::Refused(format!(
             "cannot mount `{}`: it does not exist",
             volume.source
         )));
     }
+
     let home = task.dir.make_home(rustix::process::geteuid().as_raw());
     let results = home.and_then(|home| state::make_results_dir(&home.join(&task.dir.name)));
     let results = results.map_err(cannot("make a directory for its results"))?;
@@ -118,6 +122,7 @@ fn create(task: &Task, engine: &Engine) -> Result<(String, Controllers), NotStar
             "a container engine supports only items that are valid UTF-8".to_owned(),
         )
     })?;
+
     let name = request::name(task);
     let traits = task.traits();
     let (request, body) = if libpod::is_needed(&traits.podman_version, &body) {
@@ -135,12 +140,14 @@ fn create(task: &Task, engine: &Engine) -> Result<(String, Controllers), NotStar
         created => created,
     };
     let created = created.map_err(not_started)?;
+
     let id = created["Id"].as_str().unwrap_or_default();
     let noted = task
         .dir
         .write(state::ENGINE, &task.launch.engine)
         .and_then(|()| task.dir.write(state::ID, id));
     noted.map_err(cannot("note its container"))?;
+
     let enforced = Controllers::ALL.without(traits::dropped(&traits, &created));
     Ok((id.to_owned(), task.limits().controllers().without(enforced)))
 }
@@ -237,9 +244,11 @@ impl Session<'_> {
         let ending = match dumps.store(&checkpoint.images, &self.signals) {
             Ok(()) => {
                 let ended = self.outcome(&Value::Null);
-                let cpu_us = ended.cpu_us;
-                let usage = ended.usage;
-                return ControlFlow::Break(Outcome { cpu_us, usage, ..dump::checkpointed() });
+                return ControlFlow::Break(Outcome {
+                    cpu_us: ended.cpu_us,
+                    usage: ended.usage,
+                    ..dump::checkpointed()
+                });
             }
             Err(NotStored::Terminated) => Ending::Signaled { signal: libc::SIGTERM },
             Err(NotStored::Failed(why)) => {
@@ -272,7 +281,10 @@ impl Session<'_> {
             }
             // An engine that stops ends its containers with SIGTERM, so their exit codes say nothing of the task.
             match self.attach_again() {
-                Some(again) => (attached, self.has_gap) = (again, true),
+                Some(again) => {
+                    attached = again;
+                    self.has_gap = true;
+                }
                 None => return Outcome::from_ending(Ending::Gone),
             }
         }
@@ -288,10 +300,14 @@ impl Session<'_> {
     fn until_exit(&mut self, streams: Streams) -> Result<(), Error> {
         let pid =
             self.call("GET", "json").map(|found| found["State"]["Pid"].as_i64().unwrap_or(0))?;
-        (self.pid, self.samples) = (Pid::from_raw(pid as i32), Samples::new(pid, &self.id));
-        if let Some(pid) = self.pid.filter(|_| self.task.traits().is_rootless) {
+        self.pid = Pid::from_raw(pid as i32);
+        self.samples = Samples::new(pid, &self.id);
+        if let Some(pid) = self.pid
+            && self.task.traits().is_rootless
+        {
             Processes::note_init(&self.task.dir, pid);
         }
+
         let wait =
             self.engine.send(&format!("POST /containers/{}/wait", self.id), "", &Value::Null)?;
         let mut streams = Some(streams);
@@ -305,10 +321,20 @@ impl Session<'_> {
             ];
             let [has_output, has_answer] =
                 if has_buffered { [true, false] } else { self.pause(sources) };
-            streams.take_if(|streams| has_output && !streams.copy());
-            wait.take_if(|wait| {
-                has_answer && !matches!(wait.get_mut().read(&mut [0; 4096]), Ok(1..))
-            });
+
+            if has_output
+                && let Some(open) = &mut streams
+                && !open.copy()
+            {
+                streams = None;
+            }
+            if has_answer
+                && let Some(answer) = &mut wait
+                && !matches!(answer.get_mut().read(&mut [0; 4096]), Ok(1..))
+            {
+                wait = None;
+            }
+
             if sampled.elapsed() >= INTERVAL {
                 sampled = Instant::now();
                 self.samples.take();
@@ -323,11 +349,14 @@ impl Session<'_> {
         let mut all = [first, second, self.signals.as_fd()]
             .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
         let _ = poll(&mut all, Timespec::try_from(INTERVAL).ok().as_ref());
+
         while let Some(signal) = self.signals.next() {
-            match signal.unsigned_abs() == self.task.launch.checkpoint_signal {
-                true => self.owes_request.set(true),
-                false if signal == libc::SIGWINCH && self.task.launch.has_terminal => self.resize(),
-                false => self.pass_on(signal),
+            if signal.unsigned_abs() == self.task.launch.checkpoint_signal {
+                self.owes_request.set(true);
+            } else if signal == libc::SIGWINCH && self.task.launch.has_terminal {
+                self.resize();
+            } else {
+                self.pass_on(signal);
             }
         }
         if self.owes_request.get() {

@@ -82,8 +82,8 @@ impl Frames {
             }
             self.header.extend(part);
             if let [stream, _, _, _, a, b, c, d] = self.header[..] {
-                (self.is_stderr, self.left) =
-                    (stream > 1, u32::from_be_bytes([a, b, c, d]) as usize);
+                self.is_stderr = stream > 1;
+                self.left = u32::from_be_bytes([a, b, c, d]) as usize;
                 self.header.clear();
             }
         }

@@ -19,8 +19,9 @@ use crate::state::{self, StateDir};
 const UNPACKED: &str = "unpacked";
 /// Raised when the same file is unpacked to something else, so that what an older version has left is not used.
 const EDITION: u32 = 2;
-/// How long one is kept after its last use, if the disk is low and otherwise.
-const KEPT: (Duration, Duration) = (Duration::from_secs(3600), Duration::from_secs(7 * 86_400));
+/// How long an unpacked image is kept after its last use.
+const KEPT: Duration = Duration::from_secs(7 * 86_400);
+const KEPT_ON_LOW_DISK: Duration = Duration::from_secs(3600);
 
 /// The files of a container, ready for use.
 pub(super) struct Image {
@@ -53,13 +54,15 @@ pub(super) fn open(rootfs: &str) -> io::Result<Image> {
             (key, vec![path.into()], Config::default())
         }
     };
+
     state::make_dir(Path::new(UNPACKED))?;
     let dir = Path::new(UNPACKED).join(format!("{EDITION}-{key}"));
     let lock = File::create(dir.with_extension("lock"))?;
     lock.lock_shared()?;
     lock.set_modified(SystemTime::now())?;
+
     if !dir.exists() {
-        // Those who wait here share the other lock, so this cannot be the same.
+        // Only one shim unpacks. That takes a second lock, since all that wait hold the first.
         let turn = File::create(dir.with_extension("turn"))?;
         turn.lock()?;
         if !dir.exists() {
@@ -86,22 +89,24 @@ pub fn remove_unused_rootfs(state: &StateDir, now: SystemTime) -> usize {
             .into_iter()
             .flatten()
             .flatten();
-        for path in entries
-            .map(|entry| entry.path())
-            .filter(|path| path.extension().is_some_and(|it| it == "lock"))
-        {
-            let kept = if state::is_disk_low(state.path()) { KEPT.0 } else { KEPT.1 };
+        let paths = entries.map(|entry| entry.path());
+
+        for path in paths.filter(|path| path.extension() == Some("lock".as_ref())) {
+            let kept = if state::is_disk_low(state.path()) { KEPT_ON_LOW_DISK } else { KEPT };
             let Ok(lock) = open(&path) else { continue };
             let used = lock.metadata().and_then(|lock| lock.modified());
-            if used.is_ok_and(|used| now.duration_since(used).is_ok_and(|unused| unused > kept))
-                && lock.try_lock().is_ok()
-            {
-                // What is half removed must not be found. The lock stays, since a shim may be waiting for it.
-                let partial = path.with_extension("partial");
-                state::remove_tree(&partial);
-                removed += usize::from(fs::rename(path.with_extension(""), &partial).is_ok());
-                state::remove_tree(&partial);
+            let is_expired =
+                used.is_ok_and(|used| now.duration_since(used).is_ok_and(|unused| unused > kept));
+            if !is_expired || lock.try_lock().is_err() {
+                continue;
             }
+
+            // Rename the image first, so that no shim finds it half removed. The lock file stays,
+            // since a shim may be waiting for it.
+            let partial = path.with_extension("partial");
+            state::remove_tree(&partial);
+            removed += usize::from(fs::rename(path.with_extension(""), &partial).is_ok());
+            state::remove_tree(&partial);
         }
     }
     removed

@@ -36,10 +36,14 @@ impl Source {
     pub(super) fn new(mut file: File) -> io::Result<Source> {
         let start = first_block(&mut file)?;
         file.rewind()?;
+        if is_tar(&start) {
+            return Ok(Source { file, program: None });
+        }
         let program = PROGRAMS.iter().find(|(magic, _)| start.starts_with(magic));
-        let Some((_, name)) = program.filter(|_| !is_tar(&start)) else {
+        let Some((_, name)) = program else {
             return Ok(Source { file, program: None });
         };
+
         let mut command = Command::new(name);
         command.arg("-d").env_clear().env("PATH", PATH).stdin(file.try_clone()?);
         let child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().map_err(|error| {
@@ -68,8 +72,10 @@ impl Source {
                 _ => Box::new(file),
             },
         };
+
         let mut content = BufReader::with_capacity(BUFFER_BYTES, content);
         unpack(&mut content)?;
+
         // The checksum comes last. Behind it some programs add zeros, which are no error.
         if let Err(error) = io::copy(&mut content, &mut io::sink())
             && error.to_string().contains("checksum")
@@ -122,15 +128,16 @@ impl Read for Zstd {
                     .map_err(damaged)?;
                 continue;
             }
-            if frame
-                .get_checksum_from_data()
-                .is_some_and(|sum| Some(sum) != frame.get_calculated_checksum())
+
+            if let Some(checksum) = frame.get_checksum_from_data()
+                && Some(checksum) != frame.get_calculated_checksum()
             {
                 return Err(io::Error::other("it is damaged: its checksum is wrong"));
             }
             if file.fill_buf()?.is_empty() {
                 return Ok(0);
             }
+
             match frame.reset(&mut *file) {
                 Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
                     length,

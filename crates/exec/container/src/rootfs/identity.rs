@@ -28,12 +28,13 @@ impl User {
     /// The user that the task names, or else its image.
     pub(super) fn of(task: &Task, root: &Path, of_image: &str) -> Result<User, NotStarted> {
         let launch = &task.launch;
-        let own = format!("{}:{}", launch.uid, launch.gid);
+        let host_ids = format!("{}:{}", launch.uid, launch.gid);
         let names = [task.container.user.as_str(), of_image];
         let wanted = names.into_iter().find(|name| !name.is_empty()).unwrap_or("0");
-        let wanted = if task.keeps_user() { &own } else { wanted };
+        let wanted = if task.keeps_user() { &host_ids } else { wanted };
         let (name, group) =
             wanted.split_once(':').map_or((wanted, None), |(name, group)| (name, Some(group)));
+
         let unknown = |name: &str| {
             NotStarted::Refused(format!(
                 "the user or group `{name}` does not exist in its root file system"
@@ -49,9 +50,12 @@ impl User {
                 group.parse().ok().or_else(found).ok_or_else(|| unknown(group))?
             }
         };
+
         let mut groups = if task.keeps_user() { launch.groups.clone() } else { vec![gid] };
         // As the OCI specifies, a group that is named is the only one.
-        if let Some(name) = field(0).filter(|_| group.is_none()) {
+        if group.is_none()
+            && let Some(name) = field(0)
+        {
             groups.extend(memberships(root, name).filter(|other| *other != gid));
         }
         Ok(User { uid, gid, groups, home: field(5).cloned().unwrap_or_else(|| "/".to_owned()) })

@@ -25,15 +25,7 @@ pub(super) fn command(
     user: &User,
     umask: Mode,
 ) -> Result<Command, NotStarted> {
-    let (entrypoint, default) = match &task.container.entrypoint {
-        Some(program) => {
-            (Vec::from_iter(Some(program.clone()).filter(|it| !it.is_empty())), &[][..])
-        }
-        None => (image.entrypoint.clone(), &image.command[..]),
-    };
-    let default = default.iter().filter(|_| task.command.is_empty()).cloned();
-    let mut words =
-        entrypoint.into_iter().chain(default).map(OsString::from).chain(task.command.clone());
+    let mut words = command_line(task, image).into_iter();
     let no_command =
         || NotStarted::Refused("its image has no command; give one after `--`".to_owned());
     let mut command = Command::new(words.next().ok_or_else(no_command)?);
@@ -41,12 +33,9 @@ pub(super) fn command(
     command
         .envs(image.env.iter().filter_map(|variable| variable.split_once('=')))
         .envs(task.env.clone());
-    command.current_dir(
-        [&task.launch.cwd, &image.cwd]
-            .into_iter()
-            .find(|dir| !dir.is_empty())
-            .map_or("/", |dir| dir),
-    );
+    let cwd = [&task.launch.cwd, &image.cwd].into_iter().find(|dir| !dir.is_empty());
+    command.current_dir(cwd.map_or("/", String::as_str));
+
     let ids = geteuid().is_root().then(|| (user.uid, user.gid, user.groups.clone()));
     let nice = task.launch.nice;
     let ulimits = task.launch.ulimits.clone();
@@ -59,7 +48,9 @@ pub(super) fn command(
         }
         rustix::process::umask(umask);
         identity::limit_itself(nice, &ulimits)?;
-        ids.as_ref().map(|(uid, gid, groups)| identity::set_ids(*uid, *gid, groups)).transpose()?;
+        if let Some((uid, gid, groups)) = &ids {
+            identity::set_ids(*uid, *gid, groups)?;
+        }
         rustix::thread::set_no_new_privs(true)?;
         signals::unblock();
         Ok(())
@@ -67,6 +58,18 @@ pub(super) fn command(
     // SAFETY: the process has a single thread, so its copy may do anything.
     unsafe { command.pre_exec(prepare) };
     Ok(command)
+}
+
+/// The entrypoint, followed by the command. A task that replaces the entrypoint of its image also
+/// drops the image's command.
+fn command_line(task: &Task, image: &Config) -> Vec<OsString> {
+    let first_words = match &task.container.entrypoint {
+        Some(program) if program.is_empty() => Vec::new(),
+        Some(program) => vec![program.clone()],
+        None if task.command.is_empty() => [&image.entrypoint[..], &image.command[..]].concat(),
+        None => image.entrypoint.clone(),
+    };
+    first_words.into_iter().map(OsString::from).chain(task.command.clone()).collect()
 }
 
 /// Runs the command, and returns when no process is left. If some outlive the command, its code is sent to `linger`.

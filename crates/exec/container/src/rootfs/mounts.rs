@@ -47,32 +47,28 @@ pub(super) fn enter(
         .map_err(cannot("make its namespaces"))?;
     mount::mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
         .map_err(cannot("separate its mounts from the node's"))?;
+
     let results =
         state::make_results_dir(scratch).map_err(cannot("make a directory for its results"))?;
     rustix::process::umask(Mode::from_raw_mode(0o022));
-    let mut parts = Vec::new();
-    for device in devices(task.variable(task_variables::gpus::IDS).is_some()) {
-        parts.extend(detach(&device, &device, false).ok());
+
+    // The node's files are out of reach after the pivot, so they are collected first.
+    let parts = detach_all(task, &results)?;
+    let mut copies = Vec::new();
+    if has_network {
+        copies.extend(
+            NETWORK_FILES.into_iter().filter_map(|path| Some((path, fs::read(path).ok()?))),
+        );
     }
-    parts.extend(detach(Path::new("/sys"), Path::new("/sys"), true).ok());
-    let mut volumes: Vec<_> = task.container.volumes.iter().collect();
-    volumes.sort_by_key(|volume| Path::new(&volume.target).components().count());
-    for volume in volumes {
-        let part = detach(volume.source.as_ref(), volume.target.as_ref(), volume.read_only);
-        parts.push(part.map_err(cannot(format!("mount `{}`", volume.source)))?);
-    }
-    parts.push(
-        detach(&results, Path::new(RESULTS_DIR), false).map_err(cannot("mount its results"))?,
-    );
-    let copies = NETWORK_FILES
-        .map(|path| fs::read(path).ok().filter(|_| has_network).map(|content| (path, content)));
+
     let targets = parts.iter().filter_map(|part| part.target.parent());
     let dirs: Vec<_> = targets.chain(SHARED_DIRS.map(Path::new)).chain([cwd]).collect();
-    let files: Vec<_> = copies.iter().flatten().map(|(path, _)| Path::new(path)).collect();
+    let files: Vec<_> = copies.iter().map(|(path, _)| Path::new(path)).collect();
     let root = overlay(lower, scratch, &dirs, &files)
         .map_err(cannot("mount a writable overlay on its root file system"))?;
     pivot(&root).map_err(cannot("enter its root file system"))?;
-    for (path, content) in copies.into_iter().flatten() {
+
+    for (path, content) in copies {
         // There may be no `/etc`, and the task may well do without.
         let _ = fs::remove_file(path);
         let _ = fs::write(path, content);
@@ -86,13 +82,38 @@ pub(super) fn enter(
     Ok(())
 }
 
+/// The devices, `/sys`, the volumes and the results directory, in the order in which to attach them.
+fn detach_all(task: &Task, results: &Path) -> Result<Vec<Detached>, NotStarted> {
+    let mut parts = Vec::new();
+    for device in devices(task.variable(task_variables::gpus::IDS).is_some()) {
+        parts.extend(detach(&device, &device, false).ok());
+    }
+    parts.extend(detach(Path::new("/sys"), Path::new("/sys"), true).ok());
+
+    let mut volumes: Vec<_> = task.container.volumes.iter().collect();
+    volumes.sort_by_key(|volume| Path::new(&volume.target).components().count());
+    for volume in volumes {
+        let part = detach(volume.source.as_ref(), volume.target.as_ref(), volume.read_only);
+        parts.push(part.map_err(cannot(format!("mount `{}`", volume.source)))?);
+    }
+
+    let part = detach(results, Path::new(RESULTS_DIR), false);
+    parts.push(part.map_err(cannot("mount its results"))?);
+    Ok(parts)
+}
+
 fn devices(with_gpus: bool) -> Vec<PathBuf> {
-    let all = fs::read_dir("/dev").ok().filter(|_| with_gpus).into_iter().flatten().flatten();
+    let standard = DEVICES.iter().map(|name| Path::new("/dev").join(name));
+    if !with_gpus {
+        return standard.collect();
+    }
+
+    let all = fs::read_dir("/dev").into_iter().flatten().flatten();
     let is_gpu = |name: &str| name.starts_with("nvidia") || ["kfd", "dri"].contains(&name);
     let gpus = all
         .filter(|entry| entry.file_name().to_str().is_some_and(is_gpu))
         .map(|entry| entry.path());
-    DEVICES.iter().map(|name| Path::new("/dev").join(name)).chain(gpus).collect()
+    standard.chain(gpus).collect()
 }
 
 fn detach(source: &Path, target: &Path, read_only: bool) -> io::Result<Detached> {
@@ -138,7 +159,8 @@ fn overlay(lower: &Path, scratch: &Path, dirs: &[&Path], files: &[&Path]) -> io:
     // The path may have the commas and colons that separate options.
     let lower = File::open(lower)?;
     let is_root = fs::read_to_string("/proc/self/uid_map")?.contains("4294967295");
-    let at = |dir: &Path| {
+
+    let mount_in = |dir: &Path| {
         ["upper", "work", "root"].iter().try_for_each(|name| fs::create_dir(dir.join(name)))?;
         if !is_root {
             writable::prepare(&lower, &dir.join("upper"), dirs, files)?;
@@ -159,11 +181,12 @@ fn overlay(lower: &Path, scratch: &Path, dirs: &[&Path], files: &[&Path]) -> io:
         )?;
         Ok(dir.join("root"))
     };
-    at(scratch).or_else(|_: io::Error| {
+
+    mount_in(scratch).or_else(|_: io::Error| {
         let memory = scratch.join("memory");
         fs::create_dir(&memory)?;
         mount::mount("tmpfs", &memory, "tmpfs", MountFlags::empty(), None)?;
-        at(&memory)
+        mount_in(&memory)
     })
 }
 
@@ -172,6 +195,7 @@ fn pivot(root: &Path) -> io::Result<()> {
     fs::create_dir(OLD_ROOT)?;
     rustix::process::pivot_root(".", OLD_ROOT)?;
     std::env::set_current_dir("/")?;
+
     let harmless = MountFlags::NOSUID | MountFlags::NOEXEC;
     // Without root, `/proc` can only be mounted while the node's is still there.
     for (kind, dir, options) in [
@@ -184,6 +208,7 @@ fn pivot(root: &Path) -> io::Result<()> {
     }
     mount::unmount(OLD_ROOT, UnmountFlags::DETACH)?;
     fs::remove_dir(OLD_ROOT)?;
+
     for (target, name) in [
         ("pts/ptmx", "ptmx"),
         ("/proc/self/fd", "fd"),

@@ -31,44 +31,56 @@ pub(super) struct Manifest {
 
 /// The image with this tag, or for none the only one.
 pub(super) fn read(dir: &Path, tag: &str) -> io::Result<Manifest> {
+    let mut entry = find_tag(dir, tag)?;
+    for _ in 0..DEPTH_MAX {
+        let path = blob(dir, &entry)?;
+        let manifest = document(&path)?;
+        let Some(entries) = manifest["manifests"].as_array() else {
+            return read_manifest(dir, &path, &manifest);
+        };
+
+        // This is a further index, with an entry for each architecture.
+        let none = || io::Error::other(format!("it has no image for {ARCHITECTURE}"));
+        entry = entries.iter().find(|entry| is_native(entry)).ok_or_else(none)?.clone();
+    }
+    Err(io::Error::other("its indexes lead to no image"))
+}
+
+/// The entry of `index.json` for this tag and this architecture.
+fn find_tag(dir: &Path, tag: &str) -> io::Result<Value> {
     let index = document(&dir.join("index.json"))?;
     let name = |entry: &Value| text(&entry["annotations"]["org.opencontainers.image.ref.name"]);
     let all = list(&index["manifests"]);
     let is_wanted = |entry: &&Value| (tag.is_empty() && all.len() == 1) || name(entry) == tag;
-    let mut entry =
-        all.iter().filter(is_wanted).find(|entry| is_native(entry)).cloned().ok_or_else(|| {
-            let tags: Vec<_> =
-                all.iter().take(10).map(|entry| format!("`{:.80}`", name(entry))).collect();
-            io::Error::other(format!(
-                "it has no such tag for {ARCHITECTURE}; it has {}",
-                tags.join(", ")
-            ))
-        })?;
-    for _ in 0..DEPTH_MAX {
-        let path = blob(dir, &entry)?;
-        let manifest = document(&path)?;
-        if let Some(entries) = manifest["manifests"].as_array() {
-            let none = || io::Error::other(format!("it has no image for {ARCHITECTURE}"));
-            entry = entries.iter().find(|entry| is_native(entry)).ok_or_else(none)?.clone();
-            continue;
-        }
-        let layers = Some(list(&manifest["layers"])).filter(|layers| layers.len() <= LAYERS_MAX);
-        let layers = layers.ok_or_else(|| io::Error::other("it has more than 512 layers"))?;
-        let config = &document(&blob(dir, &manifest["config"])?)?["config"];
-        let texts = |name: &str| list(&config[name]).iter().map(text).collect();
-        return Ok(Manifest {
-            digest: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
-            layers: layers.iter().map(|layer| blob(dir, layer)).collect::<Result<_, _>>()?,
-            config: Config {
-                env: texts("Env"),
-                entrypoint: texts("Entrypoint"),
-                command: texts("Cmd"),
-                cwd: text(&config["WorkingDir"]),
-                user: text(&config["User"]),
-            },
-        });
+    all.iter().filter(is_wanted).find(|entry| is_native(entry)).cloned().ok_or_else(|| {
+        let tags: Vec<_> =
+            all.iter().take(10).map(|entry| format!("`{:.80}`", name(entry))).collect();
+        io::Error::other(format!(
+            "it has no such tag for {ARCHITECTURE}; it has {}",
+            tags.join(", ")
+        ))
+    })
+}
+
+fn read_manifest(dir: &Path, path: &Path, manifest: &Value) -> io::Result<Manifest> {
+    let layers = list(&manifest["layers"]);
+    if layers.len() > LAYERS_MAX {
+        return Err(io::Error::other("it has more than 512 layers"));
     }
-    Err(io::Error::other("its indexes lead to no image"))
+
+    let config = &document(&blob(dir, &manifest["config"])?)?["config"];
+    let texts = |name: &str| list(&config[name]).iter().map(text).collect();
+    Ok(Manifest {
+        digest: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+        layers: layers.iter().map(|layer| blob(dir, layer)).collect::<Result<_, _>>()?,
+        config: Config {
+            env: texts("Env"),
+            entrypoint: texts("Entrypoint"),
+            command: texts("Cmd"),
+            cwd: text(&config["WorkingDir"]),
+            user: text(&config["User"]),
+        },
+    })
 }
 
 fn is_native(entry: &Value) -> bool {

@@ -102,7 +102,9 @@ impl Layer {
             self.apply(entry?)?;
         }
         // A later entry may have removed one.
-        self.dirs.iter().for_each(|(dir, seconds)| _ = set_time(dir, *seconds));
+        for (dir, seconds) in &self.dirs {
+            let _ = set_time(dir, *seconds);
+        }
         Ok(())
     }
 
@@ -114,13 +116,17 @@ impl Layer {
             }
             _ => {}
         }
+
         let mut sparse = Sparse::of(&mut entry)?;
         let path = match sparse.as_mut().and_then(|sparse| sparse.name.take()) {
             Some(name) => absolute(&name),
             None => absolute(&entry.path()?),
         };
         let (Some(dir), Some(name)) = (path.parent(), path.file_name()) else { return Ok(()) };
-        match name.as_bytes().strip_prefix(WHITEOUT).filter(|_| self.has_whiteouts) {
+
+        let whiteout =
+            if self.has_whiteouts { name.as_bytes().strip_prefix(WHITEOUT) } else { None };
+        match whiteout {
             Some(OPAQUE) => self.hide_within(dir),
             Some(b"" | b"." | b"..") => Err(io::Error::other("it has a whiteout without a name")),
             Some(name) => self.hide(&dir.join(OsStr::from_bytes(name))),
@@ -152,12 +158,16 @@ impl Layer {
             self.dirs.extend(entry.header().mtime().ok().map(|seconds| (path, seconds)));
             return Ok(());
         }
-        let original =
-            entry.link_name()?.filter(|_| kind.is_hard_link()).map(|name| absolute(&name));
+
+        let original = match entry.link_name()? {
+            Some(name) if kind.is_hard_link() => Some(absolute(&name)),
+            _ => None,
+        };
         // A file that was named twice is a link to itself the second time.
         if original.as_ref() == Some(&path) {
             return Ok(());
         }
+
         remove(&path)?;
         self.devices.remove(&path);
         let is_device = kind.is_character_special() || kind.is_block_special();
@@ -165,6 +175,7 @@ impl Layer {
             self.devices.insert(path);
             return Ok(());
         }
+
         match sparse {
             Some(sparse) => sparse.unpack(&mut entry, &path)?,
             None if kind.is_fifo() => {
@@ -186,11 +197,10 @@ impl Layer {
 
     /// Removes what lower layers have at a path. A whiteout never applies to its own layer, wherever it stands in it.
     fn hide(&self, path: &Path) -> io::Result<()> {
-        match self.added.contains(path) {
-            true if is_dir(path) => self.hide_within(path),
-            true => Ok(()),
-            false => remove(path),
+        if !self.added.contains(path) {
+            return remove(path);
         }
+        if is_dir(path) { self.hide_within(path) } else { Ok(()) }
     }
 
     fn hide_within(&self, dir: &Path) -> io::Result<()> {

@@ -29,7 +29,9 @@ fn unpack(dir: &TempDir, names: &[&str], has_whiteouts: bool) -> Result<(), Stri
 /// Each script packs the tree `in` as the file `packed`.
 fn check(trees: &[&str], scripts: &[&str]) {
     let dir = tempfile::tempdir().unwrap();
-    trees.iter().for_each(|tree| drop(sh(&dir, tree)));
+    for tree in trees.iter() {
+        drop(sh(&dir, tree));
+    }
     sh(&dir, "find in -exec touch -h -d 2020-02-02 {} +");
     let list = "find . -mindepth 1 -printf '%p %M %U %n %Ts %l\\n' -type f -exec cksum {} + | sort";
     let expected = sh(&dir, &format!("cd in; {list}"));
