@@ -50,6 +50,7 @@ fn drive(dir: &Path, count: u32, places: u32, noop: bool) -> std::io::Result<Dur
         }
     };
     stream.set_nonblocking(false)?;
+
     let capacity = Resources { cpu_milli: 1000 * u64::from(places), memory_bytes: 0 };
     let version = proto::SUPERVISOR_VERSION;
     let ask = |kind| encode(&ToSupervisor { kind: Some(kind) });
@@ -57,6 +58,7 @@ fn drive(dir: &Path, count: u32, places: u32, noop: bool) -> std::io::Result<Dur
         version,
         capacity: Some(capacity.into()),
     })))?;
+
     let begin = Instant::now();
     let items = (0..count).map(|index| AssignedElement { index, attempt: 1, item: None }).collect();
     let mut spec = TaskSpec::new(vec!["/bin/true".into()]);
@@ -70,6 +72,7 @@ fn drive(dir: &Path, count: u32, places: u32, noop: bool) -> std::io::Result<Dur
         spec,
         ..Start::default()
     })))?;
+
     let mut decoder = Decoder::new();
     let mut ended = 0;
     let mut buffer = vec![0; 65536];
@@ -86,6 +89,7 @@ fn drive(dir: &Path, count: u32, places: u32, noop: bool) -> std::io::Result<Dur
         stream.write_all(&ask(Request::Forget(Forget { attempts })))?;
     }
     let took = begin.elapsed();
+
     stream.write_all(&ask(Request::Shutdown(Shutdown {})))?;
     supervisor.wait()?;
     Ok(took)

@@ -78,18 +78,21 @@ impl BenchThread {
         let options = ProcessOptions::default();
         let template = ProcessTemplate::new(&command, &env, "", None, Fence(1), &options)
             .expect("no string has a NUL byte");
+
         let mut output = Vec::new();
         loop {
             let index = next_index.fetch_add(1, Ordering::Relaxed);
             if index >= count {
                 return Ok(self);
             }
+
             let element = Element { run: RunId(1), task: 0, index };
             let start = AttemptStart::new(Attempt { element, number: 1 }, None);
             let (mut tree, mut group) = self.containment.take(&Settings::default())?;
             let made = self.spawner.spawn(&template, &start, tree.entry(), group.entries());
             let Spawned { pid, stdout, stderr } = made.map_err(|failure| failure.error)?;
             tree.set_main(start.attempt(), pid);
+
             for pipe in [Some(stdout), stderr].into_iter().flatten() {
                 rustix::io::ioctl_fionbio(&pipe, false)?;
                 std::fs::File::from(pipe).read_to_end(&mut output)?;
@@ -100,6 +103,7 @@ impl BenchThread {
                 let mut usage = std::mem::zeroed::<libc::rusage>();
                 libc::wait4(pid, &mut status, 0, &mut usage);
             }
+
             while !tree.is_empty()? {
                 std::thread::sleep(Duration::from_micros(20));
             }

@@ -60,13 +60,15 @@ pub fn resolve(
         home,
         shell,
     });
-    let own = found.as_ref().filter(|_| own.uid != 0).unwrap_or(own);
+
+    let own = if own.uid == 0 { own } else { found.as_ref().unwrap_or(own) };
     if run_as.is_empty() || run_as == own.name {
         return Ok((own.clone(), false));
     }
     if own.uid != 0 {
         return Err(Error::NotRoot { wanted: run_as.to_owned(), own: own.name.clone() });
     }
+
     let user = found.or_else(|| Key::Name(run_as.to_owned()).in_files());
     Ok((user.ok_or_else(|| Error::Unknown(run_as.to_owned()))?, true))
 }

@@ -68,7 +68,8 @@ enum Cgroups {
 impl Containment {
     /// Opens this kind of containment, and tests it with a process that does nothing.
     pub fn open(kind: Kind, node_id: NodeId, spawner: &mut Spawner) -> Result<Containment, Error> {
-        let (mounts, name) = (mounts::Mounts::read(), mounts::base_name(node_id));
+        let mounts = mounts::Mounts::read();
+        let name = mounts::base_name(node_id);
         let missing = || Error::Missing { kind, why: "no such hierarchy is mounted" };
         let (cgroups, limiter) = match kind {
             Kind::Weak => (Cgroups::Weak, Limiter::none("it may not create cgroups")),
@@ -78,13 +79,12 @@ impl Containment {
                 (Cgroups::V2(cgroups), Limiter::open(node_id, Some(&base)))
             }
             Kind::V1 => {
-                let (own, freezes) = mounts.v1().ok_or_else(missing)?;
-                (
-                    Cgroups::V1(v1::Cgroups::open(own.join(name), freezes)?),
-                    Limiter::open(node_id, None),
-                )
+                let (parent, freezes) = mounts.v1().ok_or_else(missing)?;
+                let cgroups = v1::Cgroups::open(parent.join(name), freezes)?;
+                (Cgroups::V1(cgroups), Limiter::open(node_id, None))
             }
         };
+
         let mut containment = Containment { node_id, cgroups, limiter, idle: Vec::new(), made: 0 };
         match containment.self_test(spawner) {
             Ok(()) => Ok(containment),

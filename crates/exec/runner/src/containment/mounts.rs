@@ -85,7 +85,8 @@ impl Mounts {
         let has = |list: &str| list.split(',').any(|name| name == controller);
         let own = self.cgroup.lines().find_map(|line| {
             let mut fields = line.splitn(3, ':');
-            let (_, names, path) = (fields.next()?, fields.next()?, fields.next()?);
+            let names = fields.nth(1)?;
+            let path = fields.next()?;
             has(names).then_some(path)
         })?;
         self.find(own, |kind, options| kind == "cgroup" && has(options))

@@ -20,14 +20,16 @@ pub(super) fn for_each(
 ) -> io::Result<()> {
     let mut fault = Ok(());
     let mut seen = 0;
-    // Each with its parent directory, which stays open until its last child has been visited.
+    // The cgroups to visit, each with its parent, which stays open until its last child is visited.
     let mut waiting: Vec<(Option<Rc<OwnedFd>>, CString)> =
         names(top)?.into_iter().map(|name| (None, name)).collect();
+
     while let Some((parent, name)) = waiting.pop() {
         seen += 1;
         if seen > CGROUPS_MAX {
             return Err(io::Error::other("a task keeps creating cgroups"));
         }
+
         let parent = parent.as_ref().map_or(top, |parent| parent.as_fd());
         let done = open(parent, &name).and_then(|dir| {
             let done = act(dir.as_fd());

@@ -103,6 +103,8 @@ fn kill_marked(mark: &str) -> io::Result<Vec<Pid>> {
     let marked = living.map(|(pid, _)| pid).filter(|pid| *pid > 1 && *pid != own);
     let is_marked = |pid: &Pid| procfs::has_variables(*pid, &wanted);
     let found: Vec<Pid> = marked.filter(is_marked).collect();
-    found.iter().for_each(|pid| procfs::kill_if(*pid, is_marked));
+    for pid in found.iter() {
+        procfs::kill_if(*pid, is_marked);
+    }
     Ok(found)
 }

@@ -118,7 +118,9 @@ impl Tree {
                 procfs::below(model::job::slurm::STEP_PARENT, self.processes())
             }
         };
-        pids.into_iter().for_each(|pid| procfs::signal(pid, signal));
+        for pid in pids {
+            procfs::signal(pid, signal);
+        }
     }
 
     /// Whether a single [`Tree::kill`] reaches every process, even if the tree keeps forking.

@@ -36,7 +36,8 @@ impl Tree {
     }
 
     pub(super) fn set_main(&mut self, attempt: Attempt, main: Pid) {
-        (self.main, self.has_guests) = (main, false);
+        self.main = main;
+        self.has_guests = false;
         self.variables = vec![
             format!("{}={}", task_variables::NODE_ID, self.node_id),
             format!("{}={}", task_variables::ELEMENT, attempt.element.uuid()),
@@ -56,14 +57,18 @@ impl Tree {
             if new.is_empty() {
                 break;
             }
-            new.iter().for_each(|pid| procfs::signal(*pid, libc::SIGSTOP));
+            for pid in new.iter() {
+                procfs::signal(*pid, libc::SIGSTOP);
+            }
         }
         Ok(())
     }
 
     pub(super) fn thaw(&mut self) -> io::Result<()> {
         self.stopped.clear();
-        self.find()?.iter().for_each(|pid| procfs::signal(*pid, libc::SIGCONT));
+        for pid in self.find()? {
+            procfs::signal(pid, libc::SIGCONT);
+        }
         Ok(())
     }
 

@@ -18,14 +18,18 @@ pub(super) fn new(attempt: &Description, wanted: &ExecCommand) -> io::Result<Com
     } else {
         Command::new(words.next().unwrap_or_default())
     };
-    command.args(attempt.has_shim.then_some(container::ENTER)).args(words).env_clear();
-    command.envs(variables(attempt));
-    if wanted.terminal.is_some() && !wanted.term.is_empty() {
-        command.env(
-            if attempt.has_shim { container::shim_variable("TERM") } else { "TERM".to_owned() },
-            &wanted.term,
-        );
+    if attempt.has_shim {
+        command.arg(container::ENTER);
     }
+    command.args(words);
+
+    command.env_clear().envs(variables(attempt));
+    if wanted.terminal.is_some() && !wanted.term.is_empty() {
+        let name =
+            if attempt.has_shim { container::shim_variable("TERM") } else { "TERM".to_owned() };
+        command.env(name, &wanted.term);
+    }
+
     let user = attempt.user.clone();
     let umask = attempt.umask;
     let has_terminal = wanted.terminal.is_some();
@@ -38,9 +42,9 @@ pub(super) fn new(attempt: &Description, wanted: &ExecCommand) -> io::Result<Com
             rustix::process::ioctl_tiocsctty(io::stdin())?;
         }
         rustix::process::umask(Mode::from_raw_mode(umask));
-        user.as_ref()
-            .map(|user| container::set_ids(user.uid, user.gid, &user.groups))
-            .transpose()?;
+        if let Some(user) = &user {
+            container::set_ids(user.uid, user.gid, &user.groups)?;
+        }
         container::limit_itself(nice, &ulimits)?;
         rustix::process::chdir(&cwd)?;
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;

@@ -41,28 +41,23 @@ fn run() -> io::Result<Kind> {
     let attempt = attempt.unwrap_or_default();
     let wanted = command.unwrap_or_default();
     join(&attempt)?;
+
     let mut command = command::new(&attempt, &wanted)?;
     let (streams, input) =
         Streams::open(&mut command, wanted.terminal, attempt.user.as_ref().map(|user| user.uid))?;
     let mut child = match command.spawn() {
         Ok(child) => child,
         Err(error) => {
-            send(
-                io::stdout(),
-                Kind::Stderr(
-                    format!("cannot execute `{}`: {error}\n", command.get_program().display())
-                        .into(),
-                ),
-            )?;
-            return Ok(Kind::ExitCode(if error.kind() == io::ErrorKind::NotFound {
-                127
-            } else {
-                126
-            }));
+            let message =
+                format!("cannot execute `{}`: {error}\n", command.get_program().display());
+            send(io::stdout(), Kind::Stderr(message.into()))?;
+            let code = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
+            return Ok(Kind::ExitCode(code));
         }
     };
-    // It holds the other ends of the streams.
+    // The command holds the child's ends of the streams.
     drop(command);
+
     let pid = Pid::from_child(&child);
     std::thread::Builder::new().name("input".to_owned()).spawn(move || {
         pass_input(daemon, input);
@@ -70,12 +65,12 @@ fn run() -> io::Result<Kind> {
         std::thread::sleep(HANG_UP_GRACE);
         let _ = kill_process_group(pid, Signal::KILL);
     })?;
+
     // Without a reader, the command is about to be hung up on.
     let _ = streams.copy(&pidfd_open(pid, PidfdFlags::empty())?, |kind| send(io::stdout(), kind));
     let status = child.wait()?;
-    Ok(Kind::ExitCode(
-        status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(125).unsigned_abs(),
-    ))
+    let code = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(125);
+    Ok(Kind::ExitCode(code.unsigned_abs()))
 }
 
 /// The supervisor looks for processes that are left only after the main one has ended. So if that one is still there

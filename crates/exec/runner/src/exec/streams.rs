@@ -69,19 +69,22 @@ impl Streams {
             let mut ready: Vec<_> =
                 sources.iter().map(|source| !source.revents().is_empty()).collect();
             let has_ended = ready.pop() == Some(true);
-            // What was written just before the end may have been missed by that look.
+
+            // The poll may have missed output that was written just before the end, so poll once more.
             if has_ended && !ready.contains(&true) {
-                if rest == REST_BYTES_MAX {
-                    rest -= 1;
-                } else {
+                if rest != REST_BYTES_MAX {
                     break;
                 }
+                rest -= 1;
             }
+
             for at in (0..ready.len()).rev().filter(|at| ready[*at]) {
                 match rustix::io::read(&self.0[at].0, &mut buffer[..]) {
                     Ok(length @ 1..) => {
                         send(self.0[at].1(buffer[..length].to_vec()))?;
-                        rest = rest.saturating_sub(if has_ended { length } else { 0 });
+                        if has_ended {
+                            rest = rest.saturating_sub(length);
+                        }
                     }
                     _ => drop(self.0.remove(at)),
                 }

@@ -27,27 +27,32 @@ struct Stream {
 /// its own, standard error goes to that of standard output.
 pub(super) fn start(
     output: Option<Named>,
-    error: Option<Named>,
+    mut error: Option<Named>,
     is_merged: bool,
     notices: Option<Notices>,
 ) -> io::Result<()> {
-    let shared = output.as_ref().filter(|_| !is_merged && error.is_none());
-    let shared = shared.map(|(name, file)| Ok::<_, io::Error>((name.clone(), file.try_clone()?)));
-    let error = error.or(shared.transpose()?);
+    if !is_merged
+        && error.is_none()
+        && let Some((name, file)) = &output
+    {
+        error = Some((name.clone(), file.try_clone()?));
+    }
+
     let mut streams = Vec::new();
     let mut writers = [None, None];
-    let own =
+    let originals =
         [io::stdout().as_fd().try_clone_to_owned()?, io::stderr().as_fd().try_clone_to_owned()?];
-    for ((file, own), writer) in [output, error].into_iter().zip(own).zip(&mut writers) {
+    for ((file, original), writer) in [output, error].into_iter().zip(originals).zip(&mut writers) {
         if file.is_some() {
             let (from, to) = io::pipe()?;
-            streams.push(Stream { from, file, supervisor: own.into() });
+            streams.push(Stream { from, file, supervisor: original.into() });
             *writer = Some(to);
         }
     }
     if streams.is_empty() {
         return Ok(());
     }
+
     // A signal to the whole task must not cut off what the task writes in answer to it.
     let signals = Signals::block()?;
     if fork_beside()? {
@@ -57,9 +62,16 @@ pub(super) fn start(
         std::process::exit(0);
     }
     container::unblock_signals();
+
     let [stdout, stderr] = writers;
-    stdout.as_ref().map(dup2_stdout).transpose()?;
-    stderr.or(stdout.filter(|_| is_merged)).map(dup2_stderr).transpose()?;
+    if let Some(stdout) = &stdout {
+        dup2_stdout(stdout)?;
+    }
+    if let Some(stderr) = &stderr {
+        dup2_stderr(stderr)?;
+    } else if is_merged && let Some(stdout) = &stdout {
+        dup2_stderr(stdout)?;
+    }
     Ok(())
 }
 

@@ -56,6 +56,7 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     let mut order = Vec::new();
     io::stdin().read_to_end(&mut order)?;
     let order = Prologue::decode(&order[..])?;
+
     let run = RunId(number(task_variables::RUN));
     let index = number(task_variables::INDEX);
     let name = variable(if order.is_slurm { "SLURM_JOB_NAME" } else { task_variables::JOB });
@@ -72,6 +73,7 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
         node: &variable(task_variables::NODE_NAME),
         ..Placeholders::default()
     };
+
     let attempt: u32 = number(task_variables::ATTEMPT);
     let open = |name: &str| open(name, &values, order.append || attempt > 1);
     let output = open(&order.output)?;
@@ -80,11 +82,14 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
         .is_slurm
         .then(|| notice::Notices::new(values.id, values.node, order.has_memory_limit));
     copier::start(output, error, order.merge_output, notices)?;
+
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-    let mut command = match order.is_slurm {
-        true => slurm::command(program, &order, &values, attempt)?,
-        false if order.has_shim => own_program(program),
-        false => Command::new(program),
+    let mut command = if order.is_slurm {
+        slurm::command(program, &order, &values, attempt)?
+    } else if order.has_shim {
+        own_program(program)
+    } else {
+        Command::new(program)
     };
     let stdin = order.stdin.map(|bytes| StdinFile::new(&bytes)?.open()).transpose()?;
     command.args(arguments).stdin(stdin.map_or_else(Stdio::null, Stdio::from));

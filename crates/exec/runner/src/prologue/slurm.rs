@@ -38,7 +38,7 @@ pub(super) fn command(
                 index: number(task_variables::INDEX),
             };
             let path = script_path(&order.script_dir, model::Attempt { element, number: attempt });
-            // As on a disk that is full.
+            // Keep the script in memory if it cannot be written, as on a full disk.
             let script = write_script(path, &order.script)
                 .or_else(|_| in_memory("script", &order.script))?;
             command.args(argument).arg(script);
@@ -47,15 +47,17 @@ pub(super) fn command(
             }
             command
         }
-        // The node need not have the links.
+        // The links to Slurm's commands may not be installed on this node.
         None if program == STEP_PARENT => own_program(STEP_PARENT),
         None => Command::new(program),
     };
+
     let given = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
         .filter(|(name, _)| name != LIMITS);
     system::limits::adopt(&variable(LIMITS));
     command.env_remove(LIMITS);
+
     let attempt = Attempt {
         job_id: values.id,
         element: order.is_array.then_some((values.run, values.index)),

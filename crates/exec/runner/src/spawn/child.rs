@@ -110,11 +110,13 @@ pub(super) unsafe fn prepare(context: &ChildContext) -> Result<(), (Step, i32)> 
                 check(Step::Enter, call(libc::SYS_write, [file as usize, zero, 1, 0, 0]))?;
             }
         }
+
         check(Step::Session, call(libc::SYS_setsid, [0; 5]))?;
         for (from, to) in [(context.stdin, 0), (context.stdout, 1), (context.stderr, 2)] {
             let result = call(libc::SYS_dup3, [from as usize, to, 0, 0, 0]);
             check(Step::Descriptors, result)?;
         }
+
         call(libc::SYS_umask, [context.umask as usize, 0, 0, 0, 0]);
         if context.reset_oom {
             reset_oom();
@@ -122,12 +124,14 @@ pub(super) unsafe fn prepare(context: &ChildContext) -> Result<(), (Step, i32)> 
         let files = (&raw const context.files) as usize;
         let nofile = libc::RLIMIT_NOFILE as usize;
         check(Step::Limits, call(libc::SYS_prlimit64, [0, nofile, files, 0, 0]))?;
+
         if let Some(user) = context.user {
             become_user(user)?;
         }
         limit_itself(context)?;
         check(Step::Directory, call(libc::SYS_chdir, [context.cwd as usize, 0, 0, 0, 0]))?;
         die_with_parent(context.parent)?;
+
         let none = 0_u64;
         let mask = (&raw const none) as usize;
         call(libc::SYS_rt_sigprocmask, [libc::SIG_SETMASK as usize, mask, 0, 8, 0]);

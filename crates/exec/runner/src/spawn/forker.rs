@@ -197,6 +197,7 @@ fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<Vec<OsString>
     let mut order = Vec::new();
     socket.read_to_end(&mut order).ok()?;
     let order = Order::decode_length_delimited(&order[..]).ok()?;
+
     let ulimits =
         order.ulimits.iter().map(|text| Some(RawUlimit::from(&Ulimit::parse(text).ok()?)));
     let ulimits = ulimits.collect::<Option<Vec<_>>>()?;
@@ -226,6 +227,7 @@ fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<Vec<OsString>
         envp: null(),
         failure: Cell::new(None),
     };
+
     // SAFETY: what the context points to outlives the call.
     if let Err((failed, errno)) = unsafe { child::prepare(&context) } {
         let step = steps(&ulimits).position(|step| step == failed)?;
@@ -234,6 +236,7 @@ fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<Vec<OsString>
     }
     // Closing would not do: a child of another thread may have a copy until it executes its program.
     socket.shutdown(Shutdown::Both).ok()?;
+
     let variables = order.variables.into_iter().filter_map(|one| CString::new(one).ok());
     let pointers = variables.map(|one| one.into_raw().cast_const()).chain([null()]);
     // SAFETY: this process has one thread, and the strings and their list are never freed.

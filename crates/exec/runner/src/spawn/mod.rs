@@ -183,7 +183,7 @@ impl Spawner {
         entry: CgroupEntry<'_>,
         limiting: [RawFd; 4],
     ) -> Result<Spawned, SpawnFailure> {
-        // The template has prepared the others.
+        // The ignored options were already handled when the template was prepared.
         let ProcessOptions {
             merge_output,
             nice,
@@ -197,10 +197,12 @@ impl Spawner {
             terminal: _,
             port: _,
         } = template.options;
+
         let owner = template.user.as_ref().map(|user| user.uid);
         let streams = Streams::open(template.stdin.as_deref(), merge_output, owner)
             .map_err(|error| SpawnFailure { step: Step::Descriptors, error, pid: None })?;
         let [stdin, stdout, stderr] = streams.descriptors(self.null.as_raw_fd());
+
         self.pointers.point(template, start.attempt, start.item.as_deref());
         let ids = template.user.as_ref().map(|user| Credentials {
             uid: user.uid,
@@ -221,6 +223,7 @@ impl Spawner {
             envp: self.pointers.envp.as_ptr(),
             ..self.context(stdout, stderr, entry, limiting)
         };
+
         let pid = if template.has_prologue {
             self.fork(&context, entry, template, &start.pid)?
         } else {
@@ -341,6 +344,7 @@ impl Spawner {
         let shared = (libc::CLONE_VM | libc::CLONE_VFORK | libc::CLONE_PARENT_SETTID) as u64;
         let parent_tid = made.as_ptr() as usize;
         let arg = (context as *const ChildContext).cast_mut().cast();
+
         // SAFETY: the child has a stack of its own, and shares memory only while this thread is
         // suspended, so `context` and everything it points to stay unchanged. `child::main` makes
         // only raw system calls. The kernel writes an `i32` to `made`, which is one.
@@ -368,6 +372,7 @@ impl Spawner {
                 syscall::clone(libc::SYS_clone, args, child::main, arg)
             }
         };
+
         if result < 0 {
             let error = io::Error::from_raw_os_error(-result as i32);
             return Err(SpawnFailure { step: Step::Clone, error, pid: None });

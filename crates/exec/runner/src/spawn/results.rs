@@ -78,8 +78,9 @@ impl ResultFiles {
             return Ok(None);
         }
         let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
+
         let fault = |problem: &str| format!("`${variable}` {problem}");
-        let is_own = |file: &File| {
+        let is_users_file = |file: &File| {
             let found = file.metadata();
             found.is_ok_and(|found| {
                 found.is_file() && self.owner.is_none_or(|uid| found.uid() == uid)
@@ -87,11 +88,13 @@ impl ResultFiles {
         };
         let file = opened
             .ok()
-            .filter(is_own)
+            .filter(is_users_file)
             .ok_or_else(|| fault("is not a regular file of the task's user"))?;
+
         let mut bytes = Vec::new();
         let read = file.take(bytes_max as u64 + 1).read_to_end(&mut bytes);
-        if read.map_err(|error| fault(&format!("cannot be read: {error}")))? > bytes_max {
+        let length = read.map_err(|error| fault(&format!("cannot be read: {error}")))?;
+        if length > bytes_max {
             return Err(fault(&format!("has more than {}", model::text::size(bytes_max as u64))));
         }
         let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));

@@ -60,6 +60,7 @@ impl ProcessTemplate {
                 word.clone_from(&raw.bytes);
             }
         }
+
         let strings = |strings: Vec<Vec<u8>>| -> Result<Vec<CString>, NulError> {
             strings.into_iter().map(CString::new).collect()
         };
@@ -97,7 +98,8 @@ impl ProcessTemplate {
     /// Runs the shim of a container instead.
     pub fn through_shim(&mut self) -> Result<(), NulError> {
         // They are for the task, which may have fewer rights than the shim.
-        (self.options.nice, self.ulimits) = (None, Vec::new());
+        self.options.nice = None;
+        self.ulimits = Vec::new();
         self.programs = vec![OWN_PROGRAM.into()];
         self.argv.splice(..0, [c"windlass".into(), CString::new(container::SHIM)?]);
         self.replaced.iter_mut().for_each(|word| word.position += 2);

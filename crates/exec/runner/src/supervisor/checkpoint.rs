@@ -13,7 +13,8 @@
 use model::{Checkpoint, Ending, Outcome, Results, StopCause};
 
 /// The shortest and the longest pause between two searches for a handler, in microseconds.
-const SEARCH_US: (u64, u64) = (10_000, 2_000_000);
+const SEARCH_US_MIN: u64 = 10_000;
+const SEARCH_US_MAX: u64 = 2_000_000;
 
 #[derive(Debug)]
 pub(super) struct CheckpointRequest {
@@ -51,11 +52,13 @@ impl CheckpointRequest {
             Phase::Wanted { since, search_at } if search_at <= now => since,
             _ => return,
         };
+
         self.phase = if send(self.checkpoint.request_signal()) {
             self.is_signaled = true;
-            Phase::Idle { due_at: due_at(self.checkpoint, now).filter(|_| self.checkpoint.criu) }
+            let due_at = if self.checkpoint.criu { due_at(self.checkpoint, now) } else { None };
+            Phase::Idle { due_at }
         } else {
-            let search_at = now + ((now - since) / 2).clamp(SEARCH_US.0, SEARCH_US.1);
+            let search_at = now + ((now - since) / 2).clamp(SEARCH_US_MIN, SEARCH_US_MAX);
             Phase::Wanted { since, search_at }
         };
     }
@@ -90,7 +93,8 @@ impl CheckpointRequest {
             return;
         }
         if self.is_signaled {
-            (outcome.stopped, outcome.results) = (Some(StopCause::Checkpoint), Default::default());
+            outcome.stopped = Some(StopCause::Checkpoint);
+            outcome.results = Default::default();
         } else {
             outcome.results = Results::refused("it was not asked for a checkpoint").into();
         }

@@ -44,12 +44,13 @@ struct Removed {
 }
 
 impl ContainerTask {
-    /// The task, and what its shim is told apart from the run and the node.
+    /// Returns the task and the order for its shim, to which the caller adds the run and the node.
     pub(super) fn new(
         state: &StateDir,
         spec: &Task,
         options: &model::ProcessOptions,
-        (user, is_other_user): (&User, bool),
+        user: &User,
+        is_other_user: bool,
         staged: Staged,
     ) -> (ContainerTask, Launch) {
         let has_items = spec.graph.as_ref().is_some_and(|graph| graph.writes_items);
@@ -60,23 +61,25 @@ impl ContainerTask {
             hard: ulimit.hard,
         };
         let checkpoint = spec.checkpoint.as_deref();
-        let dumps = checkpoint.filter(|own| own.criu);
+        let dumps = checkpoint.filter(|checkpoint| checkpoint.criu);
+
         let task = ContainerTask {
             state: state.clone(),
             has_engine: !staged.engine.is_empty(),
             notes_its_end: !staged.engine.is_empty()
-                || spec.container.as_ref().is_none_or(|own| !own.no_init),
+                || spec.container.as_ref().is_none_or(|container| !container.no_init),
             has_items,
             is_dumped: dumps.is_some(),
         };
+
         let launch = Launch {
             container: spec.container.as_deref().cloned(),
             state_dir: state.path().to_string_lossy().into_owned(),
             work_dir: staged.dir,
             checkpoint_dir: staged.checkpoint_dir,
             checkpoint_signal: checkpoint
-                .map_or(0, |own| model::Checkpoint::from(own).request_signal()),
-            dump_key: dumps.map(|own| own.key.clone().unwrap_or_default()),
+                .map_or(0, |checkpoint| model::Checkpoint::from(checkpoint).request_signal()),
+            dump_key: dumps.map(|checkpoint| checkpoint.key.clone().unwrap_or_default()),
             criu: staged.criu,
             engine: staged.engine,
             image_id: staged.image_id,
@@ -148,18 +151,22 @@ impl Contained {
         if matches!(outcome.ending, Ending::NotStarted(_)) {
             return;
         }
+
         outcome.results = results.clone().into();
         if self.task.has_engine {
             outcome.usage = end.as_ref().map(|end| *end.usage).into();
-            (outcome.cpu_us, outcome.memory_peak_bytes) = (0, 0);
+            outcome.cpu_us = 0;
+            outcome.memory_peak_bytes = 0;
         }
+
         match end {
             Some(end) => {
                 outcome.ending = end.ending.clone();
                 outcome.cpu_us = outcome.cpu_us.max(end.cpu_us);
                 outcome.output_truncated |= end.output_truncated;
                 if end.stopped == Some(StopCause::Checkpoint) && outcome.stopped.is_none() {
-                    (outcome.stopped, outcome.results) = (end.stopped, Default::default());
+                    outcome.stopped = end.stopped;
+                    outcome.results = Default::default();
                 }
             }
             // Something has killed the shim, which is not the fault of the task.
@@ -173,8 +180,11 @@ impl Contained {
             }
             None => {}
         }
+
         if matches!(outcome.ending, Ending::NotStarted(_)) {
-            (outcome.started_us, outcome.cpu_us, outcome.usage) = (0, 0, Default::default());
+            outcome.started_us = 0;
+            outcome.cpu_us = 0;
+            outcome.usage = Default::default();
             outcome.results = Default::default();
         }
     }
@@ -183,7 +193,9 @@ impl Contained {
 /// Removes the containers of an earlier supervisor, whose shims must be gone, however long that takes.
 pub(super) fn remove_all(state: &StateDir) {
     let all = Remains::all(state);
-    all.iter().for_each(|remains| _ = remains.kill());
+    for remains in &all {
+        let _ = remains.kill();
+    }
     if !all.is_empty() {
         log::line(format_args!("removes {} containers of an earlier supervisor", all.len()));
     }

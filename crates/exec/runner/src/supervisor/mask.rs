@@ -30,9 +30,9 @@ pub(super) struct Masks {
 pub(super) fn add_variables(start: &mut Start) {
     let secrets = start.spec.iter().flat_map(|spec| &spec.secrets);
     for secret in secrets.filter(|secret| !secret.masked_value.is_empty()) {
-        let name = secret.name.clone();
-        let value = secret.masked_value.clone();
-        start.env.insert(0, Variable { name, value });
+        start
+            .env
+            .insert(0, Variable { name: secret.name.clone(), value: secret.masked_value.clone() });
     }
 }
 
@@ -47,7 +47,9 @@ impl Masks {
         texts.dedup();
         let Some(longest) = texts.iter().map(Vec::len).max() else { return Ok(None) };
         let mut is_first = [false; 256];
-        texts.iter().for_each(|text| is_first[usize::from(text[0])] = true);
+        for text in texts.iter() {
+            is_first[usize::from(text[0])] = true;
+        }
         // A DFA would take megabytes for a key.
         let searcher = AhoCorasick::builder()
             .kind(Some(AhoCorasickKind::ContiguousNFA))

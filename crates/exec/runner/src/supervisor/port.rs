@@ -43,7 +43,9 @@ impl Port {
         let value = self.number.to_string();
         let values = Values(vec![(ProcessOptions::PORT, value.clone())]);
         for text in task.command.iter_mut().chain(task.env.iter_mut().map(|one| &mut one.value)) {
-            values.fill(text).into_iter().for_each(|filled| *text = filled);
+            if let Some(filled) = values.fill(text) {
+                *text = filled;
+            }
         }
         task.env.push(Variable { name: task_variables::PORT.to_owned(), value });
     }

@@ -81,49 +81,74 @@ impl PreparedTask {
         let masks = masks(&spec)?;
         let noop = spec.runner() == Runner::Noop;
         let found = staged.user.take().or(start.user);
-        let (user, changes) = user::resolve(&start.run_as, &host.user, found).map_err(refused)?;
+        let (user, is_other_user) =
+            user::resolve(&start.run_as, &host.user, found).map_err(refused)?;
+
         let options =
             spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
         let mut options = options.map_err(refused)?.unwrap_or_default();
-        let port = options.port.then(Port::take).transpose()?.inspect(|port| port.fill(&mut spec));
-        let order = prologue::order(&spec, &mut options, (&user, changes), &host.script_dirs)
+        let port = options.port.then(Port::take).transpose()?;
+        if let Some(port) = &port {
+            port.fill(&mut spec);
+        }
+        let order = prologue::order(&spec, &mut options, &user, is_other_user, &host.script_dirs)
             .map(|order| Prologue { task: start.task, ..order });
-        hostfile::add(&mut spec, &host.script_dirs, changes);
+        hostfile::add(&mut spec, &host.script_dirs, is_other_user);
+
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
         let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
-        // As in Slurm, and so that the copier can say so.
+        // As in Slurm, the memory limit kills only one process, so the copier survives to report it.
         settings.kills_one = order.as_ref().is_some_and(|order| order.is_slurm);
-        let fence = Fence(start.fence);
-        let mut container = None;
+
         let of_job = pairs(std::mem::take(&mut spec.env));
         let mut of_daemon = start.env;
-        // An engine gives its container only its own.
-        let closed = start.closed.filter(|_| host.closes_devices && staged.engine.is_empty());
-        close_gpus(closed.unwrap_or_default(), &mut settings, &mut of_daemon);
+        // An engine already hides the GPUs that a container was not given.
+        if host.closes_devices
+            && staged.engine.is_empty()
+            && let Some(closed) = start.closed
+        {
+            close_gpus(closed, &mut settings, &mut of_daemon);
+        }
         let of_job = prologue::take_exported(&mut of_daemon).into_iter().chain(of_job);
+
+        let fence = Fence(start.fence);
         let checkpoint = spec.checkpoint.as_deref().map(Checkpoint::from);
         let merge =
             |all: &mut dyn Iterator<Item = _>| task_variables::merge(all, host.node_id.to_string());
-        let template = if spec.container.is_some() || checkpoint.is_some_and(|own| own.criu) {
+        let needs_shim =
+            spec.container.is_some() || checkpoint.is_some_and(|checkpoint| checkpoint.criu);
+        let mut container = None;
+        let template = if needs_shim {
             let (task, launch) =
-                ContainerTask::new(&host.containers, &spec, &options, (&user, changes), staged);
-            let launch = complete(launch, (start.run, start.task), settings.weight, &spec, host);
+                ContainerTask::new(&host.containers, &spec, &options, &user, is_other_user, staged);
+            let launch = Launch {
+                node_id: host.node_id.to_string(),
+                run: start.run,
+                task: start.task,
+                weight: settings.weight,
+                shared_memory_bytes: shared_memory_bytes(&spec, host),
+                ..launch
+            };
+
             let all = of_job.chain(pairs(of_daemon));
             let env = match spec.container {
-                // Its image has the defaults.
+                // A container gets its default variables from its image.
                 Some(_) => merge(&mut all.filter(|(name, _)| name != Container::REGISTRY_VARIABLE)),
                 None => merge(&mut user::variables(&user, &spec.cwd).into_iter().chain(all)),
             };
             let env = container::shim_environment(&launch, env.into_iter());
-            (settings, container) = (task.settings(settings), Some(Arc::new(task)));
+
+            settings = task.settings(settings);
+            container = Some(Arc::new(task));
             ProcessTemplate::new(&spec.command, &env, "", None, fence, &options)
                 .and_then(|mut template| template.through_shim().map(|()| template))
         } else {
             add_directories(staged, &mut spec.cwd, &mut of_daemon);
             let defaults = user::variables(&user, &spec.cwd).into_iter();
             let env = merge(&mut defaults.chain(of_job).chain(pairs(of_daemon)));
-            let user = changes.then_some(user);
+
+            let user = is_other_user.then_some(user);
             let has_items = spec.graph.is_some_and(|graph| graph.writes_items);
             let results = host.result_dirs.files(user.as_ref(), has_items);
             let template =
@@ -132,10 +157,12 @@ impl PreparedTask {
         };
         let mut template =
             template.map_err(|_| refused("command, environment or directory have a NUL byte"))?;
+
         let prologue =
             order.as_ref().map(|order| Box::new(Prologue { script: Vec::new(), ..order.clone() }));
         let stdin = options.stdin.map(|sha256| (sha256, start.stdin));
         set_stdin(&mut template, stdin, order, stdin_files)?;
+
         let some_us = |ms: u64| (ms > 0).then(|| ms.saturating_mul(1000));
         let timeout_us = some_us(spec.timeout_ms);
         Ok(PreparedTask {
@@ -158,12 +185,10 @@ impl PreparedTask {
 
 impl Warn {
     fn new(warn: proto::job::Warn) -> Option<Warn> {
-        let before_us = warn.before_ms.saturating_mul(1000);
-        let to = warn.to().into();
         (1..=SIGNALS).contains(&warn.signal).then_some(Warn {
             signal: warn.signal as i32,
-            before_us,
-            to,
+            before_us: warn.before_ms.saturating_mul(1000),
+            to: warn.to().into(),
         })
     }
 }
@@ -178,19 +203,6 @@ fn close_gpus(
             devices.iter().map(|device| (device.major, device.minor)).collect();
         of_daemon.extend(env);
     }
-}
-
-/// Adds what only the supervisor knows.
-fn complete(
-    launch: Launch,
-    (run, task): (u64, u32),
-    weight: u64,
-    spec: &Task,
-    host: &Host,
-) -> Launch {
-    let node_id = host.node_id.to_string();
-    let shared_memory_bytes = shared_memory_bytes(spec, host);
-    Launch { node_id, run, task, weight, shared_memory_bytes, ..launch }
 }
 
 /// Engines give 64 MB, which the data loaders of PyTorch fill at once. What is used counts towards a limit anyway.

@@ -14,38 +14,44 @@ use crate::user::User;
 pub(super) fn order(
     spec: &Task,
     options: &mut ProcessOptions,
-    (user, is_other): (&User, bool),
+    user: &User,
+    is_other_user: bool,
     script_dirs: &ResultDirs,
 ) -> Option<Prologue> {
     let files = std::mem::take(&mut options.output);
     let slurm = options.slurm.take();
-    (files.has_any() || slurm.is_some() || options.terminal).then(|| Prologue {
+    if !files.has_any() && slurm.is_none() && !options.terminal {
+        return None;
+    }
+
+    let numbers_elements = slurm.as_ref().is_some_and(|job| job.numbers_elements);
+    let script_dir = if slurm.as_ref().is_some_and(|job| !job.script.is_empty()) {
+        script_dirs.dir(is_other_user.then_some(user)).to_string_lossy().into_owned()
+    } else {
+        String::new()
+    };
+    // The terminal's name is random, since another user could take one that is known beforehand.
+    let terminal = if options.terminal {
+        format!("windlass-terminal-{}", uuid::Uuid::new_v4())
+    } else {
+        String::new()
+    };
+
+    Some(Prologue {
         output: files.stdout,
         error: files.stderr,
         append: files.append,
         merge_output: options.merge_output,
         is_array: spec.array.is_some() && (spec.gang.is_none() || slurm.is_none()),
         is_slurm: slurm.is_some(),
-        numbered: spec
-            .array
-            .clone()
-            .filter(|_| slurm.as_ref().is_some_and(|job| job.numbers_elements)),
-        script_dir: if slurm.as_ref().is_some_and(|job| !job.script.is_empty()) {
-            script_dirs.dir(is_other.then_some(user)).to_string_lossy().into_owned()
-        } else {
-            String::new()
-        },
+        numbered: if numbers_elements { spec.array.clone() } else { None },
+        script_dir,
         script: slurm.unwrap_or_default().script,
         stdin: None,
         task: 0,
         has_memory_limit: spec.limits.as_ref().is_some_and(|limits| limits.memory_bytes > 0),
         runs_again: !spec.at_most_once,
-        // Another user could take a name that is known beforehand.
-        terminal: if options.terminal {
-            format!("windlass-terminal-{}", uuid::Uuid::new_v4())
-        } else {
-            String::new()
-        },
+        terminal,
         has_shim: spec.container.is_some(),
         user: user.name.clone(),
     })
@@ -70,8 +76,9 @@ pub(super) fn complete(
     if !order.script_dir.is_empty() {
         let _ = std::fs::remove_file(script_path(&order.script_dir, attempt));
     }
-    let files = files.filter(|_| outcome.ending == Ending::Exited { code: FAILED.into() });
-    if let Some(fault) = files.and_then(|files| files.take_fault(attempt)) {
+
+    let may_have_failed = outcome.ending == Ending::Exited { code: FAILED.into() };
+    if may_have_failed && let Some(fault) = files.and_then(|files| files.take_fault(attempt)) {
         outcome.results = Results::refused(fault).into();
     }
 }

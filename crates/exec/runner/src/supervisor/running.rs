@@ -67,13 +67,15 @@ impl RunningAttempt {
     pub(super) fn new(
         start: Arc<AttemptStart>,
         generation: u32,
-        (tree, group): (Tree, ResourceGroup),
+        tree: Tree,
+        group: ResourceGroup,
         main_pid: Pid,
         task: &Arc<PreparedTask>,
         now: u64,
     ) -> RunningAttempt {
         let timeout_at = task.timeout_us.map(|timeout| now.saturating_add(timeout));
         let warn = task.warn.zip(timeout_at);
+
         RunningAttempt {
             attempt: start.attempt(),
             generation,
@@ -97,7 +99,9 @@ impl RunningAttempt {
             timeout_at,
             warn_at: warn.map(|(warn, at)| at.saturating_sub(warn.before_us).max(now)),
             signals: Vec::new(),
-            checkpoint: task.checkpoint.map(|own| Box::new(CheckpointRequest::new(own, now))),
+            checkpoint: task
+                .checkpoint
+                .map(|checkpoint| Box::new(CheckpointRequest::new(checkpoint, now))),
             pipes_deadline: None,
             wake_at: None,
             overdue: false,
@@ -181,8 +185,11 @@ impl RunningAttempt {
 
     /// Sends the signal for a checkpoint if that is due, and the attempt is not ending anyway.
     fn signal_for_checkpoint(&mut self, now: u64) {
-        let goes_on = self.main_exit.is_none() && self.stopped.is_none();
-        let Some(request) = self.checkpoint.as_mut().filter(|_| goes_on) else { return };
+        if self.main_exit.is_some() || self.stopped.is_some() {
+            return;
+        }
+        let Some(request) = &mut self.checkpoint else { return };
+
         let is_for_shim = self.task.container.as_ref().is_some_and(|task| task.takes_requests());
         request.advance(now, |signal| {
             let pids = if is_for_shim {
@@ -190,18 +197,25 @@ impl RunningAttempt {
             } else {
                 container::handlers(self.tree.processes(), signal)
             };
-            // SAFETY: a simple system call.
-            pids.iter().for_each(|pid| _ = unsafe { libc::kill(*pid, signal.cast_signed()) });
+            for pid in &pids {
+                // SAFETY: a simple system call.
+                unsafe { libc::kill(*pid, signal.cast_signed()) };
+            }
             !pids.is_empty()
         });
     }
 
     /// The next of the attempt's own timeouts; none once it is being stopped.
     pub(super) fn next_timeout(&self) -> Option<u64> {
-        let checkpoint = self.checkpoint.as_ref().filter(|_| self.main_exit.is_none());
-        let checkpoint = checkpoint.and_then(|request| request.next());
-        let clocks = self.timeout_at.into_iter().chain(self.warn_at).chain(checkpoint);
-        clocks.min().filter(|_| self.stopped.is_none())
+        if self.stopped.is_some() {
+            return None;
+        }
+
+        let checkpoint_at = match &self.checkpoint {
+            Some(request) if self.main_exit.is_none() => request.next(),
+            _ => None,
+        };
+        [self.timeout_at, self.warn_at, checkpoint_at].into_iter().flatten().min()
     }
 }
 

@@ -55,6 +55,7 @@ pub(super) fn classify(
     let program = shorten(&program);
     let error = &failure.error;
     let errno = error.raw_os_error().unwrap_or(0);
+
     match failure.step {
         Step::Exec if [libc::ENOENT, libc::ENOTDIR].contains(&errno) => {
             let what =

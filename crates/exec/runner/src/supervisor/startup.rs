@@ -45,25 +45,29 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(data_dir);
     made.map_err(path("make the directory"))?;
     lock::take(data_dir)?;
+
     kill_predecessor(data_dir, args.node_id);
     let containers = StateDir::within(data_dir);
     contained::remove_all(&containers);
+
     let reset_oom = lower_oom_score();
     let user = user::own();
     let spawners = (0..THREADS).map(|_| Spawner::new(reset_oom));
     let mut spawners: Vec<Spawner> = spawners.collect::<Result<_, _>>().map_err(Error::Process)?;
     let running_max = raise_file_limit().map_err(Error::Process)?;
+
     let containment = open_containment(args, &mut spawners[0])?;
     let limit_bases: Vec<&Path> = containment.limit_bases().collect();
     record::write(data_dir, containment.kind(), containment.base(), &limit_bases)
         .map_err(path("record the cgroups in"))?;
+
     let config = Config { dir: data_dir.join("output"), ..Config::default() };
     let writer = Writer::start(config).map_err(path("write output in"))?;
     let poll = Poll::new().map_err(Error::Process)?;
     let (listener, socket) = listen(data_dir).map_err(path("listen in"))?;
     log::line(format_args!("serves `{}`, containment {}", data_dir.display(), containment.kind()));
+
     let node_id = args.node_id;
-    let supervisor_id = SupervisorId(uuid::Uuid::new_v4());
     let host = Host {
         node_id,
         user,
@@ -73,7 +77,7 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
         script_dirs: ResultDirs::for_scripts(data_dir, node_id),
         closes_devices: containment.closes_devices(),
     };
-    let identity = Identity { supervisor_id, host };
+    let identity = Identity { supervisor_id: SupervisorId(uuid::Uuid::new_v4()), host };
     let daemon = Daemon::new(listener);
     let event_loop =
         EventLoop::new(identity, socket, daemon, poll, writer, containment, running_max);

@@ -155,6 +155,7 @@ impl Termination {
         }
         // A stop may have been read before the exit was seen.
         self.ended_by_itself |= status.main_ended && !self.signaled;
+
         match self.phase {
             Phase::Running if !status.main_ended => Action::Wait(None),
             Phase::Running => {
@@ -174,7 +175,7 @@ impl Termination {
                     grace.sample(now, status.cpu_us);
                 }
                 if grace.is_over(now) {
-                    // They have had their time. What remains is for handling SIGTERM.
+                    // The leftover processes have had their time, and get only enough to handle SIGTERM.
                     self.grace_us = self.grace_us.min(IDLE_US);
                     self.phase = Phase::Freezing { to_kill: false, since: now };
                     return self.step(now, status);
@@ -182,6 +183,7 @@ impl Termination {
                 self.phase = Phase::Finishing { since, grace };
                 Action::Wait(next_check(since, now, u64::MAX).map(|at| at.min(grace.next())))
             }
+
             Phase::Freezing { .. } | Phase::Warning { .. } if !self.frozen => {
                 self.frozen = true;
                 Action::Freeze
@@ -203,10 +205,14 @@ impl Termination {
                 self.phase = Phase::Grace { until: now + self.grace_us };
                 Action::Terminate
             }
+
             Phase::Grace { until } if now < until => {
-                let look =
-                    status.main_ended.then(|| next_slow_check(status, until - self.grace_us, now));
-                Action::Wait(look.flatten().map_or(Some(until), |look| Some(look.min(until))))
+                let check_at = if status.main_ended {
+                    next_slow_check(status, until - self.grace_us, now)
+                } else {
+                    None
+                };
+                Action::Wait(Some(check_at.map_or(until, |at| at.min(until))))
             }
             Phase::Grace { .. } if status.kills_atomically => self.kill(now),
             Phase::Killed { at } if status.kills_atomically || now < at + 20_000 => {

@@ -110,12 +110,14 @@ fn run_turns<'scope>(
         let mut next = event_loop.finish_turn(request.is_some())?;
         let new_waiter = event_loop.needs_thread().then(|| event_loop.waiter());
         drop(event_loop);
+
         if let Some(waiter) = new_waiter {
             let context = waiter.and_then(|waiter| {
                 Ok(ThreadContext { spawner: spawner.for_another_thread()?, waiter })
             });
             add_thread(scope, shared, context);
         }
+
         while let Some(start) = request {
             let result = start.spawn(spawner);
             let mut event_loop = lock(shared);
@@ -126,6 +128,7 @@ fn run_turns<'scope>(
                 _ => None,
             };
             next = event_loop.finish_turn(request.is_some())?;
+
             if let Some(attended) = attended {
                 drop(event_loop);
                 let ended = attended.wait();
@@ -135,6 +138,7 @@ fn run_turns<'scope>(
                 next = event_loop.finish_turn(request.is_some())?;
             }
         }
+
         match next {
             Next::Exit => return Ok(()),
             Next::Wait { nonblocking } => waiter.wait(nonblocking)?,

@@ -22,8 +22,10 @@ fn headless(file: &std::path::Path) -> ExitCode {
         while !fs::read_to_string(&first).is_ok_and(|stat| stat.contains(") Z ")) {
             std::thread::yield_now();
         }
-        // SAFETY: nothing here writes to them any more.
-        [1, 2].iter().for_each(|output| _ = unsafe { libc::close(*output) });
+        for output in [1, 2] {
+            // SAFETY: nothing here writes to them any more.
+            unsafe { libc::close(output) };
+        }
         fs::write(file, own.to_string()).expect("it can be written");
         loop {
             std::thread::park();

@@ -18,7 +18,9 @@ fn lack(kind: Kind) -> Option<&'static str> {
 
 /// Ends the test if it cannot use this kind.
 pub(crate) fn need(kind: Kind) {
-    lack(kind).into_iter().for_each(|reason| testkit::needs::that(false, reason));
+    if let Some(reason) = lack(kind) {
+        testkit::needs::that(false, reason);
+    }
 }
 
 /// Those that can be used. If there are others, the test counts as skipped once it has passed with these.

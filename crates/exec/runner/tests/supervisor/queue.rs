@@ -19,8 +19,12 @@ fn a_batched_end_is_reported_without_further_events() {
     std::fs::write(gate, "").unwrap();
     // From here on, nothing is written and nothing else ends.
     assert_eq!(node.end(1).ending, Ending::Exited { code: 3 });
-    crowd.iter().for_each(|index| node.stop(*index, StopCause::Cancel));
-    crowd.iter().for_each(|index| drop(node.end(*index)));
+    for index in crowd.iter() {
+        node.stop(*index, StopCause::Cancel);
+    }
+    for index in crowd.iter() {
+        drop(node.end(*index));
+    }
 }
 
 #[test]
@@ -44,7 +48,9 @@ fn attempts_can_be_stopped_while_they_start() {
     let mut node = Node::with(None, 100_000);
     let indices: Vec<u32> = (0..60).collect();
     node.start(&task(&["sleep", "1000"]), &indices);
-    indices.iter().for_each(|index| node.stop(*index, StopCause::Cancel));
+    for index in indices.iter() {
+        node.stop(*index, StopCause::Cancel);
+    }
     node.receive_until("all have ended", |node| node.ended.len() == 60);
     let canceled = |cause| cause == Some(StopCause::Cancel);
     assert!(node.ended.values().all(|outcome| canceled(outcome.stopped)));

@@ -60,7 +60,9 @@ fn another_process_can_restore_the_directories_from_the_record() {
         };
         let all = || Vec::from_iter(bases(&node).into_iter().map(shown));
         let before = all();
-        bases(&node).iter().for_each(|base| remove_empty(base));
+        for base in bases(&node) {
+            remove_empty(&base);
+        }
         assert_eq!(all(), []);
 
         record::restore(node.dir.path(), controllers(&node)).unwrap();

@@ -62,7 +62,11 @@ fn vacate(home: &Path) -> Result<(), String> {
 pub(super) fn undo(base: &Path) {
     let home = base.parent().unwrap_or(base);
     let leaf = home.join(LEAF);
-    let Some(pids) = processes(&leaf).ok().filter(|_| !is_service(home)) else { return };
+    let Ok(pids) = processes(&leaf) else { return };
+    if is_service(home) {
+        return;
+    }
+
     let _ = fs::write(home.join(SUBTREE), "-memory -cpu -pids -io")
         .and_then(|()| move_all(&pids, home))
         .and_then(|()| fs::remove_dir(leaf));

@@ -105,6 +105,7 @@ impl ResourceGroup {
             self.dirs.push(dir.clone());
             self.entries.push(ControlFile::new(&dir, "tasks"));
         }
+
         for Write { file, value, is_needed } in self.settings.writes(controller, is_v2) {
             if let Err(error) = fs::write(dir.join(file), &value)
                 && is_needed
@@ -114,6 +115,7 @@ impl ResourceGroup {
                 )));
             }
         }
+
         if controller == Controllers::MEMORY {
             let (peak, events) = if is_v2 {
                 ("memory.peak", "memory.events")
@@ -123,7 +125,7 @@ impl ResourceGroup {
             let peak = ControlFile::new(&dir, peak);
             let events = ControlFile::new(&dir, events);
             let is_limited = !is_v2 && self.settings.limits.memory_bytes > 0;
-            let notified = is_limited.then(|| notify_of_oom(&dir, &events.path).ok()).flatten();
+            let notified = if is_limited { notify_of_oom(&dir, &events.path).ok() } else { None };
             self.memory = Some(MemoryCounters { peak, events, is_v2, notified });
         } else if controller == Controllers::PIDS {
             self.pids_events = Some(ControlFile::new(&dir, "pids.events"));
@@ -185,7 +187,8 @@ impl ResourceGroup {
         if let Some(events) = &mut self.pids_events
             && events.numbers(["max "]).is_ok_and(|[refused]| refused > 0)
         {
-            (usage.pids_limit_reached, self.is_untouched) = (limits.pids, false);
+            usage.pids_limit_reached = limits.pids;
+            self.is_untouched = false;
         }
         usage
     }

@@ -136,6 +136,8 @@ impl Limiter {
     /// Removes what it has made. The node's cgroup v2 must be gone by then.
     pub(super) fn close(self) {
         self.v1_bases().for_each(|base| _ = cgroupfs::remove(base));
-        self.v2_base.iter().for_each(|base| delegation::undo(base));
+        if let Some(base) = &self.v2_base {
+            delegation::undo(base);
+        }
     }
 }

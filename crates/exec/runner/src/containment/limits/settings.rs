@@ -71,11 +71,12 @@ impl Settings {
 
     /// What to write for a controller, in this order.
     pub(super) fn writes(&self, controller: Controllers, is_v2: bool) -> Vec<Write> {
-        let Limits { memory_bytes, cpu_milli, pids, io, .. } = &self.limits;
+        let Limits { memory_bytes, cpu_milli, pids, .. } = &self.limits;
         let needed =
             |file, value: &dyn ToString| Write { file, value: value.to_string(), is_needed: true };
         let wanted = |file, value: &dyn ToString| Write { is_needed: false, ..needed(file, value) };
         let quota = cpu_milli * PERIOD_US / 1000;
+
         let mut writes = match (controller, is_v2) {
             _ if !self.limits.controllers().contains(controller) => Vec::new(),
             (Controllers::MEMORY, true) => vec![
@@ -93,23 +94,28 @@ impl Settings {
             (Controllers::CPU, true) => vec![needed("cpu.max", &format!("{quota} {PERIOD_US}"))],
             (Controllers::CPU, false) => vec![needed("cpu.cfs_quota_us", &quota)],
             (Controllers::PIDS, _) => vec![needed("pids.max", pids)],
-            (_, _) => {
-                let rates = io
-                    .iter()
-                    .flat_map(|limit| (0..4).map(move |at| (&limit.device, at, limit.rates[at])));
-                let write = |(device, at, rate): (&String, usize, u64)| {
-                    if is_v2 {
-                        needed("io.max", &format!("{device} {}={rate}", IoLimit::RATES[at]))
-                    } else {
-                        needed(IO_FILES[at], &format!("{device} {rate}"))
-                    }
-                };
-                rates.filter(|(.., rate)| *rate > 0).map(write).collect()
-            }
+            (_, _) => self.io_writes(is_v2),
         };
+
         if controller == Controllers::CPU && self.weight != 1000 {
             let (file, weight) = weight_file(self.weight, is_v2);
             writes.push(wanted(file, &weight));
+        }
+        writes
+    }
+
+    /// One write for each limited rate of each device.
+    fn io_writes(&self, is_v2: bool) -> Vec<Write> {
+        let mut writes = Vec::new();
+        for IoLimit { device, rates } in &self.limits.io {
+            for (at, rate) in rates.iter().enumerate().filter(|(_, rate)| **rate > 0) {
+                let (file, value) = if is_v2 {
+                    ("io.max", format!("{device} {}={rate}", IoLimit::RATES[at]))
+                } else {
+                    (IO_FILES[at], format!("{device} {rate}"))
+                };
+                writes.push(Write { file, value, is_needed: true });
+            }
         }
         writes
     }

@@ -57,9 +57,13 @@ impl EventLoop {
     /// Takes a process back. If it has `ended`, its attempt ends now.
     pub(in crate::supervisor) fn end_attending(&mut self, attended: &Attended, ended: bool) {
         self.attended -= 1;
+        if !ended {
+            return;
+        }
+
         let Attended { key, generation, .. } = *attended;
         let running = self.running.get(key).filter(|running| running.generation == generation);
-        let Some(main_pid) = running.filter(|_| ended).map(|running| running.main_pid) else {
+        let Some(main_pid) = running.map(|running| running.main_pid) else {
             return;
         };
         // Another thread may have reaped it in the meantime.
@@ -69,6 +73,7 @@ impl EventLoop {
             self.running.main_reaped(main_pid);
             self.main_ended(key, MainExit { reaped: Some(reaped) });
         }
+
         self.attended_ends = self.attended_ends.wrapping_add(1);
         if self.attended_ends.is_multiple_of(REAP_EVERY) {
             self.reap();

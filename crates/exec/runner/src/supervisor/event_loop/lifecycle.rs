@@ -254,13 +254,20 @@ impl EventLoop {
         if self.running.get(key).is_some_and(unstopped) && self.must_delay_ends() {
             return self.set_wake(key, Some(now + host_state::RETRY_US));
         }
+
         let Some(running) = self.running.remove(key) else { return };
         self.timers.set(key, running.wake_at, None);
+        self.release_and_report(*running);
+    }
+
+    /// Gives back the cgroups of an attempt that has left the running table, and reports its outcome.
+    fn release_and_report(&mut self, running: RunningAttempt) {
         let RunningAttempt { attempt, tree, mut group, main_exit, start_failure, overdue, .. } =
-            *running;
+            running;
         // Processes that had to be ended may have had more to write, to their output or elsewhere.
         let cut = running.termination.killed_leftovers();
         let truncated = cut || running.pipes.iter().any(Option::is_some);
+
         if running.tree_watched
             && let Some(changes) = tree.changes()
         {
@@ -276,9 +283,10 @@ impl EventLoop {
         } else {
             self.containment().put_back(tree, group)
         }
+
         let ran = start_failure.is_none();
         let seen = reaped.as_ref().map_or(Ending::Gone, |reaped| reaped.ending.clone());
-        let used = reaped.filter(|_| ran);
+        let used = if ran { reaped } else { None };
         let [read_bytes, written_bytes] = used.as_ref().map_or([0; 2], |used| used.io_bytes);
         let mut outcome = Outcome {
             ending: start_failure.map_or(seen, Ending::NotStarted),
@@ -292,22 +300,24 @@ impl EventLoop {
             results: running.task.template.results.as_ref().map(|files| files.take(attempt)).into(),
             ..Outcome::from_ending(Ending::Gone)
         };
+
         if let Some(order) = &running.task.prologue {
-            prologue::complete(
-                order,
-                running.task.template.results.as_ref(),
-                attempt,
-                &mut outcome,
-            );
+            let files = running.task.template.results.as_ref();
+            prologue::complete(order, files, attempt, &mut outcome);
         }
-        running.container.inspect(|container| container.complete(&mut outcome));
-        running.checkpoint.inspect(|request| request.complete(&mut outcome));
+        if let Some(container) = running.container {
+            container.complete(&mut outcome);
+        }
+        if let Some(request) = running.checkpoint {
+            request.complete(&mut outcome);
+        }
         if let Some(masks) = &running.task.masks {
             for (stream, held) in [Stream::Stdout, Stream::Stderr].iter().zip(&running.held_back) {
                 self.writer.append(attempt, *stream, outcome.ended_us, &masks.apply_to_last(held));
             }
             masks.apply_to_results(&mut outcome);
         }
+
         self.report_end(attempt, outcome);
         if overdue {
             self.set_degraded();

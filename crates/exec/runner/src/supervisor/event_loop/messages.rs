@@ -116,23 +116,31 @@ impl EventLoop {
             lease: Some(self.lease.current()),
             level: SUPERVISOR_LEVEL,
         };
+
         if !self.daemon.greeted(version == SUPERVISOR_VERSION) {
             return;
         }
         self.daemon.send(Event::Hello(hello));
+        self.resend_starts();
+        self.resend_output_and_ends();
+        self.stage_again();
+    }
+
+    fn resend_starts(&mut self) {
         for key in self.running.keys() {
             let Some(running) = self.running.get(key) else { continue };
             if running.start_failure.is_none() {
-                let attempt = running.attempt;
-                let started_us = running.started_us;
-                let pid = running.main_pid.unsigned_abs();
-                self.daemon.send(Event::Started(Started {
-                    attempt: Some(attempt.into()),
-                    started_us,
-                    pid,
-                }));
+                let started = Started {
+                    attempt: Some(running.attempt.into()),
+                    started_us: running.started_us,
+                    pid: running.main_pid.unsigned_abs(),
+                };
+                self.daemon.send(Event::Started(started));
             }
         }
+    }
+
+    fn resend_output_and_ends(&mut self) {
         let held: Vec<(Attempt, Option<Outcome>)> = (self.held.iter())
             .filter_map(|(attempt, state)| match state {
                 State::Staging { .. } | State::Waiting { .. } | State::Starting(_) => None,
@@ -146,7 +154,6 @@ impl EventLoop {
                 Some(outcome) => self.send_ended(attempt, outcome, false),
             }
         }
-        self.stage_again();
     }
 
     fn send_ended(&mut self, attempt: Attempt, outcome: Outcome, urgent: bool) {
@@ -196,6 +203,7 @@ impl EventLoop {
         if skip == start.items.len() {
             return;
         }
+
         let items = self.new_attempts(&mut start, skip);
         if self.shutting_down {
             for (_, attempt, _) in items {
@@ -203,6 +211,7 @@ impl EventLoop {
             }
             return;
         }
+
         mask::add_variables(&mut start);
         let spec = start.spec.as_ref();
         if spec.is_some_and(|spec| spec.on_lost() == OnLost::Wait) {
@@ -213,13 +222,15 @@ impl EventLoop {
             }
             return;
         }
-        let has_image =
-            |spec: &Task| spec.container.as_ref().is_some_and(|it| !it.image.is_empty());
-        let lacks_user = crate::user::is_missing(&start, &self.identity.host.user);
-        let waits = |spec: &Task| {
-            spec.files.is_some() || spec.checkpoint.is_some() || has_image(spec) || lacks_user
+
+        let has_image = |spec: &Task| {
+            spec.container.as_ref().is_some_and(|container| !container.image.is_empty())
         };
-        if spec.is_some_and(|spec| waits(spec) && check_secrets(spec).is_ok()) {
+        let is_user_missing = crate::user::is_missing(&start, &self.identity.host.user);
+        let needs_staging = |spec: &Task| {
+            spec.files.is_some() || spec.checkpoint.is_some() || has_image(spec) || is_user_missing
+        };
+        if spec.is_some_and(|spec| needs_staging(spec) && check_secrets(spec).is_ok()) {
             self.stage(start, items)
         } else {
             self.enqueue(start, Staged::default(), items)
@@ -235,6 +246,7 @@ impl EventLoop {
         let has_list = spec.is_some_and(|spec| spec.items.is_some());
         let prepared = PreparedTask::new(start, staged, &self.identity.host, &mut self.stdin_files)
             .map(Arc::new);
+
         for (seq, attempt, item) in items {
             match (&prepared, &item) {
                 (Err(why), _) => self.never_started(attempt, why.clone()),

@@ -264,20 +264,21 @@ impl EventLoop {
 
     fn set_loop_timer(&mut self, now: u64) {
         // A thread that attends a process takes its next turn in time without a timer.
-        let unwatched = self.unwatched.front().filter(|_| self.must_watch_children());
-        let unwatched = unwatched.map(|(at, _, _)| *at);
-        let [pending_starts, lease] = [self.pending_starts.next(now), self.lease.next()];
-        let host_state = self.host_state.next();
-        let own = [
+        let unwatched = match self.unwatched.front() {
+            Some((at, _, _)) if self.must_watch_children() => Some(*at),
+            _ => None,
+        };
+
+        let deadlines = [
             self.exit_at,
             self.reap_orphans_at,
             self.end_batch.due_at(),
             unwatched,
-            pending_starts,
-            lease,
-            host_state,
+            self.pending_starts.next(now),
+            self.lease.next(),
+            self.host_state.next(),
         ];
-        let next = own.into_iter().flatten().min();
+        let next = deadlines.into_iter().flatten().min();
         self.timers.set_loop(next);
     }
 
@@ -291,7 +292,9 @@ impl EventLoop {
         let Some((messages, result)) = self.daemon.receive(generation, &mut self.buffer) else {
             return;
         };
-        messages.into_iter().for_each(|message| self.handle_request(message));
+        for message in messages {
+            self.handle_request(message);
+        }
         match result {
             Ok(true) => self.requeued.push(Token::Connection { generation }),
             Ok(false) => {}

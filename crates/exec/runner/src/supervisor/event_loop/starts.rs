@@ -56,6 +56,7 @@ impl EventLoop {
     pub(in crate::supervisor) fn next_start(&mut self) -> Option<SpawnRequest> {
         // Both this thread and the daemon may be late; nothing may start after the lease.
         self.enforce_lease(clock::boot_us());
+
         self.more_noops = false;
         let mut noops = 0;
         // Beyond these limits there would be no descriptors for another attempt, or no thread left
@@ -70,6 +71,7 @@ impl EventLoop {
             };
             let prepared = Arc::clone(prepared);
             let item = item.take();
+
             if prepared.noop {
                 self.end_noop(attempt);
                 noops += 1;
@@ -79,13 +81,11 @@ impl EventLoop {
                 }
                 continue;
             }
+
             match self.containment().take(&prepared.settings) {
-                Ok(cgroups) => {
-                    return Some(self.begin_start(
-                        AttemptStart::new(attempt, item),
-                        prepared,
-                        cgroups,
-                    ));
+                Ok((tree, group)) => {
+                    let start = AttemptStart::new(attempt, item);
+                    return Some(self.begin_start(start, prepared, tree, group));
                 }
                 Err(error) => {
                     let why = format!("cannot make a cgroup for it: {error}");
@@ -105,7 +105,8 @@ impl EventLoop {
         &mut self,
         start: AttemptStart,
         prepared: Arc<PreparedTask>,
-        (tree, group): (Tree, ResourceGroup),
+        tree: Tree,
+        group: ResourceGroup,
     ) -> SpawnRequest {
         let started_us = clock::unix_us();
         let made_at = clock::boot_us();
@@ -169,6 +170,7 @@ impl EventLoop {
             Some(State::Starting(stop)) => *stop,
             _ => None,
         };
+
         let (main_pid, pipes, start_failure) = match made {
             // It was killed before it was known to have executed its program, so its output does
             // not count.
@@ -188,6 +190,7 @@ impl EventLoop {
                 (pid, [None, None], Some(classify(&prepared, &start, &failure)))
             }
         };
+
         tree.set_main(attempt, main_pid);
         let ran = start_failure.is_none();
         let generation = self.running.next_generation();
@@ -196,9 +199,10 @@ impl EventLoop {
             start_failure,
             pipes,
             started_us,
-            ..RunningAttempt::new(start, generation, (tree, group), main_pid, &prepared, now)
+            ..RunningAttempt::new(start, generation, tree, group, main_pid, &prepared, now)
         });
         self.held.insert(attempt, State::Running(key));
+
         if ran {
             self.unwatched.push_back((made_at + PIPE_WATCH_DELAY_US, key, generation));
             let pid = main_pid.unsigned_abs();
@@ -250,7 +254,9 @@ impl EventLoop {
             }
             self.unwatched.pop_front();
             if is_current {
-                self.running.get(key).into_iter().for_each(|running| running.group.close_files());
+                if let Some(running) = self.running.get(key) {
+                    running.group.close_files();
+                }
                 if !self.register_pipes(key) {
                     // The kernel is out of memory for this now. Until the next try the pipes buffer
                     // the output.

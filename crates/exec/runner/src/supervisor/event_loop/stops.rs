@@ -57,7 +57,9 @@ impl EventLoop {
 
     fn stop_all(&mut self, cause: StopCause) {
         let attempts: Vec<Attempt> = self.held.keys().copied().collect();
-        attempts.into_iter().for_each(|attempt| self.stop_attempt(attempt, cause));
+        for attempt in attempts {
+            self.stop_attempt(attempt, cause);
+        }
     }
 
     /// Replaces the lease, and confirms that to the daemon.
@@ -107,7 +109,9 @@ impl EventLoop {
             Order::Stop { since } => self.stop_for_shutdown(since),
             Order::Kill => {
                 let left: Vec<Attempt> = self.held.keys().copied().collect();
-                left.into_iter().for_each(|attempt| self.kill_attempt(attempt, now));
+                for attempt in left {
+                    self.kill_attempt(attempt, now);
+                }
             }
         }
     }
