@@ -149,18 +149,21 @@ impl Attempts {
     pub(super) fn handle(&mut self, now: Now, request: ToSupervisor) {
         // The daemon may have been paused, and the lease over for a while.
         self.enforce_lease(now);
+
         match request.kind {
             Some(Request::Greeting(greeting)) => self.greet(greeting),
             _ if self.daemon_version != Some(SUPERVISOR_VERSION) => return,
             Some(Request::Start(start)) => self.accept(now, &start),
             Some(Request::Stop(stop)) => {
                 let cause: Option<StopCause> = stop.cause().into();
-                let attempts = stop.attempts.into_iter().map(Attempt::from);
-                attempts.for_each(|one| self.stop(now, one, cause.unwrap_or(StopCause::Cancel)));
+                for attempt in stop.attempts {
+                    self.stop(now, attempt.into(), cause.unwrap_or(StopCause::Cancel));
+                }
             }
             Some(Request::Withdraw(withdraw)) => {
-                let attempts = withdraw.attempts.into_iter().map(Attempt::from);
-                attempts.for_each(|one| self.withdraw(now, one, StopCause::Drain));
+                for attempt in withdraw.attempts {
+                    self.withdraw(now, attempt.into(), StopCause::Drain);
+                }
             }
             Some(Request::Forget(forget)) => {
                 for attempt in forget.attempts.into_iter().map(Attempt::from) {
@@ -173,7 +176,8 @@ impl Attempts {
             }
             Some(Request::Shutdown(_)) => self.shutting_down = true,
             Some(Request::Lease(lease)) => {
-                (self.lease, self.lease_is_over) = (lease, false);
+                self.lease = lease;
+                self.lease_is_over = false;
                 self.send(Event::Lease(lease));
             }
             Some(
@@ -184,6 +188,7 @@ impl Attempts {
             )
             | None => {}
         }
+
         self.advance(now);
     }
 
@@ -278,6 +283,7 @@ impl Attempts {
         let priority = spec.map_or(0, |spec| spec.priority());
         let resources = spec.and_then(|spec| spec.resources.as_ref());
         let wants = resources.map(Resources::from).unwrap_or_default();
+
         let old = self.seen.record(start.epoch, start.seq, start.items.len());
         for (seq, item) in (start.seq..).zip(&start.items).skip(old) {
             let element = Element { run: RunId(start.run), task: start.task, index: item.index };
@@ -285,6 +291,7 @@ impl Attempts {
             if self.held.contains_key(&attempt) {
                 continue;
             }
+
             let adopted = self.adopted.remove(&attempt);
             let placed_ms = adopted.map_or(now.unix_us / 1000, |adopted| adopted.placed_ms);
             let job = || match self.remote {
@@ -292,8 +299,9 @@ impl Attempts {
                 None => Err(NotStarted::Refused(RUNS_NOTHING.to_owned())),
             };
             let work = (!is_noop).then(|| Box::new(job()));
+
             match (adopted, self.remote, work) {
-                // It may be running there, so it is followed at once, whatever else waits.
+                // An adopted attempt may already be running, so it is followed at once, ahead of the queue.
                 (Some(Adopted { started_us, .. }), Some(node), Some(job)) => {
                     self.slots.enqueue(attempt, seq, u32::MAX, wants);
                     let refusal = job.as_ref().as_ref().err().cloned();
@@ -336,9 +344,10 @@ impl Attempts {
                 Some(Err(why)) => self.end(attempt, not_started(now, why)),
                 None => {
                     let success = Outcome::from_ending(Ending::Exited { code: 0 });
-                    let started_us = now.unix_us;
-                    let ended_us = now.unix_us;
-                    self.end(attempt, Outcome { started_us, ended_us, ..success });
+                    self.end(
+                        attempt,
+                        Outcome { started_us: now.unix_us, ended_us: now.unix_us, ..success },
+                    );
                 }
             }
         }
@@ -365,7 +374,9 @@ impl Attempts {
         };
         let affected = self.held.iter().filter(|(_, state)| is_affected(state));
         let attempts: Vec<Attempt> = affected.map(|(attempt, _)| *attempt).collect();
-        attempts.into_iter().for_each(|attempt| self.stop(now, attempt, cause));
+        for attempt in attempts {
+            self.stop(now, attempt, cause);
+        }
     }
 
     /// Ends an attempt that waits, or has its job killed. The first cause counts.
@@ -408,9 +419,11 @@ fn started(attempt: Attempt, started_us: u64) -> Event {
 }
 
 fn ended(attempt: Attempt, outcome: &Outcome, urgent: bool) -> Event {
-    let attempt = Some(attempt.into());
-    let outcome = Some(outcome.clone().into());
-    Event::Ended(Ended { attempt, outcome, urgent })
+    Event::Ended(Ended {
+        attempt: Some(attempt.into()),
+        outcome: Some(outcome.clone().into()),
+        urgent,
+    })
 }
 
 /// The outcome of an attempt that ends now and never started.

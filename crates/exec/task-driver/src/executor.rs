@@ -93,7 +93,9 @@ impl Executor {
     /// Carries out requests. Must be called within a runtime.
     pub fn send(&mut self, messages: Vec<ToSupervisor>) {
         let now = now();
-        messages.into_iter().for_each(|message| self.attempts.handle(now, message));
+        for message in messages {
+            self.attempts.handle(now, message);
+        }
         self.start_followers();
     }
 

@@ -15,7 +15,8 @@ use crate::interface::{Driver, End, Error, Status};
 use crate::job::Job;
 
 /// The pause between two looks at a job: an eighth of the time since anything happened, within these bounds.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_secs(2));
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// How much of a log is fetched to learn its size, if its service does not say it.
 const COUNTED_BYTES_MAX: u64 = 64 << 20;
 /// How long a job that was known is looked for, before it is killed.
@@ -103,28 +104,34 @@ impl Follower {
         let mut stop = self.stop.subscribe();
         let mut changed = Instant::now();
         let mut is_silent = false;
-        (self.begun_us, self.begun) = (now_us(), Instant::now());
+        self.begun_us = now_us();
+        self.begun = Instant::now();
+
         loop {
-            let before = (self.knowledge, self.is_killed);
+            let knowledge_before = self.knowledge;
+            let was_killed = self.is_killed;
             let timeout = self.is_overdue().then_some(StopCause::Timeout);
             self.stopped = self.stopped.or(*stop.borrow_and_update()).or(timeout);
             let step = match self.step(&*driver).await {
                 Err(Error::Busy) if !is_silent => Ok(None),
-                // After a request that may still arrive, it can only be asked for again.
+                // The attempt is put back only if no earlier request for it can still arrive.
                 Err(Error::Full(why)) => {
                     self.no_room = Some(why);
                     Ok((self.knowledge == Knowledge::Unsent).then(|| self.put_back()))
                 }
                 step => step,
             };
+
             if let Some(why) = self.no_room.take() {
                 let _ = news.send(News::Full(why));
             }
-            if std::mem::replace(&mut is_silent, step.is_err()) != step.is_err() {
+            if is_silent != step.is_err() {
+                is_silent = step.is_err();
                 let answer = step.as_ref().map(drop).map_err(ToString::to_string);
                 let _ = news.send(News::Answer(Some(attempt), answer));
                 changed = Instant::now();
             }
+
             let outcome = match step {
                 Err(error) if self.knowledge == Knowledge::Unsent => {
                     let why = NotStarted::Transient(format!("its node: {error}"));
@@ -133,16 +140,20 @@ impl Follower {
                 step => step.ok().flatten(),
             };
             if let Some(outcome) = outcome {
-                return drop(news.send(News::Ended(attempt, Box::new(outcome))));
+                let _ = news.send(News::Ended(attempt, Box::new(outcome)));
+                return;
             }
-            if before != (self.knowledge, self.is_killed) {
+
+            if self.knowledge != knowledge_before || self.is_killed != was_killed {
                 changed = Instant::now();
             }
-            if let (Knowledge::Started(at_us), true) = (self.knowledge, before.0 != self.knowledge)
+            if self.knowledge != knowledge_before
+                && let Knowledge::Started(at_us) = self.knowledge
             {
                 let _ = news.send(News::Started(attempt, at_us));
             }
-            let pause = (changed.elapsed() / 8).clamp(PAUSE.0, PAUSE.1);
+
+            let pause = (changed.elapsed() / 8).clamp(PAUSE_MIN, PAUSE_MAX);
             let _ = tokio::time::timeout(pause, stop.changed()).await;
         }
     }
@@ -166,13 +177,16 @@ impl Follower {
             return Ok(Some(self.outcome(Ending::NotStarted(NotStarted::Withdrawn))));
         }
         if self.stopped.is_some() && !self.is_killed {
-            // It may have ended by itself while nobody looked.
+            // The job may have ended by itself since it was last polled.
             if let Status::Stopped(end) = driver.status(&self.job).await? {
-                self.stopped = self.stopped.filter(|_| end.was_killed == Some(true));
+                if end.was_killed != Some(true) {
+                    self.stopped = None;
+                }
                 return self.ended(driver, *end).await.map(Some);
             }
             self.is_killed = driver.kill(&self.job).await?;
         }
+
         let is_unconfirmed = matches!(self.knowledge, Knowledge::Unsent | Knowledge::MayExist);
         if is_unconfirmed && self.stopped.is_none() && self.refusal.is_none() {
             self.ask(driver).await?;
@@ -180,6 +194,7 @@ impl Follower {
         if self.knowledge == Knowledge::Refused && driver.traits().refusals_are_final {
             return Ok(Some(self.outcome(self.never_found())));
         }
+
         self.knowledge = match (driver.status(&self.job).await?, self.knowledge) {
             (Status::Forgotten(said), _) => return self.forgotten(said).map(Some),
             (Status::NotFound(said), _) => return self.not_found(driver, said).await.map(Some),
@@ -253,9 +268,11 @@ impl Follower {
             self.no_room = no_room;
             return Ok(self.put_back());
         }
-        // The service may say so only some time after the job has ended by itself.
+
+        // The service may report late that the job had ended by itself before it was stopped.
         if was_killed == Some(false) && !matches!(ending, Ending::NotStarted(_)) {
-            (self.stopped, self.is_given_up) = (None, false);
+            self.stopped = None;
+            self.is_given_up = false;
         }
         let was_missing = self.missing.is_some() || matches!(self.knowledge, Knowledge::Started(_));
         let ending = match ending {
@@ -270,6 +287,7 @@ impl Follower {
             _ if self.is_given_up => Ending::Gone,
             _ => ending,
         };
+
         let mut output_bytes = log_bytes.unwrap_or(0).min(1 << 50);
         while log_bytes.is_none() && output_bytes < COUNTED_BYTES_MAX {
             match driver.log(&self.job.id, None, output_bytes).await?.len() {
@@ -277,16 +295,19 @@ impl Follower {
                 more => output_bytes += more as u64,
             }
         }
-        if !matches!(
-            (&ending, self.knowledge),
-            (Ending::NotStarted(_), _) | (_, Knowledge::Started(_))
-        ) {
+
+        let has_run = !matches!(ending, Ending::NotStarted(_));
+        if has_run && !matches!(self.knowledge, Knowledge::Started(_)) {
             self.knowledge = Knowledge::Started(started_us.unwrap_or(self.begun_us));
         }
         let output_truncated = log_bytes.is_none() && output_bytes >= COUNTED_BYTES_MAX;
-        let remote = remote.into();
-        let usage = usage.into();
-        Ok(Outcome { output_bytes, output_truncated, remote, usage, ..self.outcome(ending) })
+        Ok(Outcome {
+            output_bytes,
+            output_truncated,
+            remote: remote.into(),
+            usage: usage.into(),
+            ..self.outcome(ending)
+        })
     }
 
     /// The outcome with which the element returns to the queue, and nothing counts against it.

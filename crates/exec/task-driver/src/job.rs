@@ -40,9 +40,13 @@ pub fn job_id(node: NodeId, attempt: Attempt) -> String {
 impl Job {
     /// A job without variables or timeouts.
     pub fn new(id: String, command: Vec<String>) -> Job {
-        let grace_ms = TaskSpec::GRACE_MS_DEFAULT;
-        let placed_ms = system::now_us() / 1000;
-        Job { id, command, grace_ms, placed_ms, ..Job::default() }
+        Job {
+            id,
+            command,
+            grace_ms: TaskSpec::GRACE_MS_DEFAULT,
+            placed_ms: system::now_us() / 1000,
+            ..Job::default()
+        }
     }
 
     /// The job for an attempt of an assignment, or why there can be none.
@@ -65,6 +69,7 @@ impl Job {
         if spec.items.is_some() && item.is_none() {
             return Err(transient("its item cannot be read: its list is damaged or gone"));
         }
+
         let index = attempt.element.index.to_string();
         let replace = spec.process.unwrap_or_default().replace;
         let fill = |word: String| {
@@ -75,7 +80,8 @@ impl Job {
             }
         };
         let command = spec.command.into_iter().map(fill).collect();
-        let own = [
+
+        let built_in = [
             (task_variables::NODE_ID, Some(node.to_string())),
             (task_variables::ELEMENT, Some(attempt.element.uuid().to_string())),
             (task_variables::INDEX, Some(index)),
@@ -84,12 +90,17 @@ impl Job {
             (task_variables::ITEM, item),
             (task_variables::RESULT, Some("/dev/null".to_owned())),
         ];
-        let own = own.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        let built_in =
+            built_in.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
         let given = spec.env.into_iter().chain(start.env.clone());
+
         Ok(Job {
             id: job_id(node, attempt),
             command,
-            environment: given.map(|variable| (variable.name, variable.value)).chain(own).collect(),
+            environment: given
+                .map(|variable| (variable.name, variable.value))
+                .chain(built_in)
+                .collect(),
             grace_ms: spec.grace_ms.unwrap_or(TaskSpec::GRACE_MS_DEFAULT),
             resources: spec.resources.as_ref().map(Resources::from).unwrap_or_default(),
             limits: spec.limits,
