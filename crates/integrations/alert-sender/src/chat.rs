@@ -85,7 +85,9 @@ pub fn ntfy(message: &Message) -> Body {
         ("content-type", "text/plain; charset=utf-8".to_owned()),
         ("title", format!("=?UTF-8?B?{}?=", STANDARD.encode(&message.title))),
     ];
-    headers.extend((!message.link.is_empty()).then(|| ("click", message.link.clone())));
+    if !message.link.is_empty() {
+        headers.push(("click", message.link.clone()));
+    }
     let text = if rest.is_empty() { message.title.clone() } else { rest };
     Body { text, headers, is_for_chat: true }
 }

@@ -104,22 +104,22 @@ fn transport(
         Security::None => Tls::None,
     };
     let builder = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(server.host);
-    let builder = builder.port(server.port).tls(tls).hello_name(own_name(&server.from));
+    let builder = builder.port(server.port).tls(tls).hello_name(hello_name(&server.from));
     Ok(match server.login {
         Some((user, password)) => builder.credentials(Credentials::new(user, password)).build(),
         None => builder.build(),
     })
 }
 
-/// Relays refuse a client that greets as `[127.0.0.1]`, `localhost` or a name without a domain. That of the
-/// sender stands in for what the machine lacks.
-fn own_name(from: &str) -> ClientId {
+/// The name to greet a relay with. Relays refuse `[127.0.0.1]`, `localhost` and names without a domain, so
+/// the sender's domain completes or replaces such a host name.
+fn hello_name(from: &str) -> ClientId {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte));
     let domain = from.rsplit('@').next().unwrap_or(from);
-    ClientId::Domain(match is_name && !host.is_empty() && !host.starts_with("localhost") {
-        true if host.contains('.') => host,
-        true => format!("{host}.{domain}"),
-        false => domain.to_owned(),
-    })
+
+    if !is_name || host.is_empty() || host.starts_with("localhost") {
+        return ClientId::Domain(domain.to_owned());
+    }
+    ClientId::Domain(if host.contains('.') { host } else { format!("{host}.{domain}") })
 }
