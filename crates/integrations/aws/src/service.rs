@@ -133,6 +133,7 @@ impl Service {
         let hash = hex::encode(ring::digest::digest(&ring::digest::SHA256, &body));
         let request = head.header(X_AMZ_CONTENT_SHA_256, hash).body(body).map_err(not_sent)?;
         let (mut head, body) = request.into_parts();
+
         let signer = self.signer().clone();
         signer.sign(&mut head, None).await.map_err(|cause| {
             not_sent(format_args!(
@@ -140,11 +141,12 @@ impl Service {
                  for the node, give its user a profile, or ask for the role of the machine"
             ))
         })?;
+
         let response = self.client.send(Request::from_parts(head, body)).await?;
         if !response.status().is_success() {
             let error = Error::of(&format!("{}:{action}", self.name), response);
             if error.code().is_some_and(|code| STALE_KEYS.contains(&code)) {
-                // This drops the keys that were found.
+                // Drop the cached keys, so that the next request looks them up again.
                 *self.signer() = signer.with_context(self.context.clone());
             }
             return Err(error);
