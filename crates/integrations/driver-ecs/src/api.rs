@@ -51,9 +51,14 @@ impl Api {
         let (_, both) = services.get_or_insert_with(|| {
             let service = |name, urls: &[&String]| {
                 let endpoint = urls.iter().find(|url| !url.is_empty()).map(|url| (*url).clone());
-                let region = ecs.region.clone();
-                let credentials = credentials.clone();
-                Service::new(name, &Access { region, endpoint, credentials })
+                Service::new(
+                    name,
+                    &Access {
+                        region: ecs.region.clone(),
+                        endpoint,
+                        credentials: credentials.clone(),
+                    },
+                )
             };
             let logs = service("logs", &[&ecs.logs_endpoint, &ecs.endpoint]);
             (credentials.clone(), [service("ecs", &[&ecs.endpoint]), logs])

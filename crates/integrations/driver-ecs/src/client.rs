@@ -143,6 +143,7 @@ impl Client {
             run["taskDefinition"] = self.definition(&definition).await?.into();
             self.api.change(&self.launches, "RunTask", &run).await
         };
+
         let task = match answer.await {
             Ok(Launched { mut tasks, failures }) => match (tasks.pop(), failures.first()) {
                 (Some(task), _) => task,
@@ -158,12 +159,13 @@ impl Client {
             }
             Err(error) => {
                 if error.code().is_some() {
-                    // Somebody may have deregistered it.
+                    // Somebody may have deregistered the task definition.
                     self.definitions().remove(&definition.to_string());
                 }
                 return refusal(error).map(Some);
             }
         };
+
         self.inventory.table().record(task, Instant::now());
         Ok(None)
     }
@@ -268,17 +270,20 @@ impl Driver for Client {
             if prune.is_thorough {
                 self.inventory.list(List::Stopped).await?;
             }
+
             // A person may run one of the definitions by hand.
             let listed = self.alive(|task| task.started_by.starts_with("windlass-"));
             if listed.is_empty() {
                 return Ok(undescribed);
             }
+
             let wanted = prune.wanted.await?;
             let wanted: BTreeSet<_> = wanted.iter().map(|id| self.api.settings.name(id)).collect();
             let is_stray =
                 |task: &Task| listed.contains(&task.task_arn) && !wanted.contains(&task.started_by);
             // The task of another node may have ended with its attempt.
             self.inventory.describe(&Vec::from_iter(self.alive(is_stray))).await?;
+
             for arn in self.alive(|task| is_stray(task) && !task.is_stopping()) {
                 match self.stop(&arn).await {
                     Ok(true) => {

@@ -151,7 +151,9 @@ impl Inventory {
         let Described { tasks } = self.read(turn, "DescribeTasks", &request).await?;
         let mut table = self.table();
         let now = Instant::now();
-        tasks.into_iter().for_each(|task| table.record(task, now));
+        for task in tasks {
+            table.record(task, now);
+        }
         table.described(arns, now);
         Ok(())
     }

@@ -79,15 +79,19 @@ impl Logs {
                 }
                 page => page.map_err(failure)?,
             };
+
             let first = cursor.as_ref().map_or(0, |cursor| cursor.offset);
             let lines = page.events.iter().flat_map(|event| event.message.bytes().chain([b'\n']));
             let mut bytes: Vec<u8> = lines.collect();
             let end = first + bytes.len() as u64;
+
             let token = page.next_forward_token;
             // A page may be empty before the end. Only the same token again says that there is no more.
             let is_last = cursor.is_some_and(|cursor| cursor.token == token);
-            cursor = Some(Cursor { stream: stream.to_owned(), offset: end, token });
-            cursor.iter().for_each(|cursor| self.remember(cursor.clone()));
+            let next = Cursor { stream: stream.to_owned(), offset: end, token };
+            self.remember(next.clone());
+            cursor = Some(next);
+
             if end > offset || is_last {
                 bytes.drain(..(offset.min(end) - first) as usize);
                 return Ok(bytes);

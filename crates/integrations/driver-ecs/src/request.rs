@@ -101,6 +101,7 @@ fn definition(
             "mode": "blocking",
         } },
     }));
+
     without_empty(json!({
         "family": settings.family,
         "requiresCompatibilities": [if settings.is_fargate() { "FARGATE" } else { "EC2" }],

@@ -84,6 +84,8 @@ fn fault(ecs: &Ecs, has_secret: bool) -> Option<&'static str> {
     };
     let is_role = |role: &String| role.is_empty() || is_word(role, "+=,.@_-:/");
     let image = &ecs.default_image;
+    let is_endpoint_or_empty = |url: &String| url.is_empty() || is_endpoint(url);
+
     Some(if !is_word(&ecs.region, "-") {
         "ECS needs `--region`, such as `eu-west-1`"
     } else if ![FARGATE, FARGATE_SPOT, EC2].contains(&ecs.launch_type.as_str()) {
@@ -116,10 +118,7 @@ fn fault(ecs: &Ecs, has_secret: bool) -> Option<&'static str> {
         && (!is_fargate || !DISK_GIB.contains(&ecs.disk_bytes.div_ceil(1 << 30)))
     {
         "only Fargate has a `--disk`, from 21GiB to 200GiB"
-    } else if [&ecs.endpoint, &ecs.logs_endpoint]
-        .iter()
-        .any(|url| !url.is_empty() && !is_endpoint(url))
-    {
+    } else if !is_endpoint_or_empty(&ecs.endpoint) || !is_endpoint_or_empty(&ecs.logs_endpoint) {
         "expected an endpoint such as `https://HOST`, without a password, a path or a query"
     } else {
         return None;

@@ -54,12 +54,20 @@ impl Table {
         self.arns.entry(task.started_by.clone()).or_insert_with(|| task.task_arn.clone());
         match self.entries.get_mut(&task.task_arn) {
             Some(entry) if entry.task.has_stopped() => {}
-            Some(entry) => (entry.task, entry.seen) = (task, now),
+            Some(entry) => {
+                entry.task = task;
+                entry.seen = now;
+            }
             None => {
                 let arn = task.task_arn.clone();
-                let described = None;
-                let looked = None;
-                let entry = Entry { task, seen: now, described, is_told: true, looked, used: now };
+                let entry = Entry {
+                    task,
+                    seen: now,
+                    described: None,
+                    is_told: true,
+                    looked: None,
+                    used: now,
+                };
                 self.entries.insert(arn, entry);
             }
         }
@@ -69,7 +77,8 @@ impl Table {
     pub(crate) fn described(&mut self, arns: &[String], now: Instant) {
         for arn in arns {
             if let Some(entry) = self.entries.get_mut(arn) {
-                (entry.described, entry.is_told) = (Some(now), false);
+                entry.described = Some(now);
+                entry.is_told = false;
             }
         }
     }
@@ -82,7 +91,8 @@ impl Table {
     /// Begins or goes on with a look at a task, and returns whether it needs a new description.
     pub(crate) fn look(&mut self, arn: &str, began: Instant) -> bool {
         let Some(entry) = self.entries.get_mut(arn) else { return true };
-        (entry.looked, entry.used) = (Some(began), began);
+        entry.looked = Some(began);
+        entry.used = began;
         let is_fresh = !entry.is_told && entry.described.is_some_and(|at| at + FRESH >= began);
         !is_fresh && !entry.task.has_stopped()
     }
@@ -171,7 +181,9 @@ mod tests {
     fn a_thousand_looks_take_ten_descriptions() {
         let (mut table, start) = (Table::default(), Instant::now());
         let arns: Vec<_> = (0..1000).map(|number| number.to_string()).collect();
-        arns.iter().for_each(|arn| table.record(task(arn, "RUNNING"), start));
+        for arn in arns.iter() {
+            table.record(task(arn, "RUNNING"), start);
+        }
         for now in [1, 2].map(|round| start + Duration::from_secs(2 * round)) {
             assert!(arns.iter().all(|arn| table.look(arn, now)));
             let mut requests = 0;

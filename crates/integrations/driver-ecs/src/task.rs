@@ -62,18 +62,21 @@ impl Task {
 
     fn end(&self, job: &Job, is_fargate: bool) -> End {
         // GuardDuty adds a container of its own.
-        let own = self.containers.iter().find(|own| own.name == crate::request::CONTAINER);
-        let own = own.cloned().unwrap_or_default();
+        let main =
+            self.containers.iter().find(|container| container.name == crate::request::CONTAINER);
+        let main = main.cloned().unwrap_or_default();
+
         let has_exited = self.stop_code == "EssentialContainerExited";
         let was_killed = !has_exited && self.stopped_reason == STOP_REASON;
         let is_interrupted = !was_killed && self.is_interrupted();
-        let said = self.said(&own);
+        let said = self.said(&main);
         let is_out_of_memory = !is_interrupted && said.contains("OutOfMemory");
         // A container that ends at once may count as one that has failed to start, but has an exit code.
         let has_run = self.started_at.is_some()
-            || own.exit_code.is_some_and(|_| !said.contains("ContainerError"));
-        let ending = match own.exit_code {
-            _ if own.image == NO_IMAGE => Ending::NotStarted(NotStarted::Transient(
+            || (main.exit_code.is_some() && !said.contains("ContainerError"));
+
+        let ending = match main.exit_code {
+            _ if main.image == NO_IMAGE => Ending::NotStarted(NotStarted::Transient(
                 "it was abandoned before ECS received it".to_owned(),
             )),
             _ if is_interrupted => Ending::Gone,
@@ -84,6 +87,7 @@ impl Task {
             Some(code @ 0..=255) => Ending::Exited { code },
             _ => Ending::Gone,
         };
+
         let limit_bytes = Size::of(job, is_fargate).map_or(0, |size| size.memory_limit_bytes(job));
         let usage = Usage {
             oom: is_out_of_memory.then_some(Oom::Limit),
@@ -91,9 +95,11 @@ impl Task {
             unenforced: unenforced(job),
             ..Usage::default()
         };
+
         let is_unstarted = matches!(ending, Ending::NotStarted(NotStarted::Transient(_)));
-        // A registry that throttles is asked again too, but not for ever.
-        let no_room = no_room(&said).filter(|_| is_unstarted && !said.contains("CannotPull"));
+        // A throttled pull does not count as a lack of capacity, which would be retried without limit.
+        let no_room =
+            if is_unstarted && !said.contains("CannotPull") { no_room(&said) } else { None };
         let interruption = if ending == Ending::Gone { said } else { String::new() };
         End {
             no_room,
