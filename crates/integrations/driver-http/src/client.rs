@@ -36,8 +36,12 @@ impl Client {
         let base: Uri = url.parse().map_err(|_| invalid())?;
         let is_valid =
             base.host().is_some_and(|host| !host.is_empty()) && !url.contains(['@', '?', '#']);
+        if !is_valid {
+            return Err(invalid());
+        }
+
         let mut http = http_client::Client::new(TIMEOUT, BODY_BYTES_MAX);
-        match base.scheme_str().filter(|_| is_valid) {
+        match base.scheme_str() {
             Some("http" | "https") if ca.is_empty() => {}
             Some("http") => return Err("a CA certificate requires a URL with `https`".to_owned()),
             Some("https") => {
@@ -62,7 +66,7 @@ impl Client {
     async fn find(&self, method: Method, path: &str) -> Result<Option<Vec<u8>>, Error> {
         match self.exchange(method, path, Vec::new()).await? {
             (StatusCode::NOT_FOUND, body) if is_of_unknown_job(&body) => Ok(None),
-            response => accept(response).map(Some),
+            (status, body) => accept(status, body).map(Some),
         }
     }
 
@@ -94,7 +98,7 @@ impl Driver for Client {
         Box::pin(async move {
             let body = serde_json::to_vec(&new_job(job)).expect("a job is valid JSON");
             let (status, body) = self.exchange(Method::POST, "job/new", body).await?;
-            let Err(error) = accept((status, body)) else { return Ok(None) };
+            let Err(error) = accept(status, body) else { return Ok(None) };
             let why = format!("its processor rejected it: {error}");
             match status.as_u16() {
                 429 | 503 | 507 => Ok(Some(NotStarted::Transient(why))),
@@ -186,10 +190,11 @@ fn is_of_unknown_job(body: &[u8]) -> bool {
     serde_json::from_slice::<serde_json::Value>(body).is_ok_and(|body| body.is_object())
 }
 
-fn accept((status, body): (StatusCode, Vec<u8>)) -> Result<Vec<u8>, Error> {
+fn accept(status: StatusCode, body: Vec<u8>) -> Result<Vec<u8>, Error> {
     if status.is_success() {
         return Ok(body);
     }
+
     let said: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
     let message = said["message"].as_str().or(said["detail"].as_str()).unwrap_or_default();
     let message: String = message
