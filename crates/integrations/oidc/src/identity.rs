@@ -120,7 +120,7 @@ impl Provider {
         nonce: Option<&str>,
     ) -> Result<Claims, ClaimsVerificationError> {
         let id = ClientId::new(self.settings.client_id.clone());
-        // A public client takes no signature by a shared secret, and no client a token without one.
+        // A public client rejects signatures by a shared secret. Unsigned tokens are always rejected.
         let verifier = CoreIdTokenVerifier::new_public_client(
             id.clone(),
             metadata.issuer().clone(),
@@ -135,18 +135,21 @@ impl Provider {
                 Err("it is for another login".to_owned())
             }
         };
+
         let claims = token.claims(&verifier, check_nonce)?;
         if claims.authorized_party().map_or(claims.audiences().len() > 1, |party| *party != id) {
             return Err(ClaimsVerificationError::InvalidAudience(
                 "it was issued to another client".to_owned(),
             ));
         }
+
         serde_json::to_value(claims)
             .and_then(serde_json::from_value)
             .map_err(|error| ClaimsVerificationError::Other(error.to_string()))
     }
 
-    /// A failure here is no answer: without her groups she would lose her rights, or pass a rule that denies her.
+    /// Asks the provider for a user's claims. A failure is an error, not an empty answer: without their groups,
+    /// users would lose their rights, or pass a rule that denies them.
     async fn user_info(&self, tokens: &Tokens, subject: &str) -> Result<Option<Claims>, Error> {
         let metadata = self.metadata().await?;
         let Some(url) = metadata.userinfo_endpoint() else { return Ok(None) };
@@ -154,10 +157,13 @@ impl Provider {
             .header(AUTHORIZATION, format!("Bearer {}", tokens.access_token));
         let response =
             self.send(request.header(ACCEPT, "application/json").body(Vec::new())).await?;
-        match serde_json::from_slice::<Claims>(response.body())
-            .ok()
-            .filter(|_| response.status().is_success())
-        {
+
+        let claims = if response.status().is_success() {
+            serde_json::from_slice::<Claims>(response.body()).ok()
+        } else {
+            None
+        };
+        match claims {
             Some(claims) if claims.get("sub").and_then(Value::as_str) == Some(subject) => {
                 Ok(Some(claims))
             }
@@ -185,6 +191,7 @@ fn identity(
 ) -> Result<Identity, Error> {
     let fits = |text: &&str| !text.is_empty() && text.len() <= TEXT_BYTES_MAX;
     let text = |name: &str| claim(claims, name)?.as_str().filter(fits).map(str::to_owned);
+
     let groups = match claim(claims, groups_claim) {
         Some(Value::Array(all)) => all.iter().collect(),
         Some(one) => vec![one],
@@ -204,9 +211,10 @@ fn identity(
     let groups = groups
         .into_iter()
         .map(|group| group.as_str().map_or_else(|| group.to_string(), str::to_owned));
+
     let is_verified =
         claim(claims, "email_verified").is_some_and(|value| *value == true || value == "true");
-    let email = text("email").filter(|_| is_verified);
+    let email = if is_verified { text("email") } else { None };
     Ok(Identity {
         subject: text("sub").ok_or_else(|| Error::Refused("has named no subject".to_owned()))?,
         name: if user_claim == "email" { email.clone() } else { text(user_claim) },

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use http::Request;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use http::{Request, StatusCode};
 use openidconnect::core::{CoreAuthenticationFlow, CoreClient, CoreClientAuthMethod};
 use openidconnect::url::form_urlencoded;
 use openidconnect::{ClientId, CsrfToken, Nonce, PkceCodeChallenge, RedirectUrl, Scope};
@@ -76,6 +76,7 @@ impl Provider {
                 "has its page for logins at an address without `https://`".to_owned(),
             ));
         }
+
         let redirect = RedirectUrl::new(redirect_uri.to_owned());
         let redirect = redirect.map_err(|error| {
             Error::Refused(format!("cannot send a browser back there: {error}"))
@@ -84,23 +85,26 @@ impl Provider {
         let id = ClientId::new(self.settings.client_id.clone());
         let client = CoreClient::from_provider_metadata((*metadata).clone(), id, None)
             .set_redirect_uri(redirect);
+
         let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
         let request = client.authorize_url(
             CoreAuthenticationFlow::AuthorizationCode,
             CsrfToken::new_random,
             Nonce::new_random,
         );
-        let request = request.add_scopes(scopes).set_pkce_challenge(challenge);
-        let (url, state, nonce) = self
-            .settings
-            .params
-            .iter()
-            .fold(request, |request, (name, value)| request.add_extra_param(name, value))
-            .url();
-        let state = state.into_secret();
-        let nonce = nonce.secret().clone();
-        let verifier = verifier.into_secret();
-        Ok((url.into(), CodeFlow { state, nonce, verifier, redirect_uri: redirect_uri.to_owned() }))
+        let mut request = request.add_scopes(scopes).set_pkce_challenge(challenge);
+        for (name, value) in &self.settings.params {
+            request = request.add_extra_param(name, value);
+        }
+
+        let (url, state, nonce) = request.url();
+        let flow = CodeFlow {
+            state: state.into_secret(),
+            nonce: nonce.secret().clone(),
+            verifier: verifier.into_secret(),
+            redirect_uri: redirect_uri.to_owned(),
+        };
+        Ok((url.into(), flow))
     }
 
     /// Changes the code that a browser has brought back.
@@ -160,6 +164,7 @@ impl Provider {
         let methods = metadata.token_endpoint_auth_methods_supported();
         let is_basic = !secret.is_empty()
             && methods.is_none_or(|all| all.contains(&CoreClientAuthMethod::ClientSecretBasic));
+
         let mut request = Request::post(url)
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json");
@@ -176,9 +181,13 @@ impl Provider {
             .extend_pairs(fields)
             .extend_pairs(credentials)
             .finish();
+
         let response = self.send(request.body(body.into_bytes())).await?;
-        let status = response.status();
-        let answer = serde_json::from_slice::<Value>(response.body()).unwrap_or_default();
+        Self::parse_answer(response.status(), response.body())
+    }
+
+    fn parse_answer<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, Error> {
+        let answer = serde_json::from_slice::<Value>(body).unwrap_or_default();
         match answer["error"].as_str() {
             Some("authorization_pending") => Err(Error::Pending { is_too_early: false }),
             Some("slow_down") => Err(Error::Pending { is_too_early: true }),
