@@ -53,18 +53,19 @@ impl LogCollector {
             Ok(response) => response.into_parts(),
             Err(error) => return unseen(error.to_string()),
         };
+
         if head.status.is_success() {
             let answer = ExportLogsServiceResponse::decode(&body[..]).unwrap_or_default();
             let part = answer.partial_success.filter(|part| part.rejected_log_records > 0);
-            return part.map_or(Sent::Taken, |part| {
-                let rejected = part.rejected_log_records.unsigned_abs();
-                let detail = self.detail(&part.error_message);
-                let why = format!("the receiver has rejected {rejected} of the records{detail}");
-                Sent::PartlyTaken { rejected, why }
-            });
+            let Some(part) = part else { return Sent::Taken };
+            let rejected = part.rejected_log_records.unsigned_abs();
+            let detail = self.detail(&part.error_message);
+            let why = format!("the receiver has rejected {rejected} of the records{detail}");
+            return Sent::PartlyTaken { rejected, why };
         }
+
         let kind = head.headers.get(header::CONTENT_TYPE);
-        let detail = if kind.is_some_and(|is| is.as_bytes().starts_with(b"text/plain")) {
+        let detail = if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain")) {
             self.detail(String::from_utf8_lossy(&body).trim())
         } else {
             self.detail(&Status::decode(&body[..]).unwrap_or_default().message)
