@@ -112,6 +112,7 @@ impl Destination {
                 "a URL takes no user or password, since `ps` shows it: name a file with `?keys=` for S3, or `?headers=` for OTLP",
             ));
         }
+
         let (url, query) = text.split_once('?').unwrap_or((text, ""));
         let (scheme, rest) = url.split_once("://").unwrap_or_default();
         let options = |known| Options::parse(query, known);
@@ -134,6 +135,7 @@ impl Destination {
             }
         };
         let receiver = receiver(scheme, rest, &options)?;
+
         let url = format!("{scheme}://{}", rest.strip_suffix('/').unwrap_or(rest));
         Ok(Destination {
             identity: format!("{url} {}", options.get("endpoint").unwrap_or_default()),
@@ -160,6 +162,7 @@ fn bucket(_: &str, place: &str, options: &Options) -> Result<Receiver, Error> {
     if !place.split('/').all(is_name) {
         return Err(Error::Url("write `s3://BUCKET/PREFIX`, with letters, digits and `-._=`"));
     }
+
     let endpoint = options.get("endpoint");
     let is_server = |url: Uri| {
         let has_host = url.authority().is_some_and(|host| !host.as_str().contains('@'));
@@ -168,10 +171,12 @@ fn bucket(_: &str, place: &str, options: &Options) -> Result<Receiver, Error> {
     if endpoint.is_some_and(|endpoint| !endpoint.parse().is_ok_and(is_server)) {
         return Err(Error::Url("write `endpoint=https://HOST:PORT`, or with `http`"));
     }
+
     // Other servers than those of AWS expect this region, unless they were told otherwise.
     let region = options.get("region").or(endpoint.map(|_| "us-east-1"));
     let region = region.filter(|region| is_name(region) && !region.contains(['.', '=']));
     let region = region.ok_or(Error::Url("a bucket needs its region: `?region=eu-west-1`"))?;
+
     let keys = options.file("keys", aws::Keys::FORM, aws::Keys::parse)?;
     let credentials = match (keys, options.get("role")) {
         (Some(keys), None) => aws::Credentials::Keys(keys),
@@ -179,6 +184,7 @@ fn bucket(_: &str, place: &str, options: &Options) -> Result<Receiver, Error> {
         (None, Some("true")) => aws::Credentials::Chain { role: true },
         _ => return Err(Error::Url("write either `keys=FILE` or `role=true`")),
     };
+
     let access =
         aws::Access { region: region.to_owned(), endpoint: endpoint.map(Into::into), credentials };
     let mut service = aws::Service::new("s3", &access);
@@ -233,7 +239,10 @@ fn otlp(scheme: &str, rest: &str, options: &Options) -> Result<Receiver, Error> 
 /// Host, port and path.
 fn server(text: &str, usual_port: u16) -> Result<(String, u16, String), Error> {
     let read = || {
-        let url: Uri = format!("http://{text}").parse().ok().filter(|_| !text.contains('#'))?;
+        if text.contains('#') {
+            return None;
+        }
+        let url: Uri = format!("http://{text}").parse().ok()?;
         let host = url.host().filter(|host| !host.is_empty())?;
         let port = if url.authority()? == host { usual_port } else { url.port_u16()? };
         (port > 0).then(|| (host.to_owned(), port, url.path().to_owned()))

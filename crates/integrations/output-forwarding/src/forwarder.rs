@@ -51,8 +51,8 @@ impl Forwarder {
         let store = Store::open(output);
         let dir = output.join(DIR);
         let names = Names::load(&dir);
-        let closing = watch::Sender::new(false);
-        let source = Arc::new(Source { origin, store, dir, names, closing });
+        let source =
+            Arc::new(Source { origin, store, dir, names, closing: watch::Sender::new(false) });
         let pump = |to: &Destination| Arc::new(Pump::new(to.clone(), source.clone()));
         let pumps: Vec<Arc<Pump>> = destinations.iter().map(pump).collect();
         let all = watch::Sender::new(pumps.iter().map(|pump| measure(pump)).collect());
@@ -125,7 +125,8 @@ async fn keep_measuring(source: Arc<Source>, pumps: Vec<Arc<Pump>>, status: Arc<
             let is_news = !old.iter().map(kind).eq(new.iter().map(kind));
             let is_due = is_news || *old != new && reported_at.elapsed() >= REPORT_EVERY;
             if is_due {
-                (*old, reported_at) = (new, Instant::now());
+                *old = new;
+                reported_at = Instant::now();
             }
             is_due
         });
@@ -143,7 +144,7 @@ async fn store_names(source: Arc<Source>) {
         }
         let source = source.clone();
         let Ok(stored) = blocking(move || source.names.store(&source.dir)).await else { return };
-        if let (Err(error), true) = (&stored, has_worked) {
+        if has_worked && let Err(error) = &stored {
             tracing::warn!(target: LOG_TARGET, %error,
                 "cannot store the names of tasks; after a restart their output is forwarded without names");
         }

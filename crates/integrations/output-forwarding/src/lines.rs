@@ -31,7 +31,9 @@ impl Lines {
                 self.add(&entry, bytes_max, &mut lines);
             }
         }
-        ended.iter().for_each(|attempt| self.finish(*attempt, &mut lines));
+        for attempt in ended.iter() {
+            self.finish(*attempt, &mut lines);
+        }
         lines
     }
 

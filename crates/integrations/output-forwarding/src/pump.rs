@@ -122,7 +122,7 @@ impl Pump {
     /// Returns whether it has worked. Only the first failure in a row is logged.
     fn store(&self, state: &State, has_worked: bool) -> bool {
         let stored = state.store(&self.source.dir, &self.destination.identity);
-        if let (Err(error), true) = (&stored, has_worked) {
+        if has_worked && let Err(error) = &stored {
             tracing::warn!(target: LOG_TARGET, to = self.destination.url, %error,
                 "cannot store what was forwarded; a restart would send some output again");
         }
@@ -163,6 +163,7 @@ impl Pump {
     async fn deliver(&self, mut parcels: Vec<Parcel>) -> Option<u64> {
         let is_archive = matches!(self.destination.receiver, Receiver::Archive(_));
         let at_once = if is_archive { OBJECTS_AT_ONCE } else { 1 };
+
         let mut pauses = PAUSES;
         let mut gaps = 0;
         while !parcels.is_empty() {
@@ -175,12 +176,16 @@ impl Pump {
                 && let Some(answer) = answers.next().await
             {
                 match answer {
-                    Ok(is_gap) => (delivered, gaps) = (delivered + 1, gaps + u64::from(is_gap)),
+                    Ok(is_gap) => {
+                        delivered += 1;
+                        gaps += u64::from(is_gap);
+                    }
                     Err(failed) => failure = Some(failed),
                 }
             }
             drop(answers);
             parcels.drain(..delivered);
+
             if let Some(Failure { why, pause: asked }) = failure {
                 self.report(Some(why));
                 if is_closing {
@@ -222,7 +227,8 @@ impl Pump {
     fn publish(&self, state: &State) {
         let cursor = Some(Arc::new(state.cursor.clone()));
         let mut progress = self.progress();
-        (progress.cursor, progress.gaps) = (cursor, state.gaps);
+        progress.cursor = cursor;
+        progress.gaps = state.gaps;
     }
 
     /// Notes whether all is well, and logs when that changes.

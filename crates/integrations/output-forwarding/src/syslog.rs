@@ -54,28 +54,38 @@ pub(crate) fn encode(
     for alike in lines.chunk_by(|one, next| key(one) == key(next)) {
         let head = head(&alike[0], origin, &names.of(alike[0].chunk.attempt));
         for line in alike {
-            let position = format!("{}\"] ", line.position);
-            if framing == Framing::Length {
-                let length = head.len() + position.len() + line.chunk.data.len();
-                write!(body, "{length} ").expect("memory takes everything");
-            }
-            let begin = body.len();
-            body.extend([head.as_bytes(), position.as_bytes(), &line.chunk.data].concat());
-            if framing == Framing::Newline {
-                // Some receivers also end a message at a zero byte. Neither may let a task make one up.
-                body[begin..]
-                    .iter_mut()
-                    .filter(|byte| b"\n\0".contains(byte))
-                    .for_each(|byte| *byte = b' ');
-                body.push(b'\n');
-            }
+            write_message(&mut body, &head, line, framing);
             if body.len() >= PARCEL_BYTES {
                 bodies.push(std::mem::take(&mut body));
             }
         }
     }
-    bodies.extend((!body.is_empty()).then_some(body));
+    if !body.is_empty() {
+        bodies.push(body);
+    }
+
     bodies.into_iter().map(|body| Parcel { body, ..Parcel::default() }).collect()
+}
+
+/// Appends the framed message for one line to `body`.
+fn write_message(body: &mut Vec<u8>, head: &str, line: &Entry, framing: Framing) {
+    let position = format!("{}\"] ", line.position);
+    if framing == Framing::Length {
+        let length = head.len() + position.len() + line.chunk.data.len();
+        write!(body, "{length} ").expect("memory takes everything");
+    }
+
+    let begin = body.len();
+    body.extend([head.as_bytes(), position.as_bytes(), &line.chunk.data].concat());
+
+    if framing == Framing::Newline {
+        // A task must not be able to forge a message with a newline, or with a zero byte, at which
+        // some receivers also end one.
+        for byte in body[begin..].iter_mut().filter(|byte| b"\n\0".contains(byte)) {
+            *byte = b' ';
+        }
+        body.push(b'\n');
+    }
 }
 
 /// A message up to the value of its last parameter.
@@ -92,6 +102,7 @@ fn head(line: &Entry, origin: &Origin, name: &Name) -> String {
     let attempt = line.chunk.attempt;
     let stream = stream_name(line.chunk.stream);
     let model::Element { run, task, index } = attempt.element;
+
     let mut head = format!("<{priority}>1 {time} {host} windlass {run} {stream} [{DATA_ID}");
     for (parameter, value) in [
         ("cluster", origin.cluster.to_string().as_str()),

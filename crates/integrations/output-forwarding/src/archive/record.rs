@@ -111,7 +111,9 @@ mod tests {
             Entry { after, ..entry(Stream::Mark, 9, b"[note]") },
         ];
         let (name, mut body) = (Name { job: String::new(), task: "main".into() }, Vec::new());
-        all.iter().for_each(|entry| write(entry, &origin(), &name, &mut body));
+        for entry in all.iter() {
+            write(entry, &origin(), &name, &mut body);
+        }
         assert_eq!(read(&body), all);
         assert_eq!(read(&body[1..]), all[1..]);
         assert_eq!(

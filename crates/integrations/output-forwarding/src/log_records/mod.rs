@@ -65,14 +65,17 @@ fn record(line: &Entry, names: &Names) -> LogRecord {
         text("log.iostream", stream_name(stream)),
     ];
     for (key, value) in [("windlass.job.name", &name.job), ("windlass.task", &name.task)] {
-        attributes.extend((!value.is_empty()).then(|| text(key, value)));
+        if !value.is_empty() {
+            attributes.push(text(key, value));
+        }
     }
+
     let body = match String::from_utf8(data.clone()) {
         Ok(text) => Body { string_value: Some(text), bytes_value: None },
         Err(error) => Body { string_value: None, bytes_value: Some(error.into_bytes()) },
     };
     let time_unix_nano = time_us.saturating_mul(1000);
-    // How severe a line of a task is, only the task knows.
+    // Only marks get a severity: that of a task's own lines is unknown.
     let severity_number = if stream == Stream::Mark { SEVERITY_WARN } else { 0 };
     let observed_time_unix_nano = time_unix_nano;
     LogRecord { time_unix_nano, severity_number, body, attributes, observed_time_unix_nano }
@@ -86,23 +89,28 @@ impl Otlp {
         origin: &Origin,
         names: &Names,
     ) -> Result<Option<String>, Failure> {
-        let (why, has_some) = match self.0.send(parcel.body.clone()).await {
+        let (why, is_partly_taken) = match self.0.send(parcel.body.clone()).await {
             Sent::Taken => return Ok(None),
             Sent::PartlyTaken { why, .. } => (why, true),
             Sent::Refused(why) => (why, false),
             Sent::Failed { why, pause, .. } => return Err(Failure { why, pause }),
         };
+
         let data = format!("[windlass: output may be missing from here on: {why}]").into_bytes();
         let mark = |first: &Entry| {
             // The receiver may have objected to the time.
-            let stream = Stream::Mark;
-            let time_us = system::now_us();
-            let chunk = Chunk { stream, time_us, data: data.clone(), ..first.chunk };
+            let chunk = Chunk {
+                stream: Stream::Mark,
+                time_us: system::now_us(),
+                data: data.clone(),
+                ..first.chunk
+            };
             Entry { chunk, ..*first }
         };
+
         for marks in encode(&parcel.firsts.iter().map(mark).collect::<Vec<_>>(), origin, names) {
             let is_taken = self.0.send(marks.body).await == Sent::Taken;
-            if !is_taken && !has_some {
+            if !is_taken && !is_partly_taken {
                 return Err(Failure::new(why));
             }
         }
