@@ -24,6 +24,7 @@ pub fn script(pool: &Pool, id: &str, token: &str, addresses: &[String]) -> Strin
     flags.extend(Counted::from(&resources).iter().map(|(name, amount)| {
         format!("--resource={}={}", counted::shown_name(name), counted::shown_amount(name, amount))
     }));
+
     let setup = match pool.setup.as_str() {
         "" => String::new(),
         setup => format!("/bin/sh -ec {} || exit\n", single_quoted(setup)),
@@ -33,8 +34,9 @@ pub fn script(pool: &Pool, id: &str, token: &str, addresses: &[String]) -> Strin
     let flags = words(&flags);
     let addresses = words(addresses);
     let token = single_quoted(token);
-    // A variable and no flag, which an older version on the machine would refuse.
+    // This is passed as a variable, since an older version on the machine would refuse the flag.
     let alone_ms = Some(pool.exit_when_alone_ms).filter(|ms| *ms > 0).unwrap_or(ALONE_MS_DEFAULT);
+
     // A control node may have gone since. Once the node has joined, `join` starts it again.
     format!(
         r#"#!/bin/sh

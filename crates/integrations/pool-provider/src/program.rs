@@ -100,6 +100,7 @@ impl Program {
     async fn call(&self, arguments: &[&str], input: &str) -> Result<String, CallError> {
         let what = format!("`{} {}`", self.name, arguments[0]);
         let again = |error: io::Error| CallError::TryAgain(format!("{what} {error}"));
+
         let mut command = Command::new(&self.name);
         command.args(arguments).envs(self.variables.iter().cloned());
         let mut process = Process::start(&mut command, input).map_err(|error| {
@@ -108,10 +109,12 @@ impl Program {
                 _ => format!("{what} cannot be started: {error}"),
             })
         })?;
+
         let status = process.wait(self.timeout).await.map_err(again)?;
         if status.success() {
             return read(&process.stdout).map_err(again);
         }
+
         let stderr = read(&process.stderr).map_err(again)?;
         let said = stderr.lines().rfind(|line| !line.trim().is_empty());
         let said = said.map(|line| format!(": {}", without_tokens(line))).unwrap_or_default();

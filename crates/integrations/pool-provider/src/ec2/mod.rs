@@ -47,9 +47,12 @@ impl Ec2 {
     ) -> Result<Ec2, String> {
         settings::check(settings)?;
         let service = aws::Service::new("ec2", &settings::access(settings, secret)?);
-        let cluster = cluster.to_string();
-        let pool = pool.to_owned();
-        Ok(Ec2 { service, cluster, pool, settings: settings.clone() })
+        Ok(Ec2 {
+            service,
+            cluster: cluster.to_string(),
+            pool: pool.to_owned(),
+            settings: settings.clone(),
+        })
     }
 
     pub(crate) async fn dry_run(&self) -> Result<(), CallError> {
@@ -114,8 +117,7 @@ impl Ec2 {
     /// The parameters of `RunInstances`. They depend on nothing but the settings and the arguments:
     /// a client token only holds for the same ones, and within one zone.
     fn launch(&self, id: &str, script: &str) -> Parameters {
-        let ProviderEc2 { launch_template, instance_type, subnets, spot, tags, .. } =
-            &self.settings;
+        let ProviderEc2 { launch_template, instance_type, subnets, spot, .. } = &self.settings;
         let (template, version) = settings::template(launch_template);
         let by = if settings::is_template_id(template) { "Id" } else { "Name" };
         // In the background, so that cloud-init can finish. A machine without its node is of no use.
@@ -129,8 +131,11 @@ impl Ec2 {
             pair("InstanceInitiatedShutdownBehavior", "terminate"),
             pair("TagSpecification.1.ResourceType", "instance"),
         ];
+
         parameters.extend(version.map(|version| pair("LaunchTemplate.Version", version)));
-        parameters.extend((!instance_type.is_empty()).then(|| pair("InstanceType", instance_type)));
+        if !instance_type.is_empty() {
+            parameters.push(pair("InstanceType", instance_type));
+        }
         let turn = id.bytes().map(usize::from).sum::<usize>().checked_rem(subnets.len());
         parameters.extend(turn.map(|turn| pair("SubnetId", &subnets[turn])));
         if *spot {
@@ -138,14 +143,21 @@ impl Ec2 {
             // A persistent request would start the instance again.
             parameters.push(pair("InstanceMarketOptions.SpotOptions.SpotInstanceType", "one-time"));
         }
-        let own = [(TAG_CLUSTER, &*self.cluster), (TAG_POOL, &self.pool), (TAG_MACHINE, id)];
+
+        self.add_tags(&mut parameters, id);
+        parameters
+    }
+
+    /// Adds the tags that identify the machine, and those of the pool's settings.
+    fn add_tags(&self, parameters: &mut Parameters, id: &str) {
+        let tags = &self.settings.tags;
+        let identity = [(TAG_CLUSTER, &*self.cluster), (TAG_POOL, &self.pool), (TAG_MACHINE, id)];
         let name = tags.iter().all(|tag| tag.key != "Name").then_some(("Name", id));
         let tags = tags.iter().map(|tag| (tag.key.as_str(), tag.value.as_str()));
-        for ((key, value), number) in own.into_iter().chain(name).chain(tags).zip(1..) {
+        for ((key, value), number) in identity.into_iter().chain(name).chain(tags).zip(1..) {
             parameters.push(pair(format!("TagSpecification.1.Tag.{number}.Key"), key));
             parameters.push(pair(format!("TagSpecification.1.Tag.{number}.Value"), value));
         }
-        parameters
     }
 
     /// The instances of the pool, or of one of its machines. EC2 shows them for an hour after their end.

@@ -19,6 +19,7 @@ pub(super) fn check(settings: &ProviderEc2) -> Result<(), &'static str> {
             && !["aws:", "windlass:"].iter().any(|prefix| key.starts_with(prefix))
     };
     let is_url = ["http://", "https://"].iter().any(|scheme| endpoint.starts_with(scheme));
+
     // The region becomes a part of the host to which signed requests go.
     if !model::pool::is_name(region) {
         Err("EC2 needs a region, such as `--region eu-west-1`")
