@@ -33,7 +33,7 @@ pub(crate) struct Forwarded {
 pub(crate) struct ReaderGone;
 
 impl Forwarded {
-    /// Sends what the archives have of these attempts beyond the positions of the request, and moves those.
+    /// Sends the archived output of these attempts from the request's positions on, and advances them.
     pub(crate) async fn copy(
         &self,
         attempts: &BTreeSet<Attempt>,
@@ -44,11 +44,12 @@ impl Forwarded {
             attempts.iter().map(|attempt| (*attempt, None)).collect();
         for ended in request.ended.iter().filter(|ended| attempts.contains(&ended.attempt)) {
             if is_complete(ended, request) {
-                wanted.remove(&ended.attempt)
+                wanted.remove(&ended.attempt);
             } else {
-                wanted.insert(ended.attempt, Some(ended.clone()))
-            };
+                wanted.insert(ended.attempt, Some(ended.clone()));
+            }
         }
+
         let mut failure = None;
         for archive in &self.archives {
             if wanted.is_empty() {
@@ -58,13 +59,24 @@ impl Forwarded {
             while !wanted.is_empty()
                 && let Some(object) = objects.next().await
             {
-                let Ok(entries) = object.map_err(|why| failure = Some(why)) else { break };
+                let entries = match object {
+                    Ok(entries) => entries,
+                    Err(why) => {
+                        failure = Some(why);
+                        break;
+                    }
+                };
                 let mut chunks = Vec::new();
-                entries.into_iter().for_each(|entry| add(entry, &mut wanted, request, &mut chunks));
+                for entry in entries {
+                    add(entry, &mut wanted, request, &mut chunks);
+                }
                 send(pieces, chunks).await?;
             }
         }
-        if let (Some(why), Some((attempt, ended))) = (failure, wanted.first_key_value()) {
+
+        if let Some(why) = failure
+            && let Some((attempt, ended)) = wanted.first_key_value()
+        {
             let words = format!(
                 "[windlass: output is missing, and its forwarded copy cannot be read: {why}]"
             );
@@ -129,6 +141,7 @@ impl Forwarded {
         if held.is_empty() {
             return if is_caught_up { pass_on(reader, pieces).await } else { Ok(()) };
         }
+
         drop(reader);
         self.copy(&held, &mut request, pieces).await?;
         for ended in std::mem::take(&mut request.ended) {
@@ -141,6 +154,7 @@ impl Forwarded {
         if held.is_empty() && !request.follow {
             request.live.clear();
         }
+
         match ask_again(&request) {
             Some(reader) => pass_on(reader, pieces).await,
             None => {
@@ -165,6 +179,7 @@ fn add(
     if entry.after <= *position || ended.is_some_and(is_early) {
         return;
     }
+
     if entry.position > position.bytes {
         let size = model::text::size(entry.position - position.bytes);
         let words =
@@ -177,6 +192,7 @@ fn add(
     if !request.streams.includes(stream as u8) {
         data = Vec::new();
     }
+
     *position = entry.after;
     let chunk = Chunk { attempt, stream: stream as u8, time_us, data };
     chunks.push(PositionedChunk { chunk, position: entry.after });
@@ -213,7 +229,8 @@ mod tests {
     /// What a reader gets of an attempt of 6 bytes from these records: time, position and data.
     fn shown(records: &[(u64, u64, &str)]) -> String {
         let attempt = attempt(0);
-        let (output_index, started_us) = (OutputIndex::Unwritten, STARTED_US);
+        let output_index = OutputIndex::Unwritten;
+        let started_us = STARTED_US;
         let ended = EndedAttempt {
             attempt,
             output_index,
@@ -223,10 +240,12 @@ mod tests {
             remote_id: None,
         };
         let mut wanted = BTreeMap::from([(attempt, Some(ended))]);
-        let (mut request, mut chunks) = (ReadRequest::default(), Vec::new());
+        let mut request = ReadRequest::default();
+        let mut chunks = Vec::new();
         for &(time_us, position, data) in records {
             let after = ReadPosition { bytes: position + data.len() as u64, marks: 0 };
-            let (stream, data) = (Stream::Stdout, data.into());
+            let stream = Stream::Stdout;
+            let data = data.into();
             let chunk = segments::Chunk { attempt, stream, time_us, data };
             add(Entry { chunk, position, after }, &mut wanted, &mut request, &mut chunks);
         }

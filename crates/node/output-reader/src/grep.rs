@@ -66,10 +66,9 @@ impl Pattern {
             let line = &line[..line.len() - 1];
             self.regex.is_match(line.strip_suffix(b"\r").unwrap_or(line))
         };
-        lines
-            .split_inclusive(|byte| *byte == b'\n')
-            .filter(matches)
-            .for_each(|line| kept.extend(line));
+        for line in lines.split_inclusive(|byte| *byte == b'\n').filter(matches) {
+            kept.extend(line);
+        }
     }
 }
 
@@ -89,7 +88,7 @@ impl Sieve {
         Sieve { pattern, at_start: BTreeSet::new() }
     }
 
-    /// What is left of a chunk. A part of a line always is.
+    /// Returns the lines of a chunk that match. Incomplete lines at either end are always kept.
     pub(crate) fn pass(&mut self, stream: Stream, data: &[u8]) -> Vec<u8> {
         let to = after_last_line(data);
         let from = if self.at_start.remove(&stream) {
@@ -97,7 +96,10 @@ impl Sieve {
         } else {
             data.iter().position(|byte| *byte == b'\n').map_or(0, |at| at + 1)
         };
-        self.at_start.extend(data.ends_with(b"\n").then_some(stream));
+        if data.ends_with(b"\n") {
+            self.at_start.insert(stream);
+        }
+
         let mut kept = data[..from].to_vec();
         self.pattern.select(&data[from..to], &mut kept);
         kept.extend(&data[to..]);
@@ -166,8 +168,9 @@ mod tests {
     /// What a reader gets of a text that is stored in chunks of this size.
     fn found(pattern: &str, text: &str, size: usize, is_sieved: bool) -> String {
         let pattern = Pattern::parse(pattern).unwrap().unwrap();
-        let (mut sieve, mut grep, mut lines) =
-            (Sieve::new(pattern.clone()), Grep::new(pattern), Vec::new());
+        let mut sieve = Sieve::new(pattern.clone());
+        let mut grep = Grep::new(pattern);
+        let mut lines = Vec::new();
         for data in text.as_bytes().chunks(size) {
             let data = if is_sieved { sieve.pass((attempt(1), 1), data) } else { data.to_vec() };
             lines.extend(grep.add(Chunk { attempt: attempt(1), stream: 1, time_us: 0, data }));

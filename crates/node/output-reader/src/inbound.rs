@@ -38,9 +38,14 @@ pub struct Inbound {
 impl Inbound {
     /// Handles a session, storing its tails with `replicator`.
     pub fn new(session: NodeSession, replicator: Arc<TailReplicator>) -> Inbound {
-        let storing = JoinSet::new();
-        let held = VecDeque::new();
-        Inbound { session, replicator, storing, held, deadline: None, is_closed: false }
+        Inbound {
+            session,
+            replicator,
+            storing: JoinSet::new(),
+            held: VecDeque::new(),
+            deadline: None,
+            is_closed: false,
+        }
     }
 
     /// The next message for the reactor, or `None` at the end of the session. Cancel safe.
@@ -52,6 +57,7 @@ impl Inbound {
             if self.is_closed && self.held.is_empty() {
                 return None;
             }
+
             let has_room = self.held.len() < HELD_MAX && self.storing.len() < STORING_MAX;
             let deadline = self.deadline.unwrap_or_else(Instant::now);
             let message = tokio::select! {
@@ -68,6 +74,7 @@ impl Inbound {
                 }
                 message = messages.recv(), if has_room && !self.is_closed => message,
             };
+
             match message {
                 Some(ToControl { kind: Some(to_control::Kind::Output(output)) }) => {
                     self.session.deliver(output);

@@ -97,7 +97,9 @@ impl LiveOutput {
             *all = output.extents;
             added
         } else {
-            output.extents.iter().for_each(|extent| append(all, *extent));
+            for extent in &output.extents {
+                append(all, *extent);
+            }
             output.extents
         };
         let Some(followers) = inner.followers.get_mut(&attempt.element.run) else { return };
@@ -105,7 +107,9 @@ impl LiveOutput {
             let Some(follower) = follower.upgrade() else { return false };
             let mut pending = lock(&follower.pending);
             let pending = pending.entry(attempt).or_default();
-            added.iter().for_each(|extent| append(&mut pending.extents, *extent));
+            for extent in &added {
+                append(&mut pending.extents, *extent);
+            }
             pending.lost |= lost;
             follower.notify.notify_one();
             true

@@ -99,6 +99,7 @@ impl LocalReader {
             locations.entry(attempt).or_insert(Location::Extents(extents));
         }
         self.read(locations).await?;
+
         loop {
             let added = self.follower.as_ref().map(|follower| follower.take()).unwrap_or_default();
             let added: Locations = added
@@ -114,6 +115,7 @@ impl LocalReader {
             if self.sender.is_closed() {
                 return Ok(());
             }
+
             self.report_caught_up().await;
             let ready = async {
                 match &self.follower {
@@ -174,9 +176,10 @@ impl LocalReader {
             let streams = self.request.streams;
             let locations = std::mem::take(&mut locations);
             let sieve = self.sieve.take();
-            let read = move || read_batch((merge, sieve), &store, locations, streams);
+            let read = move || read_batch(merge, sieve, &store, locations, streams);
             let batch = tokio::task::spawn_blocking(read).await.map_err(panicked)?;
-            (self.merge, self.sieve) = (Some(batch.merge), batch.sieve);
+            self.merge = Some(batch.merge);
+            self.sieve = batch.sieve;
             if !batch.chunks.is_empty() {
                 self.caught_up_reported = false;
                 let piece = Piece { chunks: batch.chunks, caught_up: false };
@@ -235,7 +238,8 @@ struct ReadBatch {
 }
 
 fn read_batch(
-    (merge, sieve): (Merge, Option<Sieve>),
+    merge: Merge,
+    sieve: Option<Sieve>,
     store: &Store,
     locations: Locations,
     streams: Streams,
@@ -248,6 +252,7 @@ fn read_batch(
             Location::Unlisted(why) => batch.merge.unlisted(store, attempt, &why),
         }
     }
+
     let mut bytes = 0;
     let mut frames = 0;
     while batch.chunks.len() < CHUNKS_AT_ONCE && frames < FRAMES_AT_ONCE && bytes < PIECE_BYTES {
@@ -275,16 +280,19 @@ impl ReadBatch {
         let attempt = chunk.attempt;
         let stream = chunk.stream as u8;
         let time_us = chunk.time_us;
-        if let Some(sieve) = self.sieve.as_mut().filter(|_| chunk.stream != segments::Stream::Mark)
+        if chunk.stream != segments::Stream::Mark
+            && let Some(sieve) = &mut self.sieve
         {
             chunk.data = sieve.pass((attempt, stream), &chunk.data);
         }
+
         if streams.includes(stream) && !chunk.data.is_empty() {
             let length = chunk.data.len();
             let chunk = Chunk { attempt, stream, time_us, data: chunk.data };
             self.chunks.push(PositionedChunk { chunk, position });
             return length;
         }
+
         // The chunk is filtered out, but the position must advance. Otherwise output would seem to
         // be missing before the next chunk.
         match self.chunks.last_mut() {

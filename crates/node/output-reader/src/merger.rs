@@ -126,7 +126,9 @@ impl OutputMerger {
                 if stall.as_mut().poll(context).is_pending() {
                     return Poll::Pending;
                 }
-                self.sources.iter_mut().for_each(|source| source.is_idle = true);
+                for source in &mut self.sources {
+                    source.is_idle = true;
+                }
             }
         })
         .await
@@ -135,8 +137,11 @@ impl OutputMerger {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Step> {
         loop {
             for source in &mut self.sources {
-                self.caught_up_reported &= !source.poll(context);
+                if source.poll(context) {
+                    self.caught_up_reported = false;
+                }
             }
+
             let finished = |source: &Source| source.end.is_some() && source.buffered.is_empty();
             if let Some(at) = self.sources.iter().position(finished) {
                 self.caught_up_reported = false;
@@ -146,18 +151,20 @@ impl OutputMerger {
             if self.sources.iter().any(|source| source.buffered.is_empty() && !source.is_idle) {
                 return Poll::Pending;
             }
+
             let heads = self
                 .sources
                 .iter()
                 .enumerate()
                 .filter_map(|(at, source)| Some((source.buffered.front()?.chunk.time_us, at)));
             let Some((_, at)) = heads.min() else {
-                return if std::mem::replace(&mut self.caught_up_reported, true) {
-                    Poll::Pending
-                } else {
-                    Poll::Ready(Step::CaughtUp)
-                };
+                if self.caught_up_reported {
+                    return Poll::Pending;
+                }
+                self.caught_up_reported = true;
+                return Poll::Ready(Step::CaughtUp);
             };
+
             if let Some(positioned) = self.sources[at].buffered.pop_front()
                 && let Some(chunk) = self.deliver(positioned)
             {

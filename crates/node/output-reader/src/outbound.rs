@@ -74,9 +74,15 @@ impl Outbound {
         output: mpsc::Receiver<ToControl>,
         store: Arc<Store>,
     ) -> Outbound {
-        let held = VecDeque::new();
-        let late = VecDeque::new();
-        Outbound { messages, output, store, held, tails: None, late, is_closed: false }
+        Outbound {
+            messages,
+            output,
+            store,
+            held: VecDeque::new(),
+            tails: None,
+            late: VecDeque::new(),
+            is_closed: false,
+        }
     }
 
     /// The next message to send, or `None` when the reactor has finished. Cancel safe.
@@ -85,17 +91,14 @@ impl Outbound {
             if self.tails.is_none()
                 && let Some(first) = self.held.pop_front()
             {
-                match self.begin(&first) {
-                    None => return Some(first),
-                    pending => {
-                        self.tails = pending;
-                        self.held.push_front(first);
-                    }
-                }
+                let Some(pending) = self.begin(&first) else { return Some(first) };
+                self.tails = Some(pending);
+                self.held.push_front(first);
             }
             if self.is_closed && self.held.is_empty() {
                 return None;
             }
+
             match self.wait().await {
                 Next::Message(Some(message)) if may_overtake(&message, &self.held) => {
                     return Some(message);
@@ -110,8 +113,11 @@ impl Outbound {
                     return self.held.pop_front();
                 }
                 Next::TailsAreLate => {
-                    let late = self.tails.take().filter(|_| self.late.len() < LATE_MAX);
-                    self.late.extend(late.map(|late| late.tails));
+                    if let Some(late) = self.tails.take()
+                        && self.late.len() < LATE_MAX
+                    {
+                        self.late.push_back(late.tails);
+                    }
                     return self.held.pop_front();
                 }
                 Next::LateTails(None) => _ = self.late.pop_front(),
@@ -192,9 +198,12 @@ pub(crate) fn tail(store: &Store, attempt: Attempt, at: OutputRef) -> Option<Tai
     let segments::Tail { mut position, chunks } = store.tail(attempt, at, TAIL_BYTES).ok()?;
     let mut chunks: VecDeque<OutputChunk> = (chunks.into_iter())
         .map(|(chunk, position)| {
-            let stream = chunk.stream as u8;
-            let time_us = chunk.time_us;
-            let chunk = Chunk { attempt, stream, time_us, data: chunk.data };
+            let chunk = Chunk {
+                attempt,
+                stream: chunk.stream as u8,
+                time_us: chunk.time_us,
+                data: chunk.data,
+            };
             wire::chunk(PositionedChunk { chunk, position }, false)
         })
         .collect();

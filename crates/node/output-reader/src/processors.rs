@@ -14,7 +14,8 @@ use crate::reader::{OutputReader, ReadError};
 use crate::request::{EndedAttempt, OutputIndex, ReadRequest};
 
 /// The pause before a log that is followed is fetched again. It grows while there is nothing new.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 const CHUNK_BYTES_MAX: usize = 64 << 10;
 
 /// The logs of all processors.
@@ -49,9 +50,13 @@ pub(crate) fn read(
 ) -> OutputReader {
     let (pieces, receiver) = mpsc::channel(2);
     // A processor has one log, which counts as standard output.
-    let positions = request.positions.clone();
-    let has_stream = request.streams.includes(1);
-    let mut reading = Reading { logs, node, positions, has_stream, pieces };
+    let mut reading = Reading {
+        logs,
+        node,
+        positions: request.positions.clone(),
+        has_stream: request.streams.includes(1),
+        pieces,
+    };
     tokio::spawn(async move {
         if let Err(error) = reading.all(request).await {
             let _ = reading.pieces.send(Err(error)).await;
@@ -63,44 +68,57 @@ pub(crate) fn read(
 impl Reading {
     async fn all(&mut self, request: ReadRequest) -> Result<(), ReadError> {
         for ended in &request.ended {
-            // The size of what was lost is not known.
-            let size = if matches!(ended.output_index, OutputIndex::Lost { .. }) {
-                u64::MAX
-            } else {
-                ended.bytes
-            };
-            self.copy(ended.attempt, size, Some(ended)).await?;
-            let missing = ended.bytes.saturating_sub(self.position(ended.attempt).bytes);
-            if missing > 0 {
-                let words = format!(
-                    "[windlass: {} of output missing here: its processor no longer has it]",
-                    model::text::size(missing)
-                );
-                let chunk = Chunk::mark(ended.attempt, ended.ended_us, &words);
-                let position = ReadPosition { bytes: ended.bytes, marks: 0 };
-                self.send(vec![PositionedChunk { chunk, position }], false).await?;
-            }
+            self.copy_ended(ended).await?;
         }
+        self.copy_running(&request).await
+    }
+
+    /// Passes on the log of a finished attempt, and a mark if a part of it is missing.
+    async fn copy_ended(&mut self, ended: &EndedAttempt) -> Result<(), ReadError> {
+        // The size of what was lost is not known.
+        let size = if matches!(ended.output_index, OutputIndex::Lost { .. }) {
+            u64::MAX
+        } else {
+            ended.bytes
+        };
+        self.copy(ended.attempt, size, Some(ended)).await?;
+
+        let missing = ended.bytes.saturating_sub(self.position(ended.attempt).bytes);
+        if missing > 0 {
+            let words = format!(
+                "[windlass: {} of output missing here: its processor no longer has it]",
+                model::text::size(missing)
+            );
+            let chunk = Chunk::mark(ended.attempt, ended.ended_us, &words);
+            let position = ReadPosition { bytes: ended.bytes, marks: 0 };
+            self.send(vec![PositionedChunk { chunk, position }], false).await?;
+        }
+        Ok(())
+    }
+
+    /// Passes on the logs of running attempts, and keeps polling them if the request follows.
+    async fn copy_running(&mut self, request: &ReadRequest) -> Result<(), ReadError> {
         let mut before = Vec::new();
-        let mut pause = PAUSE.0;
+        let mut pause = PAUSE_MIN;
         loop {
             let mut running = self.logs.running(self.node, request.run);
             running.retain(|attempt| request.selects(*attempt));
-            // Those that have ended meanwhile are read once more.
+            // Attempts that have ended since the last round are read once more.
             before.extend(&running);
             before.sort();
             before.dedup();
             for attempt in std::mem::replace(&mut before, running) {
                 if self.copy(attempt, u64::MAX, None).await? {
-                    pause = PAUSE.0;
+                    pause = PAUSE_MIN;
                 }
             }
             if !request.follow {
                 return Ok(());
             }
+
             self.send(Vec::new(), true).await?;
             tokio::time::sleep(pause).await;
-            pause = PAUSE.1.min(pause + pause / 4);
+            pause = PAUSE_MAX.min(pause + pause / 4);
         }
     }
 
@@ -119,6 +137,7 @@ impl Reading {
         let mut offset = first;
         let time_us = ended.map(|ended| ended.ended_us);
         let remote_id = ended.and_then(|ended| ended.remote_id.as_deref());
+
         while offset < size {
             let mut part = self
                 .logs
@@ -129,6 +148,7 @@ impl Reading {
             if part.is_empty() {
                 break;
             }
+
             let now_us = system::now_us();
             let chunks = part.chunks(CHUNK_BYTES_MAX).map(|data| {
                 offset += data.len() as u64;

@@ -81,7 +81,8 @@ impl OutputReader {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Piece, ReadError>>> {
         let next = self.pieces.poll_recv(context);
-        if let (Poll::Ready(Some(Ok(piece))), Some(flow_control)) = (&next, &mut self.flow_control)
+        if let Poll::Ready(Some(Ok(piece))) = &next
+            && let Some(flow_control) = &mut self.flow_control
         {
             flow_control.consumed(piece.cost());
         }

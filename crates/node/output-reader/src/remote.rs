@@ -149,6 +149,7 @@ impl RemoteOutput {
         let Some(messages) = &session.messages else {
             return Some(OutputReader::empty(request.follow));
         };
+
         let message = |request| {
             let kind = Some(read_output::Kind::Wanted(request));
             ToWorker { kind: Some(to_worker::Kind::ReadOutput(ReadOutput { number, kind })) }
@@ -161,6 +162,7 @@ impl RemoteOutput {
             interrupt_readers(old);
             return None;
         }
+
         let (pieces, inbox) = mpsc::channel(PIECES_MAX);
         session.reads.insert(number, Reader { run: request.run, pieces });
         let flow_control = CreditGranter {
@@ -220,25 +222,24 @@ impl NodeSession {
             let Some(reader) = session.reads.get(&number) else { return };
             let (piece, end) = wire::piece(reader.run, output);
             let sent = piece.map_or(Ok(()), |piece| reader.pieces.try_send(Ok(piece)));
-            let Err(error) = sent else {
-                if let Some(end) = end {
-                    if let Err(error) = end {
-                        // If the buffer is full the error is lost, but the reader still sees the
-                        // end.
-                        let _ = reader.pieces.try_send(Err(error));
+
+            match sent {
+                Ok(()) => match end {
+                    None => return,
+                    Some(Ok(())) => {}
+                    // If the buffer is full the error is lost, but the reader still sees the end.
+                    Some(Err(error)) => _ = reader.pieces.try_send(Err(error)),
+                },
+                Err(mpsc::error::TrySendError::Full(_)) => {
+                    tracing::warn!(target: crate::LOG_TARGET,
+                        node = %self.node,
+                        "the node sent more output than allowed; reading is aborted"
+                    );
+                    if let Some(messages) = &session.messages {
+                        let _ = messages.send(stop(number)); // Fails if the session has ended.
                     }
-                    session.reads.remove(&number);
                 }
-                return;
-            };
-            if let mpsc::error::TrySendError::Full(_) = error {
-                tracing::warn!(target: crate::LOG_TARGET,
-                    node = %self.node,
-                    "the node sent more output than allowed; reading is aborted"
-                );
-                if let Some(messages) = &session.messages {
-                    let _ = messages.send(stop(number)); // Fails if the session has ended.
-                }
+                Err(mpsc::error::TrySendError::Closed(_)) => {}
             }
             session.reads.remove(&number);
         });

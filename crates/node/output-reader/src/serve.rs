@@ -97,6 +97,7 @@ impl OutputServer {
             }
             None => ReadRequest::begin(message),
         };
+
         self.remove_finished();
         let listed: usize = self.reads.values().map(ReadState::listed).sum();
         let all = listed + request.ended.len() + request.positions.len();
@@ -113,7 +114,9 @@ impl OutputServer {
         } else {
             Some(self.begin(number, request))
         };
-        self.reads.extend(state.map(|state| (number, state)));
+        if let Some(state) = state {
+            self.reads.insert(number, state);
+        }
     }
 
     fn begin(&self, number: u64, request: ReadRequest) -> ReadState {

@@ -90,13 +90,14 @@ impl OutputSources {
         answers: mpsc::Sender<Output>,
     ) {
         let request = ReadRequest::begin(request);
-        let reader = self.read_here(node, &request).filter(|_| !request.is_too_long());
+        let reader = if request.is_too_long() { None } else { self.read_here(node, &request) };
         let Some(mut reader) = reader else {
             let error = ReadError::interrupted("it has no session with the leader");
             // The other node may have disconnected.
             let _ = answers.send(wire::output(0, Some(Err(error)))).await;
             return;
         };
+
         loop {
             let piece = tokio::select! {
                 piece = reader.next() => piece,

@@ -61,37 +61,51 @@ pub(crate) fn read(
                 () = sender.closed() => return,
             }
         }
-        let reader =
-            tokio::task::spawn_blocking(move || FallbackReader::begin(tails, unreachable, request))
-                .await;
-        let Ok(mut reader) = reader else { return };
-        loop {
-            let read = tokio::task::spawn_blocking(move || {
-                let chunks = reader.chunks();
-                (reader, chunks)
-            });
-            let (returned, chunks) = match read.await {
-                Ok(done) => done,
-                Err(error) => {
-                    // The reader may have been dropped.
-                    let _ = sender.send(Err(ReadError::failed(error.to_string()))).await;
-                    return;
-                }
-            };
-            reader = returned;
-            if chunks.is_empty()
-                || sender.send(Ok(Piece { chunks, caught_up: false })).await.is_err()
-            {
-                return;
-            }
-        }
+        send_stored(tails, unreachable, request, sender).await;
     });
     OutputReader::new(pieces)
 }
 
+/// Sends the tails that are stored here, with marks for the output that is missing.
+async fn send_stored(
+    tails: Arc<Tails>,
+    unreachable: UnreachableNode,
+    request: ReadRequest,
+    sender: mpsc::Sender<Result<Piece, ReadError>>,
+) {
+    let reader =
+        tokio::task::spawn_blocking(move || FallbackReader::begin(tails, unreachable, request))
+            .await;
+    let Ok(mut reader) = reader else { return };
+
+    loop {
+        let read = tokio::task::spawn_blocking(move || {
+            let chunks = reader.chunks();
+            (reader, chunks)
+        });
+        let (returned, chunks) = match read.await {
+            Ok(done) => done,
+            Err(error) => {
+                // The reader may have been dropped.
+                let _ = sender.send(Err(ReadError::failed(error.to_string()))).await;
+                return;
+            }
+        };
+        reader = returned;
+
+        if chunks.is_empty() || sender.send(Ok(Piece { chunks, caught_up: false })).await.is_err() {
+            return;
+        }
+    }
+}
+
 /// One mark for all running attempts, placed at the first of them.
 fn running(unreachable: &UnreachableNode, request: &ReadRequest) -> Option<PositionedChunk> {
-    let first = *unreachable.running.first().filter(|_| !unreachable.is_followed)?;
+    if unreachable.is_followed {
+        return None;
+    }
+
+    let first = *unreachable.running.first()?;
     let is_shown = |attempt| request.positions.get(attempt).is_some_and(|at| at.bytes > 0);
     let subject = match unreachable.running.len() {
         1 if is_shown(&first) => "what else one attempt has".to_owned(),
@@ -105,6 +119,7 @@ fn running(unreachable: &UnreachableNode, request: &ReadRequest) -> Option<Posit
         "[windlass: {subject} written so far cannot be shown: it lies on {}]",
         unreachable.description
     );
+
     let position = request.positions.get(&first).copied().unwrap_or_default();
     let position = ReadPosition { marks: position.marks + 1, ..position };
     Some(PositionedChunk { chunk: Chunk::mark(first, 0, &description), position })
@@ -171,6 +186,7 @@ impl FallbackReader {
         let chunks = chunks.into_iter().filter_map(|chunk| wire::positioned(attempt, chunk));
         let chunks: Vec<PositionedChunk> =
             chunks.filter(|positioned| positioned.position > position).collect();
+
         let mut all = Vec::new();
         if let Some(first) = chunks.first()
             && start > position.bytes
@@ -181,11 +197,8 @@ impl FallbackReader {
         let shown =
             |positioned: &PositionedChunk| self.request.streams.includes(positioned.chunk.stream);
         all.extend(chunks.into_iter().filter(shown));
-        let is_lost = matches!(ended.output_index, OutputIndex::Lost { .. });
-        if !is_lost && ended.bytes > position.bytes {
-            all.push(self.gap(attempt, ended.ended_us, &mut position, ended.bytes));
-        }
-        if is_lost {
+
+        if matches!(ended.output_index, OutputIndex::Lost { .. }) {
             let description = format!(
                 "[windlass: output may be missing here: it was stored on {}]",
                 self.unreachable.description
@@ -195,7 +208,10 @@ impl FallbackReader {
                 chunk: Chunk::mark(attempt, ended.ended_us, &description),
                 position,
             });
+        } else if ended.bytes > position.bytes {
+            all.push(self.gap(attempt, ended.ended_us, &mut position, ended.bytes));
         }
+
         all.reverse();
         all
     }

@@ -29,7 +29,8 @@ impl ReadRequest {
         self.split(usize::MAX).pop().unwrap_or_default()
     }
 
-    fn split(&self, entries_max: usize) -> Vec<OutputRequest> {
+    /// The request without its lists of finished attempts and positions.
+    fn first_message(&self) -> OutputRequest {
         let range = |range: std::ops::RangeInclusive<u32>| IndexRange {
             first: *range.start(),
             last: *range.end(),
@@ -48,8 +49,12 @@ impl ReadRequest {
             ..OutputRequest::default()
         };
         first.set_streams(self.streams.into());
-        let mut messages = vec![first];
-        let last = |messages: &mut Vec<OutputRequest>| {
+        first
+    }
+
+    fn split(&self, entries_max: usize) -> Vec<OutputRequest> {
+        let mut messages = vec![self.first_message()];
+        let index_with_room = |messages: &mut Vec<OutputRequest>| {
             let full =
                 |last: &&mut OutputRequest| last.ended.len() + last.places.len() >= entries_max;
             if let Some(last) = messages.last_mut().filter(full) {
@@ -58,6 +63,7 @@ impl ReadRequest {
             }
             messages.len() - 1
         };
+
         for ended in &self.ended {
             let at = match ended.output_index {
                 OutputIndex::End(at) => {
@@ -68,13 +74,16 @@ impl ReadRequest {
                 // damaged records are its own.
                 OutputIndex::Unwritten | OutputIndex::Damaged => continue,
             };
-            let to = last(&mut messages);
-            let attempt = Some(ended.attempt.into());
-            let was_running = ended.output_index == OutputIndex::Lost { was_running: true };
-            messages[to].ended.push(EndedOutput { attempt, at, was_running });
+            let to = index_with_room(&mut messages);
+            messages[to].ended.push(EndedOutput {
+                attempt: Some(ended.attempt.into()),
+                at,
+                was_running: ended.output_index == OutputIndex::Lost { was_running: true },
+            });
         }
+
         for (attempt, position) in &self.positions {
-            let to = last(&mut messages);
+            let to = index_with_room(&mut messages);
             let ReadPosition { bytes, marks } = *position;
             let attempt = Some((*attempt).into());
             messages[to].places.push(OutputPosition { attempt, bytes, marks });
@@ -94,7 +103,9 @@ impl ReadRequest {
         };
         for elements in &message.live {
             let all: &mut RangeSet = request.live.entry(elements.task).or_default();
-            elements.indices.iter().for_each(|range| all.insert_range(range.first..=range.last));
+            for range in &elements.indices {
+                all.insert_range(range.first..=range.last);
+            }
         }
         request.add(message);
         request

@@ -41,7 +41,8 @@ impl Repair {
                     tracing::warn!(%error, "cannot store the end of some output of this node");
                 }
                 let mut progress = self.progress();
-                (progress.has_own_tails, progress.drained_since_ms) = (true, drained);
+                progress.has_own_tails = true;
+                progress.drained_since_ms = drained;
                 last = Instant::now();
             }
             tokio::time::sleep(INTERVAL).await;
@@ -50,8 +51,10 @@ impl Repair {
 
     fn drained_since_ms(&self, state: &State) -> Option<u64> {
         let node = self.this_node.node();
-        let is_empty = state.node(node).is_none_or(|worker| worker.assigned.is_empty());
-        state.drain(node).filter(|_| is_empty).map(|drain| drain.since_ms)
+        if state.node(node).is_some_and(|worker| !worker.assigned.is_empty()) {
+            return None;
+        }
+        state.drain(node).map(|drain| drain.since_ms)
     }
 
     fn collect_tails(&self, state: &State) -> Result<(), Error> {
@@ -63,7 +66,7 @@ impl Repair {
                 || history.is_copy_pending()
                 || !matches!(history.head(run), Lookup::NotFound)
         };
-        let collected = outputs.tails.collect_own((outputs.own, &outputs.local.store), is_known);
+        let collected = outputs.tails.collect_own(outputs.own, &outputs.local.store, is_known);
         collected.map_err(|error| Error::Failed(error.to_string()))
     }
 

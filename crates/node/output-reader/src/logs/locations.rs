@@ -18,12 +18,18 @@ pub(super) type EndedByNode = BTreeMap<NodeId, Vec<EndedAttempt>>;
 pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> EndedByNode {
     let run = resolved.run;
     let mut found = EndedByNode::new();
+
     // Reading task by task would decode each block of history thousands of times.
     let is_large = resolved.whole && resolved.tasks.len() > TASKS_FEW_MAX;
-    let mut all = is_large
-        .then(|| history.attempts_of_run(run, |fact| output_index(fact).is_some()))
-        .flatten();
-    all.iter_mut().for_each(|all| all.sort_by_key(|fact| std::cmp::Reverse(fact.task)));
+    let mut all = if is_large {
+        history.attempts_of_run(run, |fact| output_index(fact).is_some())
+    } else {
+        None
+    };
+    if let Some(all) = &mut all {
+        all.sort_by_key(|fact| std::cmp::Reverse(fact.task));
+    }
+
     for (task, ordinals) in &resolved.tasks {
         let array = resolved.spec.tasks[*task as usize].indices();
         let attempt = |ordinal, number| {
@@ -32,11 +38,12 @@ pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> Ende
         };
         let entries: Box<dyn Iterator<Item = ElementRecord>> = match &mut all {
             Some(all) => {
-                let own = all.split_off(all.partition_point(|fact| fact.task > *task));
-                Box::new(own.into_iter().map(ElementRecord::Attempt))
+                let of_task = all.split_off(all.partition_point(|fact| fact.task > *task));
+                Box::new(of_task.into_iter().map(ElementRecord::Attempt))
             }
             None => Box::new(history.elements(run, *task, ordinals, StateSet::ANY)),
         };
+
         for entry in entries {
             match entry {
                 ElementRecord::Attempt(fact) => {
@@ -60,22 +67,25 @@ pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> Ende
                     if let Some(first) = ordinals.ranges_from(*range.start()).next() {
                         let first = (*first.start()).max(*range.start());
                         let attempt = attempt(first, resolved.attempt.unwrap_or(1));
-                        let output_index = OutputIndex::Damaged;
-                        let ended = EndedAttempt {
-                            attempt,
-                            output_index,
-                            bytes: u64::MAX,
-                            started_us: 0,
-                            ended_us: 0,
-                            remote_id: None,
-                        };
-                        found.entry(own).or_default().push(ended);
+                        found.entry(own).or_default().push(damaged(attempt));
                     }
                 }
             }
         }
     }
     found
+}
+
+/// Stands for an attempt whose record in history is damaged.
+fn damaged(attempt: Attempt) -> EndedAttempt {
+    EndedAttempt {
+        attempt,
+        output_index: OutputIndex::Damaged,
+        bytes: u64::MAX,
+        started_us: 0,
+        ended_us: 0,
+        remote_id: None,
+    }
 }
 
 /// Where the output of a finished attempt is indexed; `None` if it has no output.

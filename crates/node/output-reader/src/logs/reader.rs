@@ -382,12 +382,13 @@ impl Reader {
         } else {
             format!("node {name}, which cannot be reached: {}", entry.why)
         };
-        let lost = entry
-            .request
-            .ended
-            .iter()
-            .filter(|ended| matches!(ended.output_index, OutputIndex::Lost { .. }));
-        self.marked_lost.extend(lost.map(|ended| ended.attempt));
+
+        for ended in &entry.request.ended {
+            if matches!(ended.output_index, OutputIndex::Lost { .. }) {
+                self.marked_lost.insert(ended.attempt);
+            }
+        }
+
         let live = std::mem::take(&mut entry.request.live);
         let ended = std::mem::take(&mut entry.request.ended);
         let running = if live.is_empty() {
@@ -399,11 +400,13 @@ impl Reader {
         self.set_positions(node, &mut request);
         let known = |attempt: &Attempt| Some((*attempt, self.merger.position(*attempt)?));
         request.positions.extend(running.iter().filter_map(known));
+
         let is_followed = entry.request.follow;
         let unreachable = UnreachableNode { node, description, running, is_followed };
         let forwarded = self.forwarded(node);
         let reader = self.context.sources.read_fallback(unreachable, forwarded, request.clone());
         self.merger.add(node, request, reader);
+
         if entry.request.follow {
             // New output can still be read if the node returns.
             entry.request.live = live;

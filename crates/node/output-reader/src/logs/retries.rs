@@ -51,9 +51,12 @@ pub(super) enum RetryAction {
 
 impl RetryQueue {
     pub(super) fn new(sources: &OutputSources) -> RetryQueue {
-        let changes = sources.changes();
-        let has_others = sources.has_others();
-        RetryQueue { entries: Vec::new(), silent_since: BTreeMap::new(), changes, has_others }
+        RetryQueue {
+            entries: Vec::new(),
+            silent_since: BTreeMap::new(),
+            changes: sources.changes(),
+            has_others: sources.has_others(),
+        }
     }
 
     /// Adds a read. `had_output`: the node had sent output before the read failed.

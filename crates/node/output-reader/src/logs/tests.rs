@@ -81,7 +81,8 @@ impl World {
         let ordinals = vec![record::Range { first: index - 1, last: index - 1 }];
         let pick =
             record::Pick { run: RUN.0, task: 0, ordinals, prefetched: false, borrows: false };
-        let (node_id, picks) = (node(on).to_bytes(), vec![pick]);
+        let node_id = node(on).to_bytes();
+        let picks = vec![pick];
         self.apply(Kind::Place(record::Place { node_id, epoch: 1, picks }));
     }
 
@@ -147,7 +148,8 @@ async fn reported(session: &mut Session, index: u32, outcome: &Outcome) {
 #[tokio::test(flavor = "multi_thread")]
 async fn output_of_two_nodes_is_merged_by_time() {
     let mut world = World::new();
-    let (mut two, mut three) = (Worker::new(), Worker::new());
+    let mut two = Worker::new();
+    let mut three = Worker::new();
     let _sessions =
         [Session::open(&two, 2, &world.control), Session::open(&three, 3, &world.control)];
     for (on, index) in [(2, 1), (3, 2), (3, 3)] {
@@ -169,7 +171,8 @@ async fn output_of_two_nodes_is_merged_by_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn following_includes_nodes_that_are_added_later() {
     let mut world = World::new();
-    let (mut two, mut three) = (Worker::new(), Worker::new());
+    let mut two = Worker::new();
+    let mut three = Worker::new();
     let _sessions =
         [Session::open(&two, 2, &world.control), Session::open(&three, 3, &world.control)];
     world.place(2, 1);
@@ -289,7 +292,8 @@ async fn output_lost_to_a_full_disk_is_marked_once() {
     let mut followers = [world.read("1[1-2]", true), world.read("1[1-2]", true)];
     two.write(attempt(1), 10, b"some\n");
     let mut some = two.end(attempt(1));
-    (some.output_bytes, some.output_dropped_bytes) = (5 + 2048, 2048);
+    some.output_bytes = 5 + 2048;
+    some.output_dropped_bytes = 2048;
     // Of the second attempt the disk stored nothing, not even its end frame.
     let none =
         Outcome { output: None, output_bytes: 3072, output_dropped_bytes: 3072, ..some.clone() };

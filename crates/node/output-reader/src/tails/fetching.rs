@@ -38,8 +38,11 @@ pub(crate) async fn fetch(
         let missing = attempts.into_iter().filter(|attempt| !local.contains_key(attempt));
         missing.take(FETCHED_MAX).collect::<BTreeSet<Attempt>>()
     });
-    let Some(missing) = missing.await.filter(|missing| !missing.is_empty()) else { return };
-    let mut missing = missing;
+    let Some(mut missing) = missing.await else { return };
+    if missing.is_empty() {
+        return;
+    }
+
     let mut incoming = control_peers.tails(node, &missing);
     let mut found: Vec<Tail> = Vec::new();
     let all = async {
@@ -54,6 +57,7 @@ pub(crate) async fn fetch(
     };
     // On a timeout, the tails that have arrived are stored.
     let _ = tokio::time::timeout(FETCH_TIMEOUT, all).await;
+
     let stored = blocking(tails, move |tails| tails.keep(node, &found)).await;
     if let Some(Err(error)) = stored {
         tracing::warn!(target: crate::LOG_TARGET, %node, %error, "cannot store the copies of this node's output that other nodes have");

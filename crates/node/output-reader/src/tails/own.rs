@@ -22,7 +22,8 @@ impl Tails {
     /// Stores the missing tails of what has ended in `output`, for runs that are still known.
     pub fn collect_own(
         &self,
-        (node, output): (NodeId, &Store),
+        node: NodeId,
+        output: &Store,
         is_known: impl Fn(RunId) -> bool,
     ) -> io::Result<()> {
         let path = self.dir.join(FILE);
@@ -31,6 +32,7 @@ impl Tails {
             Some(OutputRef { segment: segment.parse().ok()?, offset: offset.parse().ok()? })
         });
         let mut next = noted.unwrap_or(OutputRef { segment: 0, offset: 0 });
+
         loop {
             let from = next;
             let mut ends = output.ends(&mut next, ATTEMPTS_MAX);
@@ -38,11 +40,13 @@ impl Tails {
                 return Ok(());
             }
             let is_last = ends.len() < ATTEMPTS_MAX;
+
             self.retain_missing(&mut ends, |end| (node, end.attempt, end.time_us));
             let by_run = ends.chunk_by(|a, b| a.attempt.element.run == b.attempt.element.run);
             for end in by_run.filter(|ends| is_known(ends[0].attempt.element.run)).flatten() {
                 self.keep(node, tail(output, end.attempt, end.at).as_slice())?;
             }
+
             segment::create_dir(&self.dir)?;
             fs::write(&path, format!("{} {}", next.segment, next.offset))?;
             if is_last {

@@ -15,7 +15,7 @@ fn run(worker: &mut Worker, indices: std::ops::Range<u32>) {
 }
 
 fn collect(tails: &Tails, worker: &Worker) {
-    tails.collect_own((node(2), &worker.local.store), |_| true).unwrap();
+    tails.collect_own(node(2), &worker.local.store, |_| true).unwrap();
 }
 
 fn list(tails: &Tails, from: u64) -> Vec<Entry> {
@@ -43,10 +43,11 @@ fn line(tails: &Tails, index: u32) -> Option<Vec<u8>> {
 
 #[test]
 fn own_output_gets_each_tail_once_unless_its_run_is_gone() {
-    let (dir, mut worker) = (TempDir::new().unwrap(), Worker::new());
+    let dir = TempDir::new().unwrap();
+    let mut worker = Worker::new();
     let tails = Tails::open(dir.path());
     run(&mut worker, 1..2);
-    tails.collect_own((node(2), &worker.local.store), |_| false).unwrap();
+    tails.collect_own(node(2), &worker.local.store, |_| false).unwrap();
     run(&mut worker, 2..4);
     worker.end(attempt(4));
     worker.write(attempt(5), 5, b"it still runs");
@@ -63,7 +64,8 @@ fn own_output_gets_each_tail_once_unless_its_run_is_gone() {
 
 #[test]
 fn only_missing_tails_are_copied_and_only_new_ones_are_listed() {
-    let (dir, mut worker) = (TempDir::new().unwrap(), Worker::new());
+    let dir = TempDir::new().unwrap();
+    let mut worker = Worker::new();
     let [theirs, ours] = ["theirs", "ours"].map(|name| Tails::open(dir.path().join(name)));
     run(&mut worker, 1..4);
     collect(&theirs, &worker);
@@ -83,7 +85,8 @@ fn only_missing_tails_are_copied_and_only_new_ones_are_listed() {
 
 #[test]
 fn tails_that_were_removed_for_room_do_not_come_back() {
-    let (dir, mut worker) = (TempDir::new().unwrap(), Worker::new());
+    let dir = TempDir::new().unwrap();
+    let mut worker = Worker::new();
     let open = |name| Tails::open(dir.path().join(name));
     // Each start begins a new file.
     for indices in [1..6, 6..7] {
@@ -91,7 +94,8 @@ fn tails_that_were_removed_for_room_do_not_come_back() {
         collect(&open("theirs"), &worker);
         copy(&open("theirs"), 0, &open("ours"));
     }
-    let (theirs, ours) = (open("theirs"), open("ours"));
+    let theirs = open("theirs");
+    let ours = open("ours");
     ours.prune(200, DAY).unwrap();
     assert_eq!(list(&ours, 0).len(), 1);
     run(&mut worker, 7..8);

@@ -74,7 +74,8 @@ impl Contacts for Known {
 
 fn credentials(authority: &Authority, number: u8) -> Arc<Credentials> {
     let now_s = 4_000_000_000;
-    let (cluster, incarnation) = (authority.cluster(), 1);
+    let cluster = authority.cluster();
+    let incarnation = 1;
     let identity = Identity { cluster, incarnation, node: node(number), roles: Roles::BOTH };
     let key = NodeKey::generate().unwrap();
     let made = authority.certify(&identity, &key.public(), ca::LIFE, now_s).unwrap();

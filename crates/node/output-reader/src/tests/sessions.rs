@@ -5,7 +5,8 @@ use crate::chunk::PositionedChunk;
 
 #[tokio::test]
 async fn output_of_a_worker_is_followed_through_its_session() {
-    let (mut worker, control) = (Worker::new(), Control::new(None));
+    let mut worker = Worker::new();
+    let control = Control::new(None);
     worker.write(attempt(1), 10, b"before\n");
     let _session = Session::open(&worker, 2, &control);
     let mut reader = control.sources.read(node(2), &live(true)).unwrap();
@@ -24,7 +25,8 @@ async fn output_of_a_worker_is_followed_through_its_session() {
 
 #[tokio::test]
 async fn only_selected_output_is_read_sorted_by_time() {
-    let (mut worker, control) = (Worker::new(), Control::new(None));
+    let mut worker = Worker::new();
+    let control = Control::new(None);
     for (index, time_us, line) in
         [(1, 10, "a\n"), (2, 20_000, "b\n"), (1, 40_000, "c\n"), (3, 50_000, "d\n")]
     {
@@ -52,7 +54,8 @@ async fn only_selected_output_is_read_sorted_by_time() {
 
 #[tokio::test]
 async fn a_slow_reader_delays_only_itself() {
-    let (mut worker, control) = (Worker::new(), Control::new(None));
+    let mut worker = Worker::new();
+    let control = Control::new(None);
     let words = numbered(0..500_000);
     for (count, part) in words.chunks(400_000).enumerate() {
         worker.write(attempt(1), count as u64 * 100_000, part);
@@ -83,13 +86,15 @@ async fn a_slow_reader_delays_only_itself() {
 
 #[tokio::test]
 async fn an_interrupted_reader_resumes_at_its_position() {
-    let (mut worker, control) = (Worker::new(), Control::new(None));
+    let mut worker = Worker::new();
+    let control = Control::new(None);
     let words = numbered(0..200_000);
     for (count, part) in words.chunks(10_000).enumerate() {
         worker.write(attempt(1), count as u64 * 100_000, part);
     }
     let mut merger = OutputMerger::default();
-    let (mut all, mut cuts) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut cuts = 0;
     let mut session = Some(Session::open(&worker, 2, &control));
     let mut request = live(true);
     merger.add(node(2), request.clone(), control.sources.read(node(2), &request).unwrap());
@@ -148,7 +153,8 @@ async fn a_node_that_exceeds_its_credit_is_cut_off() {
 
 #[tokio::test]
 async fn a_worker_refuses_too_many_readers() {
-    let (worker, control) = (Worker::new(), Control::new(None));
+    let worker = Worker::new();
+    let control = Control::new(None);
     let _session = Session::open(&worker, 2, &control);
     let mut readers: Vec<OutputReader> =
         (0..65).map(|_| control.sources.read(node(2), &live(true)).unwrap()).collect();
@@ -161,7 +167,8 @@ async fn a_worker_refuses_too_many_readers() {
 
 #[tokio::test]
 async fn unrecoverable_output_is_marked() {
-    let (mut worker, control) = (Worker::new(), Control::new(None));
+    let mut worker = Worker::new();
+    let control = Control::new(None);
     worker.write(attempt(1), 10, b"nobody heard of its end\n");
     worker.end(attempt(1));
     worker.local.live.forget(&[attempt(1)]);

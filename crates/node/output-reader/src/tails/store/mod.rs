@@ -86,9 +86,10 @@ impl Tails {
             let Ok(bytes) = std::fs::read(self.dir.join(name.to_string())) else { continue };
             for (offset, header) in format::headers(&bytes) {
                 if header.node == node && attempts.contains(&header.attempt) {
-                    let file = name.number;
-                    let time_us = header.time_us;
-                    found.insert(header.attempt, TailLocation { file, offset, time_us });
+                    found.insert(
+                        header.attempt,
+                        TailLocation { file: name.number, offset, time_us: header.time_us },
+                    );
                 }
             }
         }
