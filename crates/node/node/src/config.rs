@@ -82,19 +82,24 @@ impl Config {
     pub(crate) fn info(&self, data_dir: &Path, this_node: &NodeIdentity) -> Info {
         let (mut gpus, counted) = gpus::offered(self.counted.clone(), self.device_dir.as_deref());
         gpus.are_closed = self.closes_gpus;
+
         let has_gpus = counted.get(model::gpus::NAME) > 0;
-        let obstacle = if rustix::process::geteuid().is_root() {
-            gpus.devices
-                .is_empty()
-                .then_some("the GPUs are declared with `--resource`, not detected")
-        } else {
+        let obstacle = if !rustix::process::geteuid().is_root() {
             Some("the node does not run as root")
+        } else if gpus.devices.is_empty() {
+            Some("the GPUs are declared with `--resource`, not detected")
+        } else {
+            None
         };
-        if let Some(obstacle) = obstacle.filter(|_| self.closes_gpus && has_gpus) {
+        if self.closes_gpus
+            && has_gpus
+            && let Some(obstacle) = obstacle
+        {
             tracing::warn!(
                 "`--close-gpus` has no effect, since {obstacle}: access to GPUs is restricted only by environment variables"
             );
         }
+
         Info {
             node: this_node.node(),
             name: self.name.clone(),
@@ -130,13 +135,6 @@ pub struct StorageConfig {
     pub retention: Retention,
     /// Retention for the runs of certain namespaces.
     pub namespaces: BTreeMap<String, Retention>,
-}
-
-impl StorageConfig {
-    /// The most bytes of files, and how long they stay.
-    pub(crate) fn for_files(&self) -> (u64, std::time::Duration) {
-        (self.files_bytes, self.files_keep)
-    }
 }
 
 impl Default for StorageConfig {

@@ -29,7 +29,8 @@ async fn watch(parts: &Parts) {
     let history = parts.stores.history.unlimited();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let (view, now_ms) = (parts.views.borrow().clone(), system::now_ms());
+        let view = parts.views.borrow().clone();
+        let now_ms = system::now_ms();
         let is_ahead = view.state.cluster_time().legacy_ticks_until_ms > now_ms + AGREEMENT_MS;
         if !is_ahead || now_ms < system::CLOCK_MS_MIN || history.is_copy_pending() {
             continue;

@@ -65,22 +65,28 @@ async fn lead(parts: &Parts) {
     let mut calls = JoinSet::<Answered>::new();
     let mut is_confirmed = false;
     let providers = Arc::new(Providers::default());
+
     loop {
         while let Some(Ok((pool, call, result))) = calls.try_join_next() {
             if let Err(error) = &result {
                 tracing::warn!(pool = pool.name, ?call, %error, "a call to a provider has failed");
             }
-            is_confirmed &= call != Call::List;
+            if call == Call::List {
+                is_confirmed = false;
+            }
             scaler.answered(&pool, &call, result, clock.now());
         }
+
         let mut view = views.borrow_and_update().clone();
         if !is_confirmed && !view.state.pools().is_empty() {
             let Ok(confirmed) = state.view().await else {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
-            (view, is_confirmed) = (confirmed, true);
+            view = confirmed;
+            is_confirmed = true;
         }
+
         let mut pause = PAUSE;
         for (pool, step) in scaler.decide(&view.state, &view.connections, clock.now()) {
             let committed = match step {
@@ -97,6 +103,7 @@ async fn lead(parts: &Parts) {
                     continue;
                 }
             };
+
             is_confirmed = false;
             if let Err(error) = committed {
                 tracing::warn!(pool = pool.name, %error, "a change of a pool has failed");
@@ -107,6 +114,7 @@ async fn lead(parts: &Parts) {
                 }
             }
         }
+
         let has_pools = !view.state.pools().is_empty();
         drop(view);
         tokio::time::sleep(pause).await;
@@ -154,28 +162,18 @@ async fn ask(
     let view = state.view().await.map_err(|why| CallError::TryAgain(why.to_string()))?;
     let provider = providers.get(&view.state, pool, secrets).map_err(CallError::Refused)?;
     let machine = |id: &str| view.state.pools().get(&pool.name)?.machines.get(id).cloned();
+
     match call {
         Call::List => {
             drop(view);
             provider.list().await.map(Reply::Listed)
         }
         Call::Start(id) => {
-            let Some(Boot { key, sealed_token, addresses }) =
-                machine(id).and_then(|one| one.boot.clone())
-            else {
+            let Some(boot) = machine(id).and_then(|machine| machine.boot.clone()) else {
                 return Err(CallError::TryAgain(format!("{id} no longer waits for its start")));
             };
             drop(view);
-            let sealed = Secret {
-                name: id.clone(),
-                key,
-                value: sealed_token,
-                from: id.clone(),
-                ..Secret::default()
-            };
-            let token =
-                secrets.unseal(&sealed).map_err(|why| CallError::Refused(why.to_string()))?;
-            let script = pool_provider::boot::script(pool, id, &token.value, &addresses);
+            let script = boot_script(secrets, pool, id, boot)?;
             provider.start(id, &script).await.map(Reply::Started)
         }
         Call::Stop(id) if machine(id).is_some_and(|machine| machine.ending.is_none()) => {
@@ -186,4 +184,17 @@ async fn ask(
             provider.stop(id).await.map(|()| Reply::Stopped)
         }
     }
+}
+
+/// The script that a new machine runs to join the cluster, with its join token unsealed.
+fn boot_script(secrets: &Secrets, pool: &Pool, id: &str, boot: Boot) -> Result<String, CallError> {
+    let sealed = Secret {
+        name: id.to_owned(),
+        key: boot.key,
+        value: boot.sealed_token,
+        from: id.to_owned(),
+        ..Secret::default()
+    };
+    let token = secrets.unseal(&sealed).map_err(|why| CallError::Refused(why.to_string()))?;
+    Ok(pool_provider::boot::script(pool, id, &token.value, &boot.addresses))
 }

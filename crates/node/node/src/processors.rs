@@ -65,22 +65,24 @@ impl Processors {
         let mut views = self.logs.views.clone();
         let mut tasks = JoinSet::new();
         let mut hosted = HashMap::<NodeId, Hosted>::new();
+
         loop {
             let view = views.borrow_and_update().clone();
             for (_, (task, pruner)) in hosted.extract_if(|id, _| view.state.node(*id).is_none()) {
                 task.abort();
-                // Whoever has removed it by force may have been wrong.
+                // A node that was removed by force may still run jobs.
                 tasks.spawn(async move {
                     let Some(pruner) = pruner else { return };
                     let _ = tokio::time::timeout(LAST_PRUNE, pruner.until_clean(false)).await;
                 });
             }
             while tasks.try_join_next().is_some() {}
+
             let is_new = |node: &&Arc<Node>| node.has_driver() && !hosted.contains_key(&node.id);
             let has_new = view.state.nodes().values().any(|node| is_new(&node));
             drop(view);
             if has_new {
-                // Only a confirmed state has all that an earlier leader may have asked a processor for.
+                // Only a confirmed state has every attempt that an earlier leader may have started.
                 let Ok(view) = self.state.view().await else {
                     tokio::time::sleep(PAUSE).await;
                     continue;
@@ -96,6 +98,7 @@ impl Processors {
                     hosted.insert(node.id, (task, pruner.ok()));
                 }
             }
+
             tokio::time::sleep(PAUSE).await;
             if views.changed().await.is_err() {
                 return;
@@ -126,6 +129,7 @@ impl Processors {
         let capacity = node.capacity;
         let is_recovered = node.is_lost;
         let sessions = self.sessions.clone();
+
         async move {
             let node = config.node;
             let name = config.name.clone();
@@ -135,6 +139,7 @@ impl Processors {
                     // Its registration ends the attempts of the former incarnation.
                     pruner.until_clean(true).await;
                 }
+
                 let driver = pruner.driver.clone();
                 let connector = RemoteConnector(Remote { node, driver, adopted }, capacity);
                 let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions));
@@ -144,6 +149,7 @@ impl Processors {
                     () = pruner.run() => Ok(()),
                 }
             };
+
             if let Err(error) = served.await {
                 tracing::warn!(node = name, error, "a processor cannot be used");
             }

@@ -140,6 +140,7 @@ impl Publisher {
         let mut purges = Vec::new();
         let mut is_copying = false;
         let mut published_at = Instant::now();
+
         while let Some(first) = inbox.recv().await {
             if first.can_wait() && inbox.is_empty() {
                 self.pace.pause(published_at).await;
@@ -150,41 +151,55 @@ impl Publisher {
                 let Ok(next) = inbox.try_recv() else { break };
                 self.collect(next, &mut view, &mut batch);
             }
-            is_copying &= batch.copied.is_none();
-            let again = (batch.copies_history && !is_copying).then(|| view.state.applied());
+
+            if batch.copied.is_some() {
+                is_copying = false;
+            }
+            let retry_index = (batch.copies_history && !is_copying).then(|| view.state.applied());
             if pending_facts.is_none()
-                && let Some(index) = self.history_gap(&batch).or(again)
+                && let Some(index) = self.history_gap(&batch).or(retry_index)
             {
                 is_copying = true;
-                self.history.set_copy_pending(true);
-                let publish_sender = self.publish_sender.clone();
-                self.history_copier.begin(index, async move |copied| {
-                    if let Some(publish_sender) = publish_sender.upgrade() {
-                        let _ = publish_sender.send(Publish::Copied(copied)).await;
-                    }
-                });
+                self.begin_history_copy(index);
                 pending_facts = Some(PendingFacts::default());
             }
+
             self.store_facts(batch.entries, batch.copied, &mut pending_facts)?;
             let published = Arc::new(view.clone());
             self.history.spare(published.clone());
             purges.append(&mut batch.purges);
             if pending_facts.is_none() {
-                purges
-                    .drain(..)
-                    .filter_map(run_filter::from_record)
-                    .for_each(|runs| self.history_writer.forget(runs));
+                for runs in purges.drain(..).filter_map(run_filter::from_record) {
+                    self.history_writer.forget(runs);
+                }
             }
+
             self.views.send_replace(published);
             self.live.forget(&batch.ended);
             // Published after the view, so that a client which receives an event finds it in the
             // view.
-            batch.events.into_iter().for_each(|(index, events)| self.events.add(index, events));
-            batch.runs.iter().for_each(|run| self.watchers.notify(*run));
+            for (index, events) in batch.events {
+                self.events.add(index, events);
+            }
+            for run in &batch.runs {
+                self.watchers.notify(*run);
+            }
             published_at = Instant::now();
         }
+
         self.events.close();
         Ok(())
+    }
+
+    /// Starts to fetch history up to `index` from another node, which ends in [`Publish::Copied`].
+    fn begin_history_copy(&self, index: u64) {
+        self.history.set_copy_pending(true);
+        let publish_sender = self.publish_sender.clone();
+        self.history_copier.begin(index, async move |copied| {
+            if let Some(publish_sender) = publish_sender.upgrade() {
+                let _ = publish_sender.send(Publish::Copied(copied)).await;
+            }
+        });
     }
 
     /// The entry up to which history is incomplete because this node only has a snapshot of it.
@@ -239,14 +254,17 @@ impl Publisher {
             Publish::Copied(copied) => batch.copied = Some(copied),
             Publish::Restored(index) => {
                 batch.restored = Some((index, batch.entries.last().map(|(last, _)| *last)));
-                self.feed.iter().for_each(Feed::add_gap);
+                if let Some(feed) = &self.feed {
+                    feed.add_gap();
+                }
             }
             Publish::Connections(connections) => {
                 let state = &view.state;
                 let now_ms = system::now_ms();
                 let events = events::connections(&view.connections, &connections, state, now_ms);
                 batch.events.push((state.applied(), events));
-                if !std::mem::replace(&mut batch.has_connections, true) {
+                if !batch.has_connections {
+                    batch.has_connections = true;
                     batch.runs.extend(state.runs().ids());
                 }
                 view.connections_version += 1;
@@ -262,14 +280,8 @@ impl Publisher {
                 };
                 batch.entries.push((index, facts));
                 batch.events.push((index, events::describe(&events, &state)));
-                self.metrics.work.count_events(&events);
-                if let (Some(traces), Some(commit)) = (&self.traces, commit) {
-                    trace_entry(traces, &events, &state, commit);
-                }
-                if self.metrics.work.is_counting() {
-                    events.iter().for_each(|event| log(index, event));
-                    self.metrics.schedules.count_events(&events);
-                }
+                self.observe_entry(&events, &state, commit);
+
                 for event in &events {
                     batch.add_event(event);
                     if let Event::Marked(mark) = event {
@@ -281,6 +293,23 @@ impl Publisher {
                 }
                 view.state = state;
             }
+        }
+    }
+
+    /// Passes the events of an applied entry to the metrics, the traces and the log.
+    fn observe_entry(&self, events: &[Event], state: &State, commit: Option<Commit>) {
+        self.metrics.work.count_events(events);
+        if let Some(traces) = &self.traces
+            && let Some(commit) = commit
+        {
+            trace_entry(traces, events, state, commit);
+        }
+
+        if self.metrics.work.is_counting() {
+            for event in events {
+                log(state.applied(), event);
+            }
+            self.metrics.schedules.count_events(events);
         }
     }
 }

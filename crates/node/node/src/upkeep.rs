@@ -109,19 +109,21 @@ pub(crate) struct Task {
 impl Task {
     /// Runs until the node stops.
     pub(crate) async fn run(self) {
-        let mut held = false;
+        let mut is_placement_paused = false;
         let mut due = CompactionSchedule::new(self.storage.compaction_bytes);
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+
         for count in 1u32.. {
             ticks.tick().await;
-            let hold = self.disk.watch();
-            if hold != held {
-                held = hold;
-                if self.control.send(Input::PausePlacement(hold)).await.is_err() {
+            let should_pause = self.disk.watch();
+            if should_pause != is_placement_paused {
+                is_placement_paused = should_pause;
+                if self.control.send(Input::PausePlacement(should_pause)).await.is_err() {
                     return;
                 }
             }
+
             if due.is_due(self.journal.log_bytes()) {
                 let begun = Instant::now();
                 match self.compact(due.made_bytes).await {
@@ -137,6 +139,7 @@ impl Task {
                     CompactionResult::NodeStops => return,
                 }
             }
+
             if count.is_multiple_of(TICKS_PER_PRUNE) || self.disk.needs_output_cleanup() {
                 self.prune().await;
                 self.prune_tails().await;
@@ -152,6 +155,7 @@ impl Task {
             );
             return CompactionResult::Failed;
         }
+
         let state = self.views.borrow().state.clone();
         // The journal drops its entries afterwards, so their facts must be on disk first.
         let history = self.history.clone();
@@ -166,6 +170,7 @@ impl Task {
                 return CompactionResult::Failed;
             }
         }
+
         let index = state.applied();
         let bytes = Arc::new(AtomicU64::new(0));
         let counted = bytes.clone();

@@ -68,7 +68,8 @@ fn wait<T: Send + 'static>(
 impl Files {
     pub fn open(
         data_dir: &Path,
-        (bytes_max, keep): (u64, Duration),
+        bytes_max: u64,
+        keep: Duration,
         this_node: Arc<NodeIdentity>,
         holders: Option<Holders>,
     ) -> Result<Arc<Files>, StartError> {
@@ -79,6 +80,7 @@ impl Files {
             keep,
             is_durable: holders.is_some(),
         };
+
         let path = data_dir.join("files");
         let what = "cannot use it for the files of jobs";
         let store = Store::open(&path, limits).map_err(|source| StartError::DataDir {

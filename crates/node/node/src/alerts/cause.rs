@@ -35,8 +35,11 @@ pub(super) async fn find(handle: &Handle, alert: &Webhook) -> Cause {
 async fn fill(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()> {
     let run = handle.runs().get(&alert.run.to_string(), &FAILED, 20).await.ok()?;
     let task = |element: &ElementStatus| &run.spec.tasks[element.element.task as usize];
-    let failed = run.elements.iter().min_by_key(|element| task(element).graph.allow_failure);
-    let failed = failed.filter(|_| alert.kind == AlertKind::Failed);
+    let failed = if alert.kind == AlertKind::Failed {
+        run.elements.iter().min_by_key(|element| task(element).graph.allow_failure)
+    } else {
+        None
+    };
     cause.details = details(&run, failed, alert.job.is_empty());
 
     let failed = failed?;
@@ -51,9 +54,14 @@ async fn fill(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()>
     Some(())
 }
 
-/// A message has little room for them, so each is cut, and the most telling come first.
+/// The lines that describe a run in an alert. Messages are short, so each line is truncated, and
+/// the most useful come first.
 fn details(run: &RunDetail, failed: Option<&ElementStatus>, has_no_name: bool) -> Vec<String> {
     let mut details = Vec::new();
+    if has_no_name {
+        details.push(format!("command: {:.100}", run.summary.command));
+    }
+
     let all: u64 = run.counts.iter().flat_map(|counts| counts.values()).sum();
     if failed.is_some() && all > 1 {
         let failures: u64 = run
@@ -63,6 +71,7 @@ fn details(run: &RunDetail, failed: Option<&ElementStatus>, has_no_name: bool) -
             .sum();
         details.push(format!("{failures} of {all} elements failed"));
     }
+
     if let Some(source) = run.spec.source.as_ref().filter(|source| source.tick_ms > 0) {
         details.push(format!(
             "tick: {}",
@@ -74,14 +83,13 @@ fn details(run: &RunDetail, failed: Option<&ElementStatus>, has_no_name: bool) -
     if !params.is_empty() {
         details.push(format!("parameters: {:.100}", params.join(" ")));
     }
+
     if let Some(failed) = failed {
         let place = failed.attempts.last().map(|last| format!(" on {}", last.node));
         details.push(format!("element: {}{}", failed.id, place.unwrap_or_default()));
-        let item = failed.item.clone().and_then(Item::into_text);
-        details.extend(item.map(|item| format!("item: {}", model::results::describe_item(&item))));
-    }
-    if has_no_name {
-        details.insert(0, format!("command: {:.100}", run.summary.command));
+        if let Some(item) = failed.item.clone().and_then(Item::into_text) {
+            details.push(format!("item: {}", model::results::describe_item(&item)));
+        }
     }
     details
 }

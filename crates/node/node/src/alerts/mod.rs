@@ -55,17 +55,13 @@ pub(crate) struct Alerts {
 
 impl Alerts {
     pub(crate) fn new(parts: &Parts, handle: Handle, url: String) -> Arc<Alerts> {
-        let committer = parts.peers.committer.clone();
-        let secrets = parts.stores.secrets.clone();
-        let views = parts.views.clone();
-        let requests = Semaphore::new(REQUESTS_MAX);
         Arc::new(Alerts {
-            views,
-            committer,
-            secrets,
+            views: parts.views.clone(),
+            committer: parts.peers.committer.clone(),
+            secrets: parts.stores.secrets.clone(),
             handle,
             url,
-            requests,
+            requests: Semaphore::new(REQUESTS_MAX),
             quiet_until: Mutex::default(),
         })
     }
@@ -75,13 +71,14 @@ impl Alerts {
         while_leading(leadership, || self.clone().deliver_all()).await;
     }
 
-    /// Delivers what waits and what is added, until there are no more views.
+    /// Delivers pending and new alerts, in order for each receiver, until the node stops.
     async fn deliver_all(self: Arc<Self>) {
         let mut views = self.views.clone();
         // The first of each queue is being delivered.
         let mut queues: HashMap<Receiver, VecDeque<Arc<Webhook>>> = HashMap::new();
         let mut deliveries = JoinSet::new();
         let mut last_id = 0;
+
         loop {
             let added: Vec<_> =
                 views.borrow_and_update().state.webhooks().after(last_id).cloned().collect();
@@ -93,6 +90,7 @@ impl Alerts {
                 }
                 queue.push_back(webhook);
             }
+
             tokio::select! {
                 changed = self.changed(&mut views, last_id) => if !changed { return },
                 Some(Ok(key)) = deliveries.join_next() => {
@@ -123,11 +121,13 @@ impl Alerts {
         let mut reported = None;
         let cause = OnceCell::new();
         let mut pauses = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+
         let error = loop {
             if !self.views.borrow().state.webhooks().contains(webhook.id) {
                 // An earlier leader has delivered it.
                 return receiver(&webhook);
             }
+
             let now_ms = self.views.borrow().state.cluster_time().time_at(now_ms());
             let is_last = webhook.test > 0 || now_ms > webhook.raised_ms.saturating_add(AGE_MS_MAX);
             let posted = self.send(&webhook, &cause).await;
@@ -153,6 +153,7 @@ impl Alerts {
             }
             tokio::time::sleep(pauses.failed()).await;
         };
+
         let end = Kind::EndWebhook(EndWebhook { id: webhook.id, error });
         while self.committer.commit(end.clone()).await.is_err() {
             tokio::time::sleep(PAUSE_MIN).await;
@@ -172,16 +173,20 @@ impl Alerts {
         alert: &Webhook,
         cause: &OnceCell<Cause>,
     ) -> Result<(), alert_sender::Error> {
-        // Somebody waits for a test.
-        while let Some(until) = self.quiet(&alert.url).filter(|_| alert.test == 0) {
+        // A test ignores the pause that the receiver has asked for, because a user waits for it.
+        while let Some(until) = self.quiet(&alert.url)
+            && alert.test == 0
+        {
             tokio::time::sleep_until(until).await;
         }
+
         let _permit = self.requests.acquire().await;
         let view = self.views.borrow().clone();
         let cause = cause.get_or_init(|| cause::find(&self.handle, alert)).await;
         let sender =
             Sender { state: &view.state, secrets: &self.secrets, url: &self.url, alert, cause };
         let sent = sender.send().await;
+
         if let Err(alert_sender::Error::Wait(_, pause)) = &sent {
             self.quiet_until().insert(alert.url.clone(), Instant::now() + *pause);
         }

@@ -75,19 +75,22 @@ impl Sender<'_> {
                 to.url
             )));
         }
-        let header = |(name, value): &(String, TextOrSecret)| Ok((name.clone(), text(value)?));
+
         let message = self.message(to.output);
+        let body = match to.format {
+            Format::Webhook => Body::json(&self.json(to.output.then(|| message.output()))),
+            Format::Slack => chat::slack(&message),
+            Format::Discord => chat::discord(&message),
+            Format::Teams => chat::teams(&message),
+            Format::Ntfy => chat::ntfy(&message),
+        };
+
+        let header = |(name, value): &(String, TextOrSecret)| Ok((name.clone(), text(value)?));
         Ok(alert_sender::Request {
             url,
             id: self.id(),
             timestamp_s: system::now_s(),
-            body: match to.format {
-                Format::Webhook => Body::json(&self.json(to.output.then(|| message.output()))),
-                Format::Slack => chat::slack(&message),
-                Format::Discord => chat::discord(&message),
-                Format::Teams => chat::teams(&message),
-                Format::Ntfy => chat::ntfy(&message),
-            },
+            body,
             headers: to.headers.iter().map(header).collect::<Result<_, Error>>()?,
             secret: to.secret.as_ref().map(|secret| self.open(secret)).transpose()?,
             allow_loopback,
@@ -126,7 +129,8 @@ impl Sender<'_> {
             "summary": summary,
         });
         if let Some(output) = output {
-            (data["output"], data["link"]) = (output.into(), self.link().into());
+            data["output"] = output.into();
+            data["link"] = self.link().into();
         }
         if !self.alert.subject.is_empty() {
             data["subject"] = self.alert.subject.as_str().into();

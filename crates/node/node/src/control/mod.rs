@@ -156,17 +156,13 @@ impl Task {
                 }
                 None => return Err(self.end_reason()),
             },
+
             changed = self.leadership.changed() => {
                 changed.map_err(|_| self.end_reason())?;
-                match &*self.leadership.borrow_and_update() {
-                    Leadership::Dead(reason) => return Err(reason.to_string()),
-                    Leadership::Leader(leader) => self.pending_leadership = Some(*leader),
-                    Leadership::Candidate | Leadership::Follower { .. } => {
-                        self.pending_leadership = None;
-                    }
-                }
+                self.read_leadership()?;
                 self.leadership_event()
             }
+
             changed = self.health.changed() => {
                 changed.map_err(|_| self.end_reason())?;
                 let is_confirmed = self.health.borrow().clocks.is_confirmed;
@@ -176,17 +172,29 @@ impl Task {
                     None => Event::KnownLevel(self.health.borrow_and_update().known_level),
                 }
             }
+
             input = self.inputs.recv() => match input {
                 Some(input) => return Ok(self.event(input)),
                 None => return Err("the node stops".to_owned()),
             },
             Some(input) = self.local_sessions.recv() => return Ok(self.event(input)),
+
             () = tokio::time::sleep_until(wake), if self.timer.is_some() => {
                 self.timer = None;
                 Event::Timer
             }
         };
         Ok(Some(event))
+    }
+
+    /// Notes whether this node is to lead. Returns the reason if the journal has died.
+    fn read_leadership(&mut self) -> Result<(), String> {
+        self.pending_leadership = match &*self.leadership.borrow_and_update() {
+            Leadership::Dead(reason) => return Err(reason.to_string()),
+            Leadership::Leader(leader) => Some(*leader),
+            Leadership::Candidate | Leadership::Follower { .. } => None,
+        };
+        Ok(())
     }
 
     /// Has the reactor handle an event, and performs the effects.
@@ -270,9 +278,9 @@ impl Task {
 
     async fn perform(&mut self, effect: Effect) -> Result<(), String> {
         match effect {
-            Effect::Propose { number, leader, record, commands } => {
+            Effect::Propose { number, leader: (term, node), record, commands } => {
                 self.commit_tracker.proposed(&record, commands);
-                self.propose(number, leader, record, commands);
+                self.propose(number, LeaderId { term, node }, record, commands);
             }
             Effect::Answer { id, answer } => {
                 self.commit_tracker.request_answered(id, &answer);
@@ -296,7 +304,8 @@ impl Task {
                 self.publish.send(Publish::Connections(connections)).await?;
             }
             Effect::Plan { state, placement_input } => {
-                let _ = self.planner.send(PlanRequest { state, placement_input }).await; // There is at most one request at a time.
+                // There is at most one request at a time.
+                let _ = self.planner.send(PlanRequest { state, placement_input }).await;
             }
             Effect::ConfirmLeadership { number } => self.confirm(number),
             Effect::Timer(at_ms) => self.timer = Some(self.clock.at(at_ms)),
@@ -320,12 +329,12 @@ impl Task {
         });
     }
 
-    fn propose(&self, number: u64, leader: (u64, u64), record: bytes::Bytes, commands: usize) {
+    fn propose(&self, number: u64, leader: LeaderId, record: bytes::Bytes, commands: usize) {
         let journal = self.journal.clone();
         let own_inputs = self.own_inputs.clone();
         let metrics = self.metrics.clone();
         let bytes = record.len() as u64;
-        let leader = LeaderId { term: leader.0, node: leader.1 };
+
         tokio::spawn(async move {
             let begun = Instant::now();
             let retry = match journal.propose(leader, record).await {
@@ -342,6 +351,7 @@ impl Task {
                     false
                 }
             };
+
             if retry {
                 tokio::time::sleep(Duration::from_millis(RETRY_MS)).await;
             }

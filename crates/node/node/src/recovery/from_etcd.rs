@@ -91,10 +91,14 @@ fn is_rescue_newer(dir: &Path, found: Option<Found>) -> Result<bool, Error> {
 }
 
 async fn from_rescue(dir: &Path, etcd: EtcdSettings, by: &RequestedBy) -> Result<Recovered, Error> {
-    let file = dir.join(rescue::FILE);
-    let data_dir = dir.to_owned();
-    let etcd = Some(etcd);
-    let wanted = Restore { file, data_dir, etcd, replace: true, incarnation: None, by: by.clone() };
+    let wanted = Restore {
+        file: dir.join(rescue::FILE),
+        data_dir: dir.to_owned(),
+        etcd: Some(etcd),
+        replace: true,
+        incarnation: None,
+        by: by.clone(),
+    };
     let Restored { cluster, node, incarnation, last_run, aside, has_secrets_key, snapshot, .. } =
         restore(wanted).await?;
     Ok(Recovered {

@@ -106,9 +106,11 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     before("be a node")?;
     let identity = data_dir.identity_or_create(checked.head.cluster_id)?;
     if identity.cluster_id != checked.head.cluster_id {
-        let there = identity.cluster_id;
-        let snapshot = checked.head.cluster_id;
-        return Err(Error::OtherCluster { path: dir, there, snapshot });
+        return Err(Error::OtherCluster {
+            path: dir,
+            there: identity.cluster_id,
+            snapshot: checked.head.cluster_id,
+        });
     }
     before("begin the incarnation")?;
     let incarnation =
@@ -127,9 +129,14 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     // Settings that cannot be read are set aside like the rest.
     let own = EtcdSettings::choose(&dir, None).ok().flatten();
     let now = etcd.as_ref();
-    let etcd = etcd.as_ref().map(|settings| (settings, replace));
-    let new =
-        NewJournal { dir: &dir, identity: &identity, incarnation, how: "restore", by: &by, etcd };
+    let new = NewJournal {
+        dir: &dir,
+        identity: &identity,
+        incarnation,
+        how: "restore",
+        by: &by,
+        etcd: etcd.as_ref().map(|settings| (settings, replace)),
+    };
     let (last_run, aside) = install(new, state, facts, before).await?;
     let of_snapshot = snapshot.head.journal.clone();
     Ok(Restored {
@@ -184,13 +191,17 @@ pub(super) async fn install(
 ) -> Result<(u64, Option<PathBuf>), Error> {
     let dir = new.dir;
     let restoring = new.dir.join(RESTORING);
+
     before("make the journal")?;
     let (last_run, upto) = make_journal(new, state).await?;
+
     before("make the history")?;
     let history = restoring.join("history");
     blocking(move || make_history(&history, upto, facts)).await?;
+
     before("set the old aside")?;
     let aside = set_aside(dir, new.incarnation, &RUN_DIRS)?;
+
     before("move the journal")?;
     // The journal is moved last, so that everything else is in place when it exists.
     for name in ["history", etcd::DIR, "journal"] {
@@ -200,6 +211,7 @@ pub(super) async fn install(
         }
     }
     sync(dir)?;
+
     before("tidy up")?;
     fs::remove_dir_all(&restoring).map_err(failed("remove", &restoring))?;
     before("strike the note")?;
@@ -220,14 +232,9 @@ fn make_history(dir: &Path, upto: u64, facts: Vec<Fact>) -> Result<(), Error> {
 async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), Error> {
     let NewJournal { dir, identity, incarnation, how, by, etcd } = new;
     let restoring = dir.join(RESTORING);
-    match fs::remove_dir_all(&restoring) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(failed("remove", &restoring)(error));
-        }
-        _ => {}
-    }
-    fs::create_dir(&restoring).map_err(failed("create", &restoring))?;
-    // Of other restores of the same snapshot only their incarnations are known.
+    create_empty_dir(&restoring)?;
+
+    // Other restores of the same snapshot are known only by their incarnations.
     let gaps = (state.applied() / INDEX_GAP + 2).max(2 * u64::from(incarnation.saturating_sub(1)));
     let upto = gaps * INDEX_GAP;
     // The term has to be higher than any that another node may remember.
@@ -235,28 +242,46 @@ async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), E
     let content: journal::Snapshot = Box::new(move |out| {
         state_machine::snapshot::encode(&state).try_for_each(|piece| out.write_all(&piece))
     });
+
     let mut journal = if let Some((settings, replace)) = etcd {
         let config = etcd::config(settings, &restoring, identity, journal_etcd::Start::Join)?;
-        let cluster = config.cluster;
-        let incarnation = incarnation.into();
-        let restore = journal_etcd::Restore { cluster, incarnation, upto, term, replace };
+        let restore = journal_etcd::Restore {
+            cluster: config.cluster,
+            incarnation: incarnation.into(),
+            upto,
+            term,
+            replace,
+        };
         journal_etcd::restore(&config.connection, restore, content)
             .await
             .map_err(etcd::unusable)?;
         settings.keep(&restoring)?;
         SingleVoterJournal::open_in_etcd(config).await?
     } else {
-        let dir = restoring.join("journal");
-        let node = identity.journal_node();
-        let config = raft::Config { dir, node, ..raft::Config::default() };
+        let config = raft::Config {
+            dir: restoring.join("journal"),
+            node: identity.journal_node(),
+            ..raft::Config::default()
+        };
         let made = config.clone();
         blocking(move || Ok(raft::restore(&made, upto, term, content)?)).await?;
         SingleVoterJournal::open(config).await?
     };
+
     let committed = commit_recovery(&mut journal, how, incarnation, by).await;
     let last_run = journal.state.last_run().0;
     journal.close().await;
     committed.map(|()| (last_run, upto))
+}
+
+/// Creates a directory, and first removes what an interrupted restore has left there.
+fn create_empty_dir(dir: &Path) -> Result<(), Error> {
+    if let Err(error) = fs::remove_dir_all(dir)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        return Err(failed("remove", dir)(error));
+    }
+    fs::create_dir(dir).map_err(failed("create", dir))
 }
 
 pub(super) fn open(file: &Path) -> Result<io::BufReader<File>, Error> {

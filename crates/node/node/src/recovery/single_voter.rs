@@ -100,24 +100,27 @@ async fn apply_to(
 ) -> Result<Vec<Answer>, Error> {
     let mut answers = Vec::new();
     while state.applied() < upto {
-        match follow.next().await {
-            Some(Delivery::Entry(entry)) if entry.record.is_empty() => {
+        let Some(delivery) = follow.next().await else {
+            return Err(end_error(&journal.leadership().borrow()));
+        };
+
+        match delivery {
+            Delivery::Entry(entry) if entry.record.is_empty() => {
                 state.skip_entry(entry.index);
             }
-            Some(Delivery::Entry(entry)) => {
+            Delivery::Entry(entry) => {
                 let batch = state_machine::decode(entry.index, &entry.record);
                 let batch = batch.map_err(|error| unusable(&error))?;
                 let leader = (entry.leader.term, entry.leader.node);
                 answers = state.apply(entry.index, leader, &batch).answers;
             }
-            Some(Delivery::Snapshot { index, reader, .. }) => {
+            Delivery::Snapshot { index, reader, .. } => {
                 let read = tokio::task::spawn_blocking(move || read_state(reader)).await;
                 *state = read.map_err(|error| unusable(&error))?.map_err(Error::Unusable)?;
                 if index > state.applied() {
                     state.skip_entry(index);
                 }
             }
-            None => return Err(end_error(&journal.leadership().borrow())),
         }
     }
     Ok(answers)

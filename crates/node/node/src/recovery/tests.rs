@@ -34,7 +34,8 @@ fn node() -> Vec<u8> {
 
 fn config(dir: &Path) -> raft::Config {
     let identity = DataDir::open(dir).unwrap().identity().unwrap().unwrap();
-    let (dir, node) = (dir.join("journal"), identity.journal_node());
+    let dir = dir.join("journal");
+    let node = identity.journal_node();
     raft::Config { dir, node, ..raft::Config::default() }
 }
 

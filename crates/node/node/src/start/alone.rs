@@ -40,8 +40,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_node_ends_after_a_whole_day_alone_and_never_while_a_task_runs() {
-        let (registered, running) = (watch::Sender::new(false), Arc::new(AtomicU64::new(0)));
-        let (down, hour) = (watch::Sender::new(false), Duration::from_secs(3600));
+        let registered = watch::Sender::new(false);
+        let running = Arc::new(AtomicU64::new(0));
+        let down = watch::Sender::new(false);
+        let hour = Duration::from_secs(3600);
         tokio::spawn(end_after(24 * hour, registered.subscribe(), running.clone(), down.clone()));
         let is_down_after = async |is_registered, tasks, hours: u32| {
             registered.send_replace(is_registered);

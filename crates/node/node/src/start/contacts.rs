@@ -34,8 +34,9 @@ pub(super) async fn refresh_contacts(
                 let command = announcement(&this_node, &name, &address.borrow());
                 introduced = ask(request::Kind::Command(command)).await.is_ok();
             }
+
             let response = ask(request::Kind::Contacts(Asked { removed: true })).await;
-            // It is opened again if it is needed.
+            // The connection is opened again when it is needed.
             this_node.dialer.forget(node, Lane::Bulk);
             if let Ok(response::Kind::Contacts(list)) = response {
                 if list.lacks_key {
@@ -46,6 +47,7 @@ pub(super) async fn refresh_contacts(
                 break;
             }
         }
+
         tokio::select! {
             () = tokio::time::sleep(CONTACTS_EVERY) => {}
             Ok(()) = address.changed() => introduced = false,

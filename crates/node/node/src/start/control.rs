@@ -209,15 +209,13 @@ async fn join_group(
     if !parts.journal.is_only_voter() {
         open_listener(config, parts, socket.take()).await?;
     }
+
     super::gossip::spawn_on_control_node(parts, &data_dir.path);
-    let logs = Arc::new(processors::Logs::new(parts.views.clone(), parts.stores.secrets.clone()));
-    let _ = parts.stores.outputs.processors.set(logs.clone());
-    let state = parts.peers.state.clone();
-    let sessions = parts.peers.sessions.clone();
-    tokio::spawn(processors::Processors { state, sessions, logs }.run(parts.journal.leadership()));
+    spawn_processors(parts);
     let leader = parts.leader.clone();
     let views = parts.views.clone();
     tokio::spawn(announcement.find_leader(this_node.clone(), leader, views));
+
     // Other nodes that missed the new incarnation could form a majority of the old cluster and
     // continue it.
     let highest = recovery::highest(&data_dir.path)?.max(this_node.incarnation());
@@ -228,18 +226,15 @@ async fn join_group(
         }
         view = wait_caught_up(parts) => view?,
     };
+
     if let Some(cluster) = view.state.cluster() {
         recovery::begin_incarnation(&data_dir.path, cluster.incarnation).await?;
         this_node.set_incarnation(cluster.incarnation);
         parts.journal.set_incarnation(cluster.incarnation.into());
         tracing::info!(incarnation = cluster.incarnation, "all that was committed is applied");
     }
-    let name = &config.name;
-    if let Some(old) = view.state.node_name(this_node.node()).filter(|old| old != name) {
-        tracing::warn!(
-            "this node was called `{old}` and is now called `{name}`, so jobs that name `{old}` do not find it; to keep the name, start it with `--name {old}`"
-        );
-    }
+    warn_if_renamed(&view, this_node.node(), &config.name);
+
     let highest = highest.max(this_node.incarnation());
     spawn_until_stopped(
         parts,
@@ -247,6 +242,25 @@ async fn join_group(
     );
     open_listener(config, parts, socket).await?;
     Ok(view)
+}
+
+fn spawn_processors(parts: &Parts) {
+    let logs = Arc::new(processors::Logs::new(parts.views.clone(), parts.stores.secrets.clone()));
+    let _ = parts.stores.outputs.processors.set(logs.clone());
+
+    let state = parts.peers.state.clone();
+    let sessions = parts.peers.sessions.clone();
+    tokio::spawn(processors::Processors { state, sessions, logs }.run(parts.journal.leadership()));
+}
+
+fn warn_if_renamed(view: &View, node: NodeId, name: &str) {
+    if let Some(old) = view.state.node_name(node)
+        && old != name
+    {
+        tracing::warn!(
+            "this node was called `{old}` and is now called `{name}`, so jobs that name `{old}` do not find it; to keep the name, start it with `--name {old}`"
+        );
+    }
 }
 
 async fn open_listener(
@@ -319,7 +333,9 @@ fn spawn_files_upkeep(parts: &Parts) {
 fn spawn_repair(parts: &Parts, publish: mpsc::WeakSender<Publish>) {
     // If the publisher is busy, this is called again later.
     let copy_history = move || {
-        publish.upgrade().into_iter().for_each(|to| _ = to.try_send(Publish::CopyHistory));
+        if let Some(publish) = publish.upgrade() {
+            let _ = publish.try_send(Publish::CopyHistory);
+        }
     };
     spawn_until_stopped(parts, parts.peers.copies.repair.clone().run(copy_history));
 }
@@ -414,52 +430,59 @@ async fn fetch_keys(this_node: &NodeIdentity, data_dir: &Path) -> Result<(), Sta
 
 /// Waits until a leader is known and this node has applied everything that is committed. If a
 /// majority of the voters is missing, the node starts all the same, since its status is needed
-/// then. So it does while etcd lets nobody lead. An only voter waits for no other node.
+/// then. It also starts while etcd lets nobody lead. An only voter waits for no other node.
 pub(super) async fn wait_caught_up(parts: &Parts) -> Result<Arc<View>, StartError> {
-    let dead = |reason: String| StartError::JournalDied(reason);
     let mut stopped = parts.stopped.subscribe();
-    let mut views = parts.views.clone();
     let needs_others = parts.this_node.identity.joined || parts.leader.store.is_some();
-    let up = async {
-        loop {
-            let index = match parts.leader.wait().await {
-                Ok(LeaderLocation::Remote(leader)) => {
-                    let barrier = proto::peer::Barrier::default();
-                    match parts.leader.request(leader, request::Kind::Barrier(barrier)).await {
-                        Ok(response::Kind::Confirmed(confirmed)) => Some(confirmed.index),
-                        _ => None,
-                    }
-                }
-                Ok(LeaderLocation::Local) => parts.journal.barrier().await.ok(),
-                Err(_) => None,
-            };
-            if let Leadership::Dead(reason) = &*parts.journal.leadership().borrow() {
-                return Err(dead(reason.to_string()));
-            }
-            let Some(index) = index else {
-                tokio::time::sleep(KEYS_RETRY_INTERVAL).await;
-                continue;
-            };
-            let ready =
-                |view: &Arc<View>| view.state.applied() >= index && view.state.cluster().is_some();
-            return match views.wait_for(ready).await {
-                Ok(view) => Ok(view.clone()),
-                Err(error) => Err(dead(error.to_string())),
-            };
-        }
-    };
+
     tokio::select! {
-        up = up => up,
+        view = wait_for_committed_view(parts) => view,
         stopped = stopped.wait_for(|stopped| stopped.is_some()) => {
             let why = match stopped.as_deref() {
                 Ok(Some(StopReason::Failed(reason))) => reason.clone(),
                 _ => "the node stops".to_owned(),
             };
-            Err(dead(why))
+            Err(StartError::JournalDied(why))
         }
         () = tokio::time::sleep(LEADER_TIMEOUT), if needs_others => {
             tracing::warn!("no leader is known yet: the node serves its local state, which may be outdated");
             Ok(parts.views.borrow().clone())
         }
+    }
+}
+
+/// Waits, without a timeout, for a view that has everything that is committed now.
+async fn wait_for_committed_view(parts: &Parts) -> Result<Arc<View>, StartError> {
+    let index = loop {
+        let index = committed_index(parts).await;
+        if let Leadership::Dead(reason) = &*parts.journal.leadership().borrow() {
+            return Err(StartError::JournalDied(reason.to_string()));
+        }
+        if let Some(index) = index {
+            break index;
+        }
+        tokio::time::sleep(KEYS_RETRY_INTERVAL).await;
+    };
+
+    let mut views = parts.views.clone();
+    let ready = |view: &Arc<View>| view.state.applied() >= index && view.state.cluster().is_some();
+    match views.wait_for(ready).await {
+        Ok(view) => Ok(view.clone()),
+        Err(error) => Err(StartError::JournalDied(error.to_string())),
+    }
+}
+
+/// Asks the leader for its commit index. Returns `None` if no leader answers.
+async fn committed_index(parts: &Parts) -> Option<u64> {
+    match parts.leader.wait().await {
+        Ok(LeaderLocation::Remote(leader)) => {
+            let barrier = proto::peer::Barrier::default();
+            match parts.leader.request(leader, request::Kind::Barrier(barrier)).await {
+                Ok(response::Kind::Confirmed(confirmed)) => Some(confirmed.index),
+                _ => None,
+            }
+        }
+        Ok(LeaderLocation::Local) => parts.journal.barrier().await.ok(),
+        Err(_) => None,
     }
 }

@@ -30,9 +30,9 @@ pub(super) fn spawn(
     mut stopped: watch::Receiver<Option<StopReason>>,
 ) -> JoinHandle<()> {
     let data_dir = data_dir.to_owned();
-    let address = listener.address();
     let search = search::run(this_node.clone(), session.clone());
-    let rounds = Rounds { this_node, data_dir: data_dir.clone(), address, session };
+    let rounds =
+        Rounds { this_node, data_dir: data_dir.clone(), address: listener.address(), session };
     tokio::spawn(async move {
         let rounds = rounds.run(|| load::watch(data_dir));
         tokio::select! {

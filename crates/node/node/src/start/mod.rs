@@ -76,11 +76,13 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     let data_dir = DataDir::open(&config.data_dir)?;
     node_base::twin::check_none(&data_dir.path).await?;
     recovery::check_finished(&data_dir.path)?;
-    // Any other node can do its work with the certificate that it has.
+
+    // Only a node that needs a new certificate has to wait for the right time.
     if data_dir.identity()?.is_none() || config.local_api.certificate.is_some() {
         renewal::wait_for_clock().await;
     }
     open_journal::choose(&mut config, &data_dir).await?;
+
     // A node has to send its address when it joins, and its peers know the former one.
     let joins = config.cluster_config.join.is_some();
     let is_member = joins || data_dir.identity()?.is_some_and(|identity| identity.joined);
@@ -91,19 +93,27 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
             None
         };
     let this_node = open_identity(&mut config, &data_dir, socket.as_ref()).await?;
+
     if config.on_leader.is_some() && !this_node.roles.control {
         tracing::warn!("`--on-leader` has no effect: a node that is only a worker never leads");
     }
     if config.exit_when_alone.is_some() && this_node.roles.control {
         tracing::warn!("`--exit-when-alone` has no effect: it is for a node that is only a worker");
     }
+
     open_journal::remember(&config, &data_dir, &this_node)?;
     recovery::rejoin(&data_dir.path, this_node.incarnation()).await?;
     let (part, supervisor_pid) = if this_node.roles.control {
         let (part, pid) = control::start(config, &data_dir, this_node, socket).await?;
         (Inner::Control(Box::new(part)), pid)
     } else {
-        let socket = socket.filter(|_| config.cluster_config.peer_address_given);
+        let socket = if config.cluster_config.peer_address_given {
+            socket
+        } else {
+            // Frees the port before the worker starts.
+            drop(socket);
+            None
+        };
         let (part, pid) = worker::start(config, &data_dir, this_node, socket).await?;
         (Inner::Worker(Box::new(part)), pid)
     };

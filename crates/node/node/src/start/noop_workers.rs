@@ -54,18 +54,21 @@ pub(super) fn join(config: &Config, data_dir: &Path, life: u32) {
     let count = config.noop.count;
     let host = config.name.clone();
     let dirs = data_dir.join("noop");
+
     let all = async move {
         for number in 1..=count {
             let name = format!("noop-{host}-{number}");
             let dir = DataDir::open(&dirs.join(&name))?;
             let this_node =
                 Arc::new(NodeIdentity::open(&dir, &name, &cluster, None, || Ok(())).await?);
+
             let (at, session) = watch::channel(None);
             let dialer = this_node.dialer.clone();
             let contacts = this_node.contacts.clone();
             let endpoints = ControlEndpoints::Remote { dialer, contacts, local: None, at };
             let node = this_node.node();
             let address = watch::channel(String::new()).1;
+
             tokio::spawn(refresh_contacts(
                 this_node.clone(),
                 name.clone(),
@@ -78,6 +81,7 @@ pub(super) fn join(config: &Config, data_dir: &Path, life: u32) {
         }
         Ok::<(), StartError>(())
     };
+
     tokio::spawn(async move {
         if let Err(error) = all.await {
             tracing::warn!(%error, "a no-op worker cannot join");

@@ -78,6 +78,7 @@ pub(super) async fn open(
 ) -> Result<OpenJournal, StartError> {
     let sync = metrics.journal.sync.clone();
     let sync_observer = SyncObserver::new(move |took| sync.observe(took.as_secs_f64()));
+
     if let Some(settings) = &config.etcd {
         let opened = etcd::open(settings, &data_dir.path, &this_node.identity, sync_observer);
         let journal = Arc::new(opened.await?);
@@ -85,6 +86,7 @@ pub(super) async fn open(
         let store = Arc::new(etcd::Store::new(journal.clone()));
         return Ok(OpenJournal { group: journal, consensus: None, store: Some(store) });
     }
+
     let config = raft::Config {
         dir: data_dir.path.join("journal"),
         node: this_node.identity.journal_node(),

@@ -75,9 +75,14 @@ pub(super) fn build_parts(
     clock: Clock,
 ) -> Result<(Arc<Parts>, BackgroundTasks, Option<TraceRecords>), StartError> {
     let OpenJournal { group: journal, consensus, store } = journal;
-    let dialer = this_node.dialer.clone();
-    let leader = LeaderClient { node: this_node.node(), journal: journal.clone(), store, dialer };
+    let leader = LeaderClient {
+        node: this_node.node(),
+        journal: journal.clone(),
+        store,
+        dialer: this_node.dialer.clone(),
+    };
     let (stores, history_thread) = open_stores(config, data_dir, &this_node, &leader, &metrics)?;
+
     let dropped = &metrics.traces.dropped;
     let (traces, traced) = config.traced.map(|sample| Traces::new(sample, dropped.clone())).unzip();
     let (views_tx, views) = watch::channel(Arc::new(View::default()));
@@ -85,6 +90,7 @@ pub(super) fn build_parts(
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
     let (health, callers) = spawn_health_monitor(&this_node, &leader, &clock, &stores, &views);
     let (sessions, local_sessions) = session_server(&this_node, &leader, &inputs, &stores);
+
     let pace = Arc::new(Pace::default());
     let state = StateReader::new(leader.clone(), views.clone(), pace.clone());
     let peers = PeerService {
@@ -108,6 +114,7 @@ pub(super) fn build_parts(
         is_started: Default::default(),
         api_handler: Default::default(),
     };
+
     let (sender, publish_inbox) = mpsc::channel(PUBLISH_MAX);
     let parts = Parts {
         forward_audit: Default::default(),
@@ -130,6 +137,7 @@ pub(super) fn build_parts(
         down: watch::Sender::new(false),
         stopped: watch::Sender::new(None),
     };
+
     let publish = PublishSender { sender, pace };
     let (planner, plans) = mpsc::channel(1);
     let publisher = publisher(config, &parts, &publish, views_tx);
@@ -163,18 +171,26 @@ fn open_stores(
     let history = Arc::new(open_history(config, data_dir)?);
     let (history_writer, history_thread) =
         HistoryWriter::new(history.clone(), metrics.clone(), age_clock.clone());
+
     let journal = leader.journal.clone();
     let patience = config.etcd.as_ref().map_or(Duration::ZERO, EtcdSettings::time_to_miss_a_node);
     let holders =
         Holders::new(this_node.contacts.clone(), move || journal.copies_needed(), patience);
     let lists = ItemLists::new(open_lists(data_dir)?, holders.clone(), this_node.dialer.clone());
+
     let stores = Stores {
         age_clock,
         disk: Arc::new(Disk::new(data_dir.to_owned())),
         history: HistoryReader::new(history),
         history_writer,
         lists: Arc::new(lists),
-        files: Files::open(data_dir, config.storage.for_files(), this_node.clone(), Some(holders))?,
+        files: Files::open(
+            data_dir,
+            config.storage.files_bytes,
+            config.storage.files_keep,
+            this_node.clone(),
+            Some(holders),
+        )?,
         outputs: outputs(config, data_dir, this_node, leader),
         secrets: Arc::new(Secrets::open(data_dir)?),
     };
@@ -335,14 +351,14 @@ impl output_reader::Contacts for Others {
 
 fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, clock: Clock) {
     let this_node = &parts.this_node;
+    let is_founder = !this_node.identity.joined;
+    // Until the journal knows the voters, assume the safe case: an unnecessary lease does no
+    // harm.
+    let is_sole_voter = is_founder && is_alone(&*parts.journal);
     let reactor_config = reactor::control::Config {
-        create_cluster: (!this_node.identity.joined).then(|| this_node.cluster()),
+        create_cluster: is_founder.then(|| this_node.cluster()),
         lease_ms: config.lease_ms,
-        // Until the journal knows the voters, assume the safe case: an unnecessary lease does no
-        // harm.
-        sole_voter: (!this_node.identity.joined)
-            .then(|| this_node.node())
-            .filter(|_| is_alone(&*parts.journal)),
+        sole_voter: is_sole_voter.then(|| this_node.node()),
         level: level::HIGHEST,
     };
     let control = control::Task::new(
@@ -353,13 +369,18 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, cl
         parts.metrics.clone(),
         parts.traces.clone(),
     );
+
     if let Some(store) = parts.leader.store.clone() {
-        let journal = parts.journal.clone();
-        let views = parts.views.clone();
-        let node = this_node.node();
-        let control = parts.inputs.clone();
-        tokio::spawn(Candidates { node, journal, store, control, views }.run());
+        let candidates = Candidates {
+            node: this_node.node(),
+            journal: parts.journal.clone(),
+            store,
+            control: parts.inputs.clone(),
+            views: parts.views.clone(),
+        };
+        tokio::spawn(candidates.run());
     }
+
     let control = control.with_clock(clock);
     let stopped = parts.stopped.clone();
     tokio::spawn(async move {

@@ -82,30 +82,30 @@ impl Prepared {
         let cluster = setup.cluster;
         let roles = Roles { control: true, worker: false };
         let certificate = Certificate { cluster, incarnation: 1, node, roles };
+
         let authority = Authority::create(cluster, now_s)?;
         let key = NodeKey::generate()?;
         let issued = authority.certify(&certificate, &key.public(), LIFE, now_s)?;
         let trust = Trust::new(cluster, 1, authority.certificate().clone());
         let shown = OwnCertificate::new(issued, key)?;
         let credentials = Credentials::new(trust, &shown, peer::Clock::from_fn(move || now_s))?;
+
         let dialer = Dialer::over(setup.network.clone(), credentials.clone());
         let files = IdentityFiles::open(&setup.data_dir)?;
         let contacts = Contacts::open(&setup.data_dir, node, dialer.clone());
         contacts.set(setup.others.iter().cloned());
+
         let joined = !setup.creates_cluster;
         let identity = Identity { node_id: node.0, cluster_id: cluster.0, joined };
-        let contacts = Arc::new(contacts);
-        let authority = None;
-        let gossip = Gossip::new(credentials.clone());
         let this_node = NodeIdentity {
             identity,
             roles,
             files,
+            gossip: Gossip::new(credentials.clone()),
             credentials,
-            authority,
+            authority: None,
             dialer,
-            contacts,
-            gossip,
+            contacts: Arc::new(contacts),
         };
         Ok(Prepared { setup, this_node: Arc::new(this_node) })
     }

@@ -69,10 +69,12 @@ pub(super) async fn start(
     let peer_listener = listen(&config, data_dir, &this_node, socket).await?;
     let address = peer_listener.address();
     let info = config.info(&data_dir.path, &this_node);
+
     let running = Arc::new(AtomicU64::new(0));
     let (down, down_rx) = watch::channel(false);
     let (closed, closed_rx) = watch::channel(false);
     let (stopped_tx, stopped) = watch::channel(None);
+
     let output = Arc::new(Store::open(data_dir.path.join("output")));
     let live = Arc::new(LiveOutput::default());
     let local = Some(LocalOutput { store: output.clone(), live: live.clone() });
@@ -81,7 +83,15 @@ pub(super) async fn start(
     let (at, session) = watch::channel(None);
     let api_proxy = api_proxy(&this_node, session.clone());
     let removal_watch = spawn_removal_watch(&this_node, stopped_tx.clone());
-    let files = Files::open(&data_dir.path, config.storage.for_files(), this_node.clone(), None)?;
+    let storage = &config.storage;
+    let files = Files::open(
+        &data_dir.path,
+        storage.files_bytes,
+        storage.files_keep,
+        this_node.clone(),
+        None,
+    )?;
+
     let endpoints =
         ControlEndpoints::Remote { dialer: dialer.clone(), contacts: contacts.clone(), local, at };
     let links = Links {
@@ -97,12 +107,14 @@ pub(super) async fn start(
         down: closed_rx,
         stopped: stopped_tx,
     };
+
     let life = data_dir.next_life()?;
     #[cfg(feature = "noop-workers")]
     super::noop_workers::join(&config, &data_dir.path, life);
     let WorkerPart { supervisor_pid, registered, session: session_client, forwarder, .. } =
         worker_part::start(&config, data_dir, &info, life, links);
     spawn_shutdown(down_rx, None, closed, None);
+
     let refresh =
         refresh_contacts(this_node.clone(), config.name.clone(), address, session.clone());
     let age_clock = AgeClock::open(&data_dir.path);
@@ -120,6 +132,7 @@ pub(super) async fn start(
             super::alone::end_after(limit, registered.clone(), running.clone(), down.clone());
         tasks.push(tokio::spawn(ending));
     }
+
     let handle = WorkerHandle {
         info: Arc::new(info),
         running,
@@ -152,9 +165,12 @@ async fn listen(
 }
 
 fn api_proxy(this_node: &NodeIdentity, session: watch::Receiver<Option<NodeId>>) -> ApiProxy {
-    let dialer = this_node.dialer.clone();
-    let contacts = this_node.contacts.clone();
-    ApiProxy { dialer, contacts, session, last: Mutex::default() }
+    ApiProxy {
+        dialer: this_node.dialer.clone(),
+        contacts: this_node.contacts.clone(),
+        session,
+        last: Mutex::default(),
+    }
 }
 
 /// Removes output that exceeds the limits, while a control node can tell what still runs here.

@@ -94,6 +94,7 @@ pub(super) fn start(
         down,
         stopped,
     } = links;
+
     let (worker_session, session) = SessionClient::start(info.node, endpoints);
     let reactor_config = reactor::worker::Config {
         life,
@@ -114,6 +115,7 @@ pub(super) fn start(
         info.node,
         info.capacity,
     );
+
     let last_contact_ms = Arc::new(AtomicU64::new(0));
     let (pid_tx, supervisor_pid) = watch::channel(0);
     let (registered_tx, registered) = watch::channel(false);
@@ -134,6 +136,7 @@ pub(super) fn start(
         supervisor_pid: pid_tx,
         last_contact_ms: last_contact_ms.clone(),
     };
+
     let signals = Signals { running, registered: registered_tx, down };
     let worker = task::Task::new(reactor_config, connector, worker_session, signals, Some(local));
     task::spawn(worker, stopped);

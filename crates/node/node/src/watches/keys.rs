@@ -10,37 +10,38 @@ use state_machine::triggers::{Hash, Triggers, hash};
 const KEYS_MAX: usize = 250;
 const HASHES_MAX: usize = 20_000;
 
-/// The parts of a look that has succeeded, and after them its last one.
+/// Splits the output of a successful look into commands of limited size. Returns them, and the
+/// command that ends the look.
 pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look>, Look) {
     let mut printed = BTreeSet::<Hash>::new();
     let mut new = Vec::new();
     let mut last = Look { is_last: true, ..Look::default() };
+
     let lines =
         output.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
     for (line, number) in lines.zip(1_u64..).filter(|(line, _)| !line.trim_ascii().is_empty()) {
+        let is_valid = |key: &&str| key.len() <= Watch::KEY_BYTES_MAX && !key.contains('\0');
+        let Some(key) = str::from_utf8(line).ok().filter(is_valid) else {
+            last.refusal = format!(
+                "line {number} of its output is not a valid key: at most 4 KiB of UTF-8 without NUL"
+            );
+            continue;
+        };
         let hash = hash(line);
-        match str::from_utf8(line)
-            .ok()
-            .filter(|key| key.len() <= Watch::KEY_BYTES_MAX && !key.contains('\0'))
-        {
-            None => {
-                last.refusal = format!(
-                    "line {number} of its output is not a valid key: at most 4 KiB of UTF-8 without NUL"
-                )
-            }
-            Some(key) if printed.insert(hash) && !known.keys.contains(&hash) => {
-                new.push((key, hash))
-            }
-            Some(_) => {}
+        if printed.insert(hash) && !known.keys.contains(&hash) {
+            new.push((key, hash));
         }
     }
+
     let forgets = (1..=known.watch.begun_ms).contains(&known.watch.forget_from_ms);
-    let gone = Vec::from_iter(
-        known.keys.iter().take_while(|_| forgets).filter(|key| !printed.contains(*key)).copied(),
-    );
+    let mut gone: Vec<Hash> = Vec::new();
+    if forgets {
+        gone.extend(known.keys.iter().filter(|key| !printed.contains(*key)));
+    }
     let mut parts = Vec::from_iter(
         gone.chunks(HASHES_MAX).map(|some| Look { forgotten: some.concat(), ..Look::default() }),
     );
+
     if known.keys.len() - gone.len() + new.len() > Watch::KEYS_MAX {
         last.error = "the watch would exceed 1,000,000 keys; `windlass trigger forget` drops those that it no longer prints".to_owned();
     } else if watch.skip_existing && !known.watch.has_succeeded {
@@ -85,14 +86,15 @@ mod tests {
 
     #[test]
     fn only_the_first_look_skips_and_only_what_is_not_printed_is_forgotten() {
-        let (watch, mut known) =
-            (Watch { skip_existing: true, ..Watch::default() }, knowing(&["old", "gone"]));
+        let watch = Watch { skip_existing: true, ..Watch::default() };
+        let mut known = knowing(&["old", "gone"]);
         assert_eq!(
             parts(b"old\nnew", &known, &watch).0,
             [Look { skipped: hash(b"new").into(), ..Look::default() }]
         );
-        (known.watch.has_succeeded, known.watch.begun_ms, known.watch.forget_from_ms) =
-            (true, 5, 6);
+        known.watch.has_succeeded = true;
+        known.watch.begun_ms = 5;
+        known.watch.forget_from_ms = 6;
         assert_eq!(parts(b"old", &known, &watch).0, [], "it has begun before that was asked for");
         known.watch.forget_from_ms = 5;
         let (sent, _) = parts(b"old\nnew", &known, &watch);

@@ -18,6 +18,7 @@ use node_services::{Handle, LogsRequest, Streams};
 use proto::record::Look;
 use proto::record::change_triggers::Kind;
 use query::View;
+use state_machine::triggers::Triggers;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -38,9 +39,12 @@ pub(crate) struct Watches {
 
 impl Watches {
     pub(crate) fn new(parts: &Parts, handle: Handle) -> Arc<Watches> {
-        let views = parts.views.clone();
-        let committer = parts.peers.committer.clone();
-        Arc::new(Watches { views, committer, handle, reads: Semaphore::new(READS_MAX) })
+        Arc::new(Watches {
+            views: parts.views.clone(),
+            committer: parts.peers.committer.clone(),
+            handle,
+            reads: Semaphore::new(READS_MAX),
+        })
     }
 
     /// Runs until the journal ends.
@@ -58,16 +62,21 @@ impl Watches {
             let mut next_ms = None;
             let now_ms = view.state.cluster_time().time_at(system::now_ms());
             drop(view);
+
             for (id, triggers) in &all {
+                if busy.contains(id) {
+                    continue;
+                }
                 let due_ms = if triggers.watch.run > 0 { Some(0) } else { triggers.next_look_ms() };
-                match due_ms.filter(|_| !busy.contains(id)) {
-                    Some(due_ms) if due_ms <= now_ms => {
-                        busy.insert(id.clone());
-                        looks.spawn(self.clone().look(id.clone()));
-                    }
-                    later => next_ms = next_ms.into_iter().chain(later).min(),
+                let Some(due_ms) = due_ms else { continue };
+                if due_ms <= now_ms {
+                    busy.insert(id.clone());
+                    looks.spawn(self.clone().look(id.clone()));
+                } else if next_ms.is_none_or(|next_ms| due_ms < next_ms) {
+                    next_ms = Some(due_ms);
                 }
             }
+
             let wait = Duration::from_millis(next_ms.unwrap_or(0).saturating_sub(now_ms));
             let changed = async {
                 sleep(PAUSE).await;
@@ -90,49 +99,51 @@ impl Watches {
 
     /// Returns whether there was a look.
     async fn try_to_look(&self, id: &JobId) -> Result<bool, Refused> {
-        let of = async || {
-            Ok::<_, Refused>(
-                self.handle
-                    .state()
-                    .view()
-                    .await?
-                    .state
-                    .triggers()
-                    .get(id)
-                    .cloned()
-                    .unwrap_or_default(),
-            )
-        };
-        if of().await?.watch.run == 0 {
+        if self.triggers_of(id).await?.watch.run == 0 {
             let job = self.handle.jobs().find(id, None).await?;
             self.committer.commit_done(change(&job, Kind::StartLook(true))).await?;
         }
-        let run @ 1.. = of().await?.watch.run else { return Ok(false) };
+        let run = self.triggers_of(id).await?.watch.run;
+        if run == 0 {
+            return Ok(false);
+        }
+
         let ended = self.last_attempt(run).await;
         let _permit = self.reads.acquire().await;
         let output = match ended {
             Ok(attempt) => self.output(&attempt).await,
             Err(why) => Err(why),
         };
-        let known = of().await?;
+
+        let known = self.triggers_of(id).await?;
         let job = self.handle.jobs().find(id, None).await?;
         let watch = job.definition.watch.clone().unwrap_or_default();
         let (parts, last) = match output {
             Ok(output) => system::blocking::in_place(|| keys::parts(&output, &known, &watch)),
             Err(error) => (Vec::new(), Look { is_last: true, error, ..Look::default() }),
         };
+
         let commit = async |part| {
             self.committer.commit_done(change(&job, Kind::Look(Look { run, ..part }))).await
         };
         for part in parts {
             commit(part).await?;
             // A full queue would refuse all the others too, at each look again.
-            if !of().await?.watch.refusal.is_empty() {
+            if !self.triggers_of(id).await?.watch.refusal.is_empty() {
                 break;
             }
         }
         commit(last).await?;
-        of().await.map(|_| true)
+
+        // Waits until the view shows that the look has ended.
+        self.triggers_of(id).await?;
+        Ok(true)
+    }
+
+    /// The state of a job's triggers, with everything that is committed.
+    async fn triggers_of(&self, id: &JobId) -> Result<Arc<Triggers>, Refused> {
+        let view = self.handle.state().view().await?;
+        Ok(view.state.triggers().get(id).cloned().unwrap_or_default())
     }
 
     /// Waits for the end of a look. Returns the id of the attempt that has succeeded, or why none has.

@@ -13,8 +13,10 @@ use reactor::control::Connection;
 
 /// The subject of what concerns no single node.
 const CLUSTER: &str = "cluster";
-/// A disk is low below the first share of free space, and has room again from the second.
-const FREE_PERCENT: (u64, u64) = (10, 12);
+/// A disk is low below this share of free space.
+const LOW_DISK_PERCENT: u64 = 10;
+/// A low disk has recovered from this share of free space on.
+const RECOVERED_DISK_PERCENT: u64 = 12;
 const BEHIND_BYTES_MAX: u64 = 64 << 20;
 
 /// A trouble and its subject.
@@ -25,20 +27,22 @@ pub(super) type Findings = BTreeMap<Key, Result<String, String>>;
 /// `full` has the names of the control nodes that refuse work for lack of space.
 pub(super) fn findings(view: &View, status: &ClusterStatus, full: &BTreeSet<&str>) -> Findings {
     let mut found = Findings::new();
+
     let machines = view.state.pools().iter().flat_map(|pool| pool.machines.values());
     let of_pools: BTreeSet<_> = machines.filter_map(|machine| machine.node).collect();
     for node in view.state.nodes().values().filter(|node| !of_pools.contains(&node.id)) {
         let name = view.node_name(node.id);
         let connection = view.connections.get(&node.id).filter(|connection| connection.ready);
         if let Some(connection) = connection {
-            found.extend(
-                of_connection(&name, connection).map(|(trouble, it)| ((trouble, name.clone()), it)),
-            );
+            for (trouble, finding) in of_connection(&name, connection) {
+                found.insert((trouble, name.clone()), finding);
+            }
         } else if node.is_lost && node.drain.is_none() {
             let why = format!("node {name} is lost: it has not answered for as long as its lease");
             found.insert((Trouble::NodeLost, name), Err(why));
         }
     }
+
     for member in status.members.iter().filter(|member| !member.roles.worker && !member.is_silent())
     {
         let finding = if full.contains(member.name.as_str()) {
@@ -48,16 +52,18 @@ pub(super) fn findings(view: &View, status: &ClusterStatus, full: &BTreeSet<&str
         };
         found.insert((Trouble::DiskLow, member.name.clone()), finding);
     }
+
     found.insert((Trouble::MajorityAtRisk, CLUSTER.to_owned()), of_voters(status));
     if view.state.level() >= level::CLOCKS {
         found.extend(of_clocks(status));
     }
+
     let members = view.state.members().iter().map(|(_, member)| member.name.clone());
     let known: BTreeSet<_> =
         members.chain(view.state.nodes().keys().map(|id| view.node_name(*id))).collect();
     for key in view.state.alerts().troubles() {
         if !found.contains_key(key) && !known.contains(&key.1) {
-            // Whoever has removed the node knows that.
+            // The trouble of a removed node ends without a message.
             found.insert(key.clone(), Ok(String::new()));
         }
     }
@@ -76,28 +82,10 @@ fn of_connection(
         "" => Ok(format!("node {name} is ready again")),
         why => Err(format!("node {name} is degraded: {why}")),
     };
-    let disk = connection.load.and_then(|load| match load.free_disk_percent().map(u64::from)? {
-        free if free < FREE_PERCENT.0 => Some(Err(format!(
-            "the disk of node {name} has only {} free, {free}%",
-            size(load.free_disk_bytes)
-        ))),
-        free => (free >= FREE_PERCENT.1).then(|| Ok(has_room(name))),
-    });
-    let mut places = connection.forwarding.iter();
-    let forwarding =
-        match places.find(|to| !to.failure.is_empty() || to.behind_bytes > BEHIND_BYTES_MAX) {
-            Some(to) => {
-                let text = format!(
-                    "node {name} is {} behind with its output for {}: {}",
-                    size(to.behind_bytes),
-                    to.url,
-                    to.failure
-                );
-                Err(text.trim_end_matches(": ").to_owned())
-            }
-            None => Ok(format!("node {name} forwards its output again")),
-        };
+    let disk = of_disk(name, connection);
+    let forwarding = of_forwarding(name, connection);
     let back = Ok(format!("node {name} is back"));
+
     [
         (Trouble::NodeLost, back),
         (Trouble::NodeDegraded, degraded),
@@ -105,6 +93,34 @@ fn of_connection(
     ]
     .into_iter()
     .chain(disk.map(|disk| (Trouble::DiskLow, disk)))
+}
+
+/// Returns `None` if the free space is unknown, or between the two thresholds.
+fn of_disk(name: &str, connection: &Connection) -> Option<Result<String, String>> {
+    let load = connection.load?;
+    let free_percent = u64::from(load.free_disk_percent()?);
+    if free_percent < LOW_DISK_PERCENT {
+        let free = size(load.free_disk_bytes);
+        return Some(Err(format!("the disk of node {name} has only {free} free, {free_percent}%")));
+    }
+    (free_percent >= RECOVERED_DISK_PERCENT).then(|| Ok(has_room(name)))
+}
+
+fn of_forwarding(name: &str, connection: &Connection) -> Result<String, String> {
+    let mut destinations = connection.forwarding.iter();
+    let lagging =
+        destinations.find(|to| !to.failure.is_empty() || to.behind_bytes > BEHIND_BYTES_MAX);
+    let Some(to) = lagging else {
+        return Ok(format!("node {name} forwards its output again"));
+    };
+
+    let text = format!(
+        "node {name} is {} behind with its output for {}: {}",
+        size(to.behind_bytes),
+        to.url,
+        to.failure
+    );
+    Err(text.trim_end_matches(": ").to_owned())
 }
 
 /// The cluster's time, and the clock of each voter that could be compared.
@@ -116,7 +132,8 @@ fn of_clocks(status: &ClusterStatus) -> Findings {
     let mut found = Findings::from([((Trouble::ClockWrong, CLUSTER.to_owned()), of_cluster)]);
 
     for member in &status.members {
-        let (name, Some(ahead_ms)) = (&member.name, member.clock_ahead_ms) else { continue };
+        let Some(ahead_ms) = member.clock_ahead_ms else { continue };
+        let name = &member.name;
         let off = duration_ms(ahead_ms.unsigned_abs());
         let way = if ahead_ms > 0 { "ahead of" } else { "behind" };
         let finding = if is_wrong(ahead_ms) {
@@ -156,17 +173,23 @@ impl Patience {
     pub(super) fn changes(
         &mut self,
         findings: Findings,
-        is_told: impl Fn(&Key) -> bool,
-        (now_ms, wait_ms): (u64, u64),
+        is_reported: impl Fn(&Key) -> bool,
+        now_ms: u64,
+        wait_ms: u64,
     ) -> Vec<NoteTrouble> {
         let earlier = std::mem::take(&mut self.since_ms);
         let mut changes = Vec::new();
-        for (key, finding) in findings.into_iter().filter(|(key, it)| it.is_err() != is_told(key)) {
+        for (key, finding) in findings {
+            if finding.is_err() == is_reported(&key) {
+                continue;
+            }
+
             let since_ms = earlier.get(&key).copied().unwrap_or(now_ms);
             if now_ms - since_ms < wait_ms && key.0 != Trouble::NodeLost {
                 self.since_ms.insert(key, since_ms);
                 continue;
             }
+
             let is_over = finding.is_ok();
             let (Ok(summary) | Err(summary)) = finding;
             changes.push(NoteTrouble {
@@ -190,7 +213,7 @@ mod tests {
         let mut told = |now_ms, is_low: bool, is_told: bool| {
             let finding = if is_low { Err("low".to_owned()) } else { Ok("room".to_owned()) };
             let findings = Findings::from([((Trouble::DiskLow, "a".to_owned()), finding)]);
-            patience.changes(findings, |_| is_told, (now_ms, 30)).pop().map(|note| note.summary)
+            patience.changes(findings, |_| is_told, now_ms, 30).pop().map(|note| note.summary)
         };
         assert_eq!(
             [told(0, true, false), told(20, false, false), told(40, true, false)],

@@ -31,15 +31,17 @@ async fn watch(parts: &Parts, handle: &Handle, lease_ms: u64) {
         if parts.views.borrow().state.alerts().for_cluster().is_empty() {
             continue;
         }
+
         let Ok(status) = handle.cluster().status().await else { continue };
-        let (view, full) = (parts.views.borrow().clone(), parts.health.borrow().full.clone());
+        let view = parts.views.borrow().clone();
+        let full = parts.health.borrow().full.clone();
         let full = status.members.iter().filter(|member| full.contains(&member.node));
         let found = findings(&view, &status, &full.map(|member| member.name.as_str()).collect());
-        let times = (begun.elapsed().as_millis() as u64, lease_ms);
-        for note in
-            patience.changes(found, |key| view.state.alerts().troubles().contains(key), times)
-        {
-            // After a failure the next look finds the same.
+
+        let now_ms = begun.elapsed().as_millis() as u64;
+        let troubles = view.state.alerts().troubles();
+        for note in patience.changes(found, |key| troubles.contains(key), now_ms, lease_ms) {
+            // If this commit fails, the next check finds the same change.
             let _ = parts.peers.committer.commit(Kind::NoteTrouble(note)).await;
         }
     }
