@@ -36,7 +36,9 @@ pub struct TaskCaller {
 pub fn issue(secrets: &Secrets, message: &mut ToWorker) {
     let Some(to_worker::Kind::Assign(assign)) = &mut message.kind else { return };
     for assignment in &mut assign.assignments {
-        if let (Some(token), Some(spec)) = (assignment.token.take(), &mut assignment.spec) {
+        if let Some(token) = assignment.token.take()
+            && let Some(spec) = &mut assignment.spec
+        {
             let value = text(secrets, &token.encode_to_vec()).into_bytes();
             spec.secrets.push(Secret {
                 name: if token.is_for_gang { Gang::TOKEN_VARIABLE } else { task_variables::TOKEN }

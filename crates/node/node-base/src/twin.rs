@@ -72,8 +72,10 @@ fn other_locked_dir(descriptor: &Path, data_dir: &Path) -> Option<PathBuf> {
     let path = fs::read_link(descriptor).ok()?;
     let name = LOCKS.into_iter().find(|name| path.ends_with(name))?;
     let inode = |path: &Path| fs::metadata(path).map(|file| (file.dev(), file.ino())).ok();
-    let is_own = Some(inode(descriptor)?) == inode(&data_dir.join(name));
-    path.parent().filter(|_| !is_own).map(Path::to_owned)
+    if Some(inode(descriptor)?) == inode(&data_dir.join(name)) {
+        return None;
+    }
+    path.parent().map(Path::to_owned)
 }
 
 /// Whether a directory, as a process sees it, is that of this node.

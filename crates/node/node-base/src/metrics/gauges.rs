@@ -70,24 +70,27 @@ impl Gauges {
                 ("running", running),
             ],
         )?;
+
         out.gauge("runs", "Runs that have not ended", state.runs().len() as u64)?;
         out.gauge(
             "runs_bytes",
             "Size of the job specifications of unfinished runs",
             state.runs().bytes(),
         )?;
+
         let shapes = state.queue().shapes().count();
         let tasks = state.queue().len();
         out.gauge("queue_shapes", "Distinct resource requests among queued tasks", shapes as u64)?;
         out.gauge("queue_tasks", "Tasks with elements that are waiting for a node", tasks as u64)?;
+
         let now_ms = system::now_ms();
         let firsts = state.queue().shapes().take(SHAPES_MAX);
         let firsts =
             firsts.filter_map(|(_, tasks)| tasks.next_by_age(None).map(|((run, _), _)| run));
         let oldest = firsts.min().and_then(|run| state.run(run));
-        let waits = oldest.map_or(0, |run| (now_ms).saturating_sub(run.submitted_ms));
+        let waited_ms = oldest.map_or(0, |run| now_ms.saturating_sub(run.submitted_ms));
         let help = "Time since submission of the oldest run that is waiting for a node";
-        out.float("oldest_waiting_seconds", help, waits as f64 / 1e3)
+        out.float("oldest_waiting_seconds", help, waited_ms as f64 / 1e3)
     }
 
     fn jobs(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
@@ -103,23 +106,22 @@ impl Gauges {
     fn nodes(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
         let mut states = model::NodeState::WITH_LEADER.map(|state| (state.name(), 0));
         let mut leased = 0;
-        let mut capacity = 0;
-        let mut reserved = 0;
-        let mut memory = 0;
-        let mut memory_reserved = 0;
         for (id, node) in view.state.nodes() {
             let state = node_state(node, view.connections.get(id));
             if let Some((_, count)) = states.iter_mut().find(|(name, _)| *name == state.name()) {
                 *count += 1;
             }
             leased += u64::from(node.lease_ms > 0 && !node.is_lost);
-            capacity += node.capacity.cpu_milli;
-            reserved += node.allocated.cpu_milli;
-            memory += node.capacity.memory_bytes;
-            memory_reserved += node.allocated.memory_bytes;
         }
         out.by_state("nodes", "Nodes, by state", &states)?;
         out.gauge("nodes_leased", "Nodes whose lease has not expired", leased)?;
+
+        self.liveness(view, out)?;
+        Self::resources(view, out)
+    }
+
+    /// Writes the gauges of heartbeats, sessions and this node's supervisor.
+    fn liveness(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
         let help = "Age of the oldest heartbeat on which a lease is based; 0 if this node grants no leases";
         let now_ms = since_boot().as_millis() as u64;
         let age_ms = match self.oldest_heartbeat_ms.load(Ordering::Relaxed) {
@@ -129,6 +131,7 @@ impl Gauges {
         out.float("oldest_heartbeat_seconds", help, age_ms as f64 / 1e3)?;
         let sessions = view.connections.len() as u64;
         out.gauge("sessions", "Workers that are connected to this node", sessions)?;
+
         let help =
             "Epoch of this node; increases when its supervisor is replaced or the node is lost";
         out.gauge("node_epoch", help, view.state.node(self.node).map_or(0, |node| node.epoch))?;
@@ -138,9 +141,26 @@ impl Gauges {
             let silent_ms = now_ms.saturating_sub(heard);
             out.float("supervisor_silent_seconds", help, silent_ms as f64 / 1e3)?;
         }
+        Ok(())
+    }
+
+    /// Writes what all nodes offer, and how much of that is reserved.
+    fn resources(view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
+        let mut capacity = 0;
+        let mut reserved = 0;
+        let mut memory = 0;
+        let mut memory_reserved = 0;
+        for node in view.state.nodes().values() {
+            capacity += node.capacity.cpu_milli;
+            reserved += node.allocated.cpu_milli;
+            memory += node.capacity.memory_bytes;
+            memory_reserved += node.allocated.memory_bytes;
+        }
+
         let cpus = |milli: u64| milli as f64 / 1e3;
         out.float("cpus", "CPUs that the nodes offer", cpus(capacity))?;
         out.float("cpus_reserved", "CPUs that placed elements reserve", cpus(reserved))?;
+
         let gpus = |of: fn(&state_machine::Node) -> &model::Counted| {
             let milli = view.state.nodes().values().map(|node| of(node).get(model::gpus::NAME));
             milli.sum::<u64>() as f64 / 1e3
@@ -151,6 +171,7 @@ impl Gauges {
             "GPUs that placed elements reserve",
             gpus(|node| &node.counted_in_use),
         )?;
+
         out.gauge("memory_bytes", "Memory that the nodes offer", memory)?;
         let help = "Memory that placed elements reserve";
         out.gauge("memory_reserved_bytes", help, memory_reserved)

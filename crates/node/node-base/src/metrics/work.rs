@@ -51,9 +51,10 @@ impl Work {
         let ends = Family::<StateLabel, Counter>::default();
         let counter_of =
             |state: TaskState| ends.get_or_create(&StateLabel { state: state.name() }).clone();
-        let each = TaskState::ALL
+        let ends_by_state = TaskState::ALL
             .map(|state| if state.is_final() { counter_of(state) } else { Counter::default() });
         registrar.add("elements_ended", "Elements that ended, by final state", ends);
+
         let refused = Family::<ReasonLabel, Counter>::default();
         let counter_of =
             |why: PickRefusal| refused.get_or_create(&ReasonLabel { reason: why.name() }).clone();
@@ -61,6 +62,7 @@ impl Work {
         let help =
             "Picks refused at commit, by reason; a pick assigns elements of one task to one node";
         registrar.add("picks_refused", help, refused);
+
         let mut counter = |name, help| registrar.add(name, help, Counter::default());
         Work {
             is_counting: AtomicBool::new(false),
@@ -86,7 +88,7 @@ impl Work {
                 "output_dropped_bytes",
                 "Bytes of output of finished attempts that were lost to rotation or could not be written to disk",
             ),
-            ends: each.to_vec(),
+            ends: ends_by_state.to_vec(),
             start: registrar.add(
                 "start_seconds",
                 "Time from the committed placement of an attempt to the start of its process",

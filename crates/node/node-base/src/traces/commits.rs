@@ -31,7 +31,9 @@ impl CommitTracker {
 
     /// A request arrived. `submit` is set for submissions.
     pub fn request_received(&mut self, id: RequestId, submit: Option<Box<Submitted>>) {
-        if let Some(submit) = submit.filter(|_| self.traces.is_some()) {
+        if self.traces.is_some()
+            && let Some(submit) = submit
+        {
             self.submits.insert(id, submit);
         }
     }
@@ -43,7 +45,8 @@ impl CommitTracker {
         if let Ok(Answer::Submitted { run, already_existed }) = answer
             && traces.is_sampled(*run)
         {
-            (submit.run, submit.repeated) = (*run, *already_existed);
+            submit.run = *run;
+            submit.repeated = *already_existed;
             submit.at.to_us = now_us();
             traces.send(Record::Submitted(submit));
         }
@@ -65,10 +68,7 @@ impl CommitTracker {
             return;
         }
         let at = TimeRange { from_us: *from_us, to_us: now_us() };
-        let index = *index;
-        let commands = *commands;
-        let bytes = record.len();
-        self.commit = Some(Commit { at, index, commands, bytes });
+        self.commit = Some(Commit { at, index: *index, commands: *commands, bytes: record.len() });
         self.in_flight = None;
     }
 

@@ -19,7 +19,9 @@ pub const TASKS_MAX: u32 = 20;
 /// Traces what a batch did. `state` is the state after the batch.
 pub fn trace_entry(traces: &Traces, events: &[Event], state: &State, commit: Commit) {
     let mut entry = Entry { traces, events, state, commit, placed: BTreeMap::new() };
-    events.iter().for_each(|event| entry.take(event));
+    for event in events {
+        entry.take(event);
+    }
     for (_, placed) in entry.placed {
         traces.send(Record::Placed(Box::new(placed)));
     }
@@ -54,14 +56,16 @@ impl Entry<'_> {
                 let placed = self.placed.entry(*run);
                 let placed = placed.or_insert(Placed { run: *run, count: 0, parts, commit });
                 placed.count += items.len() as u64;
-                let Some(of) = spec.tasks.get(*task as usize) else { return };
-                let has = |(index, number): &(u32, u32)| {
-                    of.indices().ordinal(*index).is_some_and(|at| has_spans(*task, at, *number))
-                };
-                if let Some((first_index, _)) = items.iter().find(|item| has(item)) {
+
+                let Some(task_spec) = spec.tasks.get(*task as usize) else { return };
+                let first_traced = items.iter().find(|(index, number)| {
+                    let ordinal = task_spec.indices().ordinal(*index);
+                    ordinal.is_some_and(|ordinal| has_spans(*task, ordinal, *number))
+                });
+                if let Some((first_index, _)) = first_traced {
                     placed.parts.push(PlacedPart {
                         task: *task,
-                        name: of.name.clone(),
+                        name: task_spec.name.clone(),
                         node: *node,
                         first_index: *first_index,
                         count: items.len() as u64,
@@ -70,9 +74,8 @@ impl Entry<'_> {
             }
             Event::AttemptEnded(ended) => {
                 let element = ended.attempt.element;
-                let number = ended.attempt.number;
-                let has = has_spans(element.task, ended.ordinal, number);
-                if has && self.traces.is_sampled(element.run) {
+                let is_traced = has_spans(element.task, ended.ordinal, ended.attempt.number);
+                if is_traced && self.traces.is_sampled(element.run) {
                     self.traces.send(Record::EndedAttempt(Box::new(self.ended(ended))));
                 }
             }
