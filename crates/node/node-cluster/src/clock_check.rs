@@ -24,32 +24,44 @@ pub struct ClockCheck {
 
 /// Compares this node's clock with those of the other voters that have answered.
 pub(crate) fn compare(
-    (node, own): (NodeId, VoterClock),
+    node: NodeId,
+    own: VoterClock,
     votes: bool,
     others: &BTreeMap<NodeId, VoterClock>,
     last_stamp_ms: u64,
 ) -> ClockCheck {
-    let voters: Vec<VoterClock> = others.values().copied().chain(votes.then_some(own)).collect();
-    let counts = reference(&voters, last_stamp_ms, system::CLOCK_MS_MIN);
-    let Some(counts) = counts.filter(|_| !others.is_empty()) else {
-        // If all clocks are certainly wrong, one of these nodes has to lead all the same.
-        let is_wrong =
-            others.is_empty() && own.standing == Standing::Suspect && !own.is_synchronized;
+    if others.is_empty() {
+        let is_wrong = own.standing == Standing::Suspect && !own.is_synchronized;
         return ClockCheck { is_wrong, standing: own.standing, ..ClockCheck::of_sole_voter(own) };
+    }
+
+    let mut voters: Vec<VoterClock> = others.values().copied().collect();
+    if votes {
+        voters.push(own);
+    }
+    let Some(reference) = reference(&voters, last_stamp_ms, system::CLOCK_MS_MIN) else {
+        // If all clocks are certainly wrong, one of these nodes has to lead all the same.
+        return ClockCheck {
+            is_wrong: false,
+            standing: own.standing,
+            ..ClockCheck::of_sole_voter(own)
+        };
     };
 
-    let ahead_of = |clock: &VoterClock| clock.unix_ms.wrapping_sub(counts.unix_ms).cast_signed();
+    let ahead_of = |clock: &VoterClock| clock.unix_ms.wrapping_sub(reference.unix_ms).cast_signed();
     let mut ahead_ms: BTreeMap<NodeId, i64> =
         others.iter().map(|(other, clock)| (*other, ahead_of(clock))).collect();
     ahead_ms.insert(node, ahead_of(&own));
 
     let is_wrong = is_wrong(ahead_of(&own));
-    let standing = match (counts.is_majority, is_wrong) {
-        (true, true) => Standing::Suspect,
-        (true, false) => Standing::Confirmed,
-        (false, _) => own.standing,
+    let standing = if !reference.is_majority {
+        own.standing
+    } else if is_wrong {
+        Standing::Suspect
+    } else {
+        Standing::Confirmed
     };
-    let is_confirmed = !is_wrong && (counts.is_majority || own.is_synchronized);
+    let is_confirmed = !is_wrong && (reference.is_majority || own.is_synchronized);
     ClockCheck { ahead_ms, is_wrong, is_confirmed, standing }
 }
 
@@ -116,7 +128,7 @@ mod tests {
 
     fn check(own: VoterClock, others: &[VoterClock]) -> ClockCheck {
         let ids = (1..).map(|number| NodeId(Uuid::from_u128(number)));
-        compare((NodeId::default(), own), true, &ids.zip(others.iter().copied()).collect(), NOW_MS)
+        compare(NodeId::default(), own, true, &ids.zip(others.iter().copied()).collect(), NOW_MS)
     }
 
     #[test]
@@ -124,7 +136,8 @@ mod tests {
         let standings = [Standing::Suspect, Standing::Unknown, Standing::Confirmed];
         for (early, late) in standings.iter().flat_map(|early| standings.map(|late| (*early, late)))
         {
-            let (early, late) = (clock(0, early), clock(9 * HOUR_MS, late));
+            let early = clock(0, early);
+            let late = clock(9 * HOUR_MS, late);
             assert_ne!(check(early, &[late]).is_wrong, check(late, &[early]).is_wrong);
         }
     }

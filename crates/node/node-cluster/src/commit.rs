@@ -82,9 +82,13 @@ impl Committer {
         because: Cause,
         purge: Option<record::RunFilter>,
     ) -> Result<(), Refused> {
-        let action = action.to_owned();
-        let because = Some(because.into());
-        let audit = record::AuditEntry { action, on, because, from: self.source(), purge };
+        let audit = record::AuditEntry {
+            action: action.to_owned(),
+            on,
+            because: Some(because.into()),
+            from: self.source(),
+            purge,
+        };
         match self.commit(Kind::AuditEntry(audit)).await? {
             Answer::Noted => Ok(()),
             other => Err(unexpected(other)),
@@ -140,6 +144,7 @@ impl Committer {
                 }
             };
             *maybe_done |= matches!(outcome, TryOutcome::Unknown);
+
             let timed_out = Instant::now() >= until;
             match outcome {
                 TryOutcome::Done(answer) => return answer,
@@ -163,10 +168,13 @@ impl Committer {
         }
     }
 
-    /// Of some outages of the journal's store only the leader knows.
+    /// The refusal for a command that was not executed. With an external store it has the leader's
+    /// reason, because only the leader knows of some outages.
     fn not_done(&self, why: Option<String>) -> Refused {
-        let why = why.filter(|_| self.leader.store.is_some());
-        why.map_or_else(|| self.leader.no_leader(), Refused::Unavailable)
+        match why {
+            Some(why) if self.leader.store.is_some() => Refused::Unavailable(why),
+            _ => self.leader.no_leader(),
+        }
     }
 
     async fn commit_locally(

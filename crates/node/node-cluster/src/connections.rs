@@ -27,34 +27,38 @@ impl LeaderConnections {
     pub(crate) fn take(&self, confirmed: Confirmed) -> (u64, Connections) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if confirmed.version != known.0 {
-            let each = confirmed.connections.into_iter().filter_map(|one| {
-                let node = NodeId::from_bytes(&one.node_id)?;
-                let enforcement = one.enforcement.unwrap_or_default();
-                let [enforced, enforced_by_engine] = enforcement.controllers();
-                let load = one.load.map(Load::from);
-                let limits = NodeLimits {
-                    tasks_max: one.tasks_max.unwrap_or(u64::MAX),
-                    task_level: one.task_level.max(level::FIRST),
-                    enforced,
-                    enforced_by_engine,
-                    foreign: one.foreign.map(Into::into).unwrap_or_default(),
-                    free_disk_percent: load.and_then(|load| load.free_disk_percent()),
-                };
-                let connection = Connection {
-                    ready: one.ready,
-                    degraded: one.degraded,
-                    limits,
-                    enforcement,
-                    load,
-                    pulls: one.pulls,
-                    unstored: one.unstored,
-                    crowding: one.crowding,
-                    forwarding: one.forwarding,
-                };
-                Some((node, connection))
-            });
-            *known = (confirmed.version, each.collect());
+            let connections = confirmed.connections.into_iter().filter_map(from_wire).collect();
+            *known = (confirmed.version, connections);
         }
         known.clone()
     }
+}
+
+/// Decodes a worker's connection. Returns `None` if its node id is invalid.
+fn from_wire(sent: proto::peer::Connection) -> Option<(NodeId, Connection)> {
+    let node = NodeId::from_bytes(&sent.node_id)?;
+    let enforcement = sent.enforcement.unwrap_or_default();
+    let [enforced, enforced_by_engine] = enforcement.controllers();
+    let load = sent.load.map(Load::from);
+    let limits = NodeLimits {
+        tasks_max: sent.tasks_max.unwrap_or(u64::MAX),
+        task_level: sent.task_level.max(level::FIRST),
+        enforced,
+        enforced_by_engine,
+        foreign: sent.foreign.map(Into::into).unwrap_or_default(),
+        free_disk_percent: load.and_then(|load| load.free_disk_percent()),
+    };
+
+    let connection = Connection {
+        ready: sent.ready,
+        degraded: sent.degraded,
+        limits,
+        enforcement,
+        load,
+        pulls: sent.pulls,
+        unstored: sent.unstored,
+        crowding: sent.crowding,
+        forwarding: sent.forwarding,
+    };
+    Some((node, connection))
 }

@@ -164,7 +164,8 @@ impl HealthMonitor {
         let clocks = if has_other_voters {
             let last_stamp_ms = self.views.borrow().state.time_ms();
             clock_check::compare(
-                (self.node, own),
+                self.node,
+                own,
                 is_voter(&self.node),
                 &answers.clocks,
                 last_stamp_ms,
@@ -257,39 +258,43 @@ impl HealthMonitor {
         let mut calls = JoinSet::new();
         for (node, _) in self.contacts.all() {
             let number = journal_number(node);
-            if let Some((_, votes)) = members.iter().copied().find(|(member, _)| *member == number)
-            {
-                let dialer = self.leader.dialer.clone();
-                let clock = self.clock.clone();
-                calls.spawn(async move {
-                    let begun = Instant::now();
-                    let request = request::Kind::Health(HealthRequest {});
-                    let answer = tokio::time::timeout(timeout, ask_node(&dialer, node, request));
-                    let Ok(Ok(response::Kind::Health(theirs))) = answer.await else {
-                        return None;
-                    };
-                    // Assume that the peer read its clock halfway through the call.
-                    let read_ms = clock
-                        .now()
-                        .steady_ms
-                        .saturating_sub((begun.elapsed().as_millis() / 2) as u64);
-                    let unix_ms =
-                        theirs.unix_ms.saturating_sub(read_ms.saturating_sub(at.steady_ms));
-                    Some((node, votes, unix_ms, theirs))
-                });
-            }
+            let Some(&(_, votes)) = members.iter().find(|(member, _)| *member == number) else {
+                continue;
+            };
+
+            let dialer = self.leader.dialer.clone();
+            let clock = self.clock.clone();
+            calls.spawn(async move {
+                let begun = Instant::now();
+                let request = request::Kind::Health(HealthRequest {});
+                let answer = tokio::time::timeout(timeout, ask_node(&dialer, node, request));
+                let Ok(Ok(response::Kind::Health(theirs))) = answer.await else {
+                    return None;
+                };
+
+                // Assume that the peer read its clock halfway through the call.
+                let half_call_ms = (begun.elapsed().as_millis() / 2) as u64;
+                let read_ms = clock.now().steady_ms.saturating_sub(half_call_ms);
+                let unix_ms = theirs.unix_ms.saturating_sub(read_ms.saturating_sub(at.steady_ms));
+                Some((node, votes, unix_ms, theirs))
+            });
         }
+
         let mut answers = Answers::default();
         answers.levels.insert(journal_number(self.node), level::HIGHEST);
-        answers.full.extend(self.disk.is_low().then_some(self.node));
+        if self.disk.is_low() {
+            answers.full.insert(self.node);
+        }
+
         while let Some(answer) = calls.join_next().await {
-            if let Ok(Some((node, votes, unix_ms, theirs))) = answer {
-                answers.levels.insert(journal_number(node), theirs.level.max(level::FIRST));
-                if votes {
-                    answers.clocks.insert(node, clock_check::of_peer(&theirs, unix_ms));
-                    answers.full.extend(theirs.disk_is_low.then_some(node));
-                    answers.unheard.insert(node, theirs.unheard);
+            let Ok(Some((node, votes, unix_ms, theirs))) = answer else { continue };
+            answers.levels.insert(journal_number(node), theirs.level.max(level::FIRST));
+            if votes {
+                answers.clocks.insert(node, clock_check::of_peer(&theirs, unix_ms));
+                if theirs.disk_is_low {
+                    answers.full.insert(node);
                 }
+                answers.unheard.insert(node, theirs.unheard);
             }
         }
         answers

@@ -78,7 +78,8 @@ async fn wait_for_copies<E: 'static>(
         match tokio::time::timeout(CHECK_INTERVAL, under_way.join_next()).await {
             Ok(Some(Ok(Ok(())))) => so_far.copies += 1,
             Ok(Some(Ok(Err(error)))) => {
-                (so_far.failure, until) = (Some(error), Instant::now() + patience);
+                so_far.failure = Some(error);
+                until = Instant::now() + patience;
             }
             Ok(None) if Instant::now() >= until => return Err(so_far),
             Ok(None) => tokio::time::sleep(CHECK_INTERVAL).await,
@@ -125,7 +126,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_copy_is_enough_only_once_the_other_holder_counts_as_gone() {
-        let (gone_after, patience) = (Duration::from_secs(3), Duration::from_secs(10));
+        let gone_after = Duration::from_secs(3);
+        let patience = Duration::from_secs(10);
         for other in ["?", "-"] {
             let begun = Instant::now();
             let needed = || if begun.elapsed() < gone_after { 2 } else { 1 };

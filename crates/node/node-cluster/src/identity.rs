@@ -127,16 +127,19 @@ async fn join_again(
 ) -> Result<NodeIdentity, StartError> {
     let roles = config.requested_roles().unwrap_or(Roles::BOTH);
     join.token.check(Some(identity.cluster()), roles, 0)?;
-    let own = files.own()?.map(|own| own.certified);
-    let has_expired = own.is_none_or(|own| own.until_s <= Clock::wall().now_s());
-    let is_control = !has_expired && own.is_some_and(|own| own.identity.roles.control);
+
+    let stored = files.own()?.map(|own| own.certified);
+    let has_expired = stored.is_none_or(|stored| stored.until_s <= Clock::wall().now_s());
+    let is_control = !has_expired && stored.is_some_and(|stored| stored.identity.roles.control);
     if is_control && files.certificate()?.is_some_and(|authority| !join.token.names(&authority)) {
         return Err(StartError::OtherAuthority);
     }
+
     save_settings(data_dir, join)?;
     let joining = joining(Some(identity), name, config, join).await;
     let request = || request_join(&files, join, &joining);
-    let usable = own.map(|own| own.identity).filter(|own| !has_expired || !own.roles.control);
+    let usable =
+        stored.map(|stored| stored.identity).filter(|stored| !has_expired || !stored.roles.control);
     let Some(certificate) = usable else {
         // A control node can renew its own certificate, unless the cluster has forgotten it.
         let joined = match files.authority(identity.cluster())? {
@@ -149,6 +152,7 @@ async fn join_again(
         set_journal_aside()?;
         return finish_join(data_dir, files, joined, config, &joining);
     };
+
     // After a restore or recovery the cluster has forgotten its nodes, which the directory cannot
     // know. This applies to workers only: a control node has a journal, which is never set aside
     // without being asked for.
@@ -243,6 +247,7 @@ fn load(
         }
         (None, None) => return Err(StartError::NoCertificate),
     };
+
     let certificate = files.certificate()?.ok_or(StartError::NoCertificate)?;
     let Certificate { cluster, incarnation, node, roles } = own.certified.identity;
     if node != identity.node() || cluster != identity.cluster() {
@@ -254,6 +259,7 @@ fn load(
             hint: "leave out `--roles`; for other roles remove the node and join again, with an empty data directory",
         });
     }
+
     let trust = Trust::new(cluster, incarnation, certificate);
     let credentials = Credentials::new(trust, &own, Clock::wall())?;
     let dialer = Dialer::new(credentials.clone());
@@ -286,9 +292,14 @@ async fn joining(
     } else {
         String::new()
     };
-    let name = name.to_owned();
-    let etcd_prefix = join.etcd_prefix.clone();
-    JoinInfo { node, name, roles, address, etcd_prefix, call_back_address: String::new() }
+    JoinInfo {
+        node,
+        name: name.to_owned(),
+        roles,
+        address,
+        etcd_prefix: join.etcd_prefix.clone(),
+        call_back_address: String::new(),
+    }
 }
 
 /// Stores the cluster's answer and loads the new identity.
@@ -301,9 +312,8 @@ fn finish_join(
 ) -> Result<NodeIdentity, StartError> {
     joined.save(&files)?;
     files.remove_joining_key()?;
-    let node_id = joining.node.0;
-    let cluster_id = joined.trust.cluster.0;
-    let identity = Identity { node_id, cluster_id, joined: true };
+    let identity =
+        Identity { node_id: joining.node.0, cluster_id: joined.trust.cluster.0, joined: true };
     data_dir.write_identity(&identity)?;
     let own = load(data_dir, files, identity, config)?;
     own.contacts.set(joined.members.into_iter());

@@ -65,7 +65,11 @@ impl PeerListener {
     /// address had to be known.
     pub async fn open(&self, socket: Option<TcpListener>) -> io::Result<()> {
         let mut listener = self.listener.lock().await;
-        let (None, Some(service)) = (&*listener, self.service.get()) else { return Ok(()) };
+        if listener.is_some() {
+            return Ok(());
+        }
+        let Some(service) = self.service.get() else { return Ok(()) };
+
         let socket = match socket {
             Some(socket) => socket,
             None => bind_configured(&self.dir, &self.config)?,

@@ -43,7 +43,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_recent_view_delays_the_next() {
-        let (pace, published_at) = (Pace::default(), Instant::now());
+        let pace = Pace::default();
+        let published_at = Instant::now();
         assert_eq!(length_of_pause(&pace, published_at).await, INTERVAL);
         assert_eq!(length_of_pause(&pace, published_at).await, Duration::ZERO);
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use journal::JournalError;
 use journal::Progress;
 use model::{Refused, RunId};
-use proto::peer::{Barrier, request, response};
+use proto::peer::{Barrier, Confirmed, request, response};
 use query::View;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -82,14 +82,16 @@ impl StateReader {
         if self.is_stale {
             return Ok((self.local_view(), Vec::new()));
         }
+
         let until = Instant::now() + LEADER_TIMEOUT;
         loop {
             let why = match self.leader.wait().await? {
                 LeaderLocation::Local => match self.leader.journal.barrier().await {
                     Ok(index) => {
                         let view = self.applied(index).await?;
-                        let known = progress.then(|| self.leader.journal.progress());
-                        return Ok((view, known.unwrap_or_default()));
+                        let known =
+                            if progress { self.leader.journal.progress() } else { Vec::new() };
+                        return Ok((view, known));
                     }
                     Err(error @ JournalError::Dead { .. }) => {
                         return Err(Refused::Unavailable(error.to_string()));
@@ -99,15 +101,8 @@ impl StateReader {
                 LeaderLocation::Remote(leader) => {
                     let barrier = Barrier { connections: self.connections.version(), progress };
                     match self.leader.request(leader, request::Kind::Barrier(barrier)).await {
-                        Ok(response::Kind::Confirmed(mut confirmed)) => {
-                            let view = self.applied(confirmed.index).await?;
-                            let known = std::mem::take(&mut confirmed.progress);
-                            let known = known.iter().map(wire::progress_from_wire).collect();
-                            let (connections_version, connections) =
-                                self.connections.take(confirmed);
-                            let state = view.state.clone();
-                            let view = View { state, connections, connections_version };
-                            return Ok((Arc::new(view), known));
+                        Ok(response::Kind::Confirmed(confirmed)) => {
+                            return self.confirmed_view(confirmed).await;
                         }
                         Err(AskError::Refused(refused)) => refused,
                         Ok(_) | Err(AskError::NotDone | AskError::Unknown) => {
@@ -116,11 +111,27 @@ impl StateReader {
                     }
                 }
             };
+
             if Instant::now() >= until {
                 return Err(why);
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
+    }
+
+    /// Waits until the index that the leader has confirmed is applied here, and adds the leader's
+    /// connections to that view.
+    async fn confirmed_view(
+        &self,
+        mut confirmed: Confirmed,
+    ) -> Result<(Arc<View>, Vec<Progress>), Refused> {
+        let view = self.applied(confirmed.index).await?;
+
+        let progress = std::mem::take(&mut confirmed.progress);
+        let progress = progress.iter().map(wire::progress_from_wire).collect();
+        let (connections_version, connections) = self.connections.take(confirmed);
+        let view = View { state: view.state.clone(), connections, connections_version };
+        Ok((Arc::new(view), progress))
     }
 
     /// Waits for a view with another mark, and returns that. Fails if the node loses its cluster.

@@ -30,17 +30,19 @@ pub(super) async fn require(
     if has_level() {
         return Ok(());
     }
+
     let view = views.borrow().clone();
     let older = older_control_nodes(leader, &view, level).await;
     if !older.is_empty() {
+        let who_has = match &older[..] {
+            [one] => format!("`{one}` has"),
+            many => format!("each of `{}` has", many.join("`, `")),
+        };
         return Err(Refused::Conflict(format!(
-            "this needs a newer version on every control node, and {} an older one or does not answer: upgrade it first",
-            match &older[..] {
-                [one] => format!("`{one}` has"),
-                many => format!("each of `{}` has", many.join("`, `")),
-            }
+            "this needs a newer version on every control node, and {who_has} an older one or does not answer: upgrade it first"
         )));
     }
+
     // All nodes were upgraded a moment ago. The leader switches to the new level by itself.
     let until = Instant::now() + LEADER_TIMEOUT;
     while Instant::now() < until {

@@ -59,22 +59,27 @@ impl Marks {
             )
         };
         let state = state.ok_or_else(behind)?;
-        let index = state.applied();
-        let sha256 = system::blocking::in_place(|| hash(&state));
         let version = format!("{} (level {})", env!("CARGO_PKG_VERSION"), level::HIGHEST);
-        Ok(StateHash { index, sha256, version })
+        Ok(StateHash {
+            index: state.applied(),
+            sha256: system::blocking::in_place(|| hash(&state)),
+            version,
+        })
     }
 }
 
 /// Hashes the snapshot, and the sums that a snapshot leaves out and placement relies on.
 fn hash(state: &State) -> Vec<u8> {
     let mut hash = Sha256::new();
-    state_machine::snapshot::encode(state).for_each(|chunk| hash.update(chunk));
+    for chunk in state_machine::snapshot::encode(state) {
+        hash.update(chunk);
+    }
     let nodes = state.nodes().values().map(|node| node.allocated);
     let owners = state.owners().map(|owner| state.sharing().held(owner).resources);
     let sums = nodes.chain(owners).flat_map(|sum| [sum.cpu_milli, sum.memory_bytes]);
-    sums.chain([state.waiting(), state.queue().len() as u64])
-        .for_each(|sum| hash.update(sum.to_le_bytes()));
+    for sum in sums.chain([state.waiting(), state.queue().len() as u64]) {
+        hash.update(sum.to_le_bytes());
+    }
     hash.finalize().to_vec()
 }
 
@@ -132,38 +137,49 @@ impl Verifier<'_> {
     }
 }
 
-/// A node agrees if more than half of those with its version have its hash.
 fn compare(mut answers: Vec<(String, Told)>) -> VerifyClusterResponse {
     answers.sort_by(|(one, _), (other, _)| one.cmp(other));
-    let hashes = answers
-        .iter()
-        .filter_map(|(_, told)| if let Told::Hash(hash) = told { Some(hash) } else { None });
-    let node = |(name, told): &(String, Told)| {
-        let node = |result: &str, problem: &str| VerifiedNode {
-            name: name.clone(),
-            result: result.to_owned(),
-            problem: problem.to_owned(),
-            ..VerifiedNode::default()
-        };
-        let own = match told {
-            Told::Hash(own) => own,
-            Told::TooOld => return node("not_compared", "it has an older version"),
-            Told::Nothing(why) => return node("no_answer", why),
-        };
-        let alike = hashes.clone().filter(|other| other.version == own.version).count();
-        let result = match hashes.clone().filter(|other| *other == own).count() {
-            _ if alike == 1 => "not_compared",
-            same if 2 * same > alike => "agrees",
-            _ => "differs",
-        };
-        VerifiedNode {
-            hash: hex::encode(&own.sha256),
-            version: own.version.clone(),
-            ..node(result, "")
+    let mut hashes = Vec::new();
+    for (_, told) in &answers {
+        if let Told::Hash(hash) = told {
+            hashes.push(hash);
         }
+    }
+
+    VerifyClusterResponse {
+        index: hashes.iter().map(|hash| hash.index).max().unwrap_or(0),
+        nodes: answers.iter().map(|(name, told)| verify_node(name, told, &hashes)).collect(),
+    }
+}
+
+/// A node agrees if more than half of those with its version have its hash.
+fn verify_node(name: &str, told: &Told, hashes: &[&StateHash]) -> VerifiedNode {
+    let node = |result: &str, problem: &str| VerifiedNode {
+        name: name.to_owned(),
+        result: result.to_owned(),
+        problem: problem.to_owned(),
+        ..VerifiedNode::default()
     };
-    let index = hashes.clone().map(|hash| hash.index).max().unwrap_or(0);
-    VerifyClusterResponse { index, nodes: answers.iter().map(node).collect() }
+    let hash = match told {
+        Told::Hash(hash) => hash,
+        Told::TooOld => return node("not_compared", "it has an older version"),
+        Told::Nothing(why) => return node("no_answer", why),
+    };
+
+    let same_version = hashes.iter().filter(|other| other.version == hash.version).count();
+    let same_hash = hashes.iter().filter(|other| **other == hash).count();
+    let result = if same_version == 1 {
+        "not_compared"
+    } else if 2 * same_hash > same_version {
+        "agrees"
+    } else {
+        "differs"
+    };
+    VerifiedNode {
+        hash: hex::encode(&hash.sha256),
+        version: hash.version.clone(),
+        ..node(result, "")
+    }
 }
 
 #[cfg(test)]

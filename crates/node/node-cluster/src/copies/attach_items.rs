@@ -147,6 +147,7 @@ fn fill(stored: &Lists, assign: Assign) -> Vec<ToWorker> {
     let mut size = 0;
     // Keyed by list, since one run's elements come in many assignments.
     let mut faults = BTreeMap::new();
+
     for mut assignment in assign.assignments {
         if let Some(items) = items_of(&assignment)
             && let Err(fault) = fill_in(stored, items, &mut assignment.items)
@@ -159,6 +160,7 @@ fn fill(stored: &Lists, assign: Assign) -> Vec<ToWorker> {
                 Err(fault) => _ = faults.entry(blob).or_insert((assignment.run, fault)),
             }
         }
+
         for part in for_each_element(assignment).into_iter().flat_map(parts) {
             let bytes = part.encoded_len();
             if size > 0 && size + bytes > ITEMS_BYTES_MAX {
@@ -171,6 +173,7 @@ fn fill(stored: &Lists, assign: Assign) -> Vec<ToWorker> {
             }
         }
     }
+
     for (blob, (run, fault)) in faults {
         tracing::warn!(
             run,
@@ -178,6 +181,7 @@ fn fill(stored: &Lists, assign: Assign) -> Vec<ToWorker> {
             "elements are not started without their items or their standard input: {fault}"
         );
     }
+
     let message =
         |assignments| ToWorker { kind: Some(Kind::Assign(Assign { epoch, assignments })) };
     messages.into_iter().map(message).collect()

@@ -76,6 +76,7 @@ impl Needs {
     ) -> Result<(), Error> {
         let history = self.history.clone();
         let lists = self.lists.local.clone();
+
         let missing_lists = on_thread(move || {
             let mut trees = state.trees();
             let mut missing_lists = state.uploads();
@@ -87,14 +88,22 @@ impl Needs {
                     _ = lists.store.touch(&list.blob_sha256)
                 });
             }
+
             prune(&files.store, &age_clock)?;
             prune(&lists.store, &age_clock)?;
-            let fetch = |failure, id| files.fetch(id).err().or(failure);
-            if let Some(error) = trees.into_iter().fold(None, fetch) {
+
+            let mut last_error = None;
+            for id in trees {
+                if let Err(error) = files.fetch(id) {
+                    last_error = Some(error);
+                }
+            }
+            if let Some(error) = last_error {
                 tracing::warn!(%error, "files that jobs need could not be fetched");
             }
             Ok(missing_lists)
         });
+
         self.lists.need(missing_lists.await?).await;
         Ok(())
     }

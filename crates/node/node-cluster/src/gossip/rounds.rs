@@ -44,16 +44,21 @@ impl Rounds {
                 () = gossip.called.notified() => {}
             }
         }
+
         let loads = measure();
         // The node's own dialer knows only control nodes, and only at confirmed addresses.
         let dialer = Dialer::new(credentials.clone());
         let mut connections = Connections { dialer, open: VecDeque::new() };
         // Each call has a timeout, which limits their number.
         let mut calls = JoinSet::new();
+
         loop {
             while let Some(ended) = calls.try_join_next() {
-                ended.into_iter().flatten().for_each(|failed| connections.close(failed));
+                if let Ok(Some(unreachable)) = ended {
+                    connections.close(unreachable);
+                }
             }
+
             let session = *self.session.borrow();
             let (call, listeners) = {
                 let mut table = gossip.table();
@@ -63,20 +68,21 @@ impl Rounds {
                 let call = table.next_call(&contacts.borrow(), session, now_ms());
                 (call, table.listeners().map(|(node, at)| format!("{node} {at}\n")).collect())
             };
+
             if let Some(call) = call {
                 let is_listed = contacts.borrow().get(&call.node) == Some(&call.address);
-                let way = if is_listed
-                    && session == Some(call.node)
-                    && self.address.borrow().is_empty()
-                {
+                let uses_session =
+                    is_listed && session == Some(call.node) && self.address.borrow().is_empty();
+                let (lane, dialer) = if uses_session {
                     connections.keep(0);
                     (Lane::Session, self.this_node.dialer.clone())
                 } else {
                     connections.open(&call);
                     (Lane::Bulk, connections.dialer.clone())
                 };
-                calls.spawn(exchange(self.this_node.clone(), way, call));
+                calls.spawn(exchange(self.this_node.clone(), lane, dialer, call));
             }
+
             if listeners != stored {
                 stored = listeners;
                 self.store(stored.clone()).await;
@@ -108,21 +114,22 @@ impl Rounds {
 /// Exchanges records with a member. Returns it if it could not be reached.
 pub(super) async fn exchange(
     this_node: Arc<NodeIdentity>,
-    (lane, dialer): (Lane, Arc<Dialer>),
+    lane: Lane,
+    dialer: Arc<Dialer>,
     call: Call,
 ) -> Option<NodeId> {
     let Call { node, address } = call;
     let message = request::Kind::Gossip(this_node.gossip.message(node));
     match ask_node_on(lane, &dialer, node, message).await {
         Ok(response::Kind::Gossip(answer)) => {
-            let own = answer.records.first().filter(|own| own.node_id == node.to_bytes());
-            if own.is_some_and(|own| own.address == address) {
+            let sender = answer.records.first().filter(|record| record.node_id == node.to_bytes());
+            if sender.is_some_and(|sender| sender.address == address) {
                 this_node.contacts.found_at(node, &address);
             }
             this_node.gossip.receive(node, answer);
             None
         }
-        // Its version does not know the request.
+        // The member has an older version, without gossip.
         Ok(_) | Err(AskError::Refused(_)) => None,
         Err(AskError::NotDone | AskError::Unknown) => Some(node),
     }

@@ -84,7 +84,7 @@ async fn meet(this_node: &Arc<NodeIdentity>, address: &str) -> Result<bool, Stri
             add_contact(this_node, &dialer, member.node, address).await;
         }
         let call = Call { node: member.node, address: address.to_owned() };
-        exchange(this_node.clone(), (Lane::Bulk, dialer), call).await;
+        exchange(this_node.clone(), Lane::Bulk, dialer, call).await;
     }
     Ok(member.roles.control)
 }

@@ -34,6 +34,10 @@ impl Gossip {
 
     /// What was heard of each of these members; nothing if there is only one.
     pub fn heard(&self, members: &Members, leader: Option<NodeId>) -> BTreeMap<NodeId, Heard> {
+        if members.len() <= 1 {
+            return BTreeMap::new();
+        }
+
         let table = self.table();
         let now_ms = now_ms();
         let heard = |node| {
@@ -51,8 +55,8 @@ impl Gossip {
                 load: news.record.load,
             })
         };
-        let nodes = members.iter().filter(|_| members.len() > 1);
-        nodes.map(|(node, _)| (node, heard(node).unwrap_or_default())).collect()
+
+        members.iter().map(|(node, _)| (node, heard(node).unwrap_or_default())).collect()
     }
 
     /// Answers the call of a member.

@@ -77,6 +77,7 @@ impl Joins<'_> {
                     .to_owned(),
             )
         })?;
+
         let now_s = this_node.credentials.clock().now_s();
         let NewJoinToken { roles, life, uses_max } = new;
         let made = StoredToken::make(
@@ -88,6 +89,7 @@ impl Joins<'_> {
             now_s,
         );
         let (token, stored) = made.map_err(|error| Refused::Invalid(error.to_string()))?;
+
         let opened = self.peer_listener.open(None).await;
         opened.map_err(|error| {
             Refused::Invalid(format!(
@@ -108,12 +110,20 @@ impl Joins<'_> {
             check_newcomer(prefix.as_deref(), newcomer.etcd_prefix.as_deref())
                 .map_err(ServiceRefusal::Forbidden)?;
         }
+
         let call_back_failure = call_back_failure(&newcomer).await.unwrap_or_default();
         if newcomer.roles.control && !call_back_failure.is_empty() {
             return Err(ServiceRefusal::Forbidden(call_back_failure));
         }
+
         // Before the commit, so that a node which cannot issue certificates does not use up the token.
         let joined = Joined { call_back_failure, ..self.certify(&view, &newcomer, now_s)? };
+        self.commit_admission(newcomer).await?;
+        Ok(joined)
+    }
+
+    /// Records the new member, and the use of its token.
+    async fn commit_admission(&self, newcomer: JoiningNode) -> Result<(), ServiceRefusal> {
         let JoiningNode { token, node, ref name, roles, ref key, ref address, .. } = newcomer;
         let member = record::Member {
             node_id: node.to_bytes(),
@@ -128,8 +138,9 @@ impl Joins<'_> {
             key_hash: key.hash().to_vec(),
             member: Some(member),
         };
+
         match self.committer.commit(Kind::AdmitNode(admit)).await {
-            Ok(Answer::Admitted) => Ok(joined),
+            Ok(Answer::Admitted) => Ok(()),
             Ok(other) => Err(ServiceRefusal::Unavailable(unexpected(other).to_string())),
             Err(Refused::Unavailable(why)) => {
                 Err(ServiceRefusal::Unavailable(format!("{TEMPORARILY_UNAVAILABLE}{why}")))
@@ -153,6 +164,7 @@ impl Joins<'_> {
         let authority = authority.ok_or_else(|| {
             ServiceRefusal::Unavailable("this node cannot issue certificates".to_owned())
         })?;
+
         let cluster = this_node.cluster();
         let incarnation = this_node.incarnation();
         let identity =
@@ -165,6 +177,7 @@ impl Joins<'_> {
         } else {
             Ok(Vec::new())
         };
+
         let members = view.state.members().iter();
         let members = members.filter(|(_, member)| member.roles.control).map(|(node, member)| {
             proto::peer::Member { node_id: node.to_bytes(), address: member.address.clone() }

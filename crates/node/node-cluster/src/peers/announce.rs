@@ -80,6 +80,7 @@ impl Announcement {
                 this_node.contacts.update_from_members(&members);
                 known = members;
             }
+
             for (node, _) in this_node.contacts.all() {
                 // With a journal in etcd the listener may open later. Without an address the others
                 // would forget this node, and take the files that only it has for lost.
@@ -92,6 +93,7 @@ impl Announcement {
                 {
                     return;
                 }
+
                 let answer =
                     ask_node(&this_node.dialer, node, request::Kind::Contacts(Contacts::default()))
                         .await;
@@ -99,6 +101,7 @@ impl Announcement {
                     this_node.contacts.update_from_peer(list);
                 }
             }
+
             if let Leadership::Dead(_) = *leader.journal.leadership().borrow() {
                 return;
             }
@@ -110,31 +113,31 @@ impl Announcement {
     pub async fn run(mut self, committer: Committer, mut views: watch::Receiver<Arc<View>>) {
         loop {
             let known = views.borrow_and_update().state.members().get(self.node).cloned();
-            let same = known.is_some_and(|known| {
-                // These fields are set by the cluster.
-                let joined_ms = 0;
-                let drain = None;
-                let key_hash = None;
-                let announced =
-                    state_machine::Member { joined_ms, drain, key_hash, ..(*known).clone() };
-                announced == self.member()
-            });
-            if !same {
+            let is_committed = known.is_some_and(|known| self.is_same_as(&known));
+            if !is_committed {
                 if let Err(refused) = committer.commit(self.command()).await {
                     tracing::debug!(%refused, "the cluster does not know this node's address yet");
                 }
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
+
             let changed = tokio::select! {
-                changed = views.changed(), if same => changed,
+                changed = views.changed(), if is_committed => changed,
                 changed = self.address.changed() => changed,
                 // An address that cannot change has no sender.
                 Ok(()) = self.api_address.changed() => Ok(()),
-                () = std::future::ready(()), if !same => Ok(()),
+                () = std::future::ready(()), if !is_committed => Ok(()),
             };
             if changed.is_err() {
                 return; // The node stops.
             }
         }
+    }
+
+    /// Whether a member equals the announcement, apart from the fields that the cluster sets.
+    fn is_same_as(&self, known: &state_machine::Member) -> bool {
+        let announced =
+            state_machine::Member { joined_ms: 0, drain: None, key_hash: None, ..known.clone() };
+        announced == self.member()
     }
 }

@@ -99,9 +99,8 @@ impl Joins<'_> {
         key: &PublicKey,
         after_expiry: Option<AfterExpiry>,
     ) -> Result<(), ServiceRefusal> {
-        let node_id = node.to_bytes();
-        let key_hash = key.hash().to_vec();
-        let set = SetMemberKey { node_id, key_hash, after_expiry };
+        let set =
+            SetMemberKey { node_id: node.to_bytes(), key_hash: key.hash().to_vec(), after_expiry };
         match self.committer.commit(Kind::SetMemberKey(set)).await {
             Ok(_) => Ok(()),
             Err(Refused::Invalid(why)) => Err(forbidden(why)),
@@ -147,10 +146,8 @@ fn use_token(
     let Some((id, secret)) = &returning.token else {
         return Err(forbidden(format!("{why}\n{TOKEN_HINT}")));
     };
-    let node = identity.node;
-    let roles = identity.roles;
-    let key = returning.key;
-    let asked = AdmissionRequest { secret, node, roles, key };
+    let asked =
+        AdmissionRequest { secret, node: identity.node, roles: identity.roles, key: returning.key };
     let admitted = match view.state.members().join_token(id.0) {
         Some(token) => as_stored(*id, token).readmit(&asked, now_s),
         None => Err(peer::token::Refused::Unknown),

@@ -105,33 +105,24 @@ impl PeerService {
         from: Identity,
         request: request::Kind,
     ) -> Result<response::Kind, Refused> {
-        if let (true, request::Kind::Health(_)) = (from.roles.control, &request) {
+        let control = from.roles.control;
+        if control && matches!(request, request::Kind::Health(_)) {
             self.callers.note_call(from.node);
             return Ok(response::Kind::Health(self.health()));
         }
-        if let (true, request::Kind::Copies(_)) = (from.roles.control, &request) {
+        if control && matches!(request, request::Kind::Copies(_)) {
             return Ok(response::Kind::Copies(self.copies.repair.report()));
         }
-        // A node that has no leader yet may need this to find one.
+        // A node that has no leader yet may need gossip to find one.
         if let request::Kind::Gossip(message) = request {
             return Ok(self.this_node.gossip.answer(from.node, message));
         }
+
         self.require_started().map_err(|refusal| Refused::Unavailable(refusal.to_string()))?;
-        let control = from.roles.control;
         match request {
             request::Kind::Command(command) => {
                 let command = command.kind.ok_or_else(|| invalid("there is no command"))?;
-                let answer = match (control, &command) {
-                    (true, _) => self.committer.commit_for_peer(command).await?,
-                    (false, Kind::SetMember(set)) if announces(set, from.node) => {
-                        self.committer.commit(command).await?
-                    }
-                    (false, _) => return Err(forbidden()),
-                };
-                let committed = wire::committed(&answer);
-                committed
-                    .map(response::Kind::Committed)
-                    .ok_or_else(|| invalid("the command has no answer for other nodes"))
+                self.commit_command(from, command).await
             }
             request::Kind::Barrier(barrier) if control => {
                 let confirmed = self.confirmed(&barrier).await?;
@@ -144,15 +135,7 @@ impl PeerService {
             request::Kind::Placed(placed) => {
                 let supervisor = SupervisorId::from_bytes(&placed.supervisor_id);
                 let supervisor = supervisor.ok_or_else(|| invalid("no supervisor has this id"))?;
-                let view = match self.leader.now() {
-                    Some(LeaderLocation::Remote(_)) if control => {
-                        return Err(self.leader.no_leader());
-                    }
-                    _ => self.state.view().await?,
-                };
-                let attempts = assigned_before(&view.state, from.node, supervisor);
-                let attempts = attempts.into_iter().map(Into::into).collect();
-                Ok(response::Kind::Placed(PlacedList { attempts }))
+                self.placed(from, supervisor).await
             }
             request::Kind::OpenExec(at) if control => {
                 let node = NodeId::from_bytes(&at.node_id)
@@ -173,16 +156,56 @@ impl PeerService {
         }
     }
 
+    /// Commits a peer's command. A worker may only announce itself.
+    async fn commit_command(
+        &self,
+        from: Identity,
+        command: Kind,
+    ) -> Result<response::Kind, Refused> {
+        let answer = if from.roles.control {
+            self.committer.commit_for_peer(command).await?
+        } else if matches!(&command, Kind::SetMember(set) if announces(set, from.node)) {
+            self.committer.commit(command).await?
+        } else {
+            return Err(forbidden());
+        };
+
+        wire::committed(&answer)
+            .map(response::Kind::Committed)
+            .ok_or_else(|| invalid("the command has no answer for other nodes"))
+    }
+
+    /// The attempts that were assigned to the caller before it had this supervisor.
+    async fn placed(
+        &self,
+        from: Identity,
+        supervisor: SupervisorId,
+    ) -> Result<response::Kind, Refused> {
+        if from.roles.control && matches!(self.leader.now(), Some(LeaderLocation::Remote(_))) {
+            return Err(self.leader.no_leader());
+        }
+
+        let view = self.state.view().await?;
+        let attempts = assigned_before(&view.state, from.node, supervisor);
+        let attempts = attempts.into_iter().map(Into::into).collect();
+        Ok(response::Kind::Placed(PlacedList { attempts }))
+    }
+
     /// The control nodes, and on request the removed nodes.
     fn contacts(&self, caller: NodeId, with_removed: bool) -> response::Kind {
         let members = self.this_node.contacts.listed();
         let view = self.state.applied_view();
-        let removed = view.state.members().revoked().filter(|_| with_removed);
-        let removed =
-            removed.map(|(node, until_ms)| Removed { node_id: node.to_bytes(), until_ms });
+
+        let mut removed = Vec::new();
+        if with_removed {
+            for (node, until_ms) in view.state.members().revoked() {
+                removed.push(Removed { node_id: node.to_bytes(), until_ms });
+            }
+        }
+
         let lacks_key = view.state.level() >= level::MEMBER_KEYS
             && view.state.members().get(caller).is_some_and(|member| member.key_hash.is_none());
-        response::Kind::Contacts(ContactList { members, removed: removed.collect(), lacks_key })
+        response::Kind::Contacts(ContactList { members, removed, lacks_key })
     }
 
     fn health(&self) -> Health {
@@ -191,7 +214,7 @@ impl PeerService {
         Health {
             is_clock_synchronized: self.clock.is_synchronized(),
             was_clock_right: clock_check::was_clock_right(self.health.borrow().standing(now)),
-            unheard: self.callers.unheard().filter(|_| !is_drained),
+            unheard: if is_drained { None } else { self.callers.unheard() },
             unix_ms: now.unix_ms,
             disk_is_low: self.disk.is_low(),
             level: level::HIGHEST,
@@ -202,18 +225,24 @@ impl PeerService {
     async fn confirmed(&self, barrier: &Barrier) -> Result<Confirmed, Refused> {
         let index = self.leader.journal.barrier().await;
         let index = index.map_err(|error| self.leader.unavailable(error.to_string()))?;
+
         let view = self.state.applied_view();
         let version = view.connections_version;
-        let connections =
-            (version != barrier.connections).then(|| view.connections.iter().map(connection));
-        let connections = connections.into_iter().flatten().collect();
-        let progress = barrier.progress.then(|| self.leader.journal.progress());
-        let progress = progress.iter().flatten().map(wire::progress).collect();
+        let connections = if version == barrier.connections {
+            Vec::new()
+        } else {
+            view.connections.iter().map(|(node, connection)| to_wire(*node, connection)).collect()
+        };
+        let progress = if barrier.progress {
+            self.leader.journal.progress().iter().map(wire::progress).collect()
+        } else {
+            Vec::new()
+        };
         Ok(Confirmed { index, version, connections, progress })
     }
 }
 
-fn connection((node, connection): (&NodeId, &reactor::control::Connection)) -> Connection {
+fn to_wire(node: NodeId, connection: &reactor::control::Connection) -> Connection {
     Connection {
         node_id: node.to_bytes(),
         ready: connection.ready,

@@ -193,6 +193,7 @@ impl Cluster<'_> {
         };
         let is_confirmed = known.is_some();
         let (view, progress) = known.unwrap_or_else(|| (self.state.applied_view(), Vec::new()));
+
         let leader = self.leader.leader_node();
         let term = match &*self.leader.journal.leadership().borrow() {
             Leadership::Leader(leader) | Leadership::Follower { leader: Some(leader) } => {
@@ -200,37 +201,15 @@ impl Cluster<'_> {
             }
             _ => 0,
         };
+
         let membership = self.leader.journal.membership().borrow().clone();
-        let clocks = self.health.borrow().clocks.ahead_ms.clone();
-        let members = view.state.members().iter().map(|(node, member)| {
-            let mut roles = membership.members.iter();
-            let role = roles.find(|role| role.member.node == journal_number(node));
-            let known = role.and_then(|role| progress.iter().find(|p| p.number == role.number));
-            MemberStatus {
-                node,
-                name: member.name.clone(),
-                roles: member.roles,
-                address: member.address.clone(),
-                api_address: member.api_address.clone(),
-                joined_ms: member.joined_ms,
-                vote: match role {
-                    Some(role) if role.voter => Vote::Voter,
-                    Some(_) => Vote::Learner,
-                    None => Vote::None,
-                },
-                behind: known.and_then(|known| known.behind),
-                silent_ms: known.map(|known| known.silent.as_millis() as u64),
-                clock_ahead_ms: clocks.get(&node).copied(),
-                lost: known.is_some_and(|known| known.lost),
-                drained: view.state.drain(node).is_some(),
-            }
-        });
-        let mut members: Vec<MemberStatus> = members.collect();
-        members.sort_by(|a, b| a.name.cmp(&b.name).then(a.node.cmp(&b.node)));
-        let (voting, missing) = match leader.filter(|_| is_confirmed) {
-            Some(_) => self.voting(&view, &membership, &progress).await,
-            None => Default::default(),
+        let members = self.member_statuses(&view, &membership, &progress);
+        let (voting, missing) = if is_confirmed && leader.is_some() {
+            self.voting(&view, &membership, &progress).await
+        } else {
+            Default::default()
         };
+
         Ok(ClusterStatus {
             cluster: self.this_node.cluster(),
             incarnation: self.this_node.incarnation(),
@@ -249,6 +228,43 @@ impl Cluster<'_> {
             store: OptionFuture::from(self.leader.store.as_ref().map(|store| store.status())).await,
             voting,
         })
+    }
+
+    /// The status of each member, sorted by name.
+    fn member_statuses(
+        &self,
+        view: &View,
+        membership: &Membership,
+        progress: &[Progress],
+    ) -> Vec<MemberStatus> {
+        let clocks = self.health.borrow().clocks.ahead_ms.clone();
+        let mut members = Vec::new();
+        for (node, member) in view.state.members().iter() {
+            let mut roles = membership.members.iter();
+            let role = roles.find(|role| role.member.node == journal_number(node));
+            let known = role.and_then(|role| progress.iter().find(|p| p.number == role.number));
+            members.push(MemberStatus {
+                node,
+                name: member.name.clone(),
+                roles: member.roles,
+                address: member.address.clone(),
+                api_address: member.api_address.clone(),
+                joined_ms: member.joined_ms,
+                vote: match role {
+                    Some(role) if role.voter => Vote::Voter,
+                    Some(_) => Vote::Learner,
+                    None => Vote::None,
+                },
+                behind: known.and_then(|known| known.behind),
+                silent_ms: known.map(|known| known.silent.as_millis() as u64),
+                clock_ahead_ms: clocks.get(&node).copied(),
+                lost: known.is_some_and(|known| known.lost),
+                drained: view.state.drain(node).is_some(),
+            });
+        }
+
+        members.sort_by(|a, b| a.name.cmp(&b.name).then(a.node.cmp(&b.node)));
+        members
     }
 
     /// What the cluster survives, and which copies are missing.

@@ -87,7 +87,8 @@ mod tests {
             };
             assert_eq!(voting.survives(), survives, "{sets:?} without {gone:?}");
         };
-        let (three, five) = (&[1, 2, 3][..], &[1, 2, 3, 4, 5][..]);
+        let three = &[1, 2, 3][..];
+        let five = &[1, 2, 3, 4, 5][..];
         check(&[], &[], "unknown while there is no leader");
         check(&[&[1]], &[], "any crash of the one voter, but not the loss of its disk");
         check(&[three], &[], "the loss of any one machine");

@@ -42,6 +42,7 @@ impl VoterManager {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut membership = self.journal.membership();
         let mut reported: Option<Option<NodeId>> = None;
+
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
@@ -50,10 +51,12 @@ impl VoterManager {
             if let Leadership::Dead(_) = *self.journal.leadership().borrow() {
                 return;
             }
+
             let leads = matches!(*self.journal.leadership().borrow(), Leadership::Leader(_));
             let members = self.members();
             let group = self.group(&members);
             let step = if leads { next_step(&group) } else { None };
+
             // This also takes back what was reported for a step that has failed.
             let sole_voter = is_only_voter(&group, step.as_ref()).then_some(self.node);
             if reported != Some(sole_voter) {
@@ -62,6 +65,7 @@ impl VoterManager {
                     return;
                 }
             }
+
             if let Some(step) = step {
                 self.apply(step, &members).await;
             }
@@ -134,7 +138,7 @@ fn members(state: &State) -> Vec<(Member, bool)> {
     journal.collect()
 }
 
-/// What the leader, whose journal has the number `me`, knows about them.
+/// The control nodes as the leader sees them. `me` is the number of the leader's journal.
 fn group(
     me: u64,
     members: &[(Member, bool)],
@@ -156,6 +160,7 @@ fn group(
         let roles = membership.members.iter().filter(move |role| role.voter == votes);
         roles.map(|role| role.number).collect()
     };
+
     Group {
         me,
         control_nodes: members.iter().map(control_node).collect(),

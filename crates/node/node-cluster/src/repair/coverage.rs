@@ -191,7 +191,9 @@ mod tests {
         check(&|all| (new(all), all[0].answer = Answer::Down).0, 2, &[]);
         let full = |all: &mut [Holder]| {
             let source = &mut report(&mut all[2]).sources[0];
-            (source.is_copied, source.missing, source.missing_bytes) = (false, 2, 3 << 20);
+            source.is_copied = false;
+            source.missing = 2;
+            source.missing_bytes = 3 << 20;
             source.failure = "it is full".to_owned();
         };
         let lacks = format!("`c` lacks {} of files that `a` has: it is full", text::size(3 << 20));

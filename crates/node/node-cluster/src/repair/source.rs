@@ -52,7 +52,9 @@ impl Repair {
                 }
             };
             failures = if copied.is_ok() { 0 } else { failures + 1 };
-            if let (Err(error), FAILURES_MAX) = (&copied, failures) {
+            if failures == FAILURES_MAX
+                && let Err(error) = &copied
+            {
                 tracing::warn!(%node, %error, "files and output cannot be copied from a control node");
             }
             self.update(node, |source| match copied {
@@ -71,13 +73,15 @@ impl Repair {
         theirs: &Copies,
         cursor: &mut Cursor,
     ) -> Result<(), Error> {
-        if std::mem::replace(&mut cursor.start, theirs.start) != theirs.start {
+        if cursor.start != theirs.start {
+            cursor.start = theirs.start;
             cursor.positions.fill(0);
         }
         if cursor.last_full.elapsed() > FULL_INTERVAL {
             cursor.positions[..Kind::Tails as usize].fill(0);
             cursor.last_full = Instant::now();
         }
+
         let mut copied = Ok(());
         let begun = Instant::now();
         for ((kind, ours), end) in ALL.into_iter().zip(&mut cursor.positions).zip(&theirs.positions)
@@ -85,10 +89,9 @@ impl Repair {
             if ours == end {
                 continue;
             }
-            let repair = self.clone();
             let after = if *ours < *end { *ours } else { 0 };
             let runtime = tokio::runtime::Handle::current();
-            let transfer = Transfer { repair, runtime, node, kind, begun };
+            let transfer = Transfer { repair: self.clone(), runtime, node, kind, begun };
             // If one collection is full, the others are still copied.
             match on_thread(move || transfer.run(after)).await {
                 Ok(()) => *ours = *end,
@@ -96,12 +99,14 @@ impl Repair {
             }
         }
         copied?;
+
         let ours = self.report();
         let has_history =
             (!ours.lacks_history || theirs.lacks_history) && ours.applied >= theirs.applied;
         self.update(node, |source| {
             source.is_copied |= theirs.has_own_tails;
-            (source.missing, source.missing_bytes) = (0, 0);
+            source.missing = 0;
+            source.missing_bytes = 0;
             if has_history && theirs.drained_since_ms.is_some() {
                 source.taken_over_ms = theirs.drained_since_ms;
             }
@@ -125,8 +130,8 @@ struct Transfer {
 
 impl Transfer {
     fn run(&self, after: u64) -> Result<(), Error> {
-        let collection = self.kind.into();
-        let mut inventory = self.ask(Wanted::Inventory(Inventory { collection, after }));
+        let mut inventory =
+            self.ask(Wanted::Inventory(Inventory { collection: self.kind.into(), after }));
         loop {
             let page = std::iter::from_fn(|| inventory.entry().transpose()).take(PAGE_ENTRIES_MAX);
             match page.collect::<Result<Vec<Entry>, Error>>()? {
@@ -154,9 +159,9 @@ impl Transfer {
                 bytes <= BATCH_BYTES
             });
             let count = batch.count().max(1);
-            let collection = self.kind.into();
-            let entries = entries.drain(..count).collect();
-            ours.receive(&mut self.ask(Wanted::Content(Content { collection, entries })))?;
+            let content =
+                Content { collection: self.kind.into(), entries: entries.drain(..count).collect() };
+            ours.receive(&mut self.ask(Wanted::Content(content)))?;
         }
         Ok(())
     }

@@ -139,7 +139,8 @@ impl EntryReader {
         while self.rest.is_empty() && !self.is_last {
             let piece = self.pieces.blocking_recv().unwrap_or(Err("the node stops".to_owned()));
             let Piece { bytes, last, .. } = piece.map_err(Error::Unavailable)?;
-            (self.rest, self.is_last) = (bytes.into(), last);
+            self.rest = bytes.into();
+            self.is_last = last;
         }
         Ok(!self.rest.is_empty())
     }
@@ -158,7 +159,8 @@ mod tests {
 
     /// What a writer has sent, without the last `cut` pieces.
     fn sent(write: impl FnOnce(&mut EntryWriter) -> io::Result<()>, cut: usize) -> EntryReader {
-        let ((sender, mut written), (passed, pieces)) = (mpsc::channel(99), mpsc::channel(99));
+        let (sender, mut written) = mpsc::channel(99);
+        let (passed, pieces) = mpsc::channel(99);
         let mut writer = EntryWriter::new(sender);
         write(&mut writer).and_then(|()| writer.finish()).unwrap();
         while written.len() > cut {

@@ -68,7 +68,8 @@ impl Choice {
     fn note(&mut self, answer: &Result<ToWorker, Status>) {
         match answer {
             Ok(ToWorker { kind: Some(to_worker::Kind::Welcome(welcome)) }) => {
-                (self.lease, self.refused_since) = (Duration::from_millis(welcome.lease_ms), None);
+                self.lease = Duration::from_millis(welcome.lease_ms);
+                self.refused_since = None;
             }
             Ok(_) => {}
             Err(end) => {
@@ -123,63 +124,83 @@ impl SessionClient {
     /// Opens a session and runs it until it ends. Returns an error if the receiver of the events is
     /// gone.
     async fn run_session(&self, choice: &mut Choice) -> Result<(), ()> {
-        let (to_control, from_worker) = mpsc::channel(MESSAGES_MAX);
         match &self.endpoints {
-            ControlEndpoints::Local(server) => {
-                if let Some((link, ended)) = server.link_directly(self.node) {
-                    self.out.send(SessionEvent::Opened(Link::Direct(link))).await.map_err(drop)?;
-                    ended.await;
-                    return self.out.send(SessionEvent::Closed).await.map_err(drop);
-                }
-                let (to_worker, answers) = mpsc::channel(MESSAGES_MAX);
-                let served = async {
-                    if let Err(refusal) = server.serve(self.node, from_worker, to_worker).await {
-                        tracing::debug!(%refusal, "the session with the own control part is over");
-                    }
-                };
-                self.forward_messages(to_control, ReceiverStream::new(answers), served).await
-            }
+            ControlEndpoints::Local(server) => self.run_local_session(server).await,
             ControlEndpoints::Remote { dialer, contacts, local, at } => {
-                let all = contacts.all();
-                let Some((node, address)) = all.get(choice.turn % all.len().max(1)) else {
-                    return Ok(());
-                };
-                let (outgoing, mut output_mux) = OutputMux::new(local.clone(), from_worker);
-                let opening = dialer.session(*node, None, ReceiverStream::new(outgoing));
-                let answers = match tokio::time::timeout(OPEN_TIMEOUT, opening).await {
-                    Ok(Ok(answers)) => Some(answers),
-                    Ok(Err(error)) => {
-                        tracing::debug!(%error, "no session can be opened there");
-                        None
-                    }
-                    Err(_) => None,
-                };
-                let Some(answers) = answers else {
-                    choice.turn += 1;
-                    dialer.forget(*node, Lane::Session);
-                    return Ok(());
-                };
-                tracing::debug!(%node, address, "a session is open");
-                let answers = answers.filter_map(|answer| {
-                    choice.note(&answer);
-                    let why = |status: &tonic::Status| {
-                        tracing::debug!(why = status.message(), "the session is over");
-                    };
-                    let answer = answer.inspect_err(why).ok();
-                    let answer = answer.and_then(|answer| output_mux.handle(answer));
-                    std::future::ready(answer)
-                });
-                at.send_replace(Some(*node));
-                let ended =
-                    self.forward_messages(to_control, answers, std::future::pending()).await;
-                at.send_replace(None);
-                // Behind NAT an idle connection would need keep-alive pings.
-                if !choice.stays(Instant::now()) {
-                    dialer.forget(*node, Lane::Session);
-                }
-                ended
+                self.run_remote_session(choice, dialer, contacts, local.as_ref(), at).await
             }
         }
+    }
+
+    /// Runs a session with this node's own control part.
+    async fn run_local_session(&self, server: &Arc<SessionServer>) -> Result<(), ()> {
+        if let Some((link, ended)) = server.link_directly(self.node) {
+            self.out.send(SessionEvent::Opened(Link::Direct(link))).await.map_err(drop)?;
+            ended.await;
+            return self.out.send(SessionEvent::Closed).await.map_err(drop);
+        }
+
+        let (to_control, from_worker) = mpsc::channel(MESSAGES_MAX);
+        let (to_worker, answers) = mpsc::channel(MESSAGES_MAX);
+        let served = async {
+            if let Err(refusal) = server.serve(self.node, from_worker, to_worker).await {
+                tracing::debug!(%refusal, "the session with the own control part is over");
+            }
+        };
+        self.forward_messages(to_control, ReceiverStream::new(answers), served).await
+    }
+
+    /// Runs a session with the control node whose turn it is, and publishes that node in `at`.
+    async fn run_remote_session(
+        &self,
+        choice: &mut Choice,
+        dialer: &Dialer,
+        contacts: &Contacts,
+        local: Option<&LocalOutput>,
+        at: &watch::Sender<Option<NodeId>>,
+    ) -> Result<(), ()> {
+        let all = contacts.all();
+        let Some((node, address)) = all.get(choice.turn % all.len().max(1)) else {
+            return Ok(());
+        };
+
+        let (to_control, from_worker) = mpsc::channel(MESSAGES_MAX);
+        let (outgoing, mut output_mux) = OutputMux::new(local.cloned(), from_worker);
+        let opening = dialer.session(*node, None, ReceiverStream::new(outgoing));
+        let answers = match tokio::time::timeout(OPEN_TIMEOUT, opening).await {
+            Ok(Ok(answers)) => Some(answers),
+            Ok(Err(error)) => {
+                tracing::debug!(%error, "no session can be opened there");
+                None
+            }
+            Err(_) => None,
+        };
+        let Some(answers) = answers else {
+            choice.turn += 1;
+            dialer.forget(*node, Lane::Session);
+            return Ok(());
+        };
+        tracing::debug!(%node, address, "a session is open");
+
+        let answers = answers.filter_map(|answer| {
+            choice.note(&answer);
+            std::future::ready(match answer {
+                Ok(answer) => output_mux.handle(answer),
+                Err(status) => {
+                    tracing::debug!(why = status.message(), "the session is over");
+                    None
+                }
+            })
+        });
+        at.send_replace(Some(*node));
+        let ended = self.forward_messages(to_control, answers, std::future::pending()).await;
+        at.send_replace(None);
+
+        // Behind NAT an idle connection would need keep-alive pings.
+        if !choice.stays(Instant::now()) {
+            dialer.forget(*node, Lane::Session);
+        }
+        ended
     }
 
     /// Forwards messages in both directions until one side is gone or `served` completes.
@@ -191,6 +212,7 @@ impl SessionClient {
     ) -> Result<(), ()> {
         let (outgoing, mut outgoing_rx) = mpsc::unbounded_channel();
         self.out.send(SessionEvent::Opened(Link::Forwarded(outgoing))).await.map_err(drop)?;
+
         // The worker closes the session by dropping its sender.
         let up = async {
             while let Some(message) = outgoing_rx.recv().await {
@@ -199,6 +221,7 @@ impl SessionClient {
                 }
             }
         };
+
         tokio::pin!(answers);
         let down = async {
             while let Some(answer) = answers.next().await {
@@ -206,6 +229,7 @@ impl SessionClient {
             }
             Ok(())
         };
+
         tokio::select! {
             () = up => {}
             sent = down => sent?,
@@ -223,7 +247,8 @@ mod tests {
 
     #[test]
     fn a_worker_stays_with_a_node_that_answers_while_its_lease_allows() {
-        let (mut choice, start) = (Choice::default(), Instant::now());
+        let mut choice = Choice::default();
+        let start = Instant::now();
         let mut stays = |lease_s: Option<u64>, end: Option<Status>, at_s| {
             let welcome = lease_s.map(|s| Welcome { lease_ms: s * 1000, ..Welcome::default() });
             let welcome = welcome.map(|one| ToWorker { kind: Some(to_worker::Kind::Welcome(one)) });

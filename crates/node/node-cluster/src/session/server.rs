@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use journal::Leadership;
 use model::{NodeId, Refused};
-use output_reader::{Inbound, TailReplicator, Takeover};
+use output_reader::{Inbound, TailReplicator};
 use peer::service::Refused as ServiceRefusal;
 use proto::session::{OpenExec, ToControl, ToWorker, to_control, to_worker};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -184,6 +184,7 @@ impl SessionServer {
         let for_execs = messages.downgrade();
         let stops = || unavailable("the node stops");
         tracing::debug!(%node, session, "a worker's session begins");
+
         // A new session replaces one that has not ended yet only once it is welcomed: it may be a clone's.
         let has_output = !self.outputs.remote.is_silent(node);
         let opened_output = has_output.then(|| self.outputs.remote.opened_beside(node, messages));
@@ -191,6 +192,7 @@ impl SessionServer {
         let mut takeover = takeover.flatten();
         self.control.send(opened).await.map_err(|_| stops())?;
         let _open = OpenSession { session, control: self.control.clone() };
+
         let up = async {
             let mut inbound = output.map(|connection| Inbound::new(connection, self.tails.clone()));
             loop {
@@ -206,6 +208,7 @@ impl SessionServer {
                 self.control.send(message).await.map_err(|_| stops())?;
             }
         };
+
         let down = async {
             while let Some(message) = outbox.next(&answers).await {
                 if outbox.waiting() > WAITING_MAX {
@@ -213,7 +216,9 @@ impl SessionServer {
                 }
                 if matches!(message.kind, Some(to_worker::Kind::Welcome(_))) {
                     self.route_execs(node, for_execs.clone());
-                    takeover.take().into_iter().for_each(Takeover::complete);
+                    if let Some(takeover) = takeover.take() {
+                        takeover.complete();
+                    }
                 }
                 if !send(&to_worker, message).await? {
                     return Ok(());
@@ -221,6 +226,7 @@ impl SessionServer {
             }
             Err(stops())
         };
+
         tokio::select! {
             ended = up => ended,
             ended = down => ended,
@@ -247,6 +253,7 @@ impl SessionServer {
             ServiceRefusal::Unavailable(format!("the leader cannot be reached: {why}"))
         };
         let mut answers = answers.await.map_err(|error| gone(error.to_string()))?;
+
         let down = async {
             while let Some(answer) = answers.next().await {
                 let answer = answer.map_err(|status| gone(status.message().to_owned()))?;
@@ -262,6 +269,7 @@ impl SessionServer {
                 && leadership.changed().await.is_ok()
             {}
         };
+
         tokio::select! {
             ended = down => ended,
             () = leader_changed => Err(unavailable("another node is the leader now")),
@@ -309,7 +317,8 @@ mod tests {
 
     #[test]
     fn only_refusals_in_a_crowd_are_delayed_and_none_for_long() {
-        let (pace, now) = (RefusalPace::default(), Instant::now());
+        let pace = RefusalPace::default();
+        let now = Instant::now();
         let delays = Vec::from_iter((0..10_000).map(|_| pace.next_turn(now) - now));
         assert_eq!([delays[0], delays[1_000]], [Duration::ZERO, Duration::from_secs(1)]);
         assert_eq!(delays[9_999], REFUSAL_DELAY_MAX);

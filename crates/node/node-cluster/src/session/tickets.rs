@@ -67,8 +67,8 @@ mod tests {
 
     #[test]
     fn a_ticket_counts_once_for_its_node_while_its_client_waits() {
-        let (tickets, [node, other]) =
-            (Tickets::default(), [1, 2].map(|id| NodeId(uuid::Uuid::from_u128(id))));
+        let tickets = Tickets::default();
+        let [node, other] = [1, 2].map(|id| NodeId(uuid::Uuid::from_u128(id)));
         let (ticket, _client) = tickets.issue(node).unwrap();
         let redeemed =
             [other, node, node].map(|node| tickets.redeem(node, ticket.clone()).is_some());

@@ -64,7 +64,8 @@ impl Outbox {
                 biased;
                 () = answers.notified() => self.turn = None,
                 Some(permit) = async { wait.as_mut()?.await.ok() } => {
-                    (self.wait, self.turn) = (None, Some((permit, Instant::now() + ANSWER_TIMEOUT)));
+                    self.wait = None;
+                    self.turn = Some((permit, Instant::now() + ANSWER_TIMEOUT));
                 }
                 message = self.inbox.recv() => match message? {
                     ack @ ToWorker { kind: Some(Kind::LeaseAck(_)) } => return Some(ack),
@@ -87,9 +88,9 @@ mod tests {
     impl Session {
         /// Adds these, and returns all that may be sent now.
         fn pass(&mut self, kinds: &[Kind]) -> Vec<Kind> {
-            kinds
-                .iter()
-                .for_each(|kind| self.0.send(ToWorker { kind: Some(kind.clone()) }).unwrap());
+            for kind in kinds {
+                self.0.send(ToWorker { kind: Some(kind.clone()) }).unwrap();
+            }
             std::iter::from_fn(|| self.1.next(&self.2).now_or_never()??.kind).collect()
         }
     }
@@ -102,8 +103,8 @@ mod tests {
             Session(sender, Outbox::new(&window, inbox), Notify::new())
         });
         let assign = || Kind::Assign(Default::default());
-        let (stop, ack) =
-            (|| Kind::Stop(Default::default()), || Kind::LeaseAck(Default::default()));
+        let stop = || Kind::Stop(Default::default());
+        let ack = || Kind::LeaseAck(Default::default());
         assert_eq!(a.pass(&[assign(), assign()]), [assign(), assign()]);
         assert_eq!(b.pass(&[stop(), assign(), stop(), ack()]), [stop(), ack()]);
         assert_eq!((c.pass(&[assign()]), b.pass(&[ack()])), (vec![], vec![ack()]));

@@ -72,7 +72,8 @@ impl<R: Read> Parts<R> {
         };
         let head: Head = serde_json::from_slice(&body)
             .map_err(|error| Fault::Other { found: format!("its header is invalid: {error}") })?;
-        (self.seed, self.is_newer) = (self.last_crc, head.level > level::HIGHEST);
+        self.seed = self.last_crc;
+        self.is_newer = head.level > level::HIGHEST;
         Ok(head)
     }
 

@@ -94,6 +94,7 @@ pub fn read(source: impl Read, sink: &mut dyn ContentSink) -> Result<SnapshotCon
         parts.expect_end()?;
         return Err(Fault::TooNew { version: head.version, level: head.level, is_whole: true });
     }
+
     let mut reader = Reader { next: parts.next()?, parts, sink };
     let (state, ended) = reader.state(&head)?;
     let history = reader.history()?;
@@ -101,16 +102,19 @@ pub fn read(source: impl Read, sink: &mut dyn ContentSink) -> Result<SnapshotCon
     let lists = reader.lists(&mut lists_missing)?;
     let mut missing = needed_trees(&state, &history);
     let file_bytes = reader.trees(|tree| _ = missing.remove(&tree))?;
+
     let Reader { mut parts, next, .. } = reader;
     let (Kind::End, body) = next else { return Err(parts.damaged("a part in the wrong place")) };
     let end: End =
         serde_json::from_slice(&body).map_err(|error| parts.damaged(&error.to_string()))?;
     parts.expect_end()?;
+
     missing.extend(lists_missing.keys());
     let lists_missing: Vec<String> = lists_missing.keys().map(hex::encode).collect();
     if end.lists != lists || end.missing != lists_missing {
         return Err(parts.damaged("lists are missing"));
     }
+
     let checked = SnapshotSummary {
         head,
         runs: state.runs().len() as u64,

@@ -42,19 +42,25 @@ pub fn write(
 ) -> Result<(), Aborted> {
     let Sources { unsuccessful, history, lists, chunks } = sources;
     let has_new_parts = head.level >= level::SNAPSHOT_FILES;
+
     sink(MAGIC.to_vec())?;
     let mut parts = Parts { sink, number: 0, seed: 0 };
     parts.seed =
         parts.put(Kind::Head, &serde_json::to_vec(head).expect("a head can be serialized"))?;
+
     for piece in state_machine::snapshot::encode_with_unsuccessful(state, unsuccessful) {
         for piece in piece.chunks(PART_MAX) {
             parts.put(Kind::State, piece)?;
         }
     }
+
     let mut trees = state.trees();
     if has_new_parts {
-        parts.history(history.inspect(|of| trees.extend(trees_of_attempts(of).map(|of| of.1))))?;
+        let history =
+            history.inspect(|part| trees.extend(trees_of_attempts(part).map(|(_, tree)| tree)));
+        parts.history(history)?;
     }
+
     let mut end = End::default();
     for (blob, kind) in referenced_lists(state) {
         match parts.list(lists, Items { blob_sha256: blob, kind })? {
@@ -66,7 +72,8 @@ pub fn write(
             }
         }
     }
-    if let Some(chunks) = chunks.filter(|_| has_new_parts) {
+
+    if has_new_parts && let Some(chunks) = chunks {
         let mut written = HashSet::new();
         for tree in trees {
             if let Err(error) = parts.tree(chunks, tree, &mut written)? {
@@ -75,6 +82,7 @@ pub fn write(
             }
         }
     }
+
     parts.put(Kind::End, &serde_json::to_vec(&end).expect("an end can be serialized"))?;
     Ok(())
 }

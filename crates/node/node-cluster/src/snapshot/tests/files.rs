@@ -59,7 +59,8 @@ fn content(tasks: &[TaskSpec], chunks: Option<&Chunks>, level: u32) -> (u64, Vec
 
 #[test]
 fn equal_content_is_stored_once() {
-    let (mut chunks, large) = (Chunks::default(), vec![7; CHUNK_BYTES + 1]);
+    let mut chunks = Chunks::default();
+    let large = vec![7; CHUNK_BYTES + 1];
     let tasks =
         [chunks.task(&[&large, b"", &large]), chunks.task(&[b"ab", &large]), chunks.task(&[])];
     assert_eq!(content(&tasks, Some(&chunks), level::HIGHEST), (large.len() as u64 + 2, vec![]));

@@ -199,7 +199,8 @@ fn the_checksums_of_a_newer_version_are_verified_whatever_its_parts_are() {
     let (_dir, _, items) = stored_lists();
     let head = Head { level: level::HIGHEST + 1, ..head(&state(items)) };
     let (first, seed) = part(Kind::Head, 0, &serde_json::to_vec(&head).unwrap(), 0);
-    let (new, end) = (part(Kind::Unknown, 1, b"new", seed).0, part(Kind::End, 2, b"?", seed).0);
+    let new = part(Kind::Unknown, 1, b"new", seed).0;
+    let end = part(Kind::End, 2, b"?", seed).0;
     let mut whole = [&MAGIC[..], &first, &new, &end].concat();
     assert!(matches!(check(&whole[..]), Err(Fault::TooNew { is_whole: true, .. })));
     let before_end = whole.len() - end.len();
