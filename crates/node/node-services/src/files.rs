@@ -92,11 +92,13 @@ impl FileService {
         at: &str,
     ) -> Result<(), Refused> {
         let mut faults = self.faults(tasks).await?;
-        faults.iter_mut().for_each(|fault| fault.field.insert_str(0, at));
+        for fault in &mut faults {
+            fault.field.insert_str(0, at);
+        }
         if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
     }
 
-    /// Returns once a majority of the voters has the times and modes of a job's uploads, with those
+    /// Waits until a majority of the voters has the times and modes of a job's uploads. Returns those
     /// that the job has to do without: they are no longer stored, or the cluster's `level` is too low.
     pub(crate) async fn keep_attributes(
         &self,
@@ -112,6 +114,7 @@ impl FileService {
         if wanted.is_empty() || level < level::ATTRIBUTES {
             return Ok(wanted.into_keys().map(|(_, id)| id).collect());
         }
+
         self.with(move |files| {
             let mut gone = BTreeSet::new();
             for ((tree, id), path) in wanted {
@@ -144,35 +147,27 @@ impl FileService {
             }
             let mut patterns = artifacts.iter().map(|wanted| files::pattern(wanted)).enumerate();
             let invalid = patterns.find_map(|(position, parsed)| Some((position, parsed.err()?)));
-            faults.extend(invalid.map(|(position, error)| Fault {
-                field: format!("{}.{}", spec.task_field(at), task.files.artifact_field(position)),
-                problem: error.to_string(),
-            }));
+            if let Some((position, error)) = invalid {
+                faults.push(Fault {
+                    field: format!(
+                        "{}.{}",
+                        spec.task_field(at),
+                        task.files.artifact_field(position)
+                    ),
+                    problem: error.to_string(),
+                });
+            }
         }
+
         faults.truncate(FAULTS_MAX);
         if tasks.is_empty() || !faults.is_empty() {
             return Ok(faults);
         }
+
         self.with(move |files| {
             let mut kept = BTreeMap::new();
             for (field, uploads) in tasks {
-                let mut all = Tree::default();
-                let checked = uploads.iter().try_for_each(|upload| {
-                    let path = &upload.path;
-                    let id = upload.tree.ok_or_else(|| {
-                        Error::Invalid(format!(
-                            "`{path}` has no `tree`; upload it with `POST /v1/files` first"
-                        ))
-                    })?;
-                    match kept.entry(id).or_insert_with(|| files.keep(id)) {
-                        Ok(stored) => all.graft(b"", &stored.tree, b""),
-                        Err(Error::Missing) => Err(Error::Invalid(format!(
-                            "`{path}` is not stored, or no longer; upload it again"
-                        ))),
-                        Err(error) => Err(error.clone()),
-                    }
-                });
-                match checked {
+                match keep_task_uploads(files, &uploads, &mut kept) {
                     Err(Error::Invalid(problem)) => return Ok(vec![Fault { field, problem }]),
                     checked => checked?,
                 }
@@ -181,4 +176,31 @@ impl FileService {
         })
         .await
     }
+}
+
+/// Keeps the uploads of one task, and checks that they fit into one directory. `kept` has the
+/// results for the trees of earlier tasks.
+fn keep_task_uploads(
+    files: &Arc<Files>,
+    uploads: &[model::Upload],
+    kept: &mut BTreeMap<Hash, Result<Arc<StoredTree>, Error>>,
+) -> Result<(), Error> {
+    let mut all = Tree::default();
+    for upload in uploads {
+        let path = &upload.path;
+        let id = upload.tree.ok_or_else(|| {
+            Error::Invalid(format!("`{path}` has no `tree`; upload it with `POST /v1/files` first"))
+        })?;
+
+        match kept.entry(id).or_insert_with(|| files.keep(id)) {
+            Ok(stored) => all.graft(b"", &stored.tree, b"")?,
+            Err(Error::Missing) => {
+                return Err(Error::Invalid(format!(
+                    "`{path}` is not stored, or no longer; upload it again"
+                )));
+            }
+            Err(error) => return Err(error.clone()),
+        }
+    }
+    Ok(())
 }

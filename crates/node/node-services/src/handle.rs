@@ -73,9 +73,13 @@ impl Handle {
     /// Opens a node that has its state for the requests of clients and peers.
     pub fn start(parts: Arc<Parts>, info: Info) -> Handle {
         parts.peers.is_started.store(true, Ordering::Release);
-        let state = parts.peers.state.clone();
-        let committer = parts.peers.committer.clone();
-        Handle { parts, info: Arc::new(info), state, committer, span: None }
+        Handle {
+            info: Arc::new(info),
+            state: parts.peers.state.clone(),
+            committer: parts.peers.committer.clone(),
+            parts,
+            span: None,
+        }
     }
 
     /// A handle that attributes changes to the token with this id (empty for the data directory's
@@ -154,13 +158,11 @@ impl Handle {
 
     /// Changes the rules for access, and admits people.
     pub fn access(&self) -> Access<'_> {
-        let directory = &self.parts.directory;
-        let node = self.info.node;
         Access {
             state: &self.state,
             committer: &self.committer,
-            directory,
-            node,
+            directory: &self.parts.directory,
+            node: self.info.node,
             secrets: &self.parts.stores.secrets,
             provider: &self.parts.provider,
         }
@@ -196,9 +198,12 @@ impl Handle {
 
     /// Compares the states of the control nodes.
     pub fn verifier(&self) -> Verifier<'_> {
-        let leader = &self.parts.leader;
-        let marks = &*self.parts.peers.marks;
-        Verifier { state: &self.state, committer: &self.committer, leader, marks }
+        Verifier {
+            state: &self.state,
+            committer: &self.committer,
+            leader: &self.parts.leader,
+            marks: &self.parts.peers.marks,
+        }
     }
 
     /// Runs commands inside of tasks.

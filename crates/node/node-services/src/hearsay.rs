@@ -31,7 +31,9 @@ impl Hearsay<'_> {
     /// Adds to each node what was heard of it.
     pub fn add_to(&self, nodes: &mut [NodeStatus]) {
         let mut heard = self.members();
-        nodes.iter_mut().for_each(|node| node.heard = heard.remove(&node.id));
+        for node in nodes {
+            node.heard = heard.remove(&node.id);
+        }
     }
 
     /// The nodes of this node's own state, and how old that may be. Whether they are alive comes
@@ -58,11 +60,14 @@ impl Hearsay<'_> {
         for reason in reasons.filter(|reason| codes.contains(&reason.code)) {
             let nodes = view.state.nodes().values();
             let mut named = nodes.filter(|node| node.name == reason.node).map(|node| node.id);
-            let (Some(node), None) = (named.next(), named.next()) else { continue };
-            let heard = members.get_or_insert_with(|| self.members()).get(&node);
-            let Some(heard) = heard.filter(|_| !view.connections.contains_key(&node)) else {
+            let Some(node) = named.next() else { continue };
+            let is_ambiguous = named.next().is_some();
+            if is_ambiguous || view.connections.contains_key(&node) {
                 continue;
-            };
+            }
+
+            let members = members.get_or_insert_with(|| self.members());
+            let Some(heard) = members.get(&node) else { continue };
             reason.text = format!("{}; {}", reason.text, heard.text());
             if heard.only_others_reach_it() {
                 let name = &reason.node;

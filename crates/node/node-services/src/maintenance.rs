@@ -56,30 +56,36 @@ impl Maintenance<'_> {
                 "wait_ms: must be at most {days} days\nhint: omit it to let running tasks finish"
             )));
         }
+
         let (view, progress) = self.state.view_and_progress(true).await?;
         let node = find(query::nodes(&view), id)?.id;
-        let node_id = node.to_bytes();
-        let because = Some(because.into());
-        let drain =
-            DrainNode { node_id, wait_ms, because, from: self.committer.source(), resent: false };
+        let drain = DrainNode {
+            node_id: node.to_bytes(),
+            wait_ms,
+            because: Some(because.into()),
+            from: self.committer.source(),
+            resent: false,
+        };
+
         let started = Instant::now();
         let handover_ms = HANDOVER_TIMEOUT.as_millis() as u64;
-        match wait_ms.filter(|wait_ms| *wait_ms < handover_ms) {
-            Some(wait_ms) if self.nodes().handing_over(&view, &progress).contains(&node) => {
-                // With this deadline committed, the state machine stops the tasks even if this node fails
-                // during the handover.
-                self.commit_drain(DrainNode { wait_ms: Some(handover_ms), ..drain.clone() })
-                    .await?;
-                if self.wait_for_handover(node, started + HANDOVER_TIMEOUT).await {
-                    let passed_ms = started.elapsed().as_millis() as u64;
-                    let wait_ms = Some(wait_ms.saturating_sub(passed_ms));
-                    let shortened = DrainNode { wait_ms, resent: true, ..drain };
-                    if let Err(refused) = self.commit_drain(shortened).await {
-                        tracing::debug!(%refused, "a drained node's tasks are stopped a little later");
-                    }
+        if let Some(wait_ms) = wait_ms
+            && wait_ms < handover_ms
+            && self.nodes().handing_over(&view, &progress).contains(&node)
+        {
+            // With this deadline committed, the state machine stops the tasks even if this node fails
+            // during the handover.
+            self.commit_drain(DrainNode { wait_ms: Some(handover_ms), ..drain.clone() }).await?;
+            if self.wait_for_handover(node, started + HANDOVER_TIMEOUT).await {
+                let passed_ms = started.elapsed().as_millis() as u64;
+                let wait_ms = Some(wait_ms.saturating_sub(passed_ms));
+                let shortened = DrainNode { wait_ms, resent: true, ..drain };
+                if let Err(refused) = self.commit_drain(shortened).await {
+                    tracing::debug!(%refused, "a drained node's tasks are stopped a little later");
                 }
             }
-            _ => self.commit_drain(drain).await?,
+        } else {
+            self.commit_drain(drain).await?;
         }
         self.node_status(node).await
     }
@@ -113,9 +119,11 @@ impl Maintenance<'_> {
     pub async fn resume(&self, id: &str, because: Cause) -> Result<(NodeStatus, bool), Refused> {
         check_lengths(&because)?;
         let node = find(query::nodes(&*self.state.view().await?), id)?.id;
-        let node_id = node.to_bytes();
-        let because = Some(because.into());
-        let resume = ResumeNode { node_id, because, from: self.committer.source() };
+        let resume = ResumeNode {
+            node_id: node.to_bytes(),
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         match self.committer.commit(Kind::ResumeNode(resume)).await? {
             Answer::Resumed { was_drained } => Ok((self.node_status(node).await?, was_drained)),
             other => Err(unexpected(other)),
@@ -182,10 +190,12 @@ impl Maintenance<'_> {
                 other => return Err(unexpected(other)),
             }
         }
+
         // A node that was connected a moment ago is alive, whatever the caller says.
         let is_dead = !view.is_ready(node.id);
         let lease_ms = view.state.node(node.id).map_or(0, |node| node.lease_ms);
         let lease = Duration::from_millis(lease_ms + LEASE_MARGIN_MS);
+
         let state = self.state.clone();
         let committer = self.committer.clone();
         let leader = self.leader.clone();
@@ -237,9 +247,12 @@ impl Maintenance<'_> {
     }
 
     fn removal_command(&self, node: NodeId, because: Cause) -> RemoveNode {
-        let node_id = node.to_bytes();
-        let because = Some(because.into());
-        RemoveNode { node_id, because, from: self.committer.source(), ..RemoveNode::default() }
+        RemoveNode {
+            node_id: node.to_bytes(),
+            because: Some(because.into()),
+            from: self.committer.source(),
+            ..RemoveNode::default()
+        }
     }
 
     /// The status of a node after the commit.
@@ -277,34 +290,42 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
     let NodeStatus { id, name, .. } = node;
     let worker = view.state.node(*id)?;
     let placed = worker.assigned.len();
-    let (why, hint) = if worker.has_driver() {
+    let conflict = |why: &str, hint: &str| {
+        Some(Refused::Conflict(format!("node `{name}` cannot be removed: {why}\nhint: {hint}")))
+    };
+
+    if worker.has_driver() {
         if placed == 0 || (force && !view.answers(*id)) {
             return None;
         }
         let hint = format!(
             "`windlass node drain {name}` first; if it does not answer and you are sure that it is off, `--force` removes it"
         );
-        ("tasks are placed there".to_owned(), hint)
-    } else if view.is_ready(*id) {
+        return conflict("tasks are placed there", &hint);
+    }
+
+    if view.is_ready(*id) {
         return Some(alive_conflict(name, "it is connected"));
-    } else if force {
+    }
+    if force {
         return None;
-    } else if worker.lease_ms > 0 && !worker.is_lost {
+    }
+
+    if worker.lease_ms > 0 && !worker.is_lost {
         let hint = if may_be_cut_off(view, *id) {
             "try again when the node is marked as lost; `--force` disconnects it and waits until then"
         } else {
             "try again when the node is marked as lost; if you are sure that its machine is off, `--force` removes it now"
         };
         let lease = model::text::duration_ms(worker.lease_ms);
-        (format!("its lease of {lease} has not expired"), hint.to_owned())
-    } else if placed > 0 {
+        return conflict(&format!("its lease of {lease} has not expired"), hint);
+    }
+    if placed > 0 {
         let hint = "start it again, so that it reports how they ended; if you are sure that its machine is off, `--force` removes it anyway";
         let are = if placed == 1 { "attempt is" } else { "attempts are" };
-        (format!("{placed} {are} placed there"), hint.to_owned())
-    } else {
-        return None;
-    };
-    Some(Refused::Conflict(format!("node `{name}` cannot be removed: {why}\nhint: {hint}")))
+        return conflict(&format!("{placed} {are} placed there"), hint);
+    }
+    None
 }
 
 #[cfg(test)]

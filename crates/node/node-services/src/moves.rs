@@ -32,9 +32,11 @@ impl RunControl<'_> {
         }
         let run =
             view.state.run(resolved.run).ok_or_else(|| Refused::has_ended(resolved.run, "move"))?;
-        let to = to
-            .map(|name| crate::nodes::find(query::nodes(&view), name).map(|node| node.id))
-            .transpose()?;
+
+        let to = match to {
+            Some(name) => Some(crate::nodes::find(query::nodes(&view), name)?.id),
+            None => None,
+        };
         let (placed, elements) = movable(&run, &resolved.tasks, to)?;
         if run.held.is_some() {
             let run = resolved.run;
@@ -42,8 +44,11 @@ impl RunControl<'_> {
                 "run {run} is held, so it would not start again\nhint: `windlass release {run}` lets it continue"
             )));
         }
-        to.map_or(Ok(()), |node| check_room(&view, node, &run, &elements))?;
+        if let Some(node) = to {
+            check_room(&view, node, &run, &elements)?;
+        }
         self.committer.require_level(level::CHECKPOINTS).await?;
+
         let mut moving = 0;
         for (task, ordinals) in elements {
             let command = MoveElements {
@@ -70,6 +75,7 @@ fn movable(run: &Run, selected: &Elements, to: Option<NodeId>) -> Result<(u64, E
         let why = "it has no checkpoints, so it would start from the beginning\nhint: submit it with `--checkpoint`; see `windlass help checkpoints`";
         return Err(Refused::Conflict(why.to_owned()));
     }
+
     let mut placed = 0;
     let mut is_there = false;
     let mut elements = Elements::new();
@@ -84,14 +90,18 @@ fn movable(run: &Run, selected: &Elements, to: Option<NodeId>) -> Result<(u64, E
                 moving.insert(*ordinal);
             }
         }
-        elements.extend((!moving.is_empty()).then_some((*task, moving)));
-    }
-    let why = match (elements.is_empty(), is_there) {
-        (false, _) => return Ok((placed, elements)),
-        (true, true) => "it is on that node already",
-        (true, false) => {
-            "nothing of it that has checkpoints is running\nhint: `windlass why` says what it is doing"
+        if !moving.is_empty() {
+            elements.push((*task, moving));
         }
+    }
+    if !elements.is_empty() {
+        return Ok((placed, elements));
+    }
+
+    let why = if is_there {
+        "it is on that node already"
+    } else {
+        "nothing of it that has checkpoints is running\nhint: `windlass why` says what it is doing"
     };
     Err(Refused::Conflict(why.to_owned()))
 }
@@ -106,34 +116,31 @@ fn check_room(view: &View, id: NodeId, run: &Run, elements: &Elements) -> Result
     if node.is_lost || !view.is_ready(id) {
         return Err(refuse("does not respond"));
     }
+
     let mut allocated = node.allocated;
     let mut counted = node.counted_in_use.clone();
     for (task, ordinals) in elements {
-        let of = &run.tasks[*task as usize];
+        let live = &run.tasks[*task as usize].live;
         let spec = &run.spec.tasks[*task as usize];
-        let raised = ordinals.iter().filter_map(|at| Some(of.live.get(&at)?.raised_memory_bytes));
+        let raised = ordinals.iter().filter_map(|at| Some(live.get(&at)?.raised_memory_bytes));
         let requirements = spec.requirements();
         let count = ordinals.len();
         let demand = Demand::new(&run.spec, spec, requirements.as_deref());
         let demand = demand.raised(spec, raised.max().unwrap_or(0));
+
         let room = Room { allocated, counted: &counted, ..Room::now(node, view.limits(id)) };
-        match room.fit(&demand, count) {
-            Ok(fit) if fit == count => {
-                if let Some((other, _)) =
-                    view.state.room_is_kept_for(node, spec.priority, &demand, count)
-                {
-                    return Err(refuse(&format!(
-                        "keeps its room for run {other}\nhint: without `--to`, it waits in the queue for any node"
-                    )));
-                }
-            }
-            Ok(fit) => {
-                return Err(refuse(&format!(
-                    "has room for only {fit} of {count} elements\nhint: move fewer, as `ID[FIRST-LAST]`"
-                )));
-            }
-            Err(misfit) => return Err(refuse(&describe(&misfit))),
+        let fit = room.fit(&demand, count).map_err(|misfit| refuse(&describe(&misfit)))?;
+        if fit != count {
+            return Err(refuse(&format!(
+                "has room for only {fit} of {count} elements\nhint: move fewer, as `ID[FIRST-LAST]`"
+            )));
         }
+        if let Some((other, _)) = view.state.room_is_kept_for(node, spec.priority, &demand, count) {
+            return Err(refuse(&format!(
+                "keeps its room for run {other}\nhint: without `--to`, it waits in the queue for any node"
+            )));
+        }
+
         allocated.add(demand.wants.times(count));
         counted.add(&spec.counted.times(count));
     }

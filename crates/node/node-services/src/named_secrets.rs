@@ -41,6 +41,7 @@ impl NamedSecrets<'_> {
                 "the value of `{name}` must be UTF-8 without a NUL byte, and at most 64 KiB\nhint: encode other data with `base64`"
             ));
         }
+
         let view = self.state.view().await?;
         let was_masked = view.state.secrets().get(name).is_some_and(|secret| secret.is_masked);
         let is_masked = mask.unwrap_or(was_masked);
@@ -50,6 +51,7 @@ impl NamedSecrets<'_> {
                 "to be masked, the value of `{name}` must have from 4 bytes to 8 KiB\nhint: `--no-mask` sets it without masking"
             ));
         }
+
         let is_older = |node: &&std::sync::Arc<state_machine::Node>| {
             view.is_ready(node.id) && view.limits(node.id).task_level < level::MASKS
         };
@@ -62,9 +64,9 @@ impl NamedSecrets<'_> {
                 node.name
             )));
         }
-        self.committer
-            .require_level(if is_masked { level::MASKS } else { level::REGISTERED_JOBS })
-            .await?;
+        let level = if is_masked { level::MASKS } else { level::REGISTERED_JOBS };
+        self.committer.require_level(level).await?;
+
         let (key, value) = self.secrets.seal_named(name, value)?;
         let secret = NamedSecret {
             name: name.to_owned(),
@@ -93,8 +95,12 @@ impl NamedSecrets<'_> {
             view.state.secrets().get(name).is_some()
                 && in_place(|| view.state.jobs().iter().any(|(_, job)| signs(job)))
         };
-        let warning = secret_warning(name, &String::from_utf8_lossy(value));
-        Ok(warning.filter(|_| value.starts_with(b"whsec_") || is_used()))
+
+        let Some(warning) = secret_warning(name, &String::from_utf8_lossy(value)) else {
+            return Ok(None);
+        };
+        let is_for_signing = value.starts_with(b"whsec_") || is_used();
+        Ok(is_for_signing.then_some(warning))
     }
 
     /// Removes a secret of this owner, unless the current version of a job uses it.
@@ -108,6 +114,7 @@ impl NamedSecrets<'_> {
                 "the job `{id}` uses the secret `{name}`\nhint: change or remove that job first"
             )));
         }
+
         if let Some(node) =
             view.state.nodes().values().find(|node| node.driver_secret() == Some(name))
         {
@@ -116,21 +123,22 @@ impl NamedSecrets<'_> {
                 node.name
             )));
         }
+
         if let Some(pool) = view.state.pools().iter().find(|pool| pool.secret() == Some(name)) {
             return Err(Refused::Conflict(format!(
                 "the secret `{name}` has the keys of the pool `{}`\nhint: remove that pool first",
                 pool.spec.name
             )));
         }
+
         if let Some(user) = crate::alerts::user_of_secret(&view.state, name) {
             let why = format!("{user} uses the secret `{name}`\nhint: change or remove that first");
             return Err(Refused::Conflict(why));
         }
-        let name = name.to_owned();
-        let owner = owner.to_owned();
+
         let remove = record::RemoveSecret {
-            name,
-            owner,
+            name: name.to_owned(),
+            owner: owner.to_owned(),
             because: Some(because.into()),
             from: self.committer.source(),
         };

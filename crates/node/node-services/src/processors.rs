@@ -46,6 +46,7 @@ impl Processors<'_> {
             }
         }
         check(&name, &processor, &labels).map_err(|why| Refused::Invalid(why.to_owned()))?;
+
         let view = self.state.view().await?;
         if query::nodes(&view).iter().any(|node| node.name == name) {
             return Err(Refused::Conflict(format!(
@@ -62,21 +63,21 @@ impl Processors<'_> {
             secret.owner =
                 view.state.secrets().get(&secret.name).ok_or_else(unknown)?.owner.clone();
         }
+
         let node = NodeId(uuid::Uuid::new_v4());
         self.probe(&processor).await.map_err(Refused::Invalid)?;
         self.committer.require_level(processor.remote().level_of_options).await?;
-        let because = Some(because.into());
-        let from = self.committer.source();
         let add = AddProcessor {
             node_id: node.to_bytes(),
             name,
             processor: Some(processor),
             labels,
-            because,
-            from,
+            because: Some(because.into()),
+            from: self.committer.source(),
         };
         self.committer.commit_done(Kind::AddProcessor(add)).await?;
-        // Its session is published a moment after its registration.
+
+        // The node's session is published a moment after its registration.
         let is_connected = |view: &Arc<query::View>| {
             query::nodes(view)
                 .iter()

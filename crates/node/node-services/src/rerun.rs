@@ -64,43 +64,41 @@ impl Reruns<'_> {
                 "run {run} has not ended: wait for it with `windlass wait {run}`, or end it with `windlass cancel {run}`"
             )));
         }
+
         let of_tick = |spec: &JobSpec| spec.source.as_ref().is_some_and(|from| from.tick_ms > 0);
         let leaves_tick =
             of_tick(&resolved.spec) && changes.job.as_ref().is_some_and(|job| !of_tick(job));
         let old_trees = BTreeSet::from_iter(resolved.spec.tasks.iter().flat_map(trees));
+
         let history = self.history.unlimited();
         let chosen = states.to_vec();
         let Changes { job, has_new_files, memory_bytes, narrowing } = changes;
         let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
         let read = tokio::task::spawn_blocking(plan);
-        let Some(mut plan) = read.await.map_err(|error| Refused::Failed(error.to_string()))??
-        else {
-            let ended = match states {
-                [] | TaskState::UNSUCCESSFUL => "failed".to_owned(),
-                states => {
-                    let names: Vec<_> = states.iter().map(|state| state.name()).collect();
-                    format!("ended as {}", names.join(" or "))
-                }
-            };
-            let what = format!("nothing that `{id}` selects {ended}");
-            return Err(Refused::Invalid(format!("{what}: there is nothing to repeat")));
-        };
+        let plan = read.await.map_err(|error| Refused::Failed(error.to_string()))??;
+        let mut plan = plan.ok_or_else(|| nothing_to_repeat(id, states))?;
+
         let tasks = plan.spec.tasks.iter_mut().zip(&plan.rerun.tasks);
         let mut has_old_files = false;
-        let repeated = tasks.filter(|(_, of)| !of.ordinals.is_empty());
+        let repeated = tasks.filter(|(_, rerun)| !rerun.ordinals.is_empty());
         for (task, _) in repeated {
             has_old_files |= !has_new_files && trees(task).any(|tree| old_trees.contains(&tree));
-            memory_bytes.into_iter().for_each(|bytes| set_memory(task, bytes));
+            if let Some(bytes) = memory_bytes {
+                set_memory(task, bytes);
+            }
         }
         let warnings = warnings(&view, &plan, has_old_files);
+
         let spec =
             JobSpec { actor, origin: "rerun".to_owned(), narrowing: narrowing.into(), ..plan.spec };
         let mut submitted =
             self.submissions.submit_with(spec, key, Origin::Rerun(plan.rerun)).await?;
         submitted.warnings.extend(warnings);
-        submitted.warnings.extend(leaves_tick.then(|| format!(
-            "a job from a file does not repair the tick of run {run}; for that, use `windlass apply` and then `--latest`"
-        )));
+        if leaves_tick {
+            submitted.warnings.push(format!(
+                "a job from a file does not repair the tick of run {run}; for that, use `windlass apply` and then `--latest`"
+            ));
+        }
         Ok(submitted)
     }
 }
@@ -146,4 +144,16 @@ fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
         ));
     }
     all
+}
+
+/// The refusal of a rerun if no element of `id` has ended in one of `states`.
+fn nothing_to_repeat(id: &str, states: &[TaskState]) -> Refused {
+    let ended = match states {
+        [] | TaskState::UNSUCCESSFUL => "failed".to_owned(),
+        states => {
+            let names: Vec<_> = states.iter().map(|state| state.name()).collect();
+            format!("ended as {}", names.join(" or "))
+        }
+    };
+    Refused::Invalid(format!("nothing that `{id}` selects {ended}: there is nothing to repeat"))
 }

@@ -10,7 +10,7 @@ use proto::api::{Canceled, HeldRun, ReleasedRun};
 use proto::peer::Held;
 use proto::record::command::Kind;
 use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
-use query::HistoryReader;
+use query::{HistoryReader, Resolved};
 use state_machine::Answer;
 
 /// The highest priority.
@@ -45,11 +45,36 @@ impl RunControl<'_> {
                 "cannot cancel a single attempt: leave out `#{number}` to cancel its element"
             )));
         }
+
         let mut sum = Canceled { id: id.to_owned(), ..Canceled::default() };
         if resolved.ended.is_some() {
             sum.already_ended = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
             return Ok(sum);
         }
+
+        for command in self.cancel_commands(&resolved, &because, force) {
+            match self.committer.commit(Kind::Cancel(command)).await {
+                Ok(Answer::Canceled { ended, stopping, already_ended }) => {
+                    sum.ended += ended;
+                    sum.stopping += stopping;
+                    sum.already_ended += already_ended;
+                }
+                // The run ended after it was looked up.
+                Err(Refused::NotFound(..)) => {}
+                Ok(other) => return Err(unexpected(other)),
+                Err(refused) => return Err(refused),
+            }
+        }
+        Ok(sum)
+    }
+
+    /// One command for a whole run, or else one for each selected task.
+    fn cancel_commands(
+        &self,
+        resolved: &Resolved,
+        because: &Cause,
+        force: bool,
+    ) -> Vec<record::Cancel> {
         let cancel = |task: Option<u32>, ordinals| record::Cancel {
             run: resolved.run.0,
             task,
@@ -58,32 +83,19 @@ impl RunControl<'_> {
             from: self.committer.source(),
             force,
         };
-        let commands: Vec<record::Cancel> = if resolved.whole {
-            vec![cancel(None, vec![])]
-        } else {
-            (resolved.tasks.iter())
-                .map(|(task, ordinals)| {
-                    // A task with `each` may get its elements before this is committed.
-                    let is_all = resolved.indices.is_none()
-                        && resolved.spec.tasks[*task as usize].graph.each.is_some();
-                    cancel(Some(*task), if is_all { Vec::new() } else { proto::ranges(ordinals) })
-                })
-                .collect()
-        };
-        for command in commands {
-            match self.committer.commit(Kind::Cancel(command)).await {
-                Ok(Answer::Canceled { ended, stopping, already_ended }) => {
-                    sum.ended += ended;
-                    sum.stopping += stopping;
-                    sum.already_ended += already_ended;
-                }
-                // It ended after it was looked up.
-                Err(Refused::NotFound(..)) => {}
-                Ok(other) => return Err(unexpected(other)),
-                Err(refused) => return Err(refused),
-            }
+        if resolved.whole {
+            return vec![cancel(None, Vec::new())];
         }
-        Ok(sum)
+
+        let mut commands = Vec::new();
+        for (task, ordinals) in &resolved.tasks {
+            // A task with `each` may get its elements before this is committed.
+            let is_all = resolved.indices.is_none()
+                && resolved.spec.tasks[*task as usize].graph.each.is_some();
+            let ordinals = if is_all { Vec::new() } else { proto::ranges(ordinals) };
+            commands.push(cancel(Some(*task), ordinals));
+        }
+        commands
     }
 
     /// The task that `id` names, or the only one of its run that waits for a person.
@@ -97,23 +109,24 @@ impl RunControl<'_> {
                 "a task is approved as a whole: write `{run}/TASK`"
             )));
         }
+
         let live = view.state.run(run).ok_or_else(|| Refused::has_ended(run, what))?;
         let name = |task: &u32| resolved.spec.tasks[*task as usize].name.clone();
         let tasks = resolved.tasks.iter().map(|(task, _)| *task);
         let tasks: Vec<u32> =
             tasks.filter(|task| !resolved.whole || live.awaits_approval(*task)).take(10).collect();
         let [task] = tasks[..] else {
-            return Err(Refused::Conflict(
-                match tasks.iter().map(name).collect::<Vec<_>>().join("`, `") {
-                    none if none.is_empty() => {
-                        format!("no task of run {run} waits for an approval")
-                    }
-                    names => format!(
-                        "several tasks wait for an approval: `{names}`\nhint: name one, as `{run}/TASK`"
-                    ),
-                },
-            ));
+            let names = tasks.iter().map(name).collect::<Vec<_>>().join("`, `");
+            let why = if names.is_empty() {
+                format!("no task of run {run} waits for an approval")
+            } else {
+                format!(
+                    "several tasks wait for an approval: `{names}`\nhint: name one, as `{run}/TASK`"
+                )
+            };
+            return Err(Refused::Conflict(why));
         };
+
         let waits_as_named = !resolved.whole && live.awaits_approval(task);
         Ok(FoundApproval { run, task, job: resolved.spec.clone(), waits_as_named })
     }
@@ -125,10 +138,13 @@ impl RunControl<'_> {
         because: Cause,
     ) -> Result<String, Refused> {
         check_lengths(&because)?;
-        let from = self.committer.source();
-        let because = Some(because.into());
         self.committer.require_level(level::GRAPHS).await?;
-        let approve = Kind::Approve(record::Approve { run: run.0, task, because, from });
+        let approve = Kind::Approve(record::Approve {
+            run: run.0,
+            task,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        });
         self.commit_for_run(run, "approve a task of", approve).await?;
         Ok(job.tasks[task as usize].name.clone())
     }
@@ -137,9 +153,11 @@ impl RunControl<'_> {
     pub async fn hold(&self, id: &str, because: Cause) -> Result<HeldRun, Refused> {
         let what = "hold";
         let run = self.run_to_change(id, what, &because).await?;
-        let from = self.committer.source();
-        let because = Some(because.into());
-        let hold = Kind::HoldRun(HoldRun { run: run.0, because, from });
+        let hold = Kind::HoldRun(HoldRun {
+            run: run.0,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        });
         match self.commit_for_run(run, what, hold).await? {
             Answer::Held(Held { waiting, running }) => Ok(HeldRun { run: run.0, waiting, running }),
             other => Err(unexpected(other)),
@@ -150,9 +168,11 @@ impl RunControl<'_> {
     pub async fn release(&self, id: &str, because: Cause) -> Result<ReleasedRun, Refused> {
         let what = "release";
         let run = self.run_to_change(id, what, &because).await?;
-        let from = self.committer.source();
-        let because = Some(because.into());
-        let release = Kind::ReleaseRun(ReleaseRun { run: run.0, because, from });
+        let release = Kind::ReleaseRun(ReleaseRun {
+            run: run.0,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        });
         match self.commit_for_run(run, what, release).await? {
             Answer::Released { was_held } => Ok(ReleasedRun { run: run.0, was_held }),
             other => Err(unexpected(other)),
@@ -171,9 +191,12 @@ impl RunControl<'_> {
         }
         let what = "change the priority of";
         let run = self.run_to_change(id, what, &because).await?;
-        let from = self.committer.source();
-        let because = Some(because.into());
-        let set = Kind::SetPriority(SetPriority { run: run.0, priority, because, from });
+        let set = Kind::SetPriority(SetPriority {
+            run: run.0,
+            priority,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        });
         match self.commit_for_run(run, what, set).await? {
             Answer::PrioritySet => Ok(run),
             other => Err(unexpected(other)),
@@ -194,8 +217,9 @@ impl RunControl<'_> {
         let what = "change the timeout of";
         let run = self.run_to_change(id, what, &because).await?;
         self.committer.require_level(model::level::SET_TIMEOUT).await?;
+
         let view = self.state.view().await?;
-        let cannot = |node: &model::NodeId| {
+        let keeps_timeout = |node: &model::NodeId| {
             view.limits(*node).task_level < model::level::SET_TIMEOUT
                 || view
                     .state
@@ -203,7 +227,8 @@ impl RunControl<'_> {
                     .is_some_and(|node| !node.capabilities().contains(model::Capabilities::EXEC))
         };
         let unable = view.state.run(run).and_then(|run| {
-            run.tasks.iter().flat_map(|task| task.live.values()).map(|live| live.node).find(cannot)
+            let attempts = run.tasks.iter().flat_map(|task| task.live.values());
+            attempts.map(|live| live.node).find(keeps_timeout)
         });
         if let Some(node) = unable {
             let name = view.node_name(node);
@@ -211,9 +236,14 @@ impl RunControl<'_> {
                 "it runs on {name}, which is a processor or has an older version, and keeps the timeout that it was given"
             )));
         }
-        let from = self.committer.source();
-        let because = Some(because.into());
-        let set = record::SetTimeout { run: run.0, timeout_ms, may_raise, because, from };
+
+        let set = record::SetTimeout {
+            run: run.0,
+            timeout_ms,
+            may_raise,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         self.commit_for_run(run, what, Kind::SetTimeout(set)).await.map(|_| run)
     }
 

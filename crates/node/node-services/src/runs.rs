@@ -173,10 +173,12 @@ impl Runs<'_> {
         let mut resolved = self.history.resolve(&view, id).await?;
         let mut news = self.watchers.subscribe(resolved.run);
         let mut shown = None;
+
         loop {
             news.mark_unchanged();
             let view = self.state.applied_view();
             self.history.refresh(&view, &mut resolved).await?;
+
             let now = query::progress(&view, &resolved);
             if shown != Some(now) {
                 progress(now);
@@ -188,6 +190,7 @@ impl Runs<'_> {
                     .read_selected(&resolved, |history| query::end(&view, history, &resolved))
                     .await);
             }
+
             let mut stopped = self.stopped.subscribe();
             tokio::select! {
                 changed = news.changed() => changed.map_err(|_| Refused::stopping())?,

@@ -70,24 +70,29 @@ impl Sharing<'_> {
         )?;
         check(is_owner(&owner), "owner: must be at most 200 bytes without control characters")?;
         check(quota.priority.is_none_or(|highest| highest <= 100), "priority: must be 0 to 100")?;
+
         if let Some(whole) = quota.counted.remove(gpus::SHORT_NAME) {
             quota.counted.insert(gpus::NAME.to_owned(), whole.saturating_mul(gpus::WHOLE));
         }
         let are_names = quota.counted.keys().all(|name| counted::is_name(name));
         check(are_names, "counted: a name is not a valid resource name")?;
+
         let is_time =
             |ms| ms == Quota::NO_LIMIT || (1..=model::job::limits::DURATION_MS_MAX).contains(&ms);
         check(
             quota.max_time_ms.is_none_or(is_time),
             "max_time_ms: must be a timeout above 0, or unlimited",
         )?;
-        self.committer
-            .require_level(quota.max_time_ms.map_or(level::SHARING, |_| level::MAX_TIME))
-            .await?;
-        let quota = Some(quota.into());
-        let because = Some(because.into());
-        let from = self.committer.source();
-        let set = SetQuota { owner, quota, reset, because, from };
+
+        let level = if quota.max_time_ms.is_some() { level::MAX_TIME } else { level::SHARING };
+        self.committer.require_level(level).await?;
+        let set = SetQuota {
+            owner,
+            quota: Some(quota.into()),
+            reset,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         self.committer.commit_done(Kind::SetQuota(Box::new(set))).await?;
         self.quotas().await
     }

@@ -20,23 +20,23 @@ impl RunControl<'_> {
             return Err(Refused::Invalid("signal: must be 1 to 64".to_owned()));
         }
         let check = |view: &View, run: &Run, task, ordinals: &RangeSet| {
-            check_signal(view, run, (task, ordinals), to)
+            check_signal(view, run, task, ordinals, to)
         };
         let resolved = self.placed(id, "signal", &because, check).await?;
+
         let from = self.committer.source();
         let command = |task, ordinals| {
-            let to = proto::job::SignalTarget::from(to).into();
-            let because = Some(because.clone().into());
             Kind::SignalElements(SignalElements {
                 run: resolved.run.0,
                 task,
                 ordinals,
                 signal,
-                to,
-                because,
+                to: proto::job::SignalTarget::from(to).into(),
+                because: Some(because.clone().into()),
                 from: from.clone(),
             })
         };
+
         match self.commit_for_tasks(&resolved, "signal", command).await? {
             0 => Err(Refused::Conflict(format!(
                 "nothing of `{id}` is running\nhint: `windlass why {id}` says why"
@@ -55,12 +55,11 @@ impl RunControl<'_> {
         let resolved = self.placed(id, "requeue", &because, check).await?;
         let from = self.committer.source();
         let command = |task, ordinals| {
-            let because = Some(because.clone().into());
             Kind::RequeueElements(RequeueElements {
                 run: resolved.run.0,
                 task,
                 ordinals,
-                because,
+                because: Some(because.clone().into()),
                 from: from.clone(),
             })
         };
@@ -117,7 +116,8 @@ impl RunControl<'_> {
 fn check_signal(
     view: &View,
     run: &Run,
-    (task, ordinals): (TaskPosition, &RangeSet),
+    task: TaskPosition,
+    ordinals: &RangeSet,
     to: SignalTarget,
 ) -> Result<(), String> {
     if to != SignalTarget::All && run.spec.tasks[task as usize].has_shim() {
@@ -126,6 +126,7 @@ fn check_signal(
                 .to_owned(),
         );
     }
+
     for (_, live) in ordinals.ranges().flat_map(|range| run.tasks[task as usize].live.range(range))
     {
         let why = match view.state.node(live.node) {

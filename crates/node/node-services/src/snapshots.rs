@@ -63,12 +63,14 @@ impl Snapshots<'_> {
                 retry_after: RETRY_AFTER,
             });
         };
+
         let view = self.state.view().await?;
         self.history.require_complete()?;
         for list in view.state.uploads() {
             // If the list cannot be found, the snapshot is taken without it and says so.
             let _ = self.lists.count(list).await;
         }
+
         let founded = || Refused::Unavailable("the cluster is not founded yet".to_owned());
         let cluster = view.state.cluster().ok_or_else(founded)?;
         let head = Head {
@@ -80,13 +82,21 @@ impl Snapshots<'_> {
             level: view.state.level(),
             journal: self.store.map(JournalStore::address),
         };
+
         let with_files = with_files && head.level >= level::SNAPSHOT_FILES;
-        let left_out =
-            || Incomplete::new(&view.state, &SnapshotHistory::default(), &view.state.trees());
-        let incomplete = (!with_files).then(|| system::blocking::in_place(left_out));
-        let warning = incomplete.filter(|of| !of.is_empty()).map(|of| of.to_string());
-        let chunks =
-            with_files.then(|| Chunks { files: self.files.clone(), is_alone: false.into() });
+        let mut chunks = None;
+        let mut warning = None;
+        if with_files {
+            chunks = Some(Chunks { files: self.files.clone(), is_alone: false.into() });
+        } else {
+            let incomplete = system::blocking::in_place(|| {
+                Incomplete::new(&view.state, &SnapshotHistory::default(), &view.state.trees())
+            });
+            if !incomplete.is_empty() {
+                warning = Some(incomplete.to_string());
+            }
+        }
+
         let (sender, pieces) = mpsc::channel(WAITING_MAX);
         let stored_lists = self.lists.local.clone();
         let written_head = head.clone();

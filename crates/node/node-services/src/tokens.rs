@@ -95,6 +95,7 @@ impl Tokens<'_> {
         if allow_exec {
             self.committer.require_level(level::EXEC).await?;
         }
+
         let owner = if owner.is_empty() { name.clone() } else { owner };
         let id = hex::encode(random_bytes::<ID_BYTES>()?);
         let text = self.new_text(&id)?;
@@ -109,6 +110,7 @@ impl Tokens<'_> {
             hash: Sha256::digest(&text).to_vec(),
             ..record::Token::default()
         };
+
         let create = record::CreateToken {
             token: Some(token),
             lasts_ms,
@@ -142,11 +144,15 @@ impl Tokens<'_> {
         }
         self.committer.require_level(level::NARROWING).await?;
         let text = self.new_text(id)?;
-        let hash = Sha256::digest(&text).to_vec();
-        let because = Some(because.into());
-        let from = self.committer.source();
-        let rotate =
-            record::RotateToken { id: id.to_owned(), hash, overlap_ms, lasts_ms, because, from };
+
+        let rotate = record::RotateToken {
+            id: id.to_owned(),
+            hash: Sha256::digest(&text).to_vec(),
+            overlap_ms,
+            lasts_ms,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         self.committer.commit_done(Kind::RotateToken(rotate)).await?;
         Ok((text, self.status(&*self.named(id).await?)))
     }
@@ -187,10 +193,11 @@ impl Tokens<'_> {
         because.iter().try_for_each(check_lengths)?;
         let found = self.named(token).await?;
         let is_dry_run = because.is_none();
-        let id = found.id.to_string();
-        let because = because.map(Into::into);
-        let revoke =
-            Kind::RevokeToken(record::RevokeToken { id, because, from: self.committer.source() });
+        let revoke = Kind::RevokeToken(record::RevokeToken {
+            id: found.id.to_string(),
+            because: because.map(Into::into),
+            from: self.committer.source(),
+        });
         let mut paused =
             system::blocking::in_place(|| self.state.applied_view().state.paused_by(&revoke));
         paused.truncate(PAUSED_MAX);
@@ -287,7 +294,9 @@ fn scheduled_jobs(state: &State) -> BTreeMap<&str, Vec<String>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for (id, job) in state.jobs().iter().filter(|(_, job)| job.has_ticks_to_come()) {
         let jobs = all.entry(&*job.current().token).or_default();
-        jobs.extend((jobs.len() < SCHEDULED_JOBS_MAX).then(|| id.to_string()));
+        if jobs.len() < SCHEDULED_JOBS_MAX {
+            jobs.push(id.to_string());
+        }
     }
     all
 }

@@ -54,12 +54,13 @@ impl Access<'_> {
         let flow = if redirect_uri.is_empty() {
             let device = provider.begin_device_flow().await.map_err(refusal)?;
             begun.url = device.verification_uri_complete.unwrap_or(device.verification_uri);
-            (begun.user_code, begun.interval_ms) =
-                (device.user_code, device.interval.unwrap_or(5).clamp(1, 60) * 1000);
+            begun.user_code = device.user_code;
+            begun.interval_ms = device.interval.unwrap_or(5).clamp(1, 60) * 1000;
             Flow::Device(device.device_code)
         } else {
             let (url, code) = provider.begin_code_flow(redirect_uri).await.map_err(refusal)?;
-            (begun.url, begun.state) = (url, code.state.clone());
+            begun.url = url;
+            begun.state = code.state.clone();
             Flow::Code(code)
         };
         let Sealed { key, value } =
@@ -74,19 +75,12 @@ impl Access<'_> {
         code: &str,
     ) -> Result<FinishLoginResponse, Refused> {
         let (issuer, provider) = self.provider()?;
-        let open = || {
-            let (key, value) = flow.split_once('.')?;
-            let text = self
-                .unseal(FLOW, &Sealed { key: key.parse().ok()?, value: hex::decode(value).ok()? })
-                .ok()?;
-            let (until_ms, of, flow): (u64, String, Flow) = serde_json::from_str(&text).ok()?;
-            (now_ms() < until_ms && of == issuer).then_some(flow)
-        };
-        let flow = open().ok_or_else(|| {
+        let flow = self.open_flow(flow, &issuer).ok_or_else(|| {
             Refused::Forbidden(
                 "this login has expired, or was not started here\nhint: log in again".to_owned(),
             )
         })?;
+
         let (granted, nonce) = match &flow {
             Flow::Code(flow) => {
                 (provider.exchange_code(flow, code).await, Some(flow.nonce.as_str()))
@@ -99,9 +93,11 @@ impl Access<'_> {
             }
             other => other.map_err(refusal)?,
         };
+
         let identity = provider.identify(&tokens, nonce).await.map_err(refusal)?;
         let person = self.record_identity(issuer, identity).await?;
         let who = actor(&self.admitted(&person)?.person);
+
         let id = hex::encode(random_bytes::<8>()?);
         let is_of_browser = nonce.is_some();
         let token = format!("{PREFIX}{id}-{}", hex::encode(random_bytes::<32>()?));
@@ -118,6 +114,17 @@ impl Access<'_> {
         let ends_ms = login.ends_ms;
         self.commit(Kind::BeginLogin(login), Cause::new(Actor::parse(who), "")).await?;
         Ok(FinishLoginResponse { token, ends_ms, slow_down: false })
+    }
+
+    /// Unseals a login in progress. Returns `None` if it is invalid, expired or for another issuer.
+    fn open_flow(&self, flow: &str, issuer: &str) -> Option<Flow> {
+        let (key, value) = flow.split_once('.')?;
+        let sealed = Sealed { key: key.parse().ok()?, value: hex::decode(value).ok()? };
+        let text = self.unseal(FLOW, &sealed).ok()?;
+
+        let (until_ms, flow_issuer, flow): (u64, String, Flow) =
+            serde_json::from_str(&text).ok()?;
+        (now_ms() < until_ms && flow_issuer == issuer).then_some(flow)
     }
 
     /// Ends a login.
@@ -150,23 +157,9 @@ impl Access<'_> {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             retry_at_ms.retain(|_, at_ms| *at_ms > now_ms());
-            let trusted_ms = age_clock.now_ms();
-            let is_due = |login: &&std::sync::Arc<Login>| {
-                // One that is over only by a clock that has just jumped is refused, but kept.
-                let ends_ms =
-                    if login.refresh_token.is_some() { login.ends_ms } else { login.renew_ms };
-                let is_in_doubt = trusted_ms < ends_ms && ends_ms <= now_ms();
-                login.renew_ms <= now_ms() && !is_in_doubt && !retry_at_ms.contains_key(&login.id)
-            };
-            let due: Vec<_> = self
-                .state
-                .applied_view()
-                .state
-                .access()
-                .logins()
-                .filter(is_due)
-                .map(|login| login.id.clone())
-                .collect();
+            let mut due = self.due_logins(age_clock.now_ms());
+            due.retain(|id| !retry_at_ms.contains_key(id));
+
             let renew =
                 |id: String| async move { self.renew(&id).await.err().map(|why| (id, why)) };
             let failed: Vec<_> = futures::stream::iter(due)
@@ -175,11 +168,28 @@ impl Access<'_> {
                 .filter_map(std::future::ready)
                 .collect()
                 .await;
+
             if let Some((_, why)) = failed.first() {
                 tracing::warn!(logins = failed.len(), %why, "cannot renew logins");
             }
             retry_at_ms.extend(failed.into_iter().map(|(id, _)| (id, now_ms() + RETRY_MS)));
         }
+    }
+
+    /// The ids of the logins that have to be renewed or ended.
+    fn due_logins(&self, trusted_ms: u64) -> Vec<String> {
+        let view = self.state.applied_view();
+        let mut due = Vec::new();
+        for login in view.state.access().logins() {
+            // A login that has expired only by a clock that has just jumped is refused, but kept.
+            let ends_ms =
+                if login.refresh_token.is_some() { login.ends_ms } else { login.renew_ms };
+            let is_in_doubt = trusted_ms < ends_ms && ends_ms <= now_ms();
+            if login.renew_ms <= now_ms() && !is_in_doubt {
+                due.push(login.id.clone());
+            }
+        }
+        due
     }
 
     async fn renew(&self, id: &str) -> Result<(), Refused> {
@@ -190,21 +200,22 @@ impl Access<'_> {
         };
         let subject =
             view.state.access().person(&login.person).and_then(|person| person.aliases.first());
-        let Some((sealed, subject)) =
-            login.refresh_token.as_ref().zip(subject).filter(|_| now_ms() < login.ends_ms)
-        else {
-            return self.end_login(id, Cause::new(Actor::Timeout, "its time was over")).await;
+        let (sealed, subject) = match login.refresh_token.as_ref().zip(subject) {
+            Some(renewable) if now_ms() < login.ends_ms => renewable,
+            _ => return self.end_login(id, Cause::new(Actor::Timeout, "its time was over")).await,
         };
+
         let (issuer, provider) = self.provider()?;
         let mut renewed = Login::clone(login);
         let found = match provider.refresh(&self.unseal(REFRESH_TOKEN, sealed)?).await {
             Ok(tokens) => {
-                // The old one may be used up, whatever follows.
+                // The old refresh token may be used up, even if the next call fails.
                 renewed = self.with_refresh_token(renewed, &tokens)?;
                 provider.identify_again(&tokens, subject).await.map(|identity| (identity, tokens))
             }
             Err(error) => Err(error),
         };
+
         let outcome = match found {
             Err(error @ oidc::Error::Refused(_)) => {
                 return self.end_login(id, Cause::new(Actor::Timeout, error.to_string())).await;
@@ -215,6 +226,7 @@ impl Access<'_> {
             }
             Ok((None, tokens)) => Ok(tokens),
         };
+
         if let Ok(tokens) = &outcome {
             renewed = agreed(renewed, tokens);
         }
@@ -233,7 +245,7 @@ impl Access<'_> {
         Ok(Login { refresh_token: new.or(login.refresh_token), ..login })
     }
 
-    /// Records what the provider says about somebody, and returns her id.
+    /// Records what the provider says about a person, and returns the person's id.
     async fn record_identity(
         &self,
         issuer: String,
@@ -241,50 +253,44 @@ impl Access<'_> {
     ) -> Result<String, Refused> {
         let id =
             format!("oidc:{}", hex::encode(&Sha256::digest(format!("{issuer}\0{subject}"))[..16]));
-        let known =
-            self.state.applied_view().state.access().person(&id).map(|known| known.user.clone());
-        let claimed = name.clone().unwrap_or_default();
-        let mut user = String::new();
-        if !claimed.is_empty() {
-            let lookup = self.directory.find(&Key::Name(claimed.clone())).await;
-            user = match lookup.user {
-                Ok(found)
-                    if found.name == claimed
-                        && !lookup.is_system
-                        && Key::Uid(found.uid) != Key::own() =>
-                {
-                    claimed
-                }
-                Err(Error::Away(_)) => known.filter(|known| *known == claimed).unwrap_or_default(),
-                Ok(_) | Err(Error::Unknown) => user,
-            };
-        }
+        let user =
+            self.unix_user(&id, name.as_deref().unwrap_or_default()).await.unwrap_or_default();
+
         let plain = |c: char| if c.is_alphanumeric() || "-_.@".contains(c) { c } else { '_' };
-        let name = name
-            .as_ref()
-            .or(email.as_ref())
-            .unwrap_or(&subject)
-            .chars()
-            .map(plain)
-            .take(40)
-            .collect();
-        let groups = Vec::from_iter(groups);
-        let aliases = [subject].into_iter().chain(email).collect();
-        let seen_ms = now_ms();
-        let seen_by = self.node.to_bytes().to_vec();
-        self.record(Person {
+        let name = name.as_ref().or(email.as_ref()).unwrap_or(&subject);
+        let person = Person {
             id: id.clone(),
-            name,
-            groups,
+            name: name.chars().map(plain).take(40).collect(),
+            groups: Vec::from_iter(groups),
             user,
-            seen_ms,
-            seen_by,
+            seen_ms: now_ms(),
+            seen_by: self.node.to_bytes().to_vec(),
             issuer,
-            aliases,
+            aliases: [subject].into_iter().chain(email).collect(),
             ..Person::default()
-        })
-        .await?;
+        };
+        self.record(person).await?;
         Ok(id)
+    }
+
+    /// The Unix user that the provider claims for a person, unless it is unknown, a system user or
+    /// this node's own. While the directory is unreachable, only an earlier claim still counts.
+    async fn unix_user(&self, person: &str, claimed: &str) -> Option<String> {
+        if claimed.is_empty() {
+            return None;
+        }
+
+        let known =
+            self.state.applied_view().state.access().person(person).map(|known| known.user.clone());
+        let lookup = self.directory.find(&Key::Name(claimed.to_owned())).await;
+        let is_accepted = match lookup.user {
+            Ok(found) => {
+                found.name == claimed && !lookup.is_system && Key::Uid(found.uid) != Key::own()
+            }
+            Err(Error::Away(_)) => known.as_deref() == Some(claimed),
+            Err(Error::Unknown) => false,
+        };
+        is_accepted.then(|| claimed.to_owned())
     }
 }
 

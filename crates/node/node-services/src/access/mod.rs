@@ -96,9 +96,11 @@ impl Access<'_> {
     }
 
     fn command(&self, kind: change_access::Kind, because: Cause) -> Kind {
-        let because = Some(because.into());
-        let from = self.committer.source();
-        Kind::ChangeAccess(Box::new(ChangeAccess { because, from, kind: Some(kind) }))
+        Kind::ChangeAccess(Box::new(ChangeAccess {
+            because: Some(because.into()),
+            from: self.committer.source(),
+            kind: Some(kind),
+        }))
     }
 }
 

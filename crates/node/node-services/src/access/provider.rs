@@ -56,19 +56,21 @@ impl Access<'_> {
                 if !has_device_flow.map_err(|error| Refused::Invalid(format!("issuer: {error}")))? {
                     warnings.push("the provider has no device flow, so only the dashboard can log in, and not `windlass login`".to_owned());
                 }
-                let client_secret = (!client_secret.is_empty())
-                    .then(|| self.seal(CLIENT_SECRET, client_secret))
-                    .transpose()?;
-                sign_on = SignOn { provider: Some(provider), client_secret };
+                if !client_secret.is_empty() {
+                    sign_on.client_secret = Some(self.seal(CLIENT_SECRET, client_secret)?);
+                }
+                sign_on.provider = Some(provider);
             }
             None => {
-                _ = self.state.view().await?.state.access().provider().ok_or_else(no_provider)?
+                let view = self.state.view().await?;
+                if view.state.access().provider().is_none() {
+                    return Err(no_provider());
+                }
             }
         }
-        Ok(SetProviderResponse {
-            paused: self.change(Kind::SetSignOn(sign_on), because, is_dry_run).await?,
-            warnings,
-        })
+
+        let paused = self.change(Kind::SetSignOn(sign_on), because, is_dry_run).await?;
+        Ok(SetProviderResponse { paused, warnings })
     }
 
     /// The issuer and its client.
@@ -121,14 +123,13 @@ fn no_provider() -> Refused {
     Refused::Conflict("this cluster has no provider for single sign-on\nhint: an admin names one with `windlass access provider set`".to_owned())
 }
 
-/// The settings with their defaults.
+/// Fills in the defaults of a provider's settings, and checks them.
 fn checked(mut provider: SignOnProvider, client_secret: &str) -> Result<SignOnProvider, Refused> {
-    for (claim, usual) in
-        [(&mut provider.groups_claim, "groups"), (&mut provider.user_claim, "preferred_username")]
-    {
-        if claim.is_empty() {
-            usual.clone_into(claim);
-        }
+    if provider.groups_claim.is_empty() {
+        provider.groups_claim = "groups".to_owned();
+    }
+    if provider.user_claim.is_empty() {
+        provider.user_claim = "preferred_username".to_owned();
     }
     provider.scopes = provider
         .scopes
@@ -137,22 +138,25 @@ fn checked(mut provider: SignOnProvider, client_secret: &str) -> Result<SignOnPr
         .filter(|scope| !scope.is_empty())
         .map(str::to_owned)
         .collect();
+
+    if provider.encoded_len() + client_secret.len() > SETTINGS_BYTES_MAX {
+        return Err(Refused::Invalid("the settings must be at most 256 KiB".to_owned()));
+    }
+    if provider.client_id.is_empty() {
+        return Err(Refused::Invalid(
+            "client_id: is needed; the provider's admin has it".to_owned(),
+        ));
+    }
+
     let is_wrong = |param: &&String| {
         param.split_once('=').is_none_or(|(name, _)| name.is_empty() || OWN_PARAMS.contains(&name))
     };
-    let problem = match provider.params.iter().find(is_wrong) {
-        _ if provider.encoded_len() + client_secret.len() > SETTINGS_BYTES_MAX => {
-            "the settings must be at most 256 KiB".to_owned()
-        }
-        _ if provider.client_id.is_empty() => {
-            "client_id: is needed; the provider's admin has it".to_owned()
-        }
-        Some(param) => {
-            format!("params: `{param}` is not `NAME=VALUE`, or is one that Windlass sets")
-        }
-        None => return Ok(provider),
-    };
-    Err(Refused::Invalid(problem))
+    if let Some(param) = provider.params.iter().find(is_wrong) {
+        return Err(Refused::Invalid(format!(
+            "params: `{param}` is not `NAME=VALUE`, or is one that Windlass sets"
+        )));
+    }
+    Ok(provider)
 }
 
 fn connect(provider: &SignOnProvider, client_secret: String) -> Result<oidc::Provider, Refused> {

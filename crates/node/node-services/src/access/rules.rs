@@ -42,6 +42,7 @@ impl Access<'_> {
         let view = self.state.view().await?;
         let access = view.state.access();
         let mut answer = ChangeRuleResponse::default();
+
         let kind = match change {
             RuleChange::Remove => {
                 answer.removed = access.rules_of(&subject.to_string()).cloned().collect();
@@ -55,45 +56,52 @@ impl Access<'_> {
             RuleChange::Set(rule) => {
                 let (id, subject) = resolve(&view.state, subject)?;
                 let created_ms = system::now_ms();
-                let creator = because.actor.to_string();
-                let rule =
-                    AccessRule { subject: subject.to_string(), id, created_ms, creator, ..*rule };
+                let rule = AccessRule {
+                    subject: subject.to_string(),
+                    id,
+                    created_ms,
+                    creator: because.actor.to_string(),
+                    ..*rule
+                };
                 answer.removed = access.replaced_by(&rule).cloned().collect();
-                answer.warnings.extend(self.doubt(&view.state, &subject, &rule).await);
+                answer.warnings.extend(self.mismatch_warning(&view.state, &subject, &rule).await);
                 answer.warnings.extend(impersonators(&view.state, &subject, &rule));
                 answer.rule = Some(rule.clone());
                 Kind::SetRule(rule)
             }
         };
+
         answer.warnings.extend(new_owner(&view.state, &answer));
         answer.paused = self.change(kind, because, is_dry_run).await?;
         Ok(answer)
     }
 
-    /// A warning if a rule may not mean anybody.
-    async fn doubt(
+    /// A warning if a rule may match nobody, or not the intended person.
+    async fn mismatch_warning(
         &self,
         state: &State,
         Subject { kind, name }: &Subject,
         rule: &AccessRule,
     ) -> Option<String> {
-        let means_somebody =
-            || state.access().people().any(|person| is_named_by(person, &rule.subject));
         if !rule.run_as.is_empty()
             && self.directory.find(&Key::Name(rule.run_as.clone())).await.user
                 == Err(Error::Unknown)
         {
             return Some(format!("this node knows no user `{}`", rule.run_as));
         }
+        if kind.is_oidc() && state.access().provider().is_none() {
+            return Some("there is no provider for single sign-on yet; `windlass access provider set` names one".to_owned());
+        }
+
+        let means_somebody =
+            || state.access().people().any(|person| is_named_by(person, &rule.subject));
         match kind {
-            _ if kind.is_oidc() && state.access().provider().is_none() => {
-                Some("there is no provider for single sign-on yet; `windlass access provider set` names one".to_owned())
-            }
             SubjectKind::User => match self.directory.find(&Key::Name(name.clone())).await.user {
                 Err(Error::Unknown) => Some(format!("this node knows no user `{name}`")),
-                Ok(user) if user.name != *name => {
-                    Some(format!("that user is spelled `{}`, so the rule matches nobody", user.name))
-                }
+                Ok(user) if user.name != *name => Some(format!(
+                    "that user is spelled `{}`, so the rule matches nobody",
+                    user.name
+                )),
                 _ => None,
             },
             SubjectKind::Group => {
@@ -103,9 +111,23 @@ impl Access<'_> {
                 is_missing.ok()?.then(|| format!("this node knows no group `{name}`"))
             }
             SubjectKind::OidcUser if !rule.id.is_empty() => {
-                let has_same_name = |person: &&Arc<Person>| person.name.split_once('+').is_some_and(|(first, _)| first == name);
-                let others: Vec<_> = state.access().people().filter(has_same_name).take(10).map(|person| actor(person)).collect();
-                (!others.is_empty()).then(|| format!("this matches only the first person who logged in as `{name}`, and not `{}`", others.join("`, `")))
+                let has_same_name = |person: &&Arc<Person>| {
+                    person.name.split_once('+').is_some_and(|(first, _)| first == name)
+                };
+                let others: Vec<_> = state
+                    .access()
+                    .people()
+                    .filter(has_same_name)
+                    .take(10)
+                    .map(|person| actor(person))
+                    .collect();
+                if others.is_empty() {
+                    return None;
+                }
+                let others = others.join("`, `");
+                Some(format!(
+                    "this matches only the first person who logged in as `{name}`, and not `{others}`"
+                ))
             }
             SubjectKind::OidcUser if !means_somebody() => Some(format!(
                 "nobody known as `{name}` has logged in so far, so the rule applies to anyone who has that name as subject or verified mail address"
@@ -116,9 +138,14 @@ impl Access<'_> {
 
     /// A warning if the tasks of a token would run as somebody whom a rule admits.
     pub async fn admitted_among(&self, users: &[String]) -> Option<String> {
-        let own = [Key::own()].into_iter().filter(|_| users.is_empty());
-        for key in users.iter().cloned().map(Key::Name).chain(own) {
+        let mut keys: Vec<Key> = users.iter().cloned().map(Key::Name).collect();
+        if keys.is_empty() {
+            keys.push(Key::own());
+        }
+
+        for key in keys {
             let view = self.state.applied_view();
+            // Without rules nobody is admitted.
             view.state.access().rules().next()?;
             let lookup = self.directory.find(&key).await;
             let Ok(user) = &lookup.user else { continue };
@@ -165,14 +192,13 @@ fn resolve(state: &State, subject: Subject) -> Result<(String, Subject), Refused
 
 /// A warning if tokens can run commands as the user whom a rule admits.
 fn impersonators(state: &State, subject: &Subject, rule: &AccessRule) -> Option<String> {
-    let can = |token: &&Arc<state_machine::Token>| {
-        token.role >= Role::Submitter && token.run_as.contains(&subject.name)
-    };
-    let token = state
-        .tokens()
-        .iter()
-        .find(can)
-        .filter(|_| subject.kind == SubjectKind::User && !rule.is_denied)?;
+    if subject.kind != SubjectKind::User || rule.is_denied {
+        return None;
+    }
+
+    let mut tokens = state.tokens().iter();
+    let token = tokens
+        .find(|token| token.role >= Role::Submitter && token.run_as.contains(&subject.name))?;
     Some(format!(
         "the token `{}` runs commands as `{}`, so anyone who has it can act as that user",
         token.name, subject.name

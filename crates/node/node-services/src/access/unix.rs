@@ -76,14 +76,17 @@ impl Access<'_> {
 
     /// A person with what the directory has said about her user.
     fn as_found(&self, known: &Person, lookup: &Lookup) -> Person {
-        let seen_ms = lookup.at_ms;
-        let seen_by = self.node.to_bytes().to_vec();
-        let mut person = Person { seen_ms, seen_by, ..known.clone() };
+        let mut person = Person {
+            seen_ms: lookup.at_ms,
+            seen_by: self.node.to_bytes().to_vec(),
+            ..known.clone()
+        };
         match &lookup.user {
             Ok(user) if known.issuer.is_empty() => {
                 person.groups =
                     Vec::from_iter(BTreeSet::from_iter(user.group_names.iter().cloned()));
-                (person.user, person.is_system) = (user.name.clone(), lookup.is_system);
+                person.user = user.name.clone();
+                person.is_system = lookup.is_system;
             }
             Ok(_) | Err(Error::Away(_)) => {}
             Err(Error::Unknown) => person.user.clear(),

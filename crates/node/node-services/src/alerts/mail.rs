@@ -45,16 +45,21 @@ pub(super) fn completed(mut server: MailServer) -> Result<MailServer, Vec<Fault>
     if server.tls.is_empty() {
         server.tls = if server.port == 465 { "tls" } else { "starttls" }.to_owned();
     }
-    let usual_port = [("starttls", 587), ("tls", 465), ("none", 25)];
-    let usual_port =
-        usual_port.into_iter().find(|(name, _)| *name == server.tls).map(|(_, port)| port);
+    let usual_port = match server.tls.as_str() {
+        "starttls" => Some(587),
+        "tls" => Some(465),
+        "none" => Some(25),
+        _ => None,
+    };
     if server.port == 0 {
         server.port = usual_port.unwrap_or_default();
     }
+
     let MailServer { host, port, tls, from, domains, user, password, ca } = &server;
     let is_host = is_mail_domain(host) || host.parse::<std::net::IpAddr>().is_ok();
     let are_domains = (1..=DOMAINS_MAX).contains(&domains.len())
         && domains.iter().all(|domain| domain == "*" || is_mail_domain(domain));
+    let is_user = user.len() <= 256 && !user.contains(char::is_control);
     let is_ca = ca.is_empty() || ca.len() <= CA_BYTES_MAX && alert_sender::mail::is_ca(ca);
     let checks = [
         (is_host, "host", "must be a name or an address, such as `mail.example.org`"),
@@ -62,15 +67,12 @@ pub(super) fn completed(mut server: MailServer) -> Result<MailServer, Vec<Fault>
         (usual_port.is_some(), "tls", "must be `starttls`, `tls` or `none`"),
         (is_mail_address(from), "from", "must be one address, such as `windlass@example.org`"),
         (are_domains, "domains", "must be 1 to 100 domains such as `example.org`, or `*` for all"),
-        (
-            user.len() <= 256 && !user.contains(char::is_control),
-            "user",
-            "must be at most 256 bytes",
-        ),
+        (is_user, "user", "must be at most 256 bytes"),
         (user.is_empty() == password.is_none(), "password", "and `user` are needed together"),
         (tls != "none" || user.is_empty(), "tls", "is needed to send a password"),
         (is_ca && (tls != "none" || ca.is_empty()), "ca", "must be certificates in PEM, for TLS"),
     ];
+
     let faults = checks.into_iter().filter(|(is_good, ..)| !is_good);
     let faults = Vec::from_iter(faults.map(|(_, field, problem)| Fault::new(field, problem)));
     if faults.is_empty() { Ok(server) } else { Err(faults) }

@@ -57,11 +57,16 @@ impl Alerts<'_> {
     ) -> Result<AlertStatus, Refused> {
         self.committer.require_level(level::ALERTS).await?;
         let test = u64::from_le_bytes(random_bytes()?) | 1;
-        let receiver = Some(target.into());
-        let because = Some(because.into());
-        let from = self.committer.source();
-        let command = record::TestAlert { test, receiver, owner, is_operator, because, from };
+        let command = record::TestAlert {
+            test,
+            receiver: Some(target.into()),
+            owner,
+            is_operator,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         self.committer.commit_done(Kind::TestAlert(Box::new(command))).await?;
+
         let mut views = self.state.views();
         let mut found = None;
         let is_test =
@@ -71,6 +76,7 @@ impl Alerts<'_> {
             found.is_some()
         });
         drop(tokio::time::timeout(TEST_TIMEOUT, has_ended).await);
+
         let late =
             "the leader has not sent it yet\nhint: `windlass alert ls` shows its delivery status";
         found.ok_or_else(|| Refused::Failed(late.to_owned()))
@@ -94,14 +100,12 @@ impl Alerts<'_> {
         self.committer
             .require_level(if for_cluster { level::MORE_ALERTS } else { level::ALERTS })
             .await?;
-        let because = Some(because.into());
-        let from = self.committer.source();
         let set = record::SetReceiver {
             name,
             receiver: target.map(Into::into),
             for_cluster,
-            because,
-            from,
+            because: Some(because.into()),
+            from: self.committer.source(),
         };
         self.committer.commit_done(Kind::SetReceiver(Box::new(set))).await
     }
@@ -116,9 +120,11 @@ impl Alerts<'_> {
             Refused::Invalid(Vec::from_iter(faults.iter().map(ToString::to_string)).join("; "))
         })?;
         self.committer.require_level(level::ALERTS).await?;
-        let because = Some(because.into());
-        let from = self.committer.source();
-        let set = record::SetMailServer { server, because, from };
+        let set = record::SetMailServer {
+            server,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         self.committer.commit_done(Kind::SetMailServer(Box::new(set))).await
     }
 }

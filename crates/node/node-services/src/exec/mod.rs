@@ -59,7 +59,7 @@ impl Execs<'_> {
     ) -> Result<ExecStreams, Refused> {
         check(&command)?;
         let Running { element, node, name, number, fence } =
-            self.running(id, (level::EXEC, "exec")).await?;
+            self.running(id, level::EXEC, "exec").await?;
         let gang = |element: Element, fence| (element.run, element.task, fence);
         if member
             .is_some_and(|own| gang(own.attempt.element, own.fence) != gang(element.element, fence))
@@ -82,7 +82,7 @@ impl Execs<'_> {
     }
 
     /// The only running attempt of `id`, if its node has the level for the command of this name.
-    async fn running(&self, id: &str, (level, command): (u32, &str)) -> Result<Running, Refused> {
+    async fn running(&self, id: &str, level: u32, command: &str) -> Result<Running, Refused> {
         let element = self.only_running(id).await?;
         let view = self.state.view().await?;
         let live = view.state.run(element.element.run).and_then(|run| {
@@ -91,6 +91,7 @@ impl Execs<'_> {
             run.tasks[task].live.get(&ordinal).map(|live| (live.node, live.number, live.fence))
         });
         let (node, number, fence) = live.ok_or_else(|| not_running(id))?;
+
         let name = view.node_name(node).to_string();
         let lacks_exec =
             |node: &state_machine::Node| !node.capabilities().contains(Capabilities::EXEC);
@@ -104,6 +105,7 @@ impl Execs<'_> {
                 "node {name}, or the supervisor of its tasks, has a version without `{command}`"
             )));
         }
+
         self.committer.require_level(level).await?;
         Ok(Running { element, node, name, number, fence })
     }

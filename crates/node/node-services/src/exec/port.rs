@@ -31,10 +31,11 @@ impl Execs<'_> {
         mut because: Cause,
     ) -> Result<(ForwardOpened, ExecStreams), Refused> {
         let Running { element, node, name, number, .. } =
-            self.running(id, (level::PORTS, "port-forward")).await?;
+            self.running(id, level::PORTS, "port-forward").await?;
         let attempt = Attempt { element: element.element, number };
         let open =
             OpenExec { attempt: Some(attempt.into()), port: Some(port), ..OpenExec::default() };
+
         let mut streams = self.open(node, &name, open).await?;
         let port = match streams.output.recv().await.and_then(|first| first.kind) {
             Some(Kind::Opened(port)) => port,
@@ -42,6 +43,7 @@ impl Execs<'_> {
             Some(_) => return Err(Refused::Unavailable(NOT_STARTED.to_owned())),
             None => return Err(Refused::Unavailable(format!("node {name} does not answer"))),
         };
+
         let key = (because.actor.to_string(), attempt, port);
         let mut audited = self.forward_audit.0.lock().await;
         if audited.get(&key).is_none_or(|at| at.elapsed() > AUDIT_INTERVAL) {

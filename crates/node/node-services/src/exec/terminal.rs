@@ -14,7 +14,8 @@ use super::Execs;
 const PAUSES: Backoff = Backoff::ms(2, 200);
 
 impl Execs<'_> {
-    /// The name of its node and its streams; `None` if the run has ended without.
+    /// Waits until the run's task has started, and attaches a terminal to it. Returns the name of the
+    /// node and the streams, or `None` if the run has ended before that.
     pub async fn attach(
         &self,
         id: RunId,
@@ -23,6 +24,7 @@ impl Execs<'_> {
         let mut views = self.state.views();
         let mut pauses = PAUSES;
         self.state.view().await?;
+
         loop {
             let view = views.borrow_and_update().clone();
             let Some(run) = view.state.run(id) else { return Ok(None) };
@@ -34,11 +36,17 @@ impl Execs<'_> {
                 views.changed().await.map_err(|_| Refused::Unavailable("the node stops".into()))?;
                 continue;
             };
+
             let attempt =
                 Some(Attempt { element: Element { run: id, task: 0, index }, number }.into());
-            let command = Some(terminal.clone());
             let name = view.node_name(node).to_string();
-            let open = OpenExec { attempt, command, attaches: true, ..OpenExec::default() };
+            let open = OpenExec {
+                attempt,
+                command: Some(terminal.clone()),
+                attaches: true,
+                ..OpenExec::default()
+            };
+
             // A node that does not answer comes back, or loses the attempt.
             if let Ok(mut streams) = self.open(node, &name, open).await {
                 match streams.output.recv().await.and_then(|first| first.kind) {

@@ -63,27 +63,19 @@ impl Jobs<'_> {
         let view = state.view().await?;
         let mut zones = Zones::default();
         self.check(&view, &jobs, &mut zones).await?;
-        committer
-            .require_level(
-                jobs.iter()
-                    .map(|job| job.definition.level())
-                    .fold(level::REGISTERED_JOBS, u32::max),
-            )
-            .await?;
+        let levels = jobs.iter().map(|job| job.definition.level());
+        let level = levels.fold(level::REGISTERED_JOBS, u32::max);
+        committer.require_level(level).await?;
+
         if author.is_some() {
             admission.check_space(&view)?;
-            let files = super::files::FileService(self.submissions.files.clone());
-            for (at, JobToApply { definition, .. }) in jobs.iter_mut().enumerate() {
-                let tasks = TasksToRun::all(&definition.job);
-                files.keep_uploads(tasks, &format!("jobs[{at}].")).await?;
-                let gone = files.keep_attributes(tasks, view.state.level()).await?;
-                definition.job.remove_attributes(|id| gone.contains(id));
-            }
+            self.keep_files(&view, &mut jobs).await?;
         }
         let encoded = jobs.iter().map(|job| self.encode(job)).collect::<Result<Vec<_>, _>>()?;
         if encoded.iter().map(|job| job.definition.len()).sum::<usize>() > limits::BYTES_MAX {
             return Err(Refused::Invalid(limits::TOO_LARGE.to_owned()));
         }
+
         let is_dry_run = author.is_none();
         let versions = match author {
             None => (jobs.iter().zip(&encoded))
@@ -91,23 +83,11 @@ impl Jobs<'_> {
                     view.state.next_version(&job.definition.id(), &encoded.digest)
                 })
                 .collect(),
-            Some(Author { because, is_operator }) => {
-                let because = Some(because.into());
-                let from = committer.source();
-                let apply = record::ApplyJobs {
-                    jobs: encoded,
-                    is_operator,
-                    because,
-                    from,
-                    ..Default::default()
-                };
-                match committer.commit(Kind::ApplyJobs(apply)).await? {
-                    Answer::JobsApplied(versions) => versions,
-                    other => return Err(unexpected(other)),
-                }
-            }
+            Some(author) => self.commit_jobs(encoded, author).await?,
         };
-        let answer = |(job, version): (&JobToApply, state_machine::AppliedJob)| {
+
+        let mut answers = Vec::new();
+        for (job, version) in jobs.iter().zip(versions) {
             let mut applied = api::AppliedJob {
                 job: job.definition.id().to_string(),
                 version: version.version,
@@ -115,13 +95,48 @@ impl Jobs<'_> {
                 ..outlook::outlook(&view, &job.definition, now_ms(), &mut zones)
             };
             applied.warnings.extend(self.secret_warnings(&view, &job.definition));
-            let own_token = committer.source().unwrap_or_default().token;
-            let other =
-                (!version.changed).then(|| other_author(&view, &job.definition.id(), &own_token));
-            applied.warnings.extend(other.flatten());
-            if is_dry_run { with_plan(applied, &view, &job.definition) } else { applied }
+            if !version.changed {
+                let own_token = committer.source().unwrap_or_default().token;
+                applied.warnings.extend(other_author(&view, &job.definition.id(), &own_token));
+            }
+            if is_dry_run {
+                applied = with_plan(applied, &view, &job.definition);
+            }
+            answers.push(applied);
+        }
+        Ok(answers)
+    }
+
+    /// Keeps the uploads of the jobs, and removes from them the attributes that cannot be kept.
+    async fn keep_files(&self, view: &View, jobs: &mut [JobToApply]) -> Result<(), Refused> {
+        let files = super::files::FileService(self.submissions.files.clone());
+        for (at, JobToApply { definition, .. }) in jobs.iter_mut().enumerate() {
+            let tasks = TasksToRun::all(&definition.job);
+            files.keep_uploads(tasks, &format!("jobs[{at}].")).await?;
+            let gone = files.keep_attributes(tasks, view.state.level()).await?;
+            definition.job.remove_attributes(|id| gone.contains(id));
+        }
+        Ok(())
+    }
+
+    /// Commits encoded jobs, and returns the version of each.
+    async fn commit_jobs(
+        &self,
+        jobs: Vec<record::JobToApply>,
+        author: Author,
+    ) -> Result<Vec<state_machine::AppliedJob>, Refused> {
+        let committer = self.submissions.committer;
+        let apply = record::ApplyJobs {
+            jobs,
+            is_operator: author.is_operator,
+            because: Some(author.because.into()),
+            from: committer.source(),
+            ..Default::default()
         };
-        Ok(jobs.iter().zip(versions).map(answer).collect())
+        match committer.commit(Kind::ApplyJobs(apply)).await? {
+            Answer::JobsApplied(versions) => Ok(versions),
+            other => Err(unexpected(other)),
+        }
     }
 
     async fn check(
@@ -134,25 +149,23 @@ impl Jobs<'_> {
         let mut ids = BTreeSet::new();
         for (at, JobToApply { definition, .. }) in jobs.iter().enumerate() {
             let mut faults = timetable::faults(definition, zones);
-            let mut fault = |field: &str, problem: &str| {
-                faults.push(Fault { field: field.to_owned(), problem: problem.to_owned() })
-            };
             if definition.job.name.is_empty() {
-                fault("name", "a registered job needs a name");
+                faults.push(Fault::new("name", "a registered job needs a name"));
             } else if !ids.insert(definition.id()) {
-                fault("name", "is the name of an earlier job of the same request");
+                faults
+                    .push(Fault::new("name", "is the name of an earlier job of the same request"));
             }
+
             if faults.is_empty() {
                 faults = self.submissions.cluster_faults(TasksToRun::all(&definition.job)).await?;
                 faults.extend(past_times(view, definition));
                 faults.extend(faults_if_new(view, definition));
             }
-            all.extend(
-                faults
-                    .into_iter()
-                    .map(|fault| Fault { field: format!("jobs[{at}].{}", fault.field), ..fault }),
-            );
+            for fault in faults {
+                all.push(Fault { field: format!("jobs[{at}].{}", fault.field), ..fault });
+            }
         }
+
         all.truncate(FAULTS_MAX);
         if all.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(all)) }
     }
@@ -172,7 +185,8 @@ impl Jobs<'_> {
     fn encode(&self, job: &JobToApply) -> Result<record::JobToApply, Refused> {
         // Who applies a version is stored beside it, so the same file is the same for all authors.
         let mut definition = job.definition.clone();
-        (definition.job.actor, definition.job.origin) = (String::new(), String::new());
+        definition.job.actor = String::new();
+        definition.job.origin = String::new();
         let mut compared = definition.clone();
         compared.job.remove_attributes(|_| true);
         compared.job.narrowing = Default::default();
@@ -209,11 +223,12 @@ impl Jobs<'_> {
         let mut zones = Zones::default();
         let summary = |(sight, id, job)| FoundJob::current(id, job).summary(&mut zones).seen(sight);
         let jobs: Vec<_> = in_place(|| rest.by_ref().take(limit).map(summary).collect());
-        let last = jobs.last().filter(|_| rest.next().is_some());
-        Ok(api::ListJobsResponse {
-            next_after: last.map(|last| last.job.clone()).unwrap_or_default(),
-            jobs,
-        })
+
+        let next_after = match jobs.last() {
+            Some(last) if rest.next().is_some() => last.job.clone(),
+            _ => String::new(),
+        };
+        Ok(api::ListJobsResponse { next_after, jobs })
     }
 
     /// Removes a job that was found before, unless the alerts of another one start it.
@@ -230,11 +245,9 @@ impl Jobs<'_> {
     /// Removes a job that nothing needs, such as one of [`sources::gone`].
     pub async fn prune(&self, found: &FoundJob, because: Cause) -> Result<(), Refused> {
         let committer = self.submissions.committer;
-        let job = found.id.to_string();
-        let owner = found.job.owner.to_string();
         let remove = record::RemoveJob {
-            job,
-            owner,
+            job: found.id.to_string(),
+            owner: found.job.owner.to_string(),
             because: Some(because.into()),
             from: committer.source(),
             ticks_until_ms: None,

@@ -25,6 +25,7 @@ pub(super) fn outlook(
         1 => id.to_string(),
         _ => format!("{id}:{}", all[at].name),
     };
+
     let mut applied = api::AppliedJob::default();
     let mut next = Vec::new();
     for (position, spec) in definition.schedules.iter().enumerate() {
@@ -35,17 +36,21 @@ pub(super) fn outlook(
         }
         let known = succession.predecessor(position).map(|at| states[at].first_applied_ms);
         let timetable = Timetable::new(spec, id.name(), known.unwrap_or(now_ms), zones);
-        next.extend(
-            timetable.ok().and_then(|of| of.calendar().next(now_ms)).map(|tick| tick.at_ms),
-        );
+        if let Ok(timetable) = timetable
+            && let Some(tick) = timetable.calendar().next(now_ms)
+        {
+            next.push(tick.at_ms);
+        }
     }
-    let removed = (0..states.len()).filter(|at| succession.successor(*at).is_none());
-    applied.warnings.extend(removed.filter(|at| pause(&states[*at]).is_some()).map(|at| {
-        format!(
-            "the paused schedule `{}` is not in the new version, so its pause ends",
-            label(specs, at)
-        )
-    }));
+
+    for (at, state) in states.iter().enumerate() {
+        if succession.successor(at).is_none() && pause(state).is_some() {
+            applied.warnings.push(format!(
+                "the paused schedule `{}` is not in the new version, so its pause ends",
+                label(specs, at)
+            ));
+        }
+    }
     api::AppliedJob { next_ms: next.into_iter().min().unwrap_or(0), ..applied }
 }
 

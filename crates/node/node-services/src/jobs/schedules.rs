@@ -10,12 +10,12 @@ use node_cluster::read::StateReader;
 use proto::api;
 use proto::job::Variable;
 use proto::record::{self, DueTick, command::Kind};
-use query::HistoryReader;
 use query::jobs::{FoundJob, tick_status};
 use query::ledger::ledger_page;
+use query::{HistoryReader, View};
 use state_machine::{Answer, FailedTick, Schedule};
 use system::{now_ms, now_s};
-use timetable::Zones;
+use timetable::{Timetable, Zones};
 
 /// Reads and changes schedules.
 #[derive(Clone, Copy)]
@@ -173,45 +173,17 @@ impl Schedules<'_> {
         let view = self.state.view().await?;
         let position = found.position(name)?;
         self.history.require_complete()?;
+
         // Ticks that a wrong clock has recorded as missed run by themselves if they are still to come.
         let range = *range.start()..=now_ms().min(*range.end());
         let schedule = &found.job.schedules[position];
         let timetable = found.timetable(position, &mut Zones::default())?;
         let filter =
             TickFilter { job: found.id.clone(), schedule: Some(schedule.name.to_string()) };
-        let mut done = BTreeSet::from_iter(schedule.backfill.iter().map(|one| one.tick.at_ms));
-        let read = |history: &History| {
-            let mut missed = BTreeMap::new();
-            let mut before = None;
-            loop {
-                let page = ledger_page(&view, history, &filter, before, 1_000);
-                for (_, entry) in
-                    page.records.iter().filter(|(_, it)| it.trigger != Trigger::Manual)
-                {
-                    // A backfill makes up for a missed tick, and so does a clock that passes it twice.
-                    if entry.outcome == TickOutcome::Ran && range.contains(&entry.tick.at_ms) {
-                        done.insert(entry.tick.at_ms);
-                        missed.remove(&entry.tick.at_ms);
-                    }
-                    // One that is unknown after a restore may have run.
-                    let is_missed =
-                        entry.outcome.is_missed() && entry.outcome != TickOutcome::Restore;
-                    if !is_missed || entry.trigger == Trigger::Backfill {
-                        continue;
-                    }
-                    let ticks = timetable.past_ticks(entry.tick.at_ms.max(*range.start()));
-                    let ticks =
-                        ticks.take_while(|one| one.at_ms <= entry.last_ms.min(*range.end()));
-                    let ticks = ticks.filter(|one| !done.contains(&one.at_ms));
-                    let room = (Schedule::WAITING_MAX + 1).saturating_sub(missed.len());
-                    missed.extend(ticks.take(room).map(|one| (one.at_ms, one.offset_s)));
-                }
-                before = page.next;
-                if before.is_none() || missed.len() > Schedule::WAITING_MAX {
-                    return missed;
-                }
-            }
-        };
+        let queued = BTreeSet::from_iter(schedule.backfill.iter().map(|due| due.tick.at_ms));
+
+        let read =
+            |history: &History| find_missed(&view, history, &filter, &timetable, &range, queued);
         let missed = self.history.read(read).await;
         at_most(
             missed.into_iter().map(|(at_ms, offset_s)| tick(at_ms, offset_s, Trigger::Backfill)),
@@ -255,28 +227,17 @@ impl Schedules<'_> {
     ) -> Result<(), Refused> {
         let view = self.state.view().await?;
         let schedule = &found.job.schedules[found.position(name)?];
-        let lacking = |history: &History, failed: &FailedTick| {
-            let job = query::resolve(&view, history, &failed.run?.to_string()).ok()?.spec;
-            let source = job.source.as_ref()?;
-            let definition = found.job.version(source.version)?.definition();
-            let usual = definition
-                .instantiate_tick(definition.schedule(&source.schedule)?, failed.of.tick)
-                .ok()?;
-            let usual = definition.params_in(&usual);
-            let mut params = definition.params_in(&job).into_iter();
-            Some((
-                failed.run?,
-                params.find(|one| {
-                    !usual.contains(one) && given.iter().all(|own| own.name != one.0)
-                })?,
-            ))
-        };
         let wanted = BTreeSet::from_iter(ticks.iter().map(|tick| tick.at_ms));
         let is_wanted = |one: &&FailedTick| {
             one.of.trigger == Trigger::Backfill && wanted.contains(&one.of.tick.at_ms)
         };
+
         let first = |history: &History| {
-            schedule.unrepaired().filter(is_wanted).find_map(|one| lacking(history, one))
+            let mut failed = schedule.unrepaired().filter(is_wanted);
+            failed.find_map(|failed| {
+                let param = missing_param(&view, history, found, failed, given)?;
+                Some((failed.run?, param))
+            })
         };
         match self.history.read(first).await {
             Some((run, (name, value))) => Err(Refused::Invalid(format!(
@@ -301,6 +262,7 @@ impl Schedules<'_> {
         if !params.is_empty() {
             self.committer.require_level(level::REPAIRS).await?;
         }
+
         let backfill = record::BackfillSchedule {
             params,
             parallel,
@@ -331,4 +293,72 @@ fn at_most(ticks: impl Iterator<Item = DueTick>) -> Result<Vec<DueTick>, Refused
 
 fn tick(at_ms: u64, offset_s: i32, trigger: Trigger) -> DueTick {
     DueTick { at_ms, offset_s, trigger: trigger.to_string(), ..DueTick::default() }
+}
+
+/// Searches the ledger for the missed ticks of a range that are not in `done`, and returns their UTC
+/// offsets by time. It stops once there are more than a backfill may queue.
+fn find_missed(
+    view: &View,
+    history: &History,
+    filter: &TickFilter,
+    timetable: &Timetable,
+    range: &RangeInclusive<u64>,
+    mut done: BTreeSet<u64>,
+) -> BTreeMap<u64, i32> {
+    let mut missed = BTreeMap::new();
+    let mut before = None;
+    loop {
+        let page = ledger_page(view, history, filter, before, 1_000);
+        for (_, entry) in &page.records {
+            if entry.trigger == Trigger::Manual {
+                continue;
+            }
+
+            // A backfill makes up for a missed tick, and so does a clock that passes it twice.
+            if entry.outcome == TickOutcome::Ran && range.contains(&entry.tick.at_ms) {
+                done.insert(entry.tick.at_ms);
+                missed.remove(&entry.tick.at_ms);
+            }
+
+            // A tick whose outcome is unknown after a restore may have run.
+            let is_missed = entry.outcome.is_missed() && entry.outcome != TickOutcome::Restore;
+            if !is_missed || entry.trigger == Trigger::Backfill {
+                continue;
+            }
+
+            let ticks = timetable
+                .past_ticks(entry.tick.at_ms.max(*range.start()))
+                .take_while(|tick| tick.at_ms <= entry.last_ms.min(*range.end()))
+                .filter(|tick| !done.contains(&tick.at_ms));
+            let room = (Schedule::WAITING_MAX + 1).saturating_sub(missed.len());
+            missed.extend(ticks.take(room).map(|tick| (tick.at_ms, tick.offset_s)));
+        }
+
+        before = page.next;
+        if before.is_none() || missed.len() > Schedule::WAITING_MAX {
+            return missed;
+        }
+    }
+}
+
+/// The name and value of a parameter of a failed tick that neither its schedule nor `given` sets.
+fn missing_param(
+    view: &View,
+    history: &History,
+    found: &FoundJob,
+    failed: &FailedTick,
+    given: &[Variable],
+) -> Option<(String, String)> {
+    let job = query::resolve(view, history, &failed.run?.to_string()).ok()?.spec;
+    let source = job.source.as_ref()?;
+    let definition = found.job.version(source.version)?.definition();
+    let schedule = definition.schedule(&source.schedule)?;
+    let usual_job = definition.instantiate_tick(schedule, failed.of.tick).ok()?;
+    let usual_params = definition.params_in(&usual_job);
+
+    definition
+        .params_in(&job)
+        .into_iter()
+        .filter(|param| !usual_params.contains(param))
+        .find(|(name, _)| given.iter().all(|param| param.name != *name))
 }

@@ -33,7 +33,8 @@ pub fn assign(
     Ok(jobs.iter_mut().map(assign).collect())
 }
 
-/// The other jobs of a source, of this owner. None may be needed by a job that stays.
+/// The registered jobs of this source and owner that are not among `jobs`. Refuses if an alert of
+/// a job that stays starts one of them.
 pub fn gone(
     view: &View,
     jobs: &[JobToApply],
@@ -43,6 +44,7 @@ pub fn gone(
     if source.is_empty() {
         return Err(Refused::Invalid("prune: needs a `source`".to_owned()));
     }
+
     let applied = || jobs.iter().map(|job| &job.definition);
     let ids: BTreeSet<JobId> = applied().map(JobDefinition::id).collect();
     let others =
@@ -50,6 +52,7 @@ pub fn gone(
     let (gone, kept): (Vec<_>, Vec<_>) = others
         .map(|(id, job)| FoundJob::current(id, job))
         .partition(|found| found.definition.source == source);
+
     let gone_ids: BTreeSet<&JobId> = gone.iter().map(|found| &found.id).collect();
     for staying in applied().chain(kept.iter().map(|found| &found.definition)) {
         for (_, alert) in staying.alerts() {

@@ -43,6 +43,7 @@ impl Pools<'_> {
             secret.owner =
                 view.state.secrets().get(&secret.name).ok_or_else(unknown)?.owner.clone();
         }
+
         let provider = provider(&view.state, &pool, self.secrets).map_err(Refused::Invalid)?;
         // The other settings can be changed while the provider is down.
         if view.state.pools().get(&pool.name).is_none_or(|old| old.spec.provider != pool.provider) {
@@ -51,12 +52,16 @@ impl Pools<'_> {
                 Refused::Invalid(format!("the provider does not work: {why}\nhint: {hint}"))
             })?;
         }
+
         let level = if pool.exit_when_alone_ms > 0 { level::CLOUD_OPTIONS } else { level::POOLS };
         self.committer.require_level(level).await?;
         let name = pool.name.clone();
-        let because = Some(because.into());
-        let from = self.committer.source();
-        let set = SetPool { pool: Some(pool), replace, because, from };
+        let set = SetPool {
+            pool: Some(pool),
+            replace,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         self.committer.commit_done(Kind::SetPool(Box::new(set))).await?;
         self.get(&name).await
     }
@@ -75,9 +80,12 @@ impl Pools<'_> {
         because: Cause,
     ) -> Result<PoolStatus, Refused> {
         let before = self.get(name).await?;
-        let because = Some(because.into());
-        let from = self.committer.source();
-        let remove = RemovePool { name: name.to_owned(), force, because, from };
+        let remove = RemovePool {
+            name: name.to_owned(),
+            force,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         self.committer.commit_done(Kind::RemovePool(remove)).await?;
         Ok(before)
     }

@@ -58,6 +58,7 @@ impl Admission<'_> {
             );
             return Err(Refused::InvalidJob(vec![Fault { field: "job".to_owned(), problem }]));
         }
+
         self.check_space(view)?;
         let overloaded = |why: String| Err(Refused::Overloaded { why, retry_after: QUEUE_RETRY });
         if view.state.runs().bytes() + bytes as u64 > Runs::BYTES_MAX {
@@ -66,6 +67,7 @@ impl Admission<'_> {
                 "the jobs of all unfinished runs take {most}, which is the limit"
             ));
         }
+
         let all = view.state.runs().len();
         let of_owner = view.state.owner_run_count(&spec.owner);
         if all >= Runs::MAX {

@@ -18,16 +18,15 @@ pub(crate) fn faults<'a>(
 ) -> Vec<Fault> {
     let spec = tasks.spec;
     let nodes: Vec<&Node> = nodes.map(|node| &**node).collect();
-    let fault = |(at, task): (usize, &TaskSpec)| {
-        let Fault { field, problem } =
-            fault(&nodes, spec, task, may_grow).filter(|_| !task.is_gate())?;
-        Some(Fault { field: format!("{}.{field}", spec.task_field(at)), problem })
-    };
     if nodes.is_empty() {
-        Vec::new()
-    } else {
-        tasks.iter().filter_map(fault).take(FAULTS_MAX).collect()
+        return Vec::new();
     }
+
+    let faults = tasks.iter().filter(|(_, task)| !task.is_gate()).filter_map(|(at, task)| {
+        let Fault { field, problem } = fault(&nodes, spec, task, may_grow)?;
+        Some(Fault { field: format!("{}.{field}", spec.task_field(at)), problem })
+    });
+    faults.take(FAULTS_MAX).collect()
 }
 
 /// A fault for each lock of which a task wants more than its size.
@@ -63,19 +62,28 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
             return Some(Fault { field: "gang".to_owned(), problem });
         }
     }
+
+    // The task has no fault if it fits on any node.
     let misfits: Vec<Misfit> = (nodes.iter())
         .map(|node| Room::empty(node).fit(&demand, 1).err())
         .collect::<Option<_>>()?;
+    too_large(nodes, &misfits, task).or_else(|| excluded(nodes, &misfits, task))
+}
+
+/// The fault of a task that needs more resources than any suitable node has.
+fn too_large(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Fault> {
     let has = |wanted: fn(&Misfit) -> bool| misfits.iter().find(|misfit| wanted(misfit));
     let fault = |field: &str, problem: String| Some(Fault { field: field.to_owned(), problem });
     let wants = task.resources;
+
     // The most that a suitable node has.
     let is_suitable = |misfit: &Misfit| *misfit >= Misfit::TooSmall;
-    let suitable = || nodes.iter().zip(&misfits).filter(|(_, misfit)| is_suitable(misfit));
+    let suitable = || nodes.iter().zip(misfits).filter(|(_, misfit)| is_suitable(misfit));
     let most = Resources {
         cpu_milli: suitable().map(|(node, _)| node.capacity.cpu_milli).max().unwrap_or(0),
         memory_bytes: suitable().map(|(node, _)| node.capacity.memory_bytes).max().unwrap_or(0),
     };
+
     if has(|misfit| *misfit == Misfit::TooSmallForHeadroom).is_some() {
         let share = task.placement.headroom_percent;
         let problem = format!(
@@ -83,11 +91,12 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
         );
         return fault("placement.headroom", problem);
     }
+
     if let Some(Misfit::TooFew(name)) = has(|misfit| matches!(misfit, Misfit::TooFew(_))) {
         let most = nodes.iter().map(|node| node.counted.get(name)).max().unwrap_or(0);
         let is_elsewhere = most >= task.counted.get(name);
-        let [count, most] =
-            [task.counted.get(name), most].map(|amount| counted::shown_amount(name, amount));
+        let count = counted::shown_amount(name, task.counted.get(name));
+        let most = counted::shown_amount(name, most);
         let name = counted::shown_name(name);
         let problem = if is_elsewhere {
             format!(
@@ -98,6 +107,7 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
         };
         return fault("resources.counted", problem);
     }
+
     if has(|misfit| *misfit == Misfit::TooSmall).is_some() {
         // If both are within the maximum, no single node has enough of both.
         let which = match (wants.cpu_milli > most.cpu_milli, wants.memory_bytes > most.memory_bytes)
@@ -113,13 +123,14 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
         };
         return fault(&format!("resources{which}"), problem);
     }
-    excluded(nodes, &misfits, task)
+    None
 }
 
-/// The fault of a task that no node comes into question for, whatever its size.
+/// The fault of a task that no node may run, whatever its size.
 fn excluded(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Fault> {
     let has = |wanted: fn(&Misfit) -> bool| misfits.iter().find(|misfit| wanted(misfit));
     let fault = |field: &str, problem: String| Some(Fault { field: field.to_owned(), problem });
+
     if let Some(Misfit::Unsupported(lacking)) =
         has(|misfit| matches!(misfit, Misfit::Unsupported(_)))
     {
@@ -133,12 +144,14 @@ fn excluded(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Faul
         );
         return fault("nodes", problem);
     }
+
     if let Some(at) = misfits.iter().position(|misfit| *misfit == Misfit::NotAsked) {
         let name = &nodes[at].name;
         let problem =
             format!("only `{name}` is left, which costs money; `--on {name}` asks for that node");
         return fault("nodes", problem);
     }
+
     if let Some(Misfit::Constraint(constraint)) =
         has(|misfit| matches!(misfit, Misfit::Constraint(_)))
     {
@@ -154,6 +167,7 @@ fn excluded(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Faul
         );
         return fault("nodes.constraints", problem);
     }
+
     let names = task.nodes.names.join("`, `");
     fault("nodes.names", format!("there is no node `{names}`"))
 }

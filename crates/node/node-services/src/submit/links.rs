@@ -56,7 +56,9 @@ pub(super) async fn findable_digest(
     let Some(run) = state.view().await?.state.run(element.run) else { return Ok(digest) };
     let task = run.spec.tasks.get(element.task as usize);
     let ordinal = task.and_then(|task| task.indices().ordinal(element.index));
-    let (Some(graph), Some(ordinal)) = (&run.graph, ordinal) else { return Ok(digest) };
+    let Some(ordinal) = ordinal else { return Ok(digest) };
+    let Some(graph) = &run.graph else { return Ok(digest) };
+
     let succeeded: BTreeMap<&[u8], RunId> = (graph.children.of(element.task, ordinal))
         .filter(|(_, child)| *child.name == spec.name && child.state == Some(TaskState::Succeeded))
         .map(|(id, child)| (&*child.digest, id))

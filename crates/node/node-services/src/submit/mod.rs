@@ -70,11 +70,13 @@ pub(crate) enum Origin<'a> {
 }
 
 impl Origin<'_> {
-    /// The faults that a job has only if it comes from here.
+    /// The faults that a job has only with this origin.
     fn faults(&self, spec: &JobSpec) -> Vec<Fault> {
         let is_new = matches!(self, Origin::Job | Origin::Terminal);
         let mut faults = if is_new { spec.faults_if_new() } else { Vec::new() };
-        faults.extend(spec.fault_if_unattached().filter(|_| !matches!(self, Origin::Terminal)));
+        if !matches!(self, Origin::Terminal) {
+            faults.extend(spec.fault_if_unattached());
+        }
         faults
     }
 }
@@ -167,6 +169,7 @@ impl Submissions<'_> {
         let check = || (spec.faults(), spec.level(), proto::encode_job(&spec));
         let (mut faults, level, mut job) =
             if has_many_tasks { system::blocking::in_place(check) } else { check() };
+
         let rerun = if let Origin::Rerun(rerun) = &origin { Some(rerun) } else { None };
         let tasks = TasksToRun { spec: &spec, rerun };
         faults.extend(origin.faults(&spec));
@@ -177,11 +180,13 @@ impl Submissions<'_> {
         if !faults.is_empty() {
             return Err(Refused::InvalidJob(faults));
         }
+
         self.committer.require_level(level).await?;
         let warnings = self.warnings(&spec).await?;
         let files = FileService(self.files.clone());
         files.keep_uploads(tasks, "").await?;
         let gone = files.keep_attributes(tasks, self.state.applied_view().state.level()).await?;
+
         let has_secrets = secrets::has_unsealed(&spec);
         let keys = has_secrets.then_some(self.secrets);
         let (request, rerun) = match origin {
@@ -189,12 +194,16 @@ impl Submissions<'_> {
             Origin::Registered(request) => (Some(request), None),
             Origin::Rerun(rerun) => (None, Some(rerun)),
         };
-        let payload_hash = match (key, request) {
-            ("", _) => Vec::new(),
-            (_, Some(request)) => payload::hash(request, None, keys),
-            _ => payload::hash(&payload::of(&spec, &job), rerun.as_ref(), keys),
+        let payload_hash = if key.is_empty() {
+            Vec::new()
+        } else if let Some(request) = request {
+            payload::hash(request, None, keys)
+        } else {
+            payload::hash(&payload::of(&spec, &job), rerun.as_ref(), keys)
         };
-        // After the hash, so that a repeated request is the same whatever the quota is by then.
+
+        // The job is completed after it is hashed, so that a repeated request has the same hash even
+        // if the quota has changed.
         if self.complete(&mut spec) || has_secrets || !gone.is_empty() {
             drop(job);
             if has_secrets {
@@ -204,6 +213,7 @@ impl Submissions<'_> {
             job = proto::encode_job(&spec);
         }
         debug_assert_eq!(proto::decode_job(&job).ok().as_ref(), Some(&spec));
+
         let submit = record::SubmitJob {
             job,
             idempotency_key: key.to_owned(),
@@ -214,6 +224,7 @@ impl Submissions<'_> {
             ..record::SubmitJob::default()
         };
         self.admission.check(&self.state.applied_view(), &spec, &submit)?;
+
         let traced =
             begun_us.map(|from_us| traces::Submitted::new(from_us, self.span, &spec, &submit));
         let answer = self.commit(&spec, submit, traced.map(Box::new)).await;
@@ -221,6 +232,7 @@ impl Submissions<'_> {
         if has_many_tasks {
             tokio::task::spawn_blocking(memory::trim);
         }
+
         match answer? {
             Answer::Submitted { run, already_existed } => {
                 Ok(Submitted { run, already_existed, warnings })

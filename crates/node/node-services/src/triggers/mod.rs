@@ -85,33 +85,24 @@ impl Triggers<'_> {
     ) -> Option<command::Kind> {
         let (found, secret) = self.webhook(view, id)?;
         let verified = signature::verify(&secret, header, body, system::now_s())?;
-        let checked = |params: Vec<_>| {
-            let job = found
-                .definition
-                .instantiate(&params, timetable::moment(&found.definition, system::now_ms()));
-            job.map_or_else(|faults| faults, |job| job.faults())
-                .first()
-                .map_or(Ok(params), |fault| Err(fault.to_string()))
+
+        let webhook = found.definition.webhook.as_ref()?;
+        let read = match webhook.read(body, header) {
+            Ok(Some(params)) => check_params(&found, &params).map(|()| Some(params)),
+            other => other,
         };
-        let read = found
-            .definition
-            .webhook
-            .as_ref()?
-            .read(body, header)
-            .and_then(|params| params.map(checked).transpose());
         let (outcome, detail, params) = match read {
             Ok(Some(params)) => ("", String::new(), params),
             Ok(None) => ("ignored", "the condition is false".to_owned(), Vec::new()),
             Err(why) => ("refused", format!("{why:.300}"), Vec::new()),
         };
-        let sender = verified.sender.to_owned();
-        let id = format!("{:.100}", verified.id);
+
         let delivery = Delivery {
             version: found.version.number,
             key: verified.key.to_vec(),
             event: Some(TriggerEvent {
-                sender,
-                id,
+                sender: verified.sender.to_owned(),
+                id: format!("{:.100}", verified.id),
                 outcome: outcome.to_owned(),
                 detail,
                 ..TriggerEvent::default()
@@ -147,10 +138,12 @@ impl Triggers<'_> {
             return Err(Refused::Invalid(format!("`{}` has no watch", found.id)));
         }
         self.committer.require_level(level::TRIGGERS).await?;
-        let owner = found.job.owner.to_string();
-        let because = Some(because.into());
-        let control =
-            ControlTriggers { verb: verb.into(), owner, because, from: self.committer.source() };
+        let control = ControlTriggers {
+            verb: verb.into(),
+            owner: found.job.owner.to_string(),
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
         self.committer.commit_done(change(found, change_triggers::Kind::Control(control))).await?;
         self.get(&found.id).await
     }
@@ -165,7 +158,11 @@ fn has_none(id: &JobId) -> Refused {
 fn status(view: &View, found: &FoundJob, events_max: usize) -> Option<TriggerStatus> {
     let id = &found.id;
     let definition = &found.definition;
-    let triggers = view.state.triggers().get(id).filter(|_| definition.has_triggers())?;
+    if !definition.has_triggers() {
+        return None;
+    }
+
+    let triggers = view.state.triggers().get(id)?;
     let watch = &triggers.watch;
     Some(TriggerStatus {
         job: id.to_string(),
@@ -188,4 +185,14 @@ fn status(view: &View, found: &FoundJob, events_max: usize) -> Option<TriggerSta
             .map(|event| (**event).clone())
             .collect(),
     })
+}
+
+/// Returns the first fault that the job has with these parameters.
+fn check_params(found: &FoundJob, params: &[(String, String)]) -> Result<(), String> {
+    let moment = timetable::moment(&found.definition, system::now_ms());
+    let faults = match found.definition.instantiate(params, moment) {
+        Ok(job) => job.faults(),
+        Err(faults) => faults,
+    };
+    faults.first().map_or(Ok(()), |fault| Err(fault.to_string()))
 }

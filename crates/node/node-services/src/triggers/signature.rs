@@ -50,42 +50,56 @@ pub(super) fn verify(
     body: &[u8],
     now_s: u64,
 ) -> Option<Verified> {
-    let by_id = |id: &str| hash(format!("id {id}").as_bytes());
-    let standard = || {
-        let id = header("webhook-id")?;
-        let time = header("webhook-timestamp")?;
-        (time.parse::<u64>().ok()?.abs_diff(now_s) <= TOLERANCE_S).then_some(())?;
-        let key = alert_sender::standard_key(secret).unwrap_or_else(|| secret.into());
-        let mac = mac(&key, &[format!("{id}.{time}.").as_bytes(), body]);
-        let all = header(STANDARD_SIGNATURE)?;
-        let mut all =
-            all.split(' ').filter_map(|one| STANDARD.decode(one.strip_prefix("v1,")?).ok());
-        all.any(|one| mac.clone().verify_slice(&one).is_ok()).then(|| Verified {
-            sender: "standard",
-            key: by_id(&id),
-            id,
-        })
-    };
-    // The signature does not cover the id, so anybody who has seen a delivery could give it a new one.
-    let github = || {
-        let signature = hex::decode(header(GITHUB_SIGNATURE)?.strip_prefix("sha256=")?).ok()?;
-        mac(secret.as_bytes(), &[body]).verify_slice(&signature).ok()?;
-        Some(Verified {
-            sender: "github",
-            id: header("x-github-delivery").unwrap_or_default(),
-            key: hash(body),
-        })
-    };
-    let gitlab = || {
-        let id = header("idempotency-key").or_else(|| header("x-gitlab-event-uuid"));
-        let key = || id.as_deref().map_or_else(|| hash(body), by_id);
-        has_token(secret, header).then(|| Verified {
-            sender: "gitlab",
-            key: key(),
-            id: id.clone().unwrap_or_default(),
-        })
-    };
-    (!secret.is_empty()).then(|| standard().or_else(github).or_else(gitlab))?
+    if secret.is_empty() {
+        return None;
+    }
+    verify_standard(secret, header, body, now_s)
+        .or_else(|| verify_github(secret, header, body))
+        .or_else(|| verify_gitlab(secret, header, body))
+}
+
+/// Verifies a signature of Standard Webhooks.
+fn verify_standard(secret: &str, header: Headers<'_>, body: &[u8], now_s: u64) -> Option<Verified> {
+    let id = header("webhook-id")?;
+    let time = header("webhook-timestamp")?;
+    if time.parse::<u64>().ok()?.abs_diff(now_s) > TOLERANCE_S {
+        return None;
+    }
+
+    let key = alert_sender::standard_key(secret).unwrap_or_else(|| secret.into());
+    let mac = mac(&key, &[format!("{id}.{time}.").as_bytes(), body]);
+    let is_signed = header(STANDARD_SIGNATURE)?
+        .split(' ')
+        .filter_map(|signature| STANDARD.decode(signature.strip_prefix("v1,")?).ok())
+        .any(|signature| mac.clone().verify_slice(&signature).is_ok());
+    is_signed.then(|| Verified { sender: "standard", key: key_of_id(&id), id })
+}
+
+/// GitHub's signature does not cover the id, so anybody who has seen a delivery could give it a new
+/// one. The key is therefore the hash of the body.
+fn verify_github(secret: &str, header: Headers<'_>, body: &[u8]) -> Option<Verified> {
+    let signature = hex::decode(header(GITHUB_SIGNATURE)?.strip_prefix("sha256=")?).ok()?;
+    mac(secret.as_bytes(), &[body]).verify_slice(&signature).ok()?;
+    Some(Verified {
+        sender: "github",
+        id: header("x-github-delivery").unwrap_or_default(),
+        key: hash(body),
+    })
+}
+
+fn verify_gitlab(secret: &str, header: Headers<'_>, body: &[u8]) -> Option<Verified> {
+    if !has_token(secret, header) {
+        return None;
+    }
+
+    let id = header("idempotency-key").or_else(|| header("x-gitlab-event-uuid"));
+    let key = id.as_deref().map_or_else(|| hash(body), key_of_id);
+    Some(Verified { sender: "gitlab", key, id: id.unwrap_or_default() })
+}
+
+/// The key by which a repeated delivery with this id is recognized.
+fn key_of_id(id: &str) -> Hash {
+    hash(format!("id {id}").as_bytes())
 }
 
 #[cfg(test)]
