@@ -23,7 +23,7 @@ use proto::job::ExecOutput;
 use proto::job::exec_output::Kind;
 use proto::session::OpenExec;
 use proto::supervisor::{Describe, Description, ExecOrder, ToSupervisor, to_supervisor};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use node_cluster::session::tickets::{Ends, Tickets};
@@ -71,41 +71,54 @@ impl LocalExecs {
         ToSupervisor { kind: Some(to_supervisor::Kind::Describe(describe)) }
     }
 
-    /// Starts the command that has waited for this.
+    /// Starts the command that has waited for the supervisor's description of its attempt.
     pub(crate) fn described(&mut self, attempt: Description) {
         let at = self.asked.iter().rposition(|open| open.attempt == attempt.attempt);
         let Some(open) = at.and_then(|at| self.asked.remove(at)) else { return };
         let room = if open.port.is_some() { &self.connections } else { &self.running };
         let way = self.way.clone();
-        let permit = room.clone().try_acquire_owned();
+        let permit = room.clone().try_acquire_owned().ok();
+
         tokio::spawn(async move {
             let Some(ends) = way.connect(&open).await else { return };
             let output = ends.1.clone();
-            let ran = match permit {
-                _ if attempt.pid == 0 => Err(io::Error::other(model::refused::NOT_STARTED)),
-                // There are as many terminals as the node has room for tasks.
-                _ if open.attaches => {
-                    drop(permit);
-                    process::attach(&attempt, open.command.unwrap_or_default(), ends).await
-                }
-                Err(_) if open.port.is_some() => {
-                    Err(io::Error::other("its node forwards 1,024 connections already"))
-                }
-                Ok(_permit) if open.port.is_some() => {
-                    port::forward(attempt, open.port.unwrap_or_default(), ends).await
-                }
-                Err(_) => Err(io::Error::other("its node runs 64 such commands already")),
-                Ok(_permit) => {
-                    process::run(ExecOrder { attempt: Some(attempt), command: open.command }, ends)
-                        .await
-                }
-            };
-            if let Err(error) = ran {
+            if let Err(error) = serve(attempt, open, permit, ends).await {
                 let _ =
                     output.send(ExecOutput { kind: Some(Kind::Error(error.to_string())) }).await;
             }
         });
     }
+}
+
+/// Attaches a terminal, forwards a port or runs a command. `permit` is `None` if the node is at its
+/// limit, and is otherwise held until the end.
+async fn serve(
+    attempt: Description,
+    open: OpenExec,
+    permit: Option<OwnedSemaphorePermit>,
+    ends: Ends,
+) -> io::Result<()> {
+    if attempt.pid == 0 {
+        return Err(io::Error::other(model::refused::NOT_STARTED));
+    }
+
+    if open.attaches {
+        // Terminals need no limit of their own, since each task has at most one.
+        drop(permit);
+        return process::attach(&attempt, open.command.unwrap_or_default(), ends).await;
+    }
+
+    if let Some(port) = open.port {
+        if permit.is_none() {
+            return Err(io::Error::other("its node forwards 1,024 connections already"));
+        }
+        return port::forward(attempt, port, ends).await;
+    }
+
+    if permit.is_none() {
+        return Err(io::Error::other("its node runs 64 such commands already"));
+    }
+    process::run(ExecOrder { attempt: Some(attempt), command: open.command }, ends).await
 }
 
 impl Way {

@@ -13,11 +13,8 @@ use tokio::net::TcpStream;
 const PIECE_BYTES: usize = 64 << 10;
 
 /// Passes data on until both directions have ended, or either side has gone.
-pub(super) async fn forward(
-    attempt: Description,
-    wanted: OpenPort,
-    (mut input, output): Ends,
-) -> io::Result<()> {
+pub(super) async fn forward(attempt: Description, wanted: OpenPort, ends: Ends) -> io::Result<()> {
+    let (mut input, output) = ends;
     let number = if wanted.number > 0 { wanted.number } else { attempt.port };
     let port = u16::try_from(number).ok().filter(|port| *port > 0).ok_or_else(|| {
         io::Error::other("it was started without `--port`\nhint: name the port that it listens at")
@@ -27,6 +24,7 @@ pub(super) async fn forward(
     if wanted.is_probe {
         return send(Kind::Opened(number)).await;
     }
+
     let stream =
         tokio::task::spawn_blocking(move || runner::exec::connect::connect(&attempt, port))
             .await??;
@@ -34,6 +32,7 @@ pub(super) async fn forward(
     stream.set_nodelay(true)?;
     let mut stream = TcpStream::from_std(stream)?;
     send(Kind::Opened(number)).await?;
+
     let (mut from_task, mut to_task) = stream.split();
     let up = async {
         // A server may answer and close before it has read everything.
@@ -50,6 +49,7 @@ pub(super) async fn forward(
             }
         }
     };
+
     let down = async {
         loop {
             let mut piece = Vec::with_capacity(PIECE_BYTES);
@@ -60,6 +60,7 @@ pub(super) async fn forward(
             }
         }
     };
+
     tokio::select! {
         passed = futures::future::try_join(up, down) => passed.map(drop),
         () = output.closed() => Ok(()),

@@ -64,25 +64,26 @@ pub(super) async fn attach(
 fn connect(address: &SocketAddr, pid: u32) -> io::Result<net::UnixStream> {
     let stream = system::blocking::in_place(|| net::UnixStream::connect_addr(address))?;
     let listener = rustix::net::sockopt::socket_peercred(&stream)?.pid;
-    let is_own = listener.as_raw_nonzero().get().unsigned_abs() == pid;
-    is_own.then_some(stream).ok_or_else(|| io::ErrorKind::PermissionDenied.into())
+    if listener.as_raw_nonzero().get().unsigned_abs() != pid {
+        return Err(io::ErrorKind::PermissionDenied.into());
+    }
+    Ok(stream)
 }
 
 /// Sends the `first` frame, and passes messages on until either side has gone.
-async fn pass(
-    stream: net::UnixStream,
-    first: Vec<u8>,
-    (mut input, output): Ends,
-) -> io::Result<()> {
+async fn pass(stream: net::UnixStream, first: Vec<u8>, ends: Ends) -> io::Result<()> {
+    let (mut input, output) = ends;
     stream.set_nonblocking(true)?;
     let mut stream = UnixStream::from_std(stream)?;
     let (mut from_process, mut to_process) = stream.split();
+
     let up = async {
         let mut is_open = to_process.write_all(&first).await.is_ok();
         while let Some(message) = input.recv().await {
             is_open = is_open && to_process.write_all(&frame::encode(&message)).await.is_ok();
         }
     };
+
     let down = async {
         let mut decoder = Decoder::<ExecOutput>::new();
         let mut buffer = vec![0; 64 << 10];
@@ -93,6 +94,7 @@ async fn pass(
             }
         }
     };
+
     tokio::select! {
         () = up => {}
         () = down => {}

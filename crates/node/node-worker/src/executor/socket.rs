@@ -105,7 +105,9 @@ impl Connection for SocketConnection {
 
     fn try_receive(&mut self) -> io::Result<Option<FromSupervisor>> {
         let mut message = self.decoder.next_message().map_err(io::Error::other)?;
-        if let (Some(repair), Some(message)) = (&mut self.cgroup_repair, &mut message) {
+        if let Some(repair) = &mut self.cgroup_repair
+            && let Some(message) = &mut message
+        {
             repair.after_receive(message);
         }
         Ok(message)

@@ -102,10 +102,15 @@ impl SupervisorConnector {
         node: NodeId,
         capacity: Resources,
     ) -> SupervisorConnector {
-        let child = None;
-        let launches = 0;
-        let old_supervisor = OldSupervisor::default();
-        SupervisorConnector { exe, data_dir, node, capacity, child, launches, old_supervisor }
+        SupervisorConnector {
+            exe,
+            data_dir,
+            node,
+            capacity,
+            child: None,
+            launches: 0,
+            old_supervisor: OldSupervisor::default(),
+        }
     }
 
     /// Connects to the supervisor of this data directory, or launches one. It retries for as long
@@ -129,12 +134,14 @@ impl SupervisorConnector {
                     return Ok(connection);
                 }
                 Ok(connection) => {
-                    let theirs = connection.hello.version;
-                    let ours = proto::SUPERVISOR_VERSION;
-                    return Err(ConnectError::Version { theirs, ours });
+                    return Err(ConnectError::Version {
+                        theirs: connection.hello.version,
+                        ours: proto::SUPERVISOR_VERSION,
+                    });
                 }
                 Err(error) => tracing::debug!(%error, "no supervisor answers yet"),
             }
+
             if self.child_has_exited() {
                 if self.launches > 0 {
                     tracing::warn!(

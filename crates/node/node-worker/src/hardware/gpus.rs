@@ -111,7 +111,9 @@ fn cards(listed: &str) -> Vec<Card> {
                 uuid: uuid.unwrap_or_else(|| cards.len().to_string()),
                 slices: Vec::new(),
             });
-        } else if let Some(card) = cards.last_mut().filter(|_| line.starts_with("MIG ")) {
+        } else if line.starts_with("MIG ")
+            && let Some(card) = cards.last_mut()
+        {
             card.slices.extend(uuid);
         }
     }
@@ -271,8 +273,9 @@ GPU 1: NVIDIA A100 (UUID: GPU-bb)
     #[test]
     fn each_slice_of_a_divided_gpu_is_offered() {
         let offered = |listed, visible: Option<&str>| {
-            let variable =
-                |name: &str| visible.filter(|_| name == "CUDA_VISIBLE_DEVICES").map(str::to_owned);
+            let variable = |name: &str| {
+                if name == "CUDA_VISIBLE_DEVICES" { visible.map(str::to_owned) } else { None }
+            };
             let found = found(&["dev/nvidia0", "dev/nvidia1"].map(str::to_owned), listed);
             let (gpus, count) = choose(&found, variable);
             format!("{count} {}", gpus.ids.join(","))

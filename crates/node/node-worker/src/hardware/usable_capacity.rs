@@ -103,7 +103,7 @@ fn tightest_limit(cgroups: &Cgroups) -> Option<Limit> {
     let files = getrlimit(Resource::Nofile).maximum;
     let files = files.map(Limit::files);
     let processes = |what| move |most| Limit::processes(what, most);
-    let of_user = getrlimit(Resource::Nproc).current.filter(|_| !is_exempt());
+    let of_user = if is_exempt() { None } else { getrlimit(Resource::Nproc).current };
     let of_user = of_user.map(processes("processes of its user (`ulimit -u`)"));
     let of_cgroup = cgroups.processes().map(processes("processes of its cgroup (`pids.max`)"));
     [files, of_user, of_cgroup].into_iter().flatten().min_by_key(|limit| limit.tasks)

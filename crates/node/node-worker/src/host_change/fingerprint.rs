@@ -53,10 +53,14 @@ fn fingerprint(root: &Path, start: &str) -> String {
 fn network_cards(interfaces: &Path) -> Vec<String> {
     let address = |entry: fs::DirEntry| {
         let read = |name| fs::read_to_string(entry.path().join(name)).ok();
-        let is_made_with =
+        let is_permanent =
             read("addr_assign_type")?.trim() == "0" && entry.path().join("device").exists();
-        read("address").filter(|_| is_made_with).map(|address| address.trim().to_owned())
+        if !is_permanent {
+            return None;
+        }
+        Some(read("address")?.trim().to_owned())
     };
+
     let entries = fs::read_dir(interfaces).into_iter().flatten().flatten();
     let addresses: BTreeSet<String> = entries.filter_map(address).collect();
     addresses.into_iter().filter(|address| !address.is_empty()).take(CARDS_MAX).collect()

@@ -102,6 +102,7 @@ impl HostChangeGuard {
         let join = format!(
             "to make this machine a new node, delete `{dir}` here, and run `windlass join HOST:PORT --token TOKEN --name NAME` with a token from `windlass cluster token`"
         );
+
         match reason {
             Reason::InUse => {
                 return Err(format!(
@@ -132,8 +133,7 @@ impl HostChangeGuard {
 
     /// Removes an existing lease from a supervisor's hello: it was granted before this wait began.
     pub(crate) fn filter_hello(&self, hello: Hello) -> Hello {
-        let lease = hello.lease.filter(|_| !self.is_waiting);
-        Hello { lease, ..hello }
+        if self.is_waiting { Hello { lease: None, ..hello } } else { hello }
     }
 
     /// Takes the supervisor's confirmation of a lease. Returns whether it is held back.

@@ -26,7 +26,9 @@ impl Conditions {
         let mut unstored = local.staging.waiting.watch();
         pulls.mark_changed();
         unstored.mark_changed();
-        forwarding.iter_mut().for_each(watch::Receiver::mark_changed);
+        if let Some(forwarding) = &mut forwarding {
+            forwarding.mark_changed();
+        }
         let loads = local.loads.clone();
         let engine = local.staging.images.enforcement();
         Conditions {

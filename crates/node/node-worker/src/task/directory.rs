@@ -89,13 +89,17 @@ impl Directories {
         let resolved = user::resolve(&stage.run_as, &user::own(), found);
         let (user, is_other) = resolved.map_err(|error| Error::Invalid(error.to_string()))?;
         let owner = is_other.then_some((user.uid, user.gid));
+
         let wanted = stage.files.clone().unwrap_or_default();
         let mut tree = Tree::default();
         for upload in &wanted.uploads {
             tree.graft(upload.below.as_bytes(), &self.fetch(upload)?, b"")?;
         }
-        let checkpoint =
-            stage.checkpoint.as_deref().map(|own| self.fetch_checkpoint(own)).transpose()?;
+        let checkpoint = match &stage.checkpoint {
+            Some(checkpoint) => Some(self.fetch_checkpoint(checkpoint)?),
+            None => None,
+        };
+
         self.remove(attempt);
         let dir = if is_other { &self.of_others } else { &self.own }.join(name(attempt));
         let failed = |error| Error::Failed(format!("cannot make `{}`: {error}", dir.display()));
@@ -105,16 +109,19 @@ impl Directories {
             optional_artifacts: wanted.optional_artifacts,
             owner: owner.map(|(uid, _)| uid),
             boot_id: boot_id(),
-            is_dumped: stage.checkpoint.as_ref().is_some_and(|own| own.criu),
+            is_dumped: stage.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.criu),
         };
         DirBuilder::new().recursive(true).mode(0o700).create(&self.own).map_err(failed)?;
         let note = serde_json::to_vec(&note).map_err(io::Error::other).map_err(failed)?;
         fs::write(self.note_path(attempt), note).map_err(failed)?;
+
         if is_other {
             self.make_shared().map_err(failed)?;
         }
         self.fill(&dir, &tree, owner)?;
-        checkpoint.map(|tree| self.fill(&checkpoint_dir(&dir), &tree, owner)).transpose()?;
+        if let Some(checkpoint) = checkpoint {
+            self.fill(&checkpoint_dir(&dir), &checkpoint, owner)?;
+        }
         Ok(dir)
     }
 
@@ -284,15 +291,18 @@ fn name(Attempt { element: Element { run, task, index }, number }: Attempt) -> S
 
 /// Tools such as Go leave directories that their owner may not change. Root does not need this.
 fn make_writable(top: &Path) -> io::Result<()> {
+    if rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+
     let mut dirs = vec![top.to_owned()];
-    while let Some(dir) = dirs.pop().filter(|_| !rustix::process::geteuid().is_root()) {
+    while let Some(dir) = dirs.pop() {
         fs::set_permissions(&dir, Permissions::from_mode(0o700))?;
-        let entries = fs::read_dir(&dir)?.flatten();
-        dirs.extend(
-            entries
-                .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
-                .map(|entry| entry.path()),
-        );
+        for entry in fs::read_dir(&dir)?.flatten() {
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                dirs.push(entry.path());
+            }
+        }
     }
     Ok(())
 }

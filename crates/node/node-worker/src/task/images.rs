@@ -122,6 +122,7 @@ impl Images {
         let (socket, images) = self.engine.as_ref().ok_or_else(no_engine)?;
         let image = &wanted.container.image;
         let policy = wanted.container.pull;
+
         let has_pulled = match pulls.get(&wanted.task) {
             Some((at, Err(error @ PullError::Final(_)))) if at.elapsed() < FINAL_FOR => {
                 return Err(error.clone());
@@ -129,9 +130,11 @@ impl Images {
             Some((at, Err(error))) if *at > asked => return Err(error.clone()),
             last => last.is_some_and(|(_, pulled)| pulled.is_ok()),
         };
+
         let found = self.with_retries(image, || Ok(images.find(image, false)?))?;
         let known = self.traits.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let traits = known.map_or_else(|| self.ask_traits(&images.engine), Ok)?;
+
         let id = match (found, policy) {
             (Some(id), _) if has_pulled || policy != Pull::Always => Some(id),
             (_, Pull::Never) => {
@@ -147,10 +150,12 @@ impl Images {
                 }
                 pulls.insert(wanted.task, (Instant::now(), pulled.clone()));
                 pulled?;
+
                 let after = images.find(image, false)?;
                 if after == before { after } else { images.find(image, true)? }
             }
         };
+
         let image_id =
             id.ok_or_else(|| PullError::Transient("its pull has ended early".to_owned()))?;
         Ok(Provided { socket: socket.to_string_lossy().into_owned(), traits, image_id })

@@ -36,7 +36,8 @@ pub fn watch(data_dir: PathBuf) -> watch::Receiver<Load> {
             // A disk that hangs must not hold up anything else.
             let measured = tokio::task::spawn_blocking(move || measure(before, &dir)).await;
             let Ok((now, load)) = measured else { return };
-            (before, same) = (now, same + 1);
+            before = now;
+            same += 1;
             if same > SAME_MAX || load.differs_from(&sender.borrow()) {
                 sender.send_replace(load);
                 same = 0;

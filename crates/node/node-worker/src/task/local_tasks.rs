@@ -64,7 +64,9 @@ impl LocalTasks {
                 None
             }
             Some(from_supervisor::Kind::Ended(ended)) => {
-                self.forwarder.iter().for_each(output_forwarding::Forwarder::has_ended);
+                if let Some(forwarder) = &self.forwarder {
+                    forwarder.has_ended();
+                }
                 let ended = self.staging.ended(ended)?;
                 Some(FromSupervisor { kind: Some(from_supervisor::Kind::Ended(ended)) })
             }
@@ -79,11 +81,8 @@ impl LocalTasks {
 
     /// Tells the forwarder what a task that starts is called.
     pub(super) fn name(&self, message: &ToSupervisor) {
-        let (Some(forwarder), Some(to_supervisor::Kind::Start(start))) =
-            (&self.forwarder, &message.kind)
-        else {
-            return;
-        };
+        let Some(forwarder) = &self.forwarder else { return };
+        let Some(to_supervisor::Kind::Start(start)) = &message.kind else { return };
         // The node's own variables come after the secrets, which may have any name.
         let job = start.env.iter().rfind(|variable| variable.name == task_variables::JOB);
         let task = start.spec.as_ref().map_or("", |spec| &spec.name);
@@ -100,7 +99,9 @@ impl LocalTasks {
     pub(super) fn forget(&mut self, message: &ToSupervisor) {
         let Some(to_supervisor::Kind::Forget(forget)) = &message.kind else { return };
         let ended = forget.attempts.iter().map(|attempt| Attempt::from(*attempt));
-        ended.clone().for_each(|attempt| self.staging.forget(attempt));
+        for attempt in ended.clone() {
+            self.staging.forget(attempt);
+        }
         if let AssignmentSource::Remote { .. } = self.assignments {
             self.live.forget(&ended.collect::<Vec<_>>());
         }

@@ -195,6 +195,7 @@ impl<C: Connector> Task<C> {
         let mut conditions = self.local.as_ref().map(Conditions::of).unwrap_or_default();
         let mut out = self.supervisor_up(&connection).await;
         let mut ended_at = None;
+
         loop {
             if !out.is_empty() && connection.send(std::mem::take(&mut out)).await.is_err() {
                 return ConnectionEnd::Lost;
@@ -207,12 +208,14 @@ impl<C: Connector> Task<C> {
             if self.connector.should_replace(&connection) && self.worker.is_idle() && !is_down {
                 return ConnectionEnd::Idle(connection);
             }
+
             let wake = self.timer.unwrap_or_else(|| Instant::now() + Duration::from_secs(3600));
             let release_at = self.local.as_ref().and_then(|local| local.host_change.release_at());
             let collecting = self.local.as_ref().map_or(0, |local| local.staging.collecting());
             let has_ended = is_down && self.worker.running() <= collecting;
-            ended_at = has_ended.then(|| ended_at.unwrap_or_else(Instant::now));
+            ended_at = if has_ended { ended_at.or_else(|| Some(Instant::now())) } else { None };
             let report_deadline = ended_at.map_or(wake, |at| at + REPORT_TIMEOUT);
+
             let next = tokio::select! {
                 received = connection.receive() => {
                     match self.handle_received(received, &mut connection, &mut out) {
@@ -254,6 +257,7 @@ impl<C: Connector> Task<C> {
                     from_supervisor(from_supervisor::Kind::Lease(lease))
                 }
             };
+
             self.step(next, &mut out);
             self.handle_waiting(&mut out);
         }
@@ -325,6 +329,7 @@ impl<C: Connector> Task<C> {
                 }
             }
         }
+
         let registered = self.worker.is_registered();
         if registered && let Some(local) = &mut self.local {
             local.staging.registered();

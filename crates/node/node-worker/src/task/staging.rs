@@ -91,21 +91,25 @@ impl Turn {
     /// Makes the directory. Files that may be on a control node that is away are waited for.
     async fn make(
         self,
-        stage: (Stage, Option<User>),
+        stage: Stage,
+        user: Option<User>,
         wanted: Weak<()>,
     ) -> Result<std::path::PathBuf, Error> {
         let stage = Arc::new(stage);
         let mut is_logged = false;
         loop {
             let stage = stage.clone();
+            let user = user.clone();
             let wanted = wanted.clone();
             // This is checked in the turn, or a directory could be made after its removal.
             let made = self.clone().run(move |directories, attempt| match wanted.upgrade() {
-                Some(_) => directories.make(attempt, &stage.0, stage.1.clone()),
+                Some(_) => directories.make(attempt, &stage, user),
                 None => Err(Error::Failed("the attempt has ended".to_owned())),
             });
+
             match made.await {
-                Err(Error::Unavailable(error)) if !std::mem::replace(&mut is_logged, true) => {
+                Err(Error::Unavailable(error)) if !is_logged => {
+                    is_logged = true;
                     tracing::warn!(error, attempt = %self.attempt, "a task waits for its files");
                 }
                 Err(Error::Unavailable(_)) => {}
@@ -126,26 +130,31 @@ impl Turn {
         if outcome.stopped() == StopCause::Checkpoint {
             return self.collect_checkpoint(outcome).await;
         }
+
         let collect = || self.clone().run(Directories::collect);
         let (artifacts, fault) = match self.waiting.until_stored(self.attempt, collect).await {
             Ok(Collected { artifacts: None, .. }) => return,
             Ok(Collected { artifacts, missing, left_out }) => {
                 let kept = if left_out.is_empty() { "" } else { " that can be kept" };
                 outcome.results.get_or_insert_default().left_out = left_out;
-                (
-                    artifacts,
-                    missing
-                        .map(|path| format!("{} `{path}`{kept}", model::Results::MISSING_ARTIFACT)),
-                )
+                let fault = missing
+                    .map(|path| format!("{} `{path}`{kept}", model::Results::MISSING_ARTIFACT));
+                (artifacts, fault)
             }
-            Err(Error::Missing) => return outcome.ending = Some(Ending::Gone(Default::default())),
+            Err(Error::Missing) => {
+                outcome.ending = Some(Ending::Gone(Default::default()));
+                return;
+            }
             Err(error) => (None, Some(format!("its artifacts cannot be kept: {error}"))),
         };
+
         let results = outcome.results.get_or_insert_default();
         results.artifacts = artifacts.map(|artifacts| Box::new(artifacts.into()));
-        results.fault = fault
-            .filter(|_| results.fault.is_empty())
-            .unwrap_or(std::mem::take(&mut results.fault));
+        if results.fault.is_empty()
+            && let Some(fault) = fault
+        {
+            results.fault = fault;
+        }
     }
 
     /// Adds the checkpoint to an outcome, or the reason why there is none.
@@ -208,9 +217,13 @@ impl Staging {
 
     fn turn(&self, attempt: Attempt, slots: &Arc<Semaphore>) -> Option<Turn> {
         let lock = self.attempts.get(&attempt)?.clone();
-        let directories = self.directories.clone();
-        let waiting = self.waiting.clone();
-        Some(Turn { attempt, directories, lock, slots: slots.clone(), waiting })
+        Some(Turn {
+            attempt,
+            directories: self.directories.clone(),
+            lock,
+            slots: slots.clone(),
+            waiting: self.waiting.clone(),
+        })
     }
 
     fn watch_dumps(&mut self, attempt: Attempt) {
@@ -227,7 +240,8 @@ impl Staging {
         held: BTreeSet<Attempt>,
         recovered: &mut [AttemptEnd],
     ) {
-        (self.work, self.collecting) = (JoinSet::new(), BTreeSet::new());
+        self.work = JoinSet::new();
+        self.collecting = BTreeSet::new();
         for AttemptEnd { attempt, outcome } in recovered {
             let turn = attempt.and_then(|attempt| self.turn(attempt.into(), &self.ends));
             if let Some((turn, outcome)) = turn.zip(outcome.as_mut()) {
@@ -246,7 +260,9 @@ impl Staging {
 
     /// The node is registered, so the cluster knows what became of the former attempts.
     pub(super) fn registered(&mut self) {
-        std::mem::take(&mut self.former).into_iter().for_each(|attempt| self.forget(attempt));
+        for attempt in std::mem::take(&mut self.former) {
+            self.forget(attempt);
+        }
     }
 
     /// Provides what the supervisor asks for.
@@ -259,9 +275,10 @@ impl Staging {
             self.attempts.entry(attempt.into()).or_default();
             is_wanted = Arc::downgrade(self.wanted.entry(attempt.into()).or_default());
         }
-        if stage.checkpoint.as_ref().is_some_and(|own| own.criu) {
+        if stage.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.criu) {
             self.watch_dumps(attempt.into());
         }
+
         let turn = self.turn(attempt.into(), &self.starts);
         let images = self.images.clone();
         let criu = self.criu.clone();
@@ -275,6 +292,7 @@ impl Staging {
                 .take()
                 .and_then(|secret| String::from_utf8(secret.value).ok()),
         });
+
         self.work.spawn(async move {
             let mut staged = Staged { attempt: Some(attempt), criu, ..Staged::default() };
             // An attempt that waited here would keep its room from the tasks of others.
@@ -289,15 +307,17 @@ impl Staging {
                     });
                 }
             }
+
             // The directory comes first: the attempt may be canceled and forgotten during a long pull.
             if let Some(turn) = turn {
-                match turn.make((stage, staged.user.clone()), is_wanted).await {
+                match turn.make(stage, staged.user.clone(), is_wanted).await {
                     Ok(dir) => {
-                        let named =
-                            |dir: &Path, is_used: bool| is_used.then(|| dir.display().to_string());
-                        staged.dir = named(&dir, has_files).unwrap_or_default();
-                        staged.checkpoint_dir =
-                            named(&checkpoint_dir(&dir), has_checkpoint).unwrap_or_default();
+                        if has_files {
+                            staged.dir = dir.display().to_string();
+                        }
+                        if has_checkpoint {
+                            staged.checkpoint_dir = checkpoint_dir(&dir).display().to_string();
+                        }
                     }
                     Err(error) => {
                         staged.is_transient = !matches!(error, Error::Invalid(_) | Error::Missing);
@@ -305,18 +325,11 @@ impl Staging {
                     }
                 }
             }
-            if let Some(wanted) = wanted.filter(|_| staged.fault.is_empty()) {
-                let image = wanted.container.image.clone();
-                match images.provide(wanted).await {
-                    Ok(Provided { socket, traits, image_id }) => {
-                        (staged.engine, staged.traits, staged.image_id) =
-                            (socket, Some(traits), image_id);
-                    }
-                    Err(error) => {
-                        staged.is_transient = matches!(error, PullError::Transient(_));
-                        staged.fault = format!("cannot get the image `{image}`: {error}");
-                    }
-                }
+
+            if staged.fault.is_empty()
+                && let Some(wanted) = wanted
+            {
+                provide_image(images, wanted, &mut staged).await;
             }
             Done::Staged(staged)
         });
@@ -364,5 +377,21 @@ impl Staging {
             directories.remove(attempt);
             Ok(())
         }));
+    }
+}
+
+/// Finds or pulls an image, and records it or the failure in `staged`.
+async fn provide_image(images: Arc<Images>, wanted: Wanted, staged: &mut Staged) {
+    let image = wanted.container.image.clone();
+    match images.provide(wanted).await {
+        Ok(Provided { socket, traits, image_id }) => {
+            staged.engine = socket;
+            staged.traits = Some(traits);
+            staged.image_id = image_id;
+        }
+        Err(error) => {
+            staged.is_transient = matches!(error, PullError::Transient(_));
+            staged.fault = format!("cannot get the image `{image}`: {error}");
+        }
     }
 }
