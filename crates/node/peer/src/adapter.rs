@@ -329,6 +329,7 @@ impl Peer for GrpcService {
             .service
             .exec(from, ticket)
             .ok_or_else(|| Status::not_found("no client waits for it"))?;
+
         Ok(Response::new(streams::answers(1, async move |answers| {
             let up = async {
                 while let Ok(Some(message)) = outputs.message().await {
@@ -340,6 +341,7 @@ impl Peer for GrpcService {
                     let _ = answers.send(message).await;
                 }
             };
+
             tokio::select! {
                 () = up => {}
                 () = down => {}
@@ -385,8 +387,11 @@ impl Peer for GrpcService {
 
 #[allow(clippy::result_large_err)]
 fn check_hops(hops: u32) -> Result<(), Status> {
-    let why = || format!("the request was forwarded {hops} times, but the limit is {HOPS_MAX}");
-    (1..=HOPS_MAX).contains(&hops).then_some(()).ok_or_else(|| Status::failed_precondition(why()))
+    if !(1..=HOPS_MAX).contains(&hops) {
+        let why = format!("the request was forwarded {hops} times, but the limit is {HOPS_MAX}");
+        return Err(Status::failed_precondition(why));
+    }
+    Ok(())
 }
 
 #[allow(clippy::result_large_err)]

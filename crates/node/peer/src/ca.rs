@@ -224,7 +224,8 @@ mod tests {
     const NOW_S: u64 = 4_000_000_000;
 
     fn identity() -> Identity {
-        let (cluster, node) = (ClusterId(Uuid::from_u128(1)), NodeId(Uuid::from_u128(2)));
+        let cluster = ClusterId(Uuid::from_u128(1));
+        let node = NodeId(Uuid::from_u128(2));
         Identity { cluster, incarnation: 4, node, roles: Roles::BOTH }
     }
 
@@ -251,7 +252,8 @@ mod tests {
 
     #[test]
     fn certificates_verify_only_against_their_authority() {
-        let (authority, stranger) = (authority(), authority());
+        let stranger = authority();
+        let authority = authority();
         let key = NodeKey::generate().unwrap();
         let made = authority.certify(&identity(), &key.public(), LIFE, NOW_S).unwrap();
         let read = CertificateInfo::read(&made).unwrap();
@@ -293,7 +295,8 @@ mod tests {
 
     #[test]
     fn a_clock_that_is_certainly_wrong_issues_nothing() {
-        let (early_s, key) = (NOW_S_MIN - 1, NodeKey::generate().unwrap().public());
+        let early_s = NOW_S_MIN - 1;
+        let key = NodeKey::generate().unwrap().public();
         let created = Authority::create(identity().cluster, early_s);
         assert!(matches!(created, Err(Error::ClockIsWrong)));
         let certified = authority().certify(&identity(), &key, LIFE, early_s);
@@ -311,7 +314,8 @@ mod tests {
 
     #[test]
     fn authority_is_restored_from_matching_parts_only() {
-        let (authority, other) = (authority(), authority());
+        let other = authority();
+        let authority = authority();
         let parts = |certificate: &Authority, key: &Authority| {
             let certificate = certificate.certificate().clone();
             Authority::from_parts(identity().cluster, certificate, &key.key())

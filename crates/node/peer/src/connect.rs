@@ -77,30 +77,34 @@ impl Connect for Tls {
 
     async fn connect(&self, address: &str) -> Result<Self::Stream, String> {
         let Tls { config, credentials } = self.clone();
-        let at = |error: io::Error| format!("{address}: {}", verify::describe(&error));
-        let stream = TcpStream::connect(address).await.map_err(at)?;
+        let describe = |error: io::Error| format!("{address}: {}", verify::describe(&error));
+        let stream = TcpStream::connect(address).await.map_err(describe)?;
         // Small messages must not be delayed.
         let _ = stream.set_nodelay(true);
         let name = ServerName::try_from("peer.windlass.invalid").expect("the name is valid");
-        let mut stream = TlsConnector::from(config).connect(name, stream).await.map_err(at)?;
+        let mut stream =
+            TlsConnector::from(config).connect(name, stream).await.map_err(describe)?;
+
+        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        let certified = certificate.and_then(CertificateInfo::read);
+        // A node stops when it is told that it was removed, so only control nodes are believed.
+        let is_control = certified.is_some_and(|certified| certified.identity.roles.control);
+        let refused = |error: io::Error| {
+            let is_removed = is_control && verify::is_revoked(&error);
+            if is_removed && let Some(credentials) = &credentials {
+                credentials.set_removed();
+            }
+            describe(error)
+        };
+
         // In TLS 1.3, the client's handshake completes before the server has checked the client's
         // certificate. The server sends data only after that check. So wait for its first byte, without
         // consuming it, before the connection counts as established. Until then, an alert could also come
         // from someone on the network path.
-        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let certified = certificate.and_then(CertificateInfo::read);
-        // A removed node stops, and no worker may cause that.
-        let is_control = certified.is_some_and(|certified| certified.identity.roles.control);
-        let refused = |error: io::Error| {
-            let is_removed = is_control && verify::is_revoked(&error);
-            if let (true, Some(credentials)) = (is_removed, &credentials) {
-                credentials.set_removed();
-            }
-            at(error)
-        };
         if stream.fill_buf().await.map_err(refused)?.is_empty() {
             return Err(format!("{address}: the other side ended the connection"));
         }
+
         let end: EndSignal = match (credentials, certified) {
             (Some(credentials), Some(certified)) => {
                 Box::pin(async move { credentials.wait_until_refused(certified).await.to_string() })

@@ -55,19 +55,15 @@ impl Credentials {
     ) -> Result<Arc<Credentials>, Error> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let presented = presented(own, &trust.authority, &provider)?;
-        let trust = watch::Sender::new(trust);
-        let own = watch::Sender::new(presented);
-        let removed = watch::Sender::new(false);
-        let highest_incarnation = watch::Sender::new(0);
-        let is_renewal_wanted = AtomicBool::new(false);
+
         Ok(Arc::new(Credentials {
-            trust,
-            own,
+            trust: watch::Sender::new(trust),
+            own: watch::Sender::new(presented),
             clock,
             provider,
-            removed,
-            highest_incarnation,
-            is_renewal_wanted,
+            removed: watch::Sender::new(false),
+            highest_incarnation: watch::Sender::new(0),
+            is_renewal_wanted: AtomicBool::new(false),
         }))
     }
 

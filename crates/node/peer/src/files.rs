@@ -260,7 +260,8 @@ mod tests {
     const NOW_S: u64 = 4_000_000_000;
 
     fn identity() -> Identity {
-        let (cluster, node) = (ClusterId(Uuid::from_u128(1)), NodeId(Uuid::from_u128(2)));
+        let cluster = ClusterId(Uuid::from_u128(1));
+        let node = NodeId(Uuid::from_u128(2));
         Identity { cluster, incarnation: 4, node, roles: Roles::BOTH }
     }
 
@@ -299,7 +300,8 @@ mod tests {
     #[test]
     fn an_authority_that_is_out_of_date_is_signed_again_and_keeps_its_name_in_tokens() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, cluster) = (IdentityFiles::open(dir.path()).unwrap(), identity().cluster);
+        let files = IdentityFiles::open(dir.path()).unwrap();
+        let cluster = identity().cluster;
         let authority = Authority::create(cluster, NOW_S).unwrap();
         files.save_authority(&authority).unwrap();
         let latest = || files.latest_certificate().unwrap().unwrap();

@@ -117,6 +117,7 @@ async fn join_at(
     let unreachable = |why| JoinError::Unreachable { address: address.to_owned(), why };
     let opened = door::open(address, token.into(), Accept::ControlNode, clock);
     let (mut client, pinned) = opened.map_err(unreachable)?;
+
     let request = JoinRequest {
         token_id: token.id.0.to_vec(),
         secret: token.secret.as_bytes().to_vec(),
@@ -130,6 +131,7 @@ async fn join_at(
         etcd_prefix: joining.etcd_prefix.clone(),
         call_back_address: joining.call_back_address.clone(),
     };
+
     let call = client.join(with_deadline(request, JOIN_TIMEOUT));
     let reply = answer_within(JOIN_TIMEOUT, joining.node, call).await;
     let reply = reply.map_err(|error| unreachable(door::reason(error)))?;
@@ -140,6 +142,7 @@ async fn join_at(
         }
         None => return Err(unreachable("its answer cannot be read".to_owned())),
     };
+
     let (authority, _) = pinned.found().ok_or_else(|| unreachable("nobody answered".to_owned()))?;
     check_answer(token, joining, key, authority, joined, clock.now_s())
 }
@@ -157,6 +160,7 @@ fn check_answer(
     let incarnation = u16::try_from(joined.incarnation);
     let incarnation = incarnation.map_err(|_| unfit("the incarnation is out of range"))?;
     let trust = Trust::new(token.cluster, incarnation, authority.clone());
+
     let certificate = CertificateDer::from(joined.certificate);
     let usage = webpki::KeyUsage::client_auth();
     let certified = verify::check(&trust, &certificate, usage, now_s);
@@ -165,12 +169,14 @@ fn check_answer(
     if certified.identity.node != joining.node || certified.identity.roles != joining.roles {
         return Err(unfit("the certificate was issued for another node, or for other roles"));
     }
+
     let authority = if joining.roles.control {
         let key = key.public();
         Some(seal::open(&joined.sealed_key, &token.secret, &key, token.cluster, authority)?)
     } else {
         None
     };
+
     let members = joined.members.into_iter();
     let members = members
         .filter_map(|member| Some((NodeId::from_bytes(&member.node_id)?, member.address)))

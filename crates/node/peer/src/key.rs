@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn proof_is_bound_to_key_node_and_cluster() {
-        let (cluster, node) = (ClusterId(Uuid::from_u128(1)), NodeId(Uuid::from_u128(2)));
+        let cluster = ClusterId(Uuid::from_u128(1));
+        let node = NodeId(Uuid::from_u128(2));
         let [key, other] = [(); 2].map(|()| NodeKey::generate().unwrap());
         let proof = key.prove(cluster, node).unwrap();
         assert!(key.public().is_proved(&proof, cluster, node));

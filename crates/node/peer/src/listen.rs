@@ -63,10 +63,12 @@ impl Listener {
         let _entered = for_peers.enter();
         let socket = TcpListener::from_std(socket)?;
         let local_addr = socket.local_addr()?;
+
         let config = verify::server(&credentials).map_err(io::Error::other)?;
         let closing = Arc::new(watch::Sender::new(false));
         let (sender, refusals) = watch::channel(None);
         let cluster = credentials.trust().cluster;
+
         let mut tasks = Vec::new();
         let mut serve_on = |threads: &Handle| {
             let (connections, incoming) = mpsc::channel(16);
@@ -78,6 +80,7 @@ impl Listener {
             }));
             connections
         };
+
         let accepting = Acceptor {
             credentials,
             config,
@@ -169,8 +172,8 @@ impl Acceptor {
         self: Arc<Self>,
         stream: TcpStream,
         remote: SocketAddr,
-        one: OwnedSemaphorePermit,
-        under_way: OwnedSemaphorePermit,
+        connection_permit: OwnedSemaphorePermit,
+        handshake_permit: OwnedSemaphorePermit,
     ) {
         // Small messages must not be delayed.
         let _ = stream.set_nodelay(true);
@@ -187,13 +190,15 @@ impl Acceptor {
                 return self.refuse(remote, format!("no handshake within {HANDSHAKE_TIMEOUT:?}"));
             }
         };
-        drop(under_way);
+        drop(handshake_permit);
+
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let certified = certificate.and_then(CertificateInfo::read);
-        let permits = match self.count(certified, one) {
+        let permits = match self.count(certified, connection_permit) {
             Ok(permits) => permits,
             Err(why) => return self.refuse(remote, why.to_owned()),
         };
+
         let (socket, tls) = stream.get_mut();
         let is_urgent = verify::is_urgent(tls)
             && certified.is_some_and(|certified| certified.identity.roles.control)

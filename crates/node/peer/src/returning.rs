@@ -62,7 +62,8 @@ mod tests {
 
     #[test]
     fn it_takes_the_key_of_a_certificate_that_the_authority_has_issued_and_not_revoked() {
-        let (cluster, node) = (ClusterId(Uuid::from_u128(1)), NodeId(Uuid::from_u128(2)));
+        let cluster = ClusterId(Uuid::from_u128(1));
+        let node = NodeId(Uuid::from_u128(2));
         let identity = Identity { cluster, incarnation: 1, node, roles: Roles::WORKER };
         let [authority, stranger] = [(); 2].map(|()| Authority::create(cluster, NOW_S).unwrap());
         let [old, next] = [(); 2].map(|()| NodeKey::generate().unwrap());

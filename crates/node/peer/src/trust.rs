@@ -120,9 +120,10 @@ impl Trust {
             return Err(Refusal::Cluster { expected: self.cluster, found: identity.cluster });
         }
         if identity.incarnation != self.incarnation {
-            let expected = self.incarnation;
-            let found = identity.incarnation;
-            return Err(Refusal::Incarnation { expected, found });
+            return Err(Refusal::Incarnation {
+                expected: self.incarnation,
+                found: identity.incarnation,
+            });
         }
         let node = identity.node;
         if [None, Some(serial)].iter().any(|serial| self.revoked.contains_key(&(node, *serial))) {
@@ -159,7 +160,8 @@ mod tests {
 
     #[test]
     fn cluster_incarnation_and_validity_are_checked() {
-        let (trust, good) = (trust(), certified(5));
+        let trust = trust();
+        let good = certified(5);
         let refused = |change: fn(&mut CertificateInfo), now_s| {
             let mut one = good;
             change(&mut one);
@@ -181,7 +183,8 @@ mod tests {
     #[test]
     fn revokes_a_certificate_or_a_node() {
         let mut trust = trust();
-        let (one, other) = (certified(5), certified(6));
+        let one = certified(5);
+        let other = certified(6);
         let renewed = CertificateInfo { serial: Serial([77; 16]), ..one };
         assert!(trust.revoke(one.identity.node, Some(one.serial), 200, 100));
         assert!(matches!(trust.check(&one, 150), Err(Refusal::Revoked { .. })));

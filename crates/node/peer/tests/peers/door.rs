@@ -16,7 +16,8 @@ use crate::support::{Node, World, call, files, node};
 
 /// Creates a token that the node accepts.
 fn token(world: &World, server: &Node, roles: Roles) -> JoinToken {
-    let (cluster, certificate) = (world.authority.cluster(), world.authority.certificate());
+    let cluster = world.authority.cluster();
+    let certificate = world.authority.certificate();
     let life = Duration::from_secs(600);
     let (token, kept) =
         StoredToken::make(cluster, certificate, roles, life, 1, world.now_s()).unwrap();
@@ -78,11 +79,13 @@ async fn worker_does_not_get_the_authority_key() {
 
 #[tokio::test]
 async fn joining_node_sends_nothing_to_another_cluster() {
-    let (world, other) = (World::new(), World::new());
+    let world = World::new();
+    let other = World::new();
     let [server, stranger] = [&world, &other].map(|world| world.node(1, Roles::BOTH));
     let token = token(&world, &server, Roles::BOTH);
     *stranger.service.token.lock().unwrap() = server.service.token.lock().unwrap().clone();
-    let (clock, joining) = (world.clock(), joining(2, Roles::BOTH));
+    let clock = world.clock();
+    let joining = joining(2, Roles::BOTH);
     let key = NodeKey::generate().unwrap();
     let error = join(&stranger.address, &token, &joining, key, &clock).await.unwrap_err();
     assert!(matches!(&error, JoinError::Unreachable { .. }), "{error}");
@@ -100,13 +103,15 @@ async fn joining_node_sends_nothing_to_another_cluster() {
 #[tokio::test]
 async fn a_worker_names_the_control_nodes_and_is_never_sent_the_token() {
     let world = World::new();
-    let (server, worker) = (world.node(1, Roles::BOTH), world.node(3, Roles::WORKER));
+    let server = world.node(1, Roles::BOTH);
+    let worker = world.node(3, Roles::WORKER);
     let token = token(&world, &server, Roles::WORKER);
     // The worker would record a use of the token, and names itself first.
     *worker.service.token.lock().unwrap() = server.service.token.lock().unwrap().clone();
     *worker.service.control_nodes.lock().unwrap() =
         vec![worker.address.clone(), server.address.clone()];
-    let (joining, key) = (joining(2, Roles::WORKER), NodeKey::generate().unwrap());
+    let joining = joining(2, Roles::WORKER);
+    let key = NodeKey::generate().unwrap();
     join(&worker.address, &token, &joining, key, &world.clock()).await.unwrap();
     let uses = |node: &Node| node.service.token.lock().unwrap().as_ref().unwrap().used_by.len();
     assert_eq!([uses(&worker), uses(&server)], [0, 1]);
@@ -171,9 +176,11 @@ pub(crate) fn believing() -> rustls::ConfigBuilder<rustls::ClientConfig, WantsCl
 /// Opens a connection with a configuration of the test.
 pub(crate) fn connect(address: &str, mut config: rustls::ClientConfig) -> Channel {
     config.alpn_protocols = vec![b"h2".to_vec()];
-    let (config, address) = (Arc::new(config), address.to_owned());
+    let config = Arc::new(config);
+    let address = address.to_owned();
     let connector = tower::service_fn(move |_: Uri| {
-        let (config, address) = (config.clone(), address.clone());
+        let config = config.clone();
+        let address = address.clone();
         async move {
             let stream = TcpStream::connect(address).await?;
             let name = ServerName::try_from("anybody").unwrap();

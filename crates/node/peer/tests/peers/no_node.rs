@@ -69,7 +69,8 @@ async fn cannot_impersonate_a_node() {
     let error = call(&caller, node(1)).await.unwrap_err().to_string();
     assert!(error.contains("does not belong to a node of a Windlass cluster"), "{error}");
 
-    let (cluster, authority) = (world.authority.cluster(), world.authority.certificate());
+    let cluster = world.authority.cluster();
+    let authority = world.authority.certificate();
     let hour = std::time::Duration::from_secs(3600);
     let (token, _) =
         StoredToken::make(cluster, authority, Roles::BOTH, hour, 1, world.now_s()).unwrap();

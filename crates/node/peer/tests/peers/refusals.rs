@@ -25,7 +25,8 @@ fn check_contains(text: &str, words: &str) {
 
 #[tokio::test]
 async fn node_of_another_authority_is_refused_by_both_sides() {
-    let (world, mut other) = (World::new(), World::new());
+    let world = World::new();
+    let mut other = World::new();
     let server = world.node(1, Roles::BOTH);
     // The certificate of this caller claims our cluster but is signed by another authority. The caller in
     // turn rejects the server's certificate.
@@ -208,7 +209,8 @@ async fn removal_notice_without_a_certificate_is_ignored() {
 async fn only_a_control_node_is_believed_that_this_node_was_removed() {
     for roles in [Roles::WORKER, Roles::BOTH] {
         let world = World::new();
-        let (server, caller) = (world.node(1, roles), world.node(2, Roles::BOTH));
+        let server = world.node(1, roles);
+        let caller = world.node(2, Roles::BOTH);
         server
             .credentials
             .change_trust(|trust| assert!(trust.revoke(caller.id(), None, u64::MAX, 0)));

@@ -197,7 +197,8 @@ async fn requests_per_node_are_limited() {
     let greedy = world.dialer(2, Roles::BOTH, &server);
     let mut waiting = tokio::task::JoinSet::new();
     for _ in 0..256 {
-        let (greedy, id) = (greedy.clone(), server.id());
+        let greedy = greedy.clone();
+        let id = server.id();
         waiting.spawn(async move { greedy.forward(id, 0, "wait".into(), TIMEOUT).await });
     }
     let full = async || (server.service.calls.load(Ordering::SeqCst) == 256).then_some(());
@@ -286,7 +287,8 @@ async fn certificates_follow_the_clock_wherever_it_jumps() {
     const YEAR_S: u64 = 365 * 24 * 3600;
     let world = World::new();
     let server = world.node(1, Roles::BOTH);
-    let (authority, credentials) = (world.authority.clone(), server.credentials.clone());
+    let authority = world.authority.clone();
+    let credentials = server.credentials.clone();
     let certify = LocalCertifier { authority, credentials: credentials.clone(), life: ca::LIFE };
     let (_dir, of_control) = files();
     let control = Renewer { credentials, files: of_control, certify: Arc::new(certify) };
@@ -295,7 +297,8 @@ async fn certificates_follow_the_clock_wherever_it_jumps() {
     let (_dir, of_worker) = files();
     of_worker.save_own(&own).unwrap();
     let credentials = peer::Credentials::new(world.trust(), &own, world.clock()).unwrap();
-    let (dialer, seeds) = (Dialer::new(credentials.clone()), vec![server.address.clone()]);
+    let dialer = Dialer::new(credentials.clone());
+    let seeds = vec![server.address.clone()];
     let certify = RemoteCertifier { dialer, credentials: credentials.clone(), seeds, token: None };
     let worker = Renewer { credentials, files: of_worker, certify: Arc::new(certify) };
 
@@ -327,7 +330,8 @@ async fn certificates_follow_the_clock_wherever_it_jumps() {
 async fn changed_incarnation_triggers_renewal() {
     let world = World::new();
     let credentials = world.credentials(1, Roles::BOTH);
-    let (authority, life) = (world.authority.clone(), ca::LIFE);
+    let authority = world.authority.clone();
+    let life = ca::LIFE;
     let certify = Arc::new(LocalCertifier { authority, credentials: credentials.clone(), life });
     let (_dir, files) = files();
     let renewer = Renewer { credentials: credentials.clone(), files, certify };
