@@ -67,8 +67,9 @@ impl Exporter {
         tracing::info!(target: LOG_TARGET, endpoint = %self.endpoint, "traces go to a collector");
         let mut sending: Option<Sending> = None;
         let mut records = Vec::with_capacity(RECORDS);
+
         loop {
-            let due = self.queue.due().filter(|_| sending.is_none());
+            let due = if sending.is_none() { self.queue.due() } else { None };
             let wake = due.unwrap_or_else(|| Instant::now() + IDLE);
             tokio::select! {
                 count = self.records.recv_many(&mut records, RECORDS) => {
@@ -87,6 +88,7 @@ impl Exporter {
                 _ = &mut end => break,
             }
         }
+
         let _ = tokio::time::timeout(FLUSH_TIMEOUT, self.flush(sending)).await;
     }
 

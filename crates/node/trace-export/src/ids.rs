@@ -64,7 +64,9 @@ fn span(trace: [u8; 16], stage: Stage, of: [u32; 3], at: u64) -> [u8; 8] {
     let mut hash = Sha256::new();
     hash.update(trace);
     hash.update([stage as u8]);
-    of.iter().for_each(|number| hash.update(number.to_be_bytes()));
+    for number in of {
+        hash.update(number.to_be_bytes());
+    }
     hash.update(at.to_be_bytes());
     first(&hash)
 }

@@ -70,7 +70,11 @@ impl Queue {
 
     /// When the next batch is due; `None` if the queue is empty.
     pub(crate) fn due(&self) -> Option<Instant> {
-        let since = self.since.filter(|_| !self.spans.is_empty())?;
+        if self.spans.is_empty() {
+            return None;
+        }
+
+        let since = self.since?;
         let full = self.spans.len() >= BATCH;
         let due = if full { since } else { since + LINGER };
         Some(self.not_before.map_or(due, |at| at.max(due)))
@@ -87,7 +91,8 @@ impl Queue {
     pub(crate) fn done(&mut self, count: usize, now: Instant) {
         self.spans.drain(..count.min(self.spans.len()));
         self.since = (!self.spans.is_empty()).then_some(now);
-        (self.refusals, self.refused) = (0, 0);
+        self.refusals = 0;
+        self.refused = 0;
     }
 
     /// Records that the collector refused the first `count` spans; returns whether to give up on

@@ -108,6 +108,7 @@ impl SpanBuilder {
         if parts.is_empty() {
             return Vec::new();
         }
+
         let mut spans = Vec::new();
         let mut assign_us = commit.at.from_us;
         if let Some((at, planned)) = plan {
@@ -118,6 +119,7 @@ impl SpanBuilder {
             span.attributes.push(number("windlass.refused", planned.saturating_sub(count)));
             spans.push(span);
         }
+
         let at = TimeRange { from_us: assign_us, to_us: commit.at.to_us };
         for part in parts {
             let id = ids::of_task(trace, Stage::Assign, part.task, part.first_index, commit.index);
@@ -196,6 +198,7 @@ impl SpanBuilder {
             counts,
             commit,
         } = ended;
+
         let run_context = self.runs.remove(&run).unwrap_or_default();
         let submitted_us = submitted_ms * 1000;
         let from_us =
@@ -204,6 +207,7 @@ impl SpanBuilder {
         let mut span = self.span(run, "run", self.root(run), self.root(run), at);
         span.parent_span_id.clear(); // It is the root.
         span.attributes.extend(job_attributes(&spec.name, &spec.owner, &spec.namespace));
+
         let elements = |task: &model::TaskSpec| u64::from(task.indices().count());
         let all: u64 = spec.tasks.iter().map(elements).sum();
         let shown = spec.tasks.iter().take(TASKS_MAX as usize).map(elements);
@@ -213,6 +217,7 @@ impl SpanBuilder {
         for (state, count) in counts {
             span.attributes.push(number(&format!("windlass.elements.{}", state.name()), count));
         }
+
         span.attributes.push(text("windlass.state", state.name()));
         span.attributes.push(number("windlass.exit_code", exit_code.unsigned_abs().into()));
         span.links.extend(rerun_of.map(|of| self.link_to_run(of)));
@@ -252,9 +257,11 @@ impl SpanBuilder {
     }
 
     fn link_to_run(&self, run: RunId) -> Link {
-        let trace = self.ids.trace(run);
-        let span = self.root(run);
-        link_to_span(SpanRef { trace, span, flags: SAMPLED as u8 })
+        link_to_span(SpanRef {
+            trace: self.ids.trace(run),
+            span: self.root(run),
+            flags: SAMPLED as u8,
+        })
     }
 
     fn run_context(&mut self, run: RunId) -> &mut RunContext {
@@ -275,9 +282,12 @@ fn job_attributes(name: &str, owner: &str, namespace: &str) -> [KeyValue; 3] {
 
 fn link_to_span(span: SpanRef) -> Link {
     let SpanRef { trace, span, flags } = span;
-    let trace_id = trace.to_vec();
-    let span_id = span.to_vec();
-    Link { trace_id, span_id, attributes: Vec::new(), flags: flags.into() }
+    Link {
+        trace_id: trace.to_vec(),
+        span_id: span.to_vec(),
+        attributes: Vec::new(),
+        flags: flags.into(),
+    }
 }
 
 fn failed(succeeded: bool, why: &str) -> Option<Status> {

@@ -34,7 +34,8 @@ fn value(span: &Span, key: &str) -> String {
 fn ended(outcome: Outcome, state: Option<TaskState>, commit: Commit) -> Record {
     let element = Element { run: RUN, task: 0, index: 0 };
     let attempt = Attempt { element, number: 1 };
-    let (task, node) = ("main".to_owned(), NodeId::default());
+    let task = "main".to_owned();
+    let node = NodeId::default();
     Record::EndedAttempt(Box::new(EndedAttempt {
         attempt,
         task,
