@@ -38,12 +38,17 @@ impl Worker {
     }
 
     pub(super) fn set_timer(&mut self, effects: &mut Vec<Effect>) {
-        let supervised = self.session_open && self.supervisor.is_some();
-        let lease_ms = self.lease.due_ms().filter(|_| supervised);
-        let report_ms = self.outbox.due_ms().filter(|_| self.session_open && self.epoch.is_some());
-        let offer_ms = self.offers.due_ms().filter(|_| self.session_open && self.epoch.is_some());
+        if !self.session_open {
+            return;
+        }
+
+        let is_registered = self.epoch.is_some();
+        let lease_ms = if self.supervisor.is_some() { self.lease.due_ms() } else { None };
+        let report_ms = if is_registered { self.outbox.due_ms() } else { None };
+        let offer_ms = if is_registered { self.offers.due_ms() } else { None };
         let due_ms = lease_ms.into_iter().chain(report_ms).chain(offer_ms).min();
         let Some(due_ms) = due_ms else { return };
+
         if self.timer_at_ms.is_none_or(|at_ms| due_ms < at_ms) {
             self.timer_at_ms = Some(due_ms);
             effects.push(Effect::Timer(due_ms));

@@ -9,9 +9,11 @@ use super::{Effect, Now, Worker, report, to_control};
 impl Worker {
     /// Sends a hello if both the session and the supervisor are there.
     pub(super) fn hello(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
+        if !self.session_open {
             return;
-        };
+        }
+        let Some(supervisor) = &self.supervisor else { return };
+
         let config = &self.config;
         self.last_hello += 1;
         let hello = Hello {
@@ -36,10 +38,13 @@ impl Worker {
             leaving: self.leaving,
             tasks_max: config.tasks_max,
             task_level: proto::task_level(supervisor.level),
-            next_task_level: u32::from(self.is_outdated)
-                * proto::task_level(proto::SUPERVISOR_LEVEL),
+            next_task_level: if self.is_outdated {
+                proto::task_level(proto::SUPERVISOR_LEVEL)
+            } else {
+                0
+            },
             enforcement: (supervisor.enforcement.clone())
-                .map(|own| Enforcement { engine: self.engine.clone(), ..own }),
+                .map(|enforcement| Enforcement { engine: self.engine.clone(), ..enforcement }),
             load: self.load.map(Into::into),
             pulls: self.pulls.clone(),
             unstored: self.unstored.clone(),
@@ -47,6 +52,7 @@ impl Worker {
             predecessors: self.predecessors.clone(),
             forwarding: self.forwarding.clone(),
         };
+
         self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
         self.epoch = None;
         self.offers.deregistered();
@@ -68,19 +74,22 @@ impl Worker {
 
     /// Reports the condition of the node, which decides whether it is given work.
     pub(super) fn condition(&self, effects: &mut Vec<Effect>) {
-        let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
-            return; // It is part of the next hello.
+        // Without a session or a supervisor, the condition is part of the next hello.
+        if !self.session_open {
+            return;
+        }
+        let Some(supervisor) = &self.supervisor else { return };
+
+        let condition = Condition {
+            degraded: self.degraded(&supervisor.degraded),
+            leaving: self.leaving,
+            load: self.load.map(Into::into),
+            pulls: self.pulls.clone(),
+            engine: self.engine.clone(),
+            unstored: self.unstored.clone(),
+            crowding: self.crowding(),
+            forwarding: self.forwarding.clone(),
         };
-        let degraded = self.degraded(&supervisor.degraded);
-        let load = self.load.map(Into::into);
-        let pulls = self.pulls.clone();
-        let engine = self.engine.clone();
-        let leaving = self.leaving;
-        let forwarding = self.forwarding.clone();
-        let unstored = self.unstored.clone();
-        let crowding = self.crowding();
-        let condition =
-            Condition { degraded, leaving, load, pulls, engine, unstored, crowding, forwarding };
         effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 }

@@ -47,7 +47,8 @@ impl Lease {
     /// Takes over the lease of a supervisor that was already running.
     pub(super) fn adopt(&mut self, lease_update: LeaseUpdate) {
         let LeaseUpdate { lease_ms, deadline_ms, term } = lease_update;
-        (self.lease_ms, self.deadline_ms) = (lease_ms, deadline_ms);
+        self.lease_ms = lease_ms;
+        self.deadline_ms = deadline_ms;
         self.term = self.term.max(term);
         self.requested_ms = None;
     }
@@ -93,7 +94,8 @@ impl Lease {
             return false;
         }
         self.requested_ms = None;
-        (self.lease_ms, self.deadline_ms) = (lease_update.lease_ms, lease_update.deadline_ms);
+        self.lease_ms = lease_update.lease_ms;
+        self.deadline_ms = lease_update.deadline_ms;
         true
     }
 

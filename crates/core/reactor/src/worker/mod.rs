@@ -178,7 +178,9 @@ impl Worker {
     /// Handles events that have arrived together, so that a single report covers their ends.
     pub fn handle_all(&mut self, now: Now, events: impl IntoIterator<Item = Event>) -> Vec<Effect> {
         let mut effects = Vec::new();
-        events.into_iter().for_each(|event| self.on_event(now, event, &mut effects));
+        for event in events {
+            self.on_event(now, event, &mut effects);
+        }
         self.report(now, &mut effects);
         self.heartbeat(now, &mut effects);
         self.offer(now, &mut effects);
@@ -199,6 +201,7 @@ impl Worker {
                 self.leave_session();
             }
             Event::FromControl(message) => self.on_control_message(now, message, effects),
+
             Event::SupervisorUp { hello, recovered } => {
                 self.recovered.extend(recovered);
                 self.held = hello.held.iter().map(|held| Attempt::from(*held)).collect();
@@ -211,6 +214,7 @@ impl Worker {
             Event::Outdated(is_outdated) => self.is_outdated = is_outdated,
             Event::Predecessors(predecessors) => self.predecessors = Some(predecessors),
             Event::SupervisorLost => self.supervisor_lost(effects),
+
             Event::Measured(load) => {
                 self.load = Some(load);
                 self.condition(effects);
@@ -243,6 +247,7 @@ impl Worker {
                 self.unhealthy = failure;
                 self.condition(effects);
             }
+
             Event::Timer => self.timer_at_ms = None,
             Event::Down => {
                 // Stop further placements before ending the tasks.
@@ -285,6 +290,7 @@ impl Worker {
                     self.start(assign.epoch, assignment, effects);
                 }
             }
+
             Some(to_worker::Kind::Stop(stop)) => {
                 effects.push(to_supervisor(to_supervisor::Kind::Stop(stop)));
             }
@@ -297,14 +303,8 @@ impl Worker {
             Some(to_worker::Kind::Timeout(timeout)) => {
                 effects.push(to_supervisor(to_supervisor::Kind::Timeout(timeout)));
             }
-            Some(to_worker::Kind::ReportAck(ack)) => {
-                let attempts = self.outbox.acknowledged(ack.number);
-                if !attempts.is_empty() {
-                    attempts.iter().for_each(|attempt| _ = self.held.remove(attempt));
-                    let attempts = attempts.into_iter().map(Into::into).collect();
-                    effects.push(to_supervisor(to_supervisor::Kind::Forget(Forget { attempts })));
-                }
-            }
+
+            Some(to_worker::Kind::ReportAck(ack)) => self.on_report_ack(ack.number, effects),
             Some(to_worker::Kind::LeaseAck(ack)) => {
                 if self.lease.accepts_term(ack.term, now.steady_ms)
                     && let Some(lease_update) = self.lease.acknowledged(ack.number, now.steady_ms)
@@ -324,6 +324,7 @@ impl Worker {
             Some(to_worker::Kind::NotAdmitted(refusal)) => {
                 effects.push(Effect::NotAdmitted(refusal.reason()));
             }
+
             // These are handled by the node.
             Some(
                 to_worker::Kind::Assign(_)
@@ -334,6 +335,20 @@ impl Worker {
             )
             | None => {}
         }
+    }
+
+    /// Lets the supervisor forget the attempts whose ends the leader has acknowledged.
+    fn on_report_ack(&mut self, number: u64, effects: &mut Vec<Effect>) {
+        let attempts = self.outbox.acknowledged(number);
+        if attempts.is_empty() {
+            return;
+        }
+
+        for attempt in &attempts {
+            self.held.remove(attempt);
+        }
+        let attempts = attempts.into_iter().map(Into::into).collect();
+        effects.push(to_supervisor(to_supervisor::Kind::Forget(Forget { attempts })));
     }
 
     /// Starts what the supervisor has not seen. It would refuse the rest, which therefore does not
@@ -349,7 +364,8 @@ impl Worker {
             return;
         }
         let last = assignment.seq + assignment.items.len() as u64 - 1;
-        (supervisor.seen_epoch, supervisor.seen_seq) = (epoch, last);
+        supervisor.seen_epoch = epoch;
+        supervisor.seen_seq = last;
         let run = RunId(assignment.run);
         let task = assignment.task;
         let wants = assignment.spec.as_ref().and_then(|spec| spec.resources.as_ref());
@@ -409,7 +425,8 @@ impl Worker {
 
     /// Keeps the ends that the lost supervisor had reported. They are recovered ends now.
     fn supervisor_lost(&mut self, effects: &mut Vec<Effect>) {
-        (self.supervisor, self.crowding) = (None, None);
+        self.supervisor = None;
+        self.crowding = None;
         self.held.clear();
         self.offers.held(&self.held);
         self.epoch = None;

@@ -27,9 +27,12 @@ pub(super) struct OfferTimer {
 
 impl OfferTimer {
     pub(super) fn new(capacity: Resources) -> OfferTimer {
-        let assigned = BTreeMap::new();
-        let reserved = Resources::default();
-        OfferTimer { capacity, assigned, reserved, wants_since_ms: None }
+        OfferTimer {
+            capacity,
+            assigned: BTreeMap::new(),
+            reserved: Resources::default(),
+            wants_since_ms: None,
+        }
     }
 
     /// Schedules an offer, because the node was registered or has just been given work.
@@ -58,7 +61,9 @@ impl OfferTimer {
     pub(super) fn held(&mut self, held: &BTreeSet<Attempt>) {
         self.assigned.retain(|attempt, _| held.contains(attempt));
         self.reserved = Resources::default();
-        self.assigned.values().for_each(|wants| self.reserved.add(*wants));
+        for wants in self.assigned.values() {
+            self.reserved.add(*wants);
+        }
     }
 
     /// Whether an offer is due. If so, it counts as made.

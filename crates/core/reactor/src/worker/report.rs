@@ -100,6 +100,7 @@ impl Outbox {
         if self.in_flight.is_some() {
             return None;
         }
+
         self.report_due_ms = None;
         let due_ms = self.last_report_ms + REPORT_INTERVAL_MS;
         let is_busy = held >= BUSY_ATTEMPTS_MIN && !self.urgent;
@@ -107,6 +108,29 @@ impl Outbox {
             self.report_due_ms = Some(due_ms);
             return None;
         }
+
+        let starts = self.take_due_starts(steady_ms);
+        let sent: Vec<Attempt> = self.unsent.drain(..self.fitting()).collect();
+        if self.unsent.is_empty() {
+            self.urgent = false;
+        }
+        if starts.is_empty() && sent.is_empty() {
+            return None;
+        }
+
+        let end = |attempt: &Attempt| {
+            let outcome = self.ends.get(attempt)?.clone();
+            Some(AttemptEnd { attempt: Some((*attempt).into()), outcome: Some(outcome) })
+        };
+        let ends = sent.iter().filter_map(end).collect();
+        self.last_number += 1;
+        self.last_report_ms = steady_ms;
+        self.in_flight = Some((self.last_number, sent));
+        Some(Report { number: self.last_number, starts, ends })
+    }
+
+    /// Takes the starts that are due, of attempts that still run.
+    fn take_due_starts(&mut self, steady_ms: u64) -> Vec<AttemptStart> {
         let mut starts = Vec::new();
         while let Some(&(due_ms, attempt)) = self.starts_due.first()
             && due_ms <= steady_ms
@@ -118,20 +142,7 @@ impl Outbox {
                 starts.push(AttemptStart { attempt: Some(attempt.into()), started_us });
             }
         }
-        let sent: Vec<Attempt> = self.unsent.drain(..self.fitting()).collect();
-        self.urgent &= !self.unsent.is_empty();
-        if starts.is_empty() && sent.is_empty() {
-            return None;
-        }
-        let end = |attempt: &Attempt| {
-            let outcome = self.ends.get(attempt)?.clone();
-            Some(AttemptEnd { attempt: Some((*attempt).into()), outcome: Some(outcome) })
-        };
-        let ends = sent.iter().filter_map(end).collect();
-        self.last_number += 1;
-        self.last_report_ms = steady_ms;
-        self.in_flight = Some((self.last_number, sent));
-        Some(Report { number: self.last_number, starts, ends })
+        starts
     }
 
     /// How many of the unsent ends fit into one report.
@@ -158,9 +169,13 @@ impl Outbox {
 
     /// When to send the next report. `None` while one is in flight.
     pub(super) fn due_ms(&self) -> Option<u64> {
+        if self.in_flight.is_some() {
+            return None;
+        }
+
         let start_ms = self.starts_due.first().map(|(due_ms, _)| *due_ms);
         // A delayed report also holds back any start that is due.
-        self.report_due_ms.or(start_ms).filter(|_| self.in_flight.is_none())
+        self.report_due_ms.or(start_ms)
     }
 }
 

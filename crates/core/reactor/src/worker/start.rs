@@ -1,7 +1,7 @@
 //! Turns an assignment into the message that starts it, with the variables that the node adds.
 
 use model::GpuSet;
-use proto::job::Variable;
+use proto::job::{Task, Variable};
 use proto::session::Assignment;
 use proto::supervisor::{ClosedGpus, Device, Start};
 use task_variables::gpus::Gpus;
@@ -17,19 +17,14 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
         env.extend(Gpus::none());
     }
     let closed = config.gpus.are_closed.then(|| closed(&config.gpus, GpuSet(assignment.gpus)));
+
     let mut spec = assignment.spec;
-    if let Some(spec) = spec.as_mut().filter(|spec| spec.calls_node()) {
-        let shell = task_variables::gang::remote_shell(&config.children_env);
-        let shell = shell.filter(|_| spec.is_plain_gang());
-        for (name, value) in config.children_env.iter().cloned().chain(shell.into_iter().flatten())
-        {
-            // A container has programs of its own.
-            let applies = name != "PATH" || spec.container.is_none() && !spec.exports("PATH");
-            if applies && spec.env.iter().all(|set| set.name != name) {
-                spec.env.push(Variable { name, value });
-            }
-        }
+    if let Some(spec) = &mut spec
+        && spec.calls_node()
+    {
+        add_node_variables(config, spec);
     }
+
     Start {
         epoch,
         seq: assignment.seq,
@@ -43,6 +38,24 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
         user: None,
         closed,
         spec,
+    }
+}
+
+/// Adds the variables with which a task calls its node, except those that the task sets itself.
+fn add_node_variables(config: &Config, spec: &mut Task) {
+    let mut variables = config.children_env.clone();
+    if spec.is_plain_gang()
+        && let Some(shell) = task_variables::gang::remote_shell(&config.children_env)
+    {
+        variables.extend(shell);
+    }
+
+    for (name, value) in variables {
+        // A container has programs of its own.
+        let applies = name != "PATH" || spec.container.is_none() && !spec.exports("PATH");
+        if applies && spec.env.iter().all(|set| set.name != name) {
+            spec.env.push(Variable { name, value });
+        }
     }
 }
 
