@@ -50,14 +50,12 @@ pub struct Calendar {
 impl Calendar {
     /// A schedule in UTC without exclusions.
     pub fn new(schedule: Schedule) -> Calendar {
-        let zone = Zone::default();
-        let exclusions = Exclusions::default();
         Calendar {
             schedule,
-            zone,
+            zone: Zone::default(),
             dst_gap: None,
             dst_overlap: None,
-            exclusions,
+            exclusions: Exclusions::default(),
             first_ms: 0,
             last_ms: u64::MAX,
         }
@@ -133,9 +131,9 @@ impl Calendar {
             return Some(at_ms);
         }
         let times = LocalTimes { pattern: &Pattern::ALL, exclusions: &self.exclusions };
-        let gap = DstGap::Skip;
-        let overlap = DstOverlap::Both;
-        let open = ZonedTimes { times, zone: &self.zone, gap, overlap }.next(second(at_ms) - 1)?;
+        let open =
+            ZonedTimes { times, zone: &self.zone, gap: DstGap::Skip, overlap: DstOverlap::Both }
+                .next(second(at_ms) - 1)?;
         Some(open.at_ms.max(at_ms))
     }
 

@@ -45,12 +45,16 @@ impl Date {
         let mut number = |length| {
             let part = parts.next()?;
             let is_number = part.len() == length && part.bytes().all(|byte| byte.is_ascii_digit());
-            part.parse::<u16>().ok().filter(|_| is_number)
+            if is_number { part.parse::<u16>().ok() } else { None }
         };
+
         let year = number(4)?;
         let month = number(2)?;
         let day = number(2)?;
-        parts.next().is_none().then(|| Date::new(year, month as u8, day as u8))?
+        if parts.next().is_some() {
+            return None;
+        }
+        Date::new(year, month as u8, day as u8)
     }
 
     /// The day of the week: `Mon`.

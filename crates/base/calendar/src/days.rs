@@ -129,35 +129,34 @@ impl DaysOfWeek {
         (self.days | nth | last) & 1 << day.weekday != 0
     }
 
-    /// The set and its text without `H`.
+    /// Parses the day-of-week field. Also returns its text, with each `H` replaced by the chosen value.
     pub(crate) fn parse(
         field: Word<'_>,
         choose: Choose<'_>,
     ) -> Result<(DaysOfWeek, String), SyntaxError> {
-        let mut set = DaysOfWeek::default();
-        let mut texts = Vec::new();
         if field.text == "?" {
             return Ok((Days::ALL.of_week, "?".to_owned()));
         }
+
+        let day_bit = |text| Field::DayOfWeek.value(text).map(|day| 1_u8 << (day % 7));
+        let mut set = DaysOfWeek::default();
+        let mut texts = Vec::new();
         for item in field.items() {
-            let mut text = item.text.to_owned();
-            let value = |text| Field::DayOfWeek.value(text).map(|day| 1_u8 << (day % 7));
             if item.text.eq_ignore_ascii_case("L") {
-                let problem = "`L` needs a day";
-                return Err(item.error(
-                    Field::DayOfWeek,
-                    problem,
-                    "write `5L` for the last Friday",
-                ));
-            } else if let Some((day, number)) = item.text.split_once('#') {
+                let advice = "write `5L` for the last Friday";
+                return Err(item.error(Field::DayOfWeek, "`L` needs a day", advice));
+            }
+
+            let mut text = item.text.to_owned();
+            if let Some((day, number)) = item.text.split_once('#') {
                 let number = number.parse::<usize>().ok().filter(|number| (1..=5).contains(number));
-                let (Some(day), Some(number)) = (value(day), number) else {
+                let (Some(day), Some(number)) = (day_bit(day), number) else {
                     let problem = format!("`{}` is not a specific day of the month", item.text);
                     let advice = "write `5#1` for the first Friday";
                     return Err(item.error(Field::DayOfWeek, problem, advice));
                 };
                 set.nth[number - 1] |= day;
-            } else if let Some(day) = item.text.strip_suffix(['L', 'l']).and_then(value) {
+            } else if let Some(day) = item.text.strip_suffix(['L', 'l']).and_then(day_bit) {
                 set.last |= day;
             } else {
                 let parsed = Item::parse(item, Field::DayOfWeek, choose)?;
@@ -166,6 +165,7 @@ impl DaysOfWeek {
             }
             texts.push(text);
         }
+
         Ok((set, texts.join(",")))
     }
 }

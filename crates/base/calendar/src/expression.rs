@@ -178,9 +178,7 @@ fn fields(text: &str, seconds: bool) -> Result<Vec<Word<'_>>, SyntaxError> {
 
 /// An error that concerns the whole expression.
 fn whole(text: &str, problem: impl Into<String>, advice: impl Into<String>) -> SyntaxError {
-    let problem = problem.into();
-    let advice = advice.into();
-    SyntaxError { field: None, span: 0..text.len(), problem, advice }
+    SyntaxError { field: None, span: 0..text.len(), problem: problem.into(), advice: advice.into() }
 }
 
 /// Refuses dates that do not exist, such as 30 February.

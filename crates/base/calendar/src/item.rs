@@ -58,22 +58,30 @@ fn values(first: u32, last: u32, step: Option<u32>, field: Field) -> u64 {
 }
 
 fn parse_value(word: Word<'_>, field: Field) -> Result<u32, SyntaxError> {
-    field.value(word.text).ok_or_else(|| {
-        let problem = format!("`{}` is not {}", word.text, field.values());
-        let short = word.text.get(..3).filter(|short| field.value(short).is_some());
-        let is_name = word.text.bytes().all(|byte| byte.is_ascii_alphabetic());
-        let advice = short.filter(|_| is_name).map(|short| format!("write `{short}`"));
-        word.error(field, problem, advice.unwrap_or_default())
-    })
+    if let Some(value) = field.value(word.text) {
+        return Ok(value);
+    }
+
+    let problem = format!("`{}` is not {}", word.text, field.values());
+    let is_name = word.text.bytes().all(|byte| byte.is_ascii_alphabetic());
+    let advice = match word.text.get(..3) {
+        Some(short) if is_name && field.value(short).is_some() => format!("write `{short}`"),
+        _ => String::new(),
+    };
+    Err(word.error(field, problem, advice))
 }
 
 fn parse_step(word: Word<'_>, field: Field) -> Result<u32, SyntaxError> {
     let is_number = word.text.bytes().all(|byte| byte.is_ascii_digit());
-    let step = word.text.parse().ok().filter(|step| (1..=field.step_max()).contains(step));
-    step.filter(|_| is_number).ok_or_else(|| {
-        let problem = format!("`/{}` is not a step from 1 to {}", word.text, field.step_max());
-        word.error(field, problem, "")
-    })
+    if is_number
+        && let Ok(step) = word.text.parse()
+        && (1..=field.step_max()).contains(&step)
+    {
+        return Ok(step);
+    }
+
+    let problem = format!("`/{}` is not a step from 1 to {}", word.text, field.step_max());
+    Err(word.error(field, problem, ""))
 }
 
 /// Parses both ends of a range, which must not be in reverse order.

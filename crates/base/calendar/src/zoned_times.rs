@@ -74,8 +74,11 @@ impl ZonedTimes<'_> {
 
     /// The first scheduled time that the clock has skipped at the start of a span, if it is to be made up for.
     fn first_skipped(&self, span: &Span) -> Option<i64> {
+        if self.gap != DstGap::RunAfter {
+            return None;
+        }
         let skipped = span.latest_before.saturating_add(1)..span.local().start;
-        self.times.first(&skipped).filter(|_| self.gap == DstGap::RunAfter)
+        self.times.first(&skipped)
     }
 
     /// The local times of a span, within a range of instants, at which the schedule runs.

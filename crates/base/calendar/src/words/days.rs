@@ -72,12 +72,16 @@ fn of_month(set: &DaysOfMonth, months: &Option<String>) -> String {
         let plural = if set.days.count_ones() == 1 { "" } else { "s" };
         parts.push(format!("day{plural} {}", numbers(u64::from(set.days))));
     }
-    parts.extend(
-        values(u64::from(set.nearest_workday))
-            .map(|day| format!("the workday nearest to day {day}")),
-    );
-    parts.extend(set.last.then(|| "the last day".to_owned()));
-    parts.extend(set.last_workday.then(|| "the last workday".to_owned()));
+    for day in values(u64::from(set.nearest_workday)) {
+        parts.push(format!("the workday nearest to day {day}"));
+    }
+    if set.last {
+        parts.push("the last day".to_owned());
+    }
+    if set.last_workday {
+        parts.push("the last workday".to_owned());
+    }
+
     format!("on {} of {}", list(parts), months.as_deref().unwrap_or("the month"))
 }
 
@@ -88,27 +92,24 @@ fn of_week(set: &DaysOfWeek, months: &Option<String>) -> String {
         let set = u64::from(set >> 1 | (set & 1) << 6);
         values(set).map(|day| WEEKDAYS[day as usize])
     };
-    let nth = set.nth.iter().zip(NUMBERS);
-    let nth =
-        nth.flat_map(|(set, number)| weekdays(*set).map(move |day| format!("the {number} {day}")));
-    let last = weekdays(set.last).map(|day| format!("the last {day}"));
-    let in_month: Vec<String> = nth.chain(last).collect();
-    let names_of_days: Vec<&str> = weekdays(set.days).collect();
-    if in_month.is_empty() {
-        let months = months.as_ref().map(|months| format!(" in {months}")).unwrap_or_default();
-        let is_run = WEEKDAYS.windows(names_of_days.len()).any(|days| days == names_of_days);
-        return match names_of_days[..] {
-            [first, _, .., last] if is_run && names_of_days.len() > 2 => {
-                format!(", {first} to {last}{months}")
-            }
-            _ => {
-                format!(
-                    " on {}{months}",
-                    list(names_of_days.iter().map(|day| (*day).to_owned()).collect())
-                )
-            }
-        };
+
+    let mut monthly = Vec::new();
+    for (days, number) in set.nth.iter().zip(NUMBERS) {
+        monthly.extend(weekdays(*days).map(|day| format!("the {number} {day}")));
     }
-    let parts = names_of_days.iter().map(|day| format!("every {day}")).chain(in_month);
-    format!(" on {} of {}", list(parts.collect()), months.as_deref().unwrap_or("the month"))
+    monthly.extend(weekdays(set.last).map(|day| format!("the last {day}")));
+
+    let weekly: Vec<&str> = weekdays(set.days).collect();
+    if !monthly.is_empty() {
+        let parts = weekly.iter().map(|day| format!("every {day}")).chain(monthly);
+        let months = months.as_deref().unwrap_or("the month");
+        return format!(" on {} of {months}", list(parts.collect()));
+    }
+
+    let months = months.as_ref().map(|months| format!(" in {months}")).unwrap_or_default();
+    let are_consecutive = WEEKDAYS.windows(weekly.len()).any(|days| days == weekly);
+    if are_consecutive && let [first, _, .., last] = weekly[..] {
+        return format!(", {first} to {last}{months}");
+    }
+    format!(" on {}{months}", list(weekly.into_iter().map(str::to_owned).collect()))
 }

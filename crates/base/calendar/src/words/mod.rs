@@ -26,7 +26,9 @@ fn run(set: u64) -> Option<(u32, u32)> {
 /// `5`, `5 and 20`, `5 to 20` or `0, 7, 14 … 56`.
 fn numbers(set: u64) -> String {
     let all: Vec<u32> = values(set).collect();
-    if let (Some((first, last)), 3..) = (run(set), all.len()) {
+    if let Some((first, last)) = run(set)
+        && all.len() >= 3
+    {
         return format!("{first} to {last}");
     }
     if let [first, second, third, .., last] = all[..]
