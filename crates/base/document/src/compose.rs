@@ -53,11 +53,16 @@ impl<'a> Composer<'a> {
         long_list: Option<(&'a str, Take<'a>)>,
     ) -> Composer<'a> {
         let mut options = Options::default();
-        (options.emit_comments, options.emit_unresolved_aliases) = (false, true);
+        options.emit_comments = false;
+        options.emit_unresolved_aliases = true;
         let parser = Parser::new_from_str_with_options(text, options);
-        let anchors = BTreeMap::new();
-        let budget = Budget::new(values_max);
-        Composer { text, parser, long_list, anchors, budget }
+        Composer {
+            text,
+            parser,
+            long_list,
+            anchors: BTreeMap::new(),
+            budget: Budget::new(values_max),
+        }
     }
 
     /// The only document that is not empty.
@@ -98,7 +103,8 @@ impl<'a> Composer<'a> {
     ) -> Result<(Position, Node), Stopped> {
         let position = syntax::position(span);
         let anchor = event.anchor_id();
-        let before = self.budget.part;
+        let size_before = self.budget.part;
+
         let node = match event {
             Event::Alias(id) => return Ok(self.alias(id, position, depth)?),
             Event::UnresolvedAlias(name) => return Err(Some(syntax::no_anchor(&name, position))),
@@ -118,8 +124,9 @@ impl<'a> Composer<'a> {
             }
             _ => return Err(Some(Fault::at(position, "a value is missing"))),
         };
+
         if let Some(id) = anchor {
-            let size = self.budget.part.since(before);
+            let size = self.budget.part.since(size_before);
             // Keeping an anchor costs as much as a map.
             self.budget.add_anchor(Size { values: size.values + MAP_VALUES, ..size }, position)?;
             let anchored = Anchored { position, node: node.clone(), size, depth: node.depth() };

@@ -104,8 +104,11 @@ fn excerpt(line: &str, before: usize) -> (String, usize) {
 
 /// The most similar known word, if any is similar enough.
 pub fn closest<'a>(word: &str, known: &'a [String]) -> Option<&'a str> {
-    // Comparing takes the product of both lengths.
-    (word.len() <= LINE_CHARS_MAX).then_some(())?;
+    // The time for a comparison grows with the product of both lengths.
+    if word.len() > LINE_CHARS_MAX {
+        return None;
+    }
+
     let rated = known
         .iter()
         .filter(|one| could_mean(word, one))

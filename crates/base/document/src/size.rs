@@ -24,7 +24,8 @@ pub(crate) struct Size {
 impl Size {
     /// Adds to it, and says whether it is still within a limit.
     fn grow(&mut self, more: Size, limit: Size) -> bool {
-        (self.values, self.bytes) = (self.values + more.values, self.bytes + more.bytes);
+        self.values += more.values;
+        self.bytes += more.bytes;
         self.values <= limit.values && self.bytes <= limit.bytes
     }
 

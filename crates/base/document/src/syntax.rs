@@ -14,9 +14,11 @@ const QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '‚', '«'];
 
 pub(crate) fn position(span: Span) -> Position {
     let small = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-    let line = small(span.start.line());
-    let column = small(span.start.col() + 1);
-    Position { line, column, width: small(span.len()) }
+    Position {
+        line: small(span.start.line()),
+        column: small(span.start.col() + 1),
+        width: small(span.len()),
+    }
 }
 
 /// Whether a scalar without quotes stands for no value.

@@ -61,7 +61,9 @@ fn scalars_keep_their_spelling() {
 
 #[test]
 fn a_document_may_be_empty() {
-    ["", "\n", "# only this\n", "---\n"].into_iter().for_each(|text| check(text, "-"));
+    for text in ["", "\n", "# only this\n", "---\n"] {
+        check(text, "-");
+    }
     for text in ["a: 1\n---\n", "---\n# b\n---\na: 1\n...\n--- # c\n\n"] {
         check(text, "{a=1}");
     }
