@@ -113,15 +113,18 @@ impl Client {
         let host = host(url);
         let failed = |cause| unreachable(url, cause);
         let proxy = self.proxy.as_ref().filter(|proxy| proxy.is_for(host));
-        if let Some(proxy) =
-            proxy.filter(|_| !self.resolves_here && host.parse::<IpAddr>().is_err())
+        if let Some(proxy) = proxy
+            && !self.resolves_here
+            && host.parse::<IpAddr>().is_err()
         {
             return proxy.tunnel(&format!("{host}:{port}")).await.map_err(failed);
         }
+
         let addresses: Vec<SocketAddr> = lookup_host((host, port)).await.map_err(failed)?.collect();
         if let Some(what) = addresses.iter().find_map(|address| (self.forbids)(address.ip())) {
             return Err(Error::Forbidden { host: host.to_owned(), what });
         }
+
         let mut failure = io::Error::other("it has no address");
         for address in addresses {
             let connected = match proxy.filter(|proxy| proxy.is_for(&address.ip().to_string())) {
