@@ -41,13 +41,14 @@ impl Member<'_> {
         ])
     }
 
-    /// The same for programs that start processes in all members, each of which has `slots` CPUs and is known to
-    /// `windlass rsh` as `prefix` and its rank.
+    /// The variables for launchers such as `torchrun` and `mpirun`. Each member has `slots` CPUs, and its name for
+    /// `windlass rsh` is `prefix` followed by its rank.
     pub fn for_launchers(&self, prefix: &str, slots: u64) -> Vec<Variable> {
         let rank = self.rank.to_string();
         let size = self.hosts.len().to_string();
         let first = self.hosts[0];
         let port = self.port.to_string();
+
         // By their addresses `mpirun` would take members that share a machine for one, and start all their
         // processes in the first.
         let member = |rank| match rank {
@@ -55,6 +56,7 @@ impl Member<'_> {
             _ => format!("{prefix}{rank}:{slots}"),
         };
         let members = (0..self.hosts.len()).map(member).collect::<Vec<_>>().join(",");
+
         owned([
             // For `torchrun`, which reads each of its flags from a variable.
             ("PET_NNODES", size.as_str()),

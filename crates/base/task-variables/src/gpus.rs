@@ -43,12 +43,14 @@ impl Gpus {
         owned(all.into_iter().chain((!self.is_amd).then_some(order)))
     }
 
-    /// What replaces some of them for a task that can open only its own `count` device files.
+    /// The variables that differ for a task that can open only its own `count` GPUs, and so numbers them from 0.
     pub fn among_own(count: usize) -> Vec<Variable> {
+        if count == 0 {
+            return Vec::new();
+        }
+
         let from_zero = (0..count).map(|at| at.to_string()).collect::<Vec<_>>().join(",");
-        let all =
-            [("ROCR_VISIBLE_DEVICES", from_zero.as_str()), ("CUDA_VISIBLE_DEVICES", &from_zero)];
-        owned(all.into_iter().filter(|_| count > 0))
+        owned([("ROCR_VISIBLE_DEVICES", from_zero.as_str()), ("CUDA_VISIBLE_DEVICES", &from_zero)])
     }
 
     /// The variables of a task that is to see none. ROCr takes an empty list for all, and NVIDIA's runtime for
