@@ -77,11 +77,14 @@ impl Directory {
         if let Some(lookup) = self.remembered(key) {
             return lookup;
         }
+
         let at_ms = system::now_ms();
-        if let Some(user) = key.in_files().filter(|_| !self.with_names || !getent::has_directory())
+        if let Some(user) = key.in_files()
+            && (!self.with_names || !getent::has_directory())
         {
             return self.remember(key, Ok(user), at_ms, OF_FILES);
         }
+
         let (begun, mut result) = self.running(key);
         match tokio::time::timeout_at(begun + PATIENCE, result.wait_for(Option::is_some)).await {
             Ok(Ok(lookup)) => lookup.clone().expect("that was waited for"),
@@ -134,7 +137,8 @@ impl Directory {
         if !matches!(lookup.user, Err(Error::Away(_))) {
             entry.last_known = lookup.user.clone().ok();
         }
-        (entry.last, entry.running) = (Some((lookup.clone(), now + lasts)), None);
+        entry.last = Some((lookup.clone(), now + lasts));
+        entry.running = None;
         lookup
     }
 
