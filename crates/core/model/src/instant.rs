@@ -46,10 +46,12 @@ pub fn parse_ms(text: &str) -> Option<u64> {
         let digits = text.len() >= 2 && text.bytes().all(|byte| byte.is_ascii_digit());
         text.parse().ok().filter(|number| digits && range.contains(number))
     };
+
     let mut date = date.split('-');
     let year = number(date.next()?, 1970..=9999)?;
     let month = number(date.next()?, 1..=12)?;
     let day = number(date.next()?, 1..=31)?;
+
     let mut time = time.strip_suffix('Z').unwrap_or(time).split(':');
     let hour = number(time.next()?, 0..=23)?;
     let minute = number(time.next()?, 0..=59)?;
@@ -65,6 +67,7 @@ pub fn parse_ms(text: &str) -> Option<u64> {
         }
         _ => return None,
     };
+
     if date.next().is_some() || time.next().is_some() {
         return None;
     }

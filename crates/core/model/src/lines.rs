@@ -80,9 +80,14 @@ impl LineAssembler {
     }
 
     fn within(bounds: Bounds, terminals: [bool; 2]) -> LineAssembler {
-        let open = BTreeMap::new();
-        let ages = BTreeMap::new();
-        LineAssembler { open, ages, clock: 0, buffered_bytes: 0, bounds, terminals }
+        LineAssembler {
+            open: BTreeMap::new(),
+            ages: BTreeMap::new(),
+            clock: 0,
+            buffered_bytes: 0,
+            bounds,
+            terminals,
+        }
     }
 
     /// Adds data of a stream and returns the lines that are complete now.

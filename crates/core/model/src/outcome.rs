@@ -312,6 +312,7 @@ pub fn signal_name(signal: i32) -> &'static str {
         "SIGPWR",
         "SIGSYS",
     ];
+
     usize::try_from(signal).ok().and_then(|n| NAMES.get(n)).copied().unwrap_or("SIG?")
 }
 

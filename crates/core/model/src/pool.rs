@@ -22,11 +22,11 @@ pub fn machine_id(pool: &str, incarnation: u16, random: u64) -> String {
     format!("{pool}-{incarnation}-{:0RANDOM_DIGITS$x}", random >> (64 - 4 * RANDOM_DIGITS))
 }
 
-/// The incarnation that has started a machine; `None` if the id is none of this pool.
+/// The incarnation that has started a machine; `None` if the id does not belong to this pool.
 pub fn incarnation_of(pool: &str, id: &str) -> Option<u16> {
     let (incarnation, random) = id.strip_prefix(pool)?.strip_prefix('-')?.split_once('-')?;
     let is_random = random.len() == RANDOM_DIGITS && random.chars().all(|c| c.is_ascii_hexdigit());
-    incarnation.parse().ok().filter(|_| is_random)
+    if is_random { incarnation.parse().ok() } else { None }
 }
 
 /// A machine that its provider has.

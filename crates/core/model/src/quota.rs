@@ -81,11 +81,11 @@ impl Quota {
         }
     }
 
-    /// How many times `each` fits beside what the owner holds, or what lacks for the first time.
+    /// How many times `each` fits beside what the owner holds, or the shortage if it does not fit once.
     pub fn fit_count(&self, held: &Amounts, each: &Amounts) -> Result<u64, Shortage> {
         let has = held.resources;
         let wants = each.resources;
-        let own = [
+        let built_in = [
             (self.cpu_milli, has.cpu_milli, wants.cpu_milli, Limited::Cpus),
             (self.memory_bytes, has.memory_bytes, wants.memory_bytes, Limited::Memory),
         ];
@@ -93,9 +93,13 @@ impl Quota {
             let limit = self.counted.get(name).copied();
             (limit, held.counted.get(name), wanted, Limited::Counted(name.to_owned()))
         });
+
         let mut count = u64::MAX;
-        for (limit, held, wanted, resource) in own.into_iter().chain(counted) {
-            let Some(limit) = limit.filter(|_| wanted > 0) else { continue };
+        for (limit, held, wanted, resource) in built_in.into_iter().chain(counted) {
+            let Some(limit) = limit else { continue };
+            if wanted == 0 {
+                continue;
+            }
             match limit.saturating_sub(held) / wanted {
                 0 => return Err(Shortage { resource, limit, held, wanted }),
                 fit => count = count.min(fit),

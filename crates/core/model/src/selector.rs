@@ -66,6 +66,7 @@ fn parse(text: &str) -> Option<Selector> {
         Some((rest, number)) => (rest, Some(number.parse().ok().filter(|n| *n > 0)?)),
         None => (text, None),
     };
+
     if let Ok(uuid) = rest.parse::<Uuid>() {
         let element = Element::from_uuid(uuid)?;
         return Some(Selector {
@@ -75,6 +76,7 @@ fn parse(text: &str) -> Option<Selector> {
             attempt,
         });
     }
+
     let (rest, indices) = match rest.strip_suffix(']') {
         Some(rest) => {
             let (rest, list) = rest.split_once('[')?;
@@ -86,6 +88,7 @@ fn parse(text: &str) -> Option<Selector> {
         Some((run, task)) => (run, Some(TaskSelector::Name(name(task)?))),
         None => (rest, None),
     };
+
     let run = match run {
         "last" => RunSelector::Last,
         number if number.starts_with(|c: char| c.is_ascii_digit()) && !is_name(number) => {

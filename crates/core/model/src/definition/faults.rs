@@ -24,7 +24,7 @@ impl JobDefinition {
         faults
     }
 
-    /// All faults of the definition, but for those of cron expressions and zones.
+    /// All faults of the definition, except those of cron expressions and time zones.
     pub fn faults(&self) -> Vec<Fault> {
         let mut faults = Faults::default();
         faults.check(self.params.len() <= limits::PARAMS_MAX, "params", "more than 100 parameters");
@@ -35,16 +35,18 @@ impl JobDefinition {
         if !self.params.is_empty()
             && let Err(limit) = Tally::default().add_values(values.sum())
         {
-            faults.check(false, "params", &format!("as variables, they make {limit}"));
+            faults.add("params", &format!("as variables, they make {limit}"));
         }
         if !faults.is_empty() {
             return faults.into();
         }
+
         let are_distinct = faults.params(&self.params);
         let has_blanks = self.has_blanks();
         if self.has_references() {
             faults.references(self, has_blanks);
         }
+
         let mut names = BTreeSet::new();
         for (at, schedule) in self.schedules.iter().enumerate() {
             let field = |name: &str| format!("schedule[{at}].{name}");
@@ -52,13 +54,18 @@ impl JobDefinition {
             let problem = format!("`{}` is the name of an earlier schedule", schedule.name);
             faults.check(names.insert(&schedule.name), &field("name"), &problem);
         }
-        // Otherwise every task would repeat that a variable is set twice.
-        match &self.watch {
-            _ if !are_distinct => {}
-            None => faults.instances(self, has_blanks),
-            // So that its task is checked too, and all keep their positions.
-            Some(_) => faults.instances(&JobDefinition { watch: None, ..self.clone() }, has_blanks),
+
+        // If two parameters share a variable, every task would report that it is set twice.
+        if are_distinct {
+            match self.watch {
+                None => faults.instances(self, has_blanks),
+                // Without the watch, its task is checked too, and all tasks keep their positions.
+                Some(_) => {
+                    faults.instances(&JobDefinition { watch: None, ..self.clone() }, has_blanks)
+                }
+            }
         }
+
         faults.triggers(self);
         faults.into()
     }
@@ -75,25 +82,29 @@ impl Faults {
                 && param.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
             let problem = "is not a name: the letters a to z and A to Z, digits and `_`, a letter first, at most 64";
             self.check(is_name, &field, problem);
+
             let variable = params::variable(&param.name);
             if let Some(other) = variables.insert(variable.clone(), &param.name) {
                 let name = &param.name;
                 let problem =
                     format!("`{name}` and `{other}` would both set `{variable}`; rename one");
-                self.check(false, &field, &problem);
+                self.add(&field, &problem);
             }
+
             let short = param.description.len() <= REASON_BYTES_MAX;
             self.check(short, &format!("{field}.description"), "must be at most 1,000 bytes");
             let few = param.choices.len() <= limits::CHOICES_MAX;
             self.check(few, &format!("{field}.choices"), "has more than 1,000 entries");
+
             let choices =
                 param.choices.iter().take(limits::CHOICES_MAX).map(|one| ("choices", one));
             for (part, text) in choices.chain(param.default.iter().map(|one| ("default", one))) {
                 if let Err(problem) = param.value(text, SAMPLE) {
-                    self.check(false, &format!("{field}.{part}"), &problem);
+                    self.add(&format!("{field}.{part}"), &problem);
                 }
             }
         }
+
         variables.len() == params.len()
     }
 
@@ -157,12 +168,14 @@ impl Faults {
                 }
             };
             let problem = format!("`${{{reference}}}` cannot be used here: {}", why(&variable));
-            self.check(false, field, &problem);
+            self.add(field, &problem);
         }
     }
 
     fn known_references(&mut self, field: &str, pieces: Vec<Piece<'_>>, params: &[ParamSpec]) {
-        pieces.into_iter().for_each(|piece| self.known_reference(field, piece, params));
+        for piece in pieces {
+            self.known_reference(field, piece, params);
+        }
     }
 
     fn known_reference(&mut self, field: &str, piece: Piece<'_>, params: &[ParamSpec]) {
@@ -178,7 +191,7 @@ impl Faults {
             Piece::Unclosed => "a reference lacks its `}`".to_owned(),
             Piece::Text(_) | Piece::Tick | Piece::Param(_) => return,
         };
-        self.check(false, field, &problem);
+        self.add(field, &problem);
     }
 
     fn schedule(&mut self, field: &dyn Fn(&str) -> String, schedule: &ScheduleSpec) {
@@ -189,6 +202,7 @@ impl Faults {
             &field("name"),
             "must be 1 to 200 letters from a to z and A to Z, digits, `.`, `_` and `-`",
         );
+
         match schedule.timing {
             Timing::Every(ms) => {
                 let good = (1_000..=DURATION_MS_MAX).contains(&ms) && ms % 1_000 == 0;
@@ -200,8 +214,10 @@ impl Faults {
             }
             Timing::Cron { .. } => {}
         }
+
         let few = schedule.exclude.len() <= limits::EXCLUSIONS_MAX;
         self.check(few, &field("exclude"), "has more than 1,000 entries");
+
         let allowed = 1..=limits::QUEUED_TICKS_MAX;
         if let Overlap::QueueAll(most) = schedule.overlap {
             self.check(allowed.contains(&most), &field("overlap"), "must queue 1 to 10,000 ticks");
@@ -210,12 +226,18 @@ impl Faults {
         self.check(allowed.contains(&catch_up.max), &field("catch_up.max"), "must be 1 to 10,000");
         let short = catch_up.window_ms <= DURATION_MS_MAX;
         self.check(short, &field("catch_up.window"), "must be at most ten years");
+
         let is_deadline = schedule.deadline.is_none_or(|deadline| match deadline {
             Deadline::TimeOfDay(minute) => minute < 24 * 60,
             Deadline::After(ms) => (1..=DURATION_MS_MAX).contains(&ms),
         });
         self.check(is_deadline, &field("deadline"), "must be a time of day, or at most ten years");
         self.alerts(&field(""), &schedule.alerts);
+        self.first_and_last_time(field, schedule);
+    }
+
+    /// Checks `from` and `until` of a schedule.
+    fn first_and_last_time(&mut self, field: &dyn Fn(&str) -> String, schedule: &ScheduleSpec) {
         for (name, ms) in [("from", schedule.from_ms), ("until", schedule.until_ms)] {
             let Some(ms) = ms else { continue };
             let good = ms % 1_000 == 0 && ms < YEAR_10000_MS;
@@ -223,9 +245,10 @@ impl Faults {
             let repeats = !matches!(schedule.timing, Timing::At(_));
             self.check(repeats, &field(name), "is only for `cron` and `every`");
         }
-        let from_ms = schedule.from_ms;
+
+        let from_ms = schedule.from_ms.unwrap_or(0);
         let until_ms = schedule.until_ms.unwrap_or(u64::MAX);
-        self.check(from_ms.unwrap_or(0) <= until_ms, &field("until"), "is before `from`");
+        self.check(from_ms <= until_ms, &field("until"), "is before `from`");
     }
 
     /// Checks the jobs that are made from the definition: one with sample values, and that of each
@@ -239,7 +262,10 @@ impl Faults {
             // The faults of the parameters are known, and must not hide those of the job.
             Some(Err(_)) | None => definition.job.faults(),
         };
-        of_sample.iter().for_each(|fault| self.check(false, &fault.field, &fault.problem));
+        for fault in &of_sample {
+            self.add(&fault.field, &fault.problem);
+        }
+
         if definition.params.is_empty() && definition.schedules.iter().all(|s| s.params.is_empty())
         {
             return;
@@ -249,22 +275,19 @@ impl Faults {
                 Ok(job) => job.faults(),
                 Err(faults) => faults,
             };
-            let is_given = |field: &str| {
+            let uses_default = |field: &str| {
                 let name = field.strip_prefix("params.");
                 let param = definition.params.iter().find(|param| Some(&*param.name) == name);
                 let has_default = param.is_some_and(|param| param.default.is_some());
-                !has_default || schedule.params.iter().any(|(given, _)| Some(&**given) == name)
+                has_default && schedule.params.iter().all(|(given, _)| Some(&**given) != name)
             };
+
             for Fault { field, problem } in faults.iter().filter(|fault| !of_sample.contains(fault))
             {
-                if field.starts_with("params") {
-                    self.check(!is_given(field), &format!("schedule[{at}].{field}"), problem)
-                } else {
-                    self.check(
-                        false,
-                        &format!("schedule[{at}].params"),
-                        &format!("{field}: {problem}"),
-                    )
+                if !field.starts_with("params") {
+                    self.add(&format!("schedule[{at}].params"), &format!("{field}: {problem}"));
+                } else if !uses_default(field) {
+                    self.add(&format!("schedule[{at}].{field}"), problem);
                 }
             }
         }

@@ -166,7 +166,9 @@ impl JobDefinition {
 
     /// Hides the URLs and headers of its webhooks, which often contain a credential.
     pub fn hide_urls(&mut self) {
-        self.job.alerts.iter_mut().for_each(|alert| *alert = alert.public());
+        for alert in &mut self.job.alerts {
+            *alert = alert.public();
+        }
         self.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
     }
 

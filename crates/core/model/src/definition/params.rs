@@ -124,15 +124,17 @@ pub(super) fn unknown(params: &[ParamSpec]) -> String {
     }
 }
 
-/// `today` is the local date of the moment, and so is the moment itself.
+/// Resolves a date parameter. Both `today` and the timestamp of `moment` mean the local date of `moment`.
 fn date(text: &str, moment: Moment) -> Option<String> {
     let days = match text {
         "yesterday" => -1,
         "today" => 0,
         "tomorrow" => 1,
         _ if text == instant::rfc3339_seconds(moment.at_ms) => 0,
-        _ => return instant::parse_ms(text).filter(|_| text.len() == 10).map(|_| text.to_owned()),
+        _ if text.len() == 10 && instant::parse_ms(text).is_some() => return Some(text.to_owned()),
+        _ => return None,
     };
+
     let shift_ms = i64::from(moment.offset_s) * 1_000 + days * DAY_MS;
     let time = instant::rfc3339_ms(moment.at_ms.saturating_add_signed(shift_ms));
     time.split_once('T').map(|(date, _)| date.to_owned())

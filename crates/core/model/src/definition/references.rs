@@ -8,7 +8,8 @@
 use super::Moment;
 use crate::instant;
 use crate::job::graph::{condition, reference};
-use crate::job::{Fault, JobSpec};
+use crate::job::limits::JOB_BYTES_MAX;
+use crate::job::{Fault, JobSpec, TaskSpec};
 
 const TICK: &str = "${schedule.tick}";
 const PARAMS: &str = "${params.";
@@ -138,31 +139,19 @@ fn fill_around_tasks(text: &str, values: &Values<'_>) -> Option<String> {
 
 /// Fills in the references in commands, variables, working directories, conditions and labels.
 pub(super) fn fill_job(job: &mut JobSpec, values: &Values<'_>) -> Result<(), Vec<Fault>> {
-    let fault = |field: &str, problem: &str| {
-        vec![Fault { field: field.to_owned(), problem: problem.to_owned() }]
-    };
-    job.labels.iter_mut().for_each(|(_, value)| *value = fill(value, values));
-    let mut added = 0;
+    for (_, value) in &mut job.labels {
+        *value = fill(value, values);
+    }
+
+    let mut added_bytes = 0;
     for task in &mut job.tasks {
-        let replace = &task.process.replace;
-        let replaced = |(_, value): &&(String, String)| value.contains(replace);
-        if let Some((name, _)) = values.params.iter().find(replaced).filter(|_| !replace.is_empty())
-        {
-            let problem =
-                format!("must not contain `{replace}`, which stands for an item in this job");
-            return Err(fault(&format!("params.{name}"), &problem));
-        }
-        let blank = |(param, value): &'_ (String, String)| {
-            Some((param.clone(), task.sweep.get()?.name_in(value)?.to_owned()))
-        };
-        if let Some((param, name)) = values.params.iter().find_map(blank) {
-            let problem = format!("must not contain `{{{name}}}`, which this job replaces");
-            return Err(fault(&format!("params.{param}"), &problem));
-        }
+        refuse_placeholders(task, values)?;
+
         if !task.graph.condition.is_empty() {
             task.graph.condition = condition::fill(&task.graph.condition, |of| values.get(of));
-            added += task.graph.condition.len();
+            added_bytes += task.graph.condition.len();
         }
+
         let reads_results = task.graph.reads_results();
         let texts = task.command.iter_mut().chain(task.env.iter_mut().map(|(_, value)| value));
         for text in texts.chain([&mut task.cwd]).filter(|text| text.contains("${")) {
@@ -173,18 +162,44 @@ pub(super) fn fill_job(job: &mut JobSpec, values: &Values<'_>) -> Result<(), Vec
             } else {
                 fill(text, values)
             };
-            added += text.len();
-            if added > crate::job::limits::JOB_BYTES_MAX {
+            added_bytes += text.len();
+            if added_bytes > JOB_BYTES_MAX {
                 break;
             }
         }
+
         for (name, value) in values.params {
             task.add_variable(&super::params::variable(name), value);
-            added += name.len() + value.len();
+            added_bytes += name.len() + value.len();
         }
-        if added > crate::job::limits::JOB_BYTES_MAX {
+        if added_bytes > JOB_BYTES_MAX {
             return Err(fault("params", "make the job larger than 32 MiB"));
         }
     }
     Ok(())
+}
+
+/// Refuses a parameter whose value contains a placeholder, which the task would later replace with an item.
+fn refuse_placeholders(task: &TaskSpec, values: &Values<'_>) -> Result<(), Vec<Fault>> {
+    let replace = &task.process.replace;
+    for (param, value) in values.params {
+        if !replace.is_empty() && value.contains(replace) {
+            let problem =
+                format!("must not contain `{replace}`, which stands for an item in this job");
+            return Err(fault(&format!("params.{param}"), &problem));
+        }
+    }
+
+    let Some(sweep) = task.sweep.get() else { return Ok(()) };
+    for (param, value) in values.params {
+        if let Some(name) = sweep.name_in(value) {
+            let problem = format!("must not contain `{{{name}}}`, which this job replaces");
+            return Err(fault(&format!("params.{param}"), &problem));
+        }
+    }
+    Ok(())
+}
+
+fn fault(field: &str, problem: &str) -> Vec<Fault> {
+    vec![Fault { field: field.to_owned(), problem: problem.to_owned() }]
 }

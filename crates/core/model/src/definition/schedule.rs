@@ -165,7 +165,9 @@ impl ScheduleSpec {
 
     /// Hides the URLs of its webhooks, which often contain a credential.
     pub fn hide_urls(&mut self) {
-        self.alerts.iter_mut().for_each(|alert| *alert = alert.public());
+        for alert in &mut self.alerts {
+            *alert = alert.public();
+        }
     }
 
     /// Whether both have their ticks at the same times.
@@ -228,9 +230,10 @@ impl Deadline {
     /// Parses a time of day such as `06:00`, or a duration such as `2h`.
     pub fn parse(text: &str) -> Result<Deadline, InvalidAmount> {
         let deadline = match text.split_once(':') {
+            Some((_, minute)) if minute.len() != 2 => None,
             Some((hour, minute)) => {
                 let below = |text: &str, end| text.parse::<u32>().ok().filter(|value| *value < end);
-                let time = below(hour, 24).zip(below(minute, 60)).filter(|_| minute.len() == 2);
+                let time = below(hour, 24).zip(below(minute, 60));
                 time.map(|(hour, minute)| Deadline::TimeOfDay(hour * 60 + minute))
             }
             None => text::parse_duration_ms(text).ok().filter(|ms| *ms > 0).map(Deadline::After),

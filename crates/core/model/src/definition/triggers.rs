@@ -92,7 +92,8 @@ fn field(root: &RawValue, path: &str) -> Option<String> {
 }
 
 impl IncomingWebhook {
-    /// The parameters for a delivery, without those whose fields it lacks; `None` if it is to be ignored.
+    /// Reads the parameters from a delivery, except those whose fields are missing. Returns `None` if the
+    /// condition is false, so that the delivery is ignored.
     pub fn read(
         &self,
         body: &[u8],
@@ -109,20 +110,26 @@ impl IncomingWebhook {
                 Ok::<_, String>(field(root, path))
             }
         };
-        let text = |reference: &str| value(reference).map(Option::unwrap_or_default);
+
         if !self.condition.is_empty() {
-            match condition::evaluate(&self.condition, EmptyOrder::False, text)? {
-                Truth { doubt: Some(why), .. } => {
-                    return Err(format!("the condition cannot be decided: {why}"));
-                }
-                Truth { holds: false, .. } => return Ok(None),
-                Truth { holds: true, .. } => {}
+            let text = |reference: &str| value(reference).map(Option::unwrap_or_default);
+            let Truth { holds, doubt, .. } =
+                condition::evaluate(&self.condition, EmptyOrder::False, text)?;
+            if let Some(why) = doubt {
+                return Err(format!("the condition cannot be decided: {why}"));
+            }
+            if !holds {
+                return Ok(None);
             }
         }
-        let param = |(name, text): &(String, String)| {
-            fill(text, value).map(|text| Some((name.clone(), text?))).transpose()
-        };
-        self.params.iter().filter_map(param).collect::<Result<_, _>>().map(Some)
+
+        let mut params = Vec::new();
+        for (name, template) in &self.params {
+            if let Some(text) = fill(template, value)? {
+                params.push((name.clone(), text));
+            }
+        }
+        Ok(Some(params))
     }
 }
 
@@ -170,10 +177,12 @@ impl JobDefinition {
             (TITLE.to_owned(), format!("watch of {}", self.id())),
         ];
         for task in &mut job.tasks {
-            let limits = [&mut task.timeout_ms, &mut task.pending_timeout_ms]
-                .into_iter()
-                .zip([Watch::TIMEOUT_MS.min(max_time_ms.unwrap_or(u64::MAX)), Watch::TIMEOUT_MS]);
-            limits.filter(|(own, _)| **own == 0).for_each(|(own, usual)| *own = usual);
+            if task.timeout_ms == 0 {
+                task.timeout_ms = Watch::TIMEOUT_MS.min(max_time_ms.unwrap_or(u64::MAX));
+            }
+            if task.pending_timeout_ms == 0 {
+                task.pending_timeout_ms = Watch::TIMEOUT_MS;
+            }
         }
         Ok(job)
     }
@@ -194,7 +203,7 @@ impl Faults {
         for name in
             names.iter().filter(|name| definition.params.iter().all(|param| param.name != **name))
         {
-            self.check(false, field, &format!("`{name}` {}", params::unknown(&definition.params)));
+            self.add(field, &format!("`{name}` {}", params::unknown(&definition.params)));
         }
         for param in definition.params.iter().filter(|param| param.default.is_none()) {
             self.check(
@@ -216,14 +225,14 @@ impl Faults {
         let known = |reference: &str| Place::parse(reference).map(|_| "0".to_owned());
         for (name, text) in &webhook.params {
             if let Err(problem) = fill(text, |reference| known(reference).map(Some)) {
-                self.check(false, &format!("webhook.params.{name}"), &problem);
+                self.add(&format!("webhook.params.{name}"), &problem);
             }
         }
-        if let (false, Err(problem)) = (
-            webhook.condition.is_empty(),
-            condition::evaluate(&webhook.condition, EmptyOrder::False, known),
-        ) {
-            self.check(false, "webhook.if", &problem);
+
+        if !webhook.condition.is_empty()
+            && let Err(problem) = condition::evaluate(&webhook.condition, EmptyOrder::False, known)
+        {
+            self.add("webhook.if", &problem);
         }
     }
 
@@ -235,34 +244,34 @@ impl Faults {
             "must be at least 1",
         );
         self.given(definition, "watch.param", &[&watch.param]);
+
         let tasks = &definition.job.tasks;
         let Some(task) = tasks.iter().find(|task| task.name == watch.task) else {
-            return self.check(
-                false,
-                "watch.task",
-                &format!("the job has no task `{}`", watch.task),
-            );
+            return self.add("watch.task", &format!("the job has no task `{}`", watch.task));
         };
-        let needs_it = |other: &TaskSpec| {
-            other.graph.needs.iter().any(|need| need.trim_end_matches("[*]") == task.name)
-        };
+
+        let mut refuse =
+            |problem: &str| self.add("watch.task", &format!("`{}` {problem}", task.name));
+        if definition.job.main_tasks() < 2 {
+            refuse("is the only task; add one that works on a key");
+        }
+        let mut needs = tasks.iter().flat_map(|other| other.graph.needs.iter());
+        let is_needed = needs.any(|need| need.trim_end_matches("[*]") == task.name);
+        if task.graph.get().is_some() || is_needed {
+            refuse("runs separately, so it cannot be part of the task graph");
+        }
+        if task.array.is_some() || task.each_node.is_some() || task.poll_ms > 0 {
+            refuse("must be a single command that runs once");
+        }
+        if task.process.merge_output {
+            refuse("cannot have `merge_output`: its errors would be keys");
+        }
+
         let mut texts =
             task.command.iter().chain(task.env.iter().map(|(_, value)| value)).chain([&task.cwd]);
         let key = format!("${{params.{}}}", watch.param);
-        for (is_so, problem) in [
-            (definition.job.main_tasks() < 2, "is the only task; add one that works on a key"),
-            (
-                task.graph.get().is_some() || tasks.iter().any(needs_it),
-                "runs separately, so it cannot be part of the task graph",
-            ),
-            (
-                task.array.is_some() || task.each_node.is_some() || task.poll_ms > 0,
-                "must be a single command that runs once",
-            ),
-            (task.process.merge_output, "cannot have `merge_output`: its errors would be keys"),
-            (texts.any(|text| text.contains(&key)), "prints the keys, so it cannot use one"),
-        ] {
-            self.check(!is_so, "watch.task", &format!("`{}` {problem}", task.name));
+        if texts.any(|text| text.contains(&key)) {
+            refuse("prints the keys, so it cannot use one");
         }
     }
 }

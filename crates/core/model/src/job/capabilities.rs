@@ -127,7 +127,7 @@ impl Capabilities {
             .with(Self::RESULTS, tasks.len() != 1)
     }
 
-    /// What a task needs, whatever its job is.
+    /// The capabilities that a task needs, without those that follow from its job.
     pub fn needed_by_task(task: &TaskSpec) -> Self {
         let TaskSpec {
             secrets,
@@ -172,8 +172,9 @@ impl Capabilities {
             each_node: _,
             poll_ms: _,
         } = task;
-        // Uploads and artifacts give it a directory.
+        // A task with uploads or artifacts always has a directory.
         let TaskFiles { has_directory, uploads: _, artifacts: _, optional_count: _ } = &**files;
+
         let needed = Self::needed_by_process(process)
             .with(container.get().map_or(Self::NO_IMAGE, Self::needed_by_container), true)
             .with(Self::SECRETS, !secrets.is_empty() || !named_secrets.is_empty())

@@ -104,9 +104,11 @@ impl Volume {
             ([source] | [source, _], Some(target))
                 if !source.is_empty() && target.starts_with('/') =>
             {
-                let source = (*source).to_owned();
-                let target = (*target).to_owned();
-                Ok(Volume { source, target, read_only: mode == Some("ro") })
+                Ok(Volume {
+                    source: (*source).to_owned(),
+                    target: (*target).to_owned(),
+                    read_only: mode == Some("ro"),
+                })
             }
             _ => Err(InvalidAmount {
                 text: text.to_owned(),

@@ -97,7 +97,11 @@ impl Indices {
             room = room.checked_sub(if part.step == 1 { 1 } else { part.count() as usize })?;
             match part.step {
                 1 => set.insert_range(part.first..=part.last),
-                _ => (0..part.count()).for_each(|ordinal| _ = set.insert(part.index(ordinal))),
+                _ => {
+                    for ordinal in 0..part.count() {
+                        set.insert(part.index(ordinal));
+                    }
+                }
             }
         }
         Indices::listed(&set, parallel_max)

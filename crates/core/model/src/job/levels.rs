@@ -4,16 +4,11 @@ use super::*;
 use crate::level;
 
 impl JobSpec {
-    /// The level that every control node has to support to accept it.
+    /// The record level that every control node has to support before this job is accepted.
     pub fn level(&self) -> u32 {
         let of_tasks = self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST);
-        let has_any_names = |task: &TaskSpec| {
-            let script = || other_language_position(&task.command).map(|at| &task.command[at]);
-            task.sweep.get().is_some_and(|sweep| {
-                sweep.has_alike_names()
-                    || script().is_some_and(|text| sweep.name_in(text).is_some())
-            })
-        };
+
+        // The features are tested from the highest level to the lowest.
         if self.tasks.iter().any(|task| task.graph.approvers.is_some()) {
             return of_tasks.max(level::APPROVERS);
         }
@@ -29,7 +24,7 @@ impl JobSpec {
         if self.graph.after.iter().any(|after| after.or_start) {
             return of_tasks.max(level::AFTER_START);
         }
-        if self.tasks.iter().any(has_any_names) {
+        if self.tasks.iter().any(Self::needs_any_sweep_names) {
             return of_tasks.max(level::SWEEPS_WITH_ANY_NAMES);
         }
         if !self.alerts.is_empty() {
@@ -54,16 +49,25 @@ impl JobSpec {
         if of_tasks > level::GRAPHS || self.tasks.iter().any(is_measured) {
             return of_tasks.max(level::LIMITS_AND_FILES);
         }
+
         // Older versions would take such a name for the number of a run.
         let mut names = [&self.namespace, &self.name].into_iter();
         if self.is_graph() || names.any(|name| name.starts_with(|c: char| c.is_ascii_digit())) {
             return level::GRAPHS;
         }
-        let names_any = |task: &TaskSpec| !task.locks.is_empty() || !task.named_secrets.is_empty();
-        if self.source.is_some() || self.tasks.iter().any(names_any) {
+        let has_lock_or_secret =
+            |task: &TaskSpec| !task.locks.is_empty() || !task.named_secrets.is_empty();
+        if self.source.is_some() || self.tasks.iter().any(has_lock_or_secret) {
             return level::REGISTERED_JOBS;
         }
         of_tasks
+    }
+
+    /// Whether a task uses the names of its sweep in a way that needs `level::SWEEPS_WITH_ANY_NAMES`.
+    fn needs_any_sweep_names(task: &TaskSpec) -> bool {
+        let Some(sweep) = task.sweep.get() else { return false };
+        let script = other_language_position(&task.command).map(|at| &task.command[at]);
+        sweep.has_alike_names() || script.is_some_and(|text| sweep.name_in(text).is_some())
     }
 }
 

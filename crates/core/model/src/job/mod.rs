@@ -234,7 +234,9 @@ impl JobSpec {
     /// Gives each task a directory if any names uploads or artifacts, so that all can pass files on.
     pub fn give_directories(&mut self) {
         if self.tasks.iter().any(|task| task.files.has_directory || task.files.names_any()) {
-            self.tasks.iter_mut().for_each(|task| task.files.has_directory = true);
+            for task in &mut self.tasks {
+                task.files.has_directory = true;
+            }
         }
     }
 

@@ -86,14 +86,17 @@ impl Observer {
         }
     }
 
-    /// What they see of a registered job.
+    /// How much of a registered job this caller may see.
     pub fn of_job(&self, owner: &str, job: &JobId) -> Sight {
         let is_own = self.owner == owner && !self.narrowing.is_only_jobs;
-        match self.narrowing.jobs.contains(job) {
-            _ if is_own || !self.narrowing.hides_any() => Sight::Details,
-            true => Sight::Use,
-            false if self.narrowing.is_only_jobs => Sight::Nothing,
-            false => Sight::Outline,
+        if is_own || !self.narrowing.hides_any() {
+            Sight::Details
+        } else if self.narrowing.jobs.contains(job) {
+            Sight::Use
+        } else if self.narrowing.is_only_jobs {
+            Sight::Nothing
+        } else {
+            Sight::Outline
         }
     }
 }

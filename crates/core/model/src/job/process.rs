@@ -191,9 +191,11 @@ impl fmt::Display for Ulimit {
 
 /// Parses a file mode creation mask in octal digits: `027`.
 pub fn parse_umask(text: &str) -> Result<u32, InvalidAmount> {
-    let mask = u32::from_str_radix(text, 8).ok().filter(|mask| *mask <= 0o777);
     let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    mask.filter(|_| is_digits).ok_or_else(|| InvalidAmount {
+    if is_digits && let Ok(mask @ ..=0o777) = u32::from_str_radix(text, 8) {
+        return Ok(mask);
+    }
+    Err(InvalidAmount {
         text: text.to_owned(),
         expected: "a file mode creation mask in octal digits, such as `027`",
     })

@@ -83,7 +83,9 @@ impl JobSpec {
         if !is_array || task.process.slurm.is_none() {
             return false;
         }
-        task.process.slurm.iter_mut().for_each(|slurm| slurm.numbers_elements = true);
+        if let Some(slurm) = &mut task.process.slurm {
+            slurm.numbers_elements = true;
+        }
         true
     }
 }

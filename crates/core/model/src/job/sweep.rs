@@ -151,10 +151,14 @@ impl<'a> Values<'a> {
         let mut filled = String::new();
         let mut done = 0;
         for (at, name) in blanks(text) {
-            let Some((_, value)) = self.0.iter().find(|(own, _)| *own == name) else { continue };
+            let Some((_, value)) = self.0.iter().find(|(known, _)| *known == name) else {
+                continue;
+            };
             filled.extend([&text[done..at], value]);
             done = at + name.len() + 2;
-            (filled.len() <= COMMAND_BYTES_MAX).then_some(())?;
+            if filled.len() > COMMAND_BYTES_MAX {
+                return None;
+            }
         }
         Some(filled + &text[done..])
     }

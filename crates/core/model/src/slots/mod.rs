@@ -125,7 +125,9 @@ impl Shapes {
         let head = queue.first().copied();
         self.count += usize::from(queue.insert(key));
         if head.is_none_or(|head| key < head) {
-            head.into_iter().for_each(|head| self.heads.remove(head));
+            if let Some(head) = head {
+                self.heads.remove(head);
+            }
             self.heads.insert(key, wants);
         }
     }
@@ -140,7 +142,9 @@ impl Shapes {
         }
         if head == Some(key) {
             self.heads.remove(key);
-            next.into_iter().for_each(|next| self.heads.insert(next, wants));
+            if let Some(next) = next {
+                self.heads.insert(next, wants);
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use crate::text::abridged;
 const TEXT_BYTES_MAX: usize = 2_000;
 const HEADERS_MAX: usize = 8;
 /// The beginnings of the headers that Windlass sets itself, or that change how a request is read.
-const OWN_HEADERS: [&str; 7] =
+const RESERVED_HEADERS: [&str; 7] =
     ["host", "connection", "content-", "transfer-encoding", "expect", "user-agent", "webhook-"];
 
 impl AlertTarget {
@@ -41,7 +41,7 @@ impl Faults {
 
     pub(crate) fn alerts_of_runs(&mut self, alerts: &[Alert]) {
         for alert in alerts.iter().filter(|alert| !AlertKind::OF_RUNS.contains(&alert.on)) {
-            self.check(false, &format!("on.{}", alert.on), "is only for schedules");
+            self.add(&format!("on.{}", alert.on), "is only for schedules");
         }
         if !alerts.is_empty() {
             self.alerts("", alerts);
@@ -77,21 +77,29 @@ impl Faults {
             }
             TextOrSecret::Secret(secret) => self.secret_name(field, &secret.name),
         }
+
         if let Some(secret) = &webhook.secret {
             let problem =
                 "only a `webhook` is signed; a URL in a secret is `slack: {secret: NAME}`";
             self.check(webhook.format == Format::Webhook, field, problem);
             self.secret_name(field, &secret.name);
         }
+
+        self.headers(field, webhook);
+    }
+
+    fn headers(&mut self, field: &str, webhook: &Webhook) {
         self.check(webhook.headers.len() <= HEADERS_MAX, field, "has more than 8 headers");
+
         let mut names = BTreeSet::new();
         for (name, value) in webhook.headers.iter().take(HEADERS_MAX) {
             let lower = name.to_ascii_lowercase();
-            let is_name =
-                is_simple_name(name) && !OWN_HEADERS.iter().any(|of| lower.starts_with(of));
+            let is_reserved = RESERVED_HEADERS.iter().any(|prefix| lower.starts_with(prefix));
+            let is_name = is_simple_name(name) && !is_reserved;
             let name = abridged(name);
             self.check(is_name, field, &format!("`{name}` is not a header that can be set"));
             self.check(names.insert(lower), field, &format!("`{name}` is given twice"));
+
             match value {
                 TextOrSecret::Text(text) => {
                     let is_line = text.bytes().all(|byte| (b' '..=b'~').contains(&byte));

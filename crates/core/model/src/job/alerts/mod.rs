@@ -111,6 +111,8 @@ impl JobSpec {
 
     /// Gives all of its alerts this author.
     pub fn set_alert_author(&mut self, author: &AlertAuthor) {
-        self.alerts.iter_mut().for_each(|alert| alert.author = author.clone());
+        for alert in &mut self.alerts {
+            alert.author = author.clone();
+        }
     }
 }

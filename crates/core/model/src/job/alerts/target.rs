@@ -162,7 +162,9 @@ impl AlertTarget {
         let mut public = self.clone();
         if let AlertTarget::Webhook(webhook) = &mut public {
             let written = webhook.texts().filter(|text| matches!(text, TextOrSecret::Text(_)));
-            written.for_each(|text| *text = TextOrSecret::Text(HIDDEN.to_owned()));
+            for text in written {
+                *text = TextOrSecret::Text(HIDDEN.to_owned());
+            }
         }
         public
     }

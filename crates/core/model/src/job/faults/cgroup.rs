@@ -19,11 +19,11 @@ impl Faults {
         let reserved = task.resources;
         if is_size && (1..reserved.memory_bytes).contains(&memory_bytes) {
             let reserved = text::size(reserved.memory_bytes);
-            self.check(false, memory, &format!("is below the {reserved} that the task reserves"));
+            self.add(memory, &format!("is below the {reserved} that the task reserves"));
         }
         if is_count && (1..reserved.cpu_milli).contains(&cpu_milli) {
             let reserved = text::cpus(reserved.cpu_milli);
-            self.check(false, cpus, &format!("is below the {reserved} that the task reserves"));
+            self.add(cpus, &format!("is below the {reserved} that the task reserves"));
         }
         self.devices(limits);
         let Some(OnOom { factor_milli, max_bytes }) = on_oom else { return };
@@ -52,7 +52,7 @@ impl Faults {
             } else {
                 continue;
             };
-            self.check(false, field, &format!("`{device}` {problem}"));
+            self.add(field, &format!("`{device}` {problem}"));
         }
     }
 }

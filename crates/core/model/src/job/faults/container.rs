@@ -7,6 +7,7 @@ impl Faults {
     pub(super) fn container(&mut self, task: &TaskSpec) {
         let Some(container) = task.container.get() else { return };
         let Container { image, rootfs, user, network, entrypoint, .. } = container;
+
         let has_one = image.is_empty() != rootfs.is_empty();
         self.check(has_one, "container", "needs one of `image` and `rootfs`");
         let is_image = image.is_empty() || (is_word(image, "._-/:@") && !image.contains(".."));
@@ -16,12 +17,14 @@ impl Faults {
         let problem =
             "must be DIR, FILE.tar or oci:DIR:TAG, with an absolute path of at most 512 bytes";
         self.check(is_path && is_text(rootfs), "container.rootfs", problem);
+
         let is_user = user.is_empty() || user.splitn(2, ':').all(|name| is_word(name, "._-"));
         self.check(is_user, "container.user", "must be USER or USER:GROUP, by name or number");
         let is_network = network.is_empty() || is_word(network, "._-");
         self.check(is_network, "container.network", "must be `host`, `none` or a network's name");
         let is_program = entrypoint.as_deref().is_none_or(is_text);
         self.check(is_program, "container.entrypoint", "must be a program of at most 512 bytes");
+
         self.volumes(container);
         if container.mounts_parts() {
             let problem = "a part of `$WINDLASS_WORKDIR` needs an `image`, and a job with `files` or `artifacts`";
@@ -29,14 +32,19 @@ impl Faults {
             let problem = "must be absolute where only parts of `$WINDLASS_WORKDIR` are mounted";
             self.check(task.cwd.is_empty() || task.cwd.starts_with(['/', '$']), "cwd", problem);
         }
+
         if let Some(secret) = &container.registry_secret {
             self.secret_name("container.registry_secret", &secret.name);
         }
         if image.is_empty() {
             let is_local = container.pull == Pull::Missing && container.registry_secret.is_none();
             self.check(is_local, "container", "`pull` and `registry_secret` are for an `image`");
-            let is_own = ["", "host", "none"].contains(&network.as_str());
-            self.check(is_own, "container.network", "must be `host` or `none` with a `rootfs`");
+            let is_built_in = ["", "host", "none"].contains(&network.as_str());
+            self.check(
+                is_built_in,
+                "container.network",
+                "must be `host` or `none` with a `rootfs`",
+            );
         } else {
             let problem = "cannot be set in an image; call `umask` in the command";
             self.check(task.process.umask.is_none(), "process.umask", problem);

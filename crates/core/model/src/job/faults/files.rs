@@ -20,14 +20,15 @@ impl Faults {
             self.check(path.len() <= 2 * PATH_BYTES_MAX, "files", "has a path that is too long");
             let is_whole = tree.is_some() || attributes.is_none();
             self.check(is_whole, "files", "has `attributes` without a `tree`");
-            if let (None, Err(invalid)) = (tree, Upload::parts(path)) {
-                self.check(false, "files", &invalid.to_string());
+            if tree.is_none()
+                && let Err(invalid) = Upload::parts(path)
+            {
+                self.add("files", &invalid.to_string());
             }
         }
         for (at, path) in artifacts.iter().enumerate().take(TaskFiles::ENTRIES_MAX) {
             if path.is_empty() || path.len() > PATH_BYTES_MAX || normal_path(path).is_none() {
-                self.check(
-                    false,
+                self.add(
                     task.files.artifact_field(at),
                     &format!("`{path}` is not a path within the task's directory"),
                 );

@@ -45,31 +45,30 @@ impl Faults {
         {
             self.check(ms <= limits::DURATION_MS_MAX, field, "must be at most ten years");
         }
+
         let after: BTreeSet<_> = job.graph.after.iter().map(|after| after.run).collect();
         self.check(after.len() == job.graph.after.len(), "after", "names a run twice");
         self.check(after.len() <= limits::AFTER_MAX, "after", "names more than 1,000 runs");
+
         let has_main = job.tasks.first().is_none_or(|task| !task.graph.is_finally);
         self.check(has_main, "tasks", "a job needs at least one task besides `finally`");
-        let mut fan_outs = 0;
-        let mut edges = 0;
-        let mut first_finally = None;
-        let mut is_sorted = true;
-        for (task, position) in job.tasks.iter().zip(0..) {
-            fan_outs += usize::from(task.graph.each.is_some());
-            edges += task.graph.needs.len();
-            first_finally = first_finally.or(task.graph.is_finally.then_some(position));
-            is_sorted &= task.graph.is_finally || first_finally.is_none();
-        }
+        let is_sorted = job.tasks.is_sorted_by_key(|task| task.graph.is_finally);
         self.check(is_sorted, "tasks", "tasks with `finally` must come last");
+
+        let fan_outs = job.tasks.iter().filter(|task| task.graph.each.is_some()).count();
         self.check(fan_outs <= limits::FAN_OUTS_MAX, "tasks", "more than 1,000 have `each`");
+        let edges: usize = job.tasks.iter().map(|task| task.graph.needs.len()).sum();
         if edges > limits::EDGES_MAX {
-            self.check(false, "tasks", "have more than 2,000,000 `needs` together");
+            self.add("tasks", "have more than 2,000,000 `needs` together");
             return;
         }
+
         let topology = match Topology::new(job) {
             Ok(topology) => topology,
             Err(error) => return self.topology(job, error),
         };
+        let first_finally =
+            job.tasks.iter().position(|task| task.graph.is_finally).map(|at| at as TaskPosition);
         let mut last_child = vec![None; job.tasks.len()];
         for (task, position) in job.tasks.iter().zip(0..) {
             let node = Node { job, topology: &topology, first_finally, position, task };
@@ -82,39 +81,43 @@ impl Faults {
         match error {
             TopologyError::Unknown(all) => {
                 for (task, name) in all.into_iter().take(limits::FAULTS_MAX) {
-                    self.check(false, &needs(task), &format!("`{name}` is not a task of this job"));
+                    self.add(&needs(task), &format!("`{name}` is not a task of this job"));
                 }
             }
             TopologyError::Cycle(cycle) => {
                 let name = |task: &TaskPosition| job.tasks[*task as usize].name.as_str();
                 let mut names: Vec<&str> = cycle.iter().take(CYCLE_SHOWN_MAX).map(name).collect();
-                names.extend((cycle.len() > CYCLE_SHOWN_MAX).then_some("…"));
+                if cycle.len() > CYCLE_SHOWN_MAX {
+                    names.push("…");
+                }
                 names.push(names[0]);
                 let problem = format!("`{}` closes a cycle: {}", names[1], names.join(" needs "));
-                self.check(false, &needs(cycle[0]), &problem);
+                self.add(&needs(cycle[0]), &problem);
             }
         }
     }
 
     fn add_to(&mut self, node: &Node<'_>, field: &str, problem: &str) {
         let at = node.job.task_field(node.position as usize);
-        self.check(false, &format!("{at}.{field}"), problem);
+        self.add(&format!("{at}.{field}"), problem);
     }
 
-    /// `last_child` has, for each task, the last one that has named it in `needs`.
+    /// Checks one task of a graph. To find duplicates, `last_child` holds for each task the last task that needs it.
     fn node(&mut self, node: &Node<'_>, last_child: &mut [Option<TaskPosition>]) {
         let Some(graph) = node.task.graph.get() else { return };
         if graph.needs.is_empty() && graph.rule != Rule::default() {
             self.add_to(node, "rule", "applies to the tasks in `needs`, but `needs` is empty");
         }
+
         if graph.approval.as_ref().is_some_and(|asked| asked.len() > limits::REASON_BYTES_MAX) {
             self.add_to(node, "approval", "must be at most 1,000 bytes");
         }
-        if let Some(problem) =
-            graph.approvers.as_ref().and_then(|approvers| approvers_fault(graph, &approvers.by))
+        if let Some(approvers) = &graph.approvers
+            && let Some(problem) = approvers_fault(graph, &approvers.by)
         {
             self.add_to(node, "approval", &problem);
         }
+
         for parent in node.topology.parents(node.position) {
             let problem = match last_child[parent.task as usize].replace(node.position) {
                 Some(child) if child == node.position => Some("is named twice"),
@@ -128,6 +131,7 @@ impl Faults {
         if let Some(problem) = node.each_fault() {
             self.add_to(node, "each", &problem);
         }
+
         if !node.task.may_have_references() {
             return;
         }
@@ -166,7 +170,9 @@ impl Faults {
             let problem = node.check_reference(&reference).err().or_else(|| {
                 Some(format!("`${{tasks.{reference}}}` cannot be used here: {}", why_not?))
             });
-            problem.into_iter().for_each(|problem| self.add_to(node, field, &problem));
+            if let Some(problem) = problem {
+                self.add_to(node, field, &problem);
+            }
         }
     }
 }

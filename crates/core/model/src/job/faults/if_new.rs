@@ -23,7 +23,7 @@ impl JobSpec {
         let mut faults = Faults::default();
         for (at, task) in self.tasks.iter().enumerate() {
             for (field, problem) in problems(task, has_params) {
-                faults.check(false, &format!("{}.{field}", self.task_field(at)), &problem);
+                faults.add(&format!("{}.{field}", self.task_field(at)), &problem);
             }
         }
         faults.into()
@@ -69,28 +69,38 @@ fn value_in_script(task: &TaskSpec, has_params: bool) -> Option<String> {
     ))
 }
 
-/// A program that is no shell but calls one, and the word with the script.
+/// Finds a program such as `su` or `flock` that passes a script to a shell. Returns its name and the script.
 fn script_of_another(command: &[String]) -> Option<(&str, &str)> {
     let programs = command.iter().map(|word| word.rsplit('/').next().unwrap_or(word));
     let is_wrapped = programs.clone().next().is_some_and(|first| WRAPPERS.contains(&first));
     let (at, program) = programs.enumerate().find(|(at, name)| {
         CALL_A_SHELL.contains(name) && (*at == 0 || is_wrapped || !ALSO_WORDS.contains(name))
     })?;
-    if let ("sg", [_group, script]) = (program, &command[at + 1..]) {
-        return Some((program, script.as_str())).filter(|_| script.contains(' '));
+
+    let script = script_argument(program, &command[at + 1..])?;
+    Some((program, script))
+}
+
+/// The argument that contains the script which `program` passes to a shell.
+fn script_argument<'a>(program: &str, arguments: &'a [String]) -> Option<&'a str> {
+    if program == "sg"
+        && let [_group, script] = arguments
+    {
+        return script.contains(' ').then_some(script.as_str());
     }
+
     let mut operands = 0;
-    let mut words = command[at + 1..].iter().map(String::as_str);
+    let mut words = arguments.iter().map(String::as_str);
     while let Some(word) = words.next() {
         if word.starts_with("-c") && word.len() > 2 {
-            return Some((program, word));
+            return Some(word);
         }
-        let (flag, value) =
-            word.split_once('=').map_or((word, None), |(flag, _)| (flag, Some(word)));
+        let flag = word.split_once('=').map_or(word, |(flag, _)| flag);
         let is_short = !flag.starts_with("--") && flag.starts_with('-') && flag.ends_with('c');
         if is_short || ["--command", "--session-command"].contains(&flag) {
-            return Some((program, value.or_else(|| words.next())?));
+            return if word.contains('=') { Some(word) } else { words.next() };
         }
+
         // After its file or user and another word, a `-c` belongs to the command that it runs.
         let is_value = word.parse::<f64>().is_ok() || word.starts_with('-');
         operands += usize::from(!is_value);

@@ -66,11 +66,13 @@ impl JobSpec {
         faults.check(is_short, "description", "must be at most 4 KiB");
         faults.labels(&self.labels);
         faults.alerts_of_runs(&self.alerts);
+
         faults.check(!self.tasks.is_empty(), "tasks", "a job needs at least one task");
         if self.tasks.len() > limits::TASKS_MAX {
-            faults.check(false, "tasks", "more than 200,000 tasks");
+            faults.add("tasks", "more than 200,000 tasks");
             return faults.0;
         }
+
         let main = self.main_tasks();
         for (at, task) in self.tasks.iter().enumerate() {
             // Paths are only made for what is faulty, because there may be many tasks.
@@ -81,6 +83,7 @@ impl JobSpec {
             faults.sharing(task, self.graph.parallel_max);
             faults.each_node(task, self);
             faults.poll(task);
+
             for fault in &mut faults.0[known..] {
                 fault.field = format!("{}.{}", super::task_field(at, main), fault.field);
             }
@@ -98,7 +101,7 @@ impl JobSpec {
         let repeated = self.tasks.iter().enumerate().filter(|(_, task)| !names.insert(&task.name));
         for (at, task) in repeated.take(limits::FAULTS_MAX) {
             let problem = format!("`{}` is the name of an earlier task", task.name);
-            faults.check(false, &format!("{}.name", self.task_field(at)), &problem);
+            faults.add(&format!("{}.name", self.task_field(at)), &problem);
         }
         if self.is_graph() {
             faults.graph(self);
@@ -154,7 +157,7 @@ impl Faults {
     }
 
     #[cold]
-    fn add(&mut self, field: &str, problem: &str) {
+    pub(crate) fn add(&mut self, field: &str, problem: &str) {
         if self.0.len() < limits::FAULTS_MAX {
             self.0.push(Fault::new(field, problem));
         }
@@ -167,7 +170,7 @@ impl Faults {
         let problem = format!(
             "`{name}` is not a name: the letters a to z and A to Z, digits, `.`, `_` and `-`, at most 200, not `last`, and not like a number"
         );
-        self.check(false, field, &problem);
+        self.add(field, &problem);
     }
 
     fn labels(&mut self, labels: &[(String, String)]) {
@@ -188,14 +191,8 @@ impl Faults {
         self.name("name", &task.name, false);
         self.command("command", task);
         self.env("env", task);
-        let is_filled_in = task.graph.reads_results() && task.cwd.starts_with(reference::OPENING);
-        let cwd = task.cwd.is_empty()
-            || task.cwd.starts_with('/')
-            || is_filled_in
-            || task.files.has_directory;
-        self.check(cwd && !task.cwd.contains('\0'), "cwd", "must be an absolute path");
-        let problem = "is longer than a path may be, 4,096 bytes";
-        self.check(task.cwd.len() <= 4_096, "cwd", problem);
+        self.cwd(task);
+
         if let Some(array) = task.array {
             let count = if array.first <= array.last && array.step > 0 { array.count() } else { 0 };
             let problem =
@@ -203,6 +200,7 @@ impl Faults {
             self.check((1..=limits::ELEMENTS_MAX).contains(&count), "array", &problem);
         }
         self.check(task.priority <= 100, "priority", "must be 0 to 100");
+
         self.process(task);
         self.prologue(task);
         self.sweep(task);
@@ -212,6 +210,7 @@ impl Faults {
         self.container(task);
         self.placement("placement.headroom", task.placement);
         self.times(task);
+
         let percent = |max: MaxFailed| !matches!(max, MaxFailed::Percent(101..));
         let problem = "must be at most 100 %";
         self.check(task.max_failed.is_none_or(percent), "max_failed", problem);
@@ -220,6 +219,15 @@ impl Faults {
         self.check(counted, "array", problem);
         let sane = task.resources.cpu_milli <= 1 << 30 && task.resources.memory_bytes <= 1 << 60;
         self.check(sane, "resources", "no node has that much");
+    }
+
+    fn cwd(&mut self, task: &TaskSpec) {
+        let cwd = &task.cwd;
+        let is_filled_in = task.graph.reads_results() && cwd.starts_with(reference::OPENING);
+        let may_be_relative = cwd.is_empty() || is_filled_in || task.files.has_directory;
+        let is_path = (cwd.starts_with('/') || may_be_relative) && !cwd.contains('\0');
+        self.check(is_path, "cwd", "must be an absolute path");
+        self.check(cwd.len() <= 4_096, "cwd", "is longer than a path may be, 4,096 bytes");
     }
 
     fn placement(&mut self, field: &str, placement: Placement) {
@@ -285,14 +293,10 @@ impl Faults {
         for (name, value) in &task.env {
             let good = !name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0');
             self.check(good, field, &format!("`{name}` is not a variable's name and value"));
-            let own = name.starts_with("WINDLASS_");
-            self.check(
-                !own,
-                field,
-                &format!("`{name}`: names that begin with WINDLASS_ are reserved"),
-            );
+            self.unreserved_variable(field, name);
             self.check(names.insert(name), field, &format!("`{name}` is set twice"));
         }
+
         let field = "secrets";
         self.check(task.secrets.len() <= limits::SECRETS_MAX, field, "there are at most 100");
         for secret in prologue::own_secrets(task).take(limits::SECRETS_MAX) {
@@ -303,14 +307,10 @@ impl Faults {
             let text = std::str::from_utf8(&secret.value).is_ok_and(|text| !text.contains('\0'));
             let good = secret.key > 0 || text;
             self.check(good, field, &format!("`{name}`: its value must be text without a NUL"));
-            let own = name.starts_with("WINDLASS_");
-            self.check(
-                !own,
-                field,
-                &format!("`{name}`: names that begin with WINDLASS_ are reserved"),
-            );
+            self.unreserved_variable(field, name);
             self.check(names.insert(name), field, &format!("`{name}` is set twice"));
         }
+
         let field = "named_secrets";
         self.check(task.named_secrets.len() <= limits::SECRETS_MAX, field, "there are at most 100");
         for (name, secret) in task.named_secrets.iter().take(limits::SECRETS_MAX) {
@@ -324,6 +324,12 @@ impl Faults {
             self.check(good, field, &problem);
             self.check(names.insert(name), field, &format!("`{name}` is set twice"));
             self.secret_name(field, &secret.name);
+        }
+    }
+
+    fn unreserved_variable(&mut self, field: &str, name: &str) {
+        if name.starts_with("WINDLASS_") {
+            self.add(field, &format!("`{name}`: names that begin with WINDLASS_ are reserved"));
         }
     }
 }

@@ -24,23 +24,15 @@ impl Faults {
             terminal: _,
             port,
         } = &*task.process;
-        let is_taken =
-            task.sweep.names().any(|name| name == ProcessOptions::PORT) || replace == "{port}";
-        self.check(
-            !(*port && is_taken),
-            "process.port",
-            "`{port}` stands for a value of its items already",
-        );
-        let is_dumped = task.checkpoint.as_ref().is_some_and(|own| own.criu);
-        self.check(
-            !(*port && is_dumped),
-            "process.port",
-            "cannot be used with CRIU, which restores the old port",
-        );
-        let masks = umask.is_none_or(|umask| umask <= 0o777);
-        self.check(masks, "process.umask", "must be 0 to 0777");
+
+        if *port {
+            self.port(task);
+        }
+        let is_umask = umask.is_none_or(|umask| umask <= 0o777);
+        self.check(is_umask, "process.umask", "must be 0 to 0777");
         let is_nice = nice.is_none_or(|nice| (-20..=19).contains(&nice));
         self.check(is_nice, "process.nice", "must be -20 to 19");
+
         let mut limited = BTreeSet::new();
         for ulimit in ulimits {
             let at = "process.ulimits";
@@ -49,6 +41,7 @@ impl Faults {
             let problem = format!("`{name}`: the soft limit is above the hard limit");
             self.check(ulimit.soft <= ulimit.hard, at, &problem);
         }
+
         let mut last = None;
         for word in raw_words {
             let exists =
@@ -58,18 +51,38 @@ impl Faults {
             let problem = "must replace words of the command, in order, without a NUL byte";
             self.check(is_word, "process.raw_words", problem);
         }
-        let at = "process.replace";
+
+        self.item_placeholder(replace, &task.command);
+    }
+
+    fn port(&mut self, task: &TaskSpec) {
+        let is_item_name = task.sweep.names().any(|name| name == ProcessOptions::PORT);
+        if is_item_name || task.process.replace == "{port}" {
+            self.add("process.port", "`{port}` stands for a value of its items already");
+        }
+        if task.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.criu) {
+            self.add("process.port", "cannot be used with CRIU, which restores the old port");
+        }
+    }
+
+    /// Checks `replace`, the text in the command that stands for an item.
+    fn item_placeholder(&mut self, replace: &str, command: &[String]) {
+        if replace.is_empty() {
+            return;
+        }
+
+        let field = "process.replace";
         let is_text =
             replace.len() <= limits::NAME_BYTES_MAX && !replace.contains(char::is_control);
-        self.check(is_text, at, "must be at most 200 bytes without control characters");
-        if !replace.is_empty() {
-            let occurs = task.command.iter().any(|word| word.contains(replace.as_str()));
-            self.check(occurs, at, &format!("`{replace}` does not occur in the command"));
+        self.check(is_text, field, "must be at most 200 bytes without control characters");
+        let occurs = command.iter().any(|word| word.contains(replace));
+        self.check(occurs, field, &format!("`{replace}` does not occur in the command"));
+
+        if script_position(command).is_some_and(|at| command[at].contains(replace)) {
             let problem = format!(
                 "`{replace}` would become part of a shell script, which could then run an item as code; write \"$WINDLASS_ITEM\" there"
             );
-            let script = script_position(&task.command).map(|at| &task.command[at]);
-            self.check(!script.is_some_and(|script| script.contains(replace)), at, &problem);
+            self.add(field, &problem);
         }
     }
 
@@ -89,6 +102,7 @@ impl Faults {
         let short = names.iter().all(|name| is_short(name) && !name.contains(char::is_control))
             && constraints.iter().chain(prefer).all(|one| is_short(&one.to_string()));
         self.check(short, "nodes", "must have entries of 1 to 200 bytes");
+
         let few = task.counted.iter().count() <= limits::COUNTED_MAX;
         self.check(few, "resources.counted", "has more than 16 resources");
         for (name, _) in task.counted.iter().take(limits::COUNTED_MAX) {
@@ -102,6 +116,7 @@ impl Faults {
             "resources.counted",
             "`gpu` must be a whole number, or a share of one",
         );
+
         let few = task.locks.iter().count() <= limits::LOCKS_MAX;
         self.check(few, "locks", "has more than 16 locks");
         for (name, _) in task.locks.iter().take(limits::LOCKS_MAX) {

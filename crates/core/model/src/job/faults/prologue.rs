@@ -14,10 +14,12 @@ pub(super) fn own_secrets(task: &TaskSpec) -> impl Iterator<Item = &Secret> {
 impl Faults {
     pub(super) fn prologue(&mut self, task: &TaskSpec) {
         self.exported(task);
+
         let has_shim = task.has_shim();
         let not_with_shim = "cannot be used with a container or with CRIU";
-        let is_for_some = task.warn.is_some_and(|warn| warn.to != SignalTarget::All);
-        self.check(!(has_shim && is_for_some), "warn.to", not_with_shim);
+        let warns_only_some = task.warn.is_some_and(|warn| warn.to != SignalTarget::All);
+        self.check(!(has_shim && warns_only_some), "warn.to", not_with_shim);
+
         let Some(process) = task.process.get() else { return };
         let output = &process.output;
         for (field, name) in [("process.output", &output.stdout), ("process.error", &output.stderr)]
@@ -33,6 +35,7 @@ impl Faults {
         self.check(is_apart, "process.error", "cannot be used with `merge_output`");
         let problem = "needs a file to append to";
         self.check(output.has_any() || !output.append, "process.append", problem);
+
         let Some(slurm) = &process.slurm else { return };
         let field = "process.slurm";
         self.check(!has_shim, field, not_with_shim);

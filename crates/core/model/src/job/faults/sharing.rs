@@ -8,46 +8,49 @@ impl Faults {
     pub(super) fn sharing(&mut self, task: &TaskSpec, parallel_max: u32) {
         let problem = "cannot be used with `at_most_once`: a preempted task runs again";
         self.check(!(task.preemptible && task.at_most_once), "preemptible", problem);
+
         let Some(gang) = task.gang else { return };
         self.check(
             (1..=Gang::SIZE_MAX).contains(&gang.size),
             "gang",
             "must have 1 to 1,024 members",
         );
+
+        let mut conflict = |what: &str| self.add("gang", &format!("cannot be used with {what}"));
         let has_items =
             task.items.is_some() || task.sweep.get().is_some() || task.graph.each.is_some();
-        let is_element_wise = task.graph.needs.iter().any(|need| need.ends_with("[*]"));
-        for (is_used, what) in [
-            (
-                has_items || task.array != Some(gang.array()),
-                "an array, a matrix or a list: its members are its elements",
-            ),
-            (task.runner != Runner::Process || task.is_gate(), "a task that has no command"),
-            (is_element_wise, "`needs` with `[*]`: all members start together"),
-            (task.checkpoint.is_some(), "`checkpoint`: members cannot move one by one"),
-            (task.graph.children, "`children`"),
-            (task.limits.on_oom.is_some(), "`on_oom`"),
-            (task.max_failed.is_some(), "`max_failed`: one failure stops all members"),
-            (
-                task.placement.when_full == WhenFull::Fail,
-                "`when_full: fail`; use a pending timeout",
-            ),
-            (
-                !matches!(task.placement.policy, Policy::Pull | Policy::Spread),
-                "another policy than `spread`",
-            ),
-            (
-                (1..gang.size).contains(&parallel_max),
-                "a `max_parallel` of the run that is below its size",
-            ),
-            (
-                gang.first_only && task.container.get().is_some(),
-                "both `first_only` and a container",
-            ),
-        ] {
-            if is_used {
-                self.add("gang", &format!("cannot be used with {what}"));
-            }
+        if has_items || task.array != Some(gang.array()) {
+            conflict("an array, a matrix or a list: its members are its elements");
+        }
+        if task.runner != Runner::Process || task.is_gate() {
+            conflict("a task that has no command");
+        }
+        if task.graph.needs.iter().any(|need| need.ends_with("[*]")) {
+            conflict("`needs` with `[*]`: all members start together");
+        }
+        if task.checkpoint.is_some() {
+            conflict("`checkpoint`: members cannot move one by one");
+        }
+        if task.graph.children {
+            conflict("`children`");
+        }
+        if task.limits.on_oom.is_some() {
+            conflict("`on_oom`");
+        }
+        if task.max_failed.is_some() {
+            conflict("`max_failed`: one failure stops all members");
+        }
+        if task.placement.when_full == WhenFull::Fail {
+            conflict("`when_full: fail`; use a pending timeout");
+        }
+        if !matches!(task.placement.policy, Policy::Pull | Policy::Spread) {
+            conflict("another policy than `spread`");
+        }
+        if (1..gang.size).contains(&parallel_max) {
+            conflict("a `max_parallel` of the run that is below its size");
+        }
+        if gang.first_only && task.container.get().is_some() {
+            conflict("both `first_only` and a container");
         }
     }
 }

@@ -22,12 +22,12 @@ impl Faults {
         };
         if sweep.names().count() > Sweep::NAMES_MAX {
             let problem = "has more than 200 names; list only those that the command needs, as with `--fields a,b`";
-            return self.check(false, field, problem);
+            return self.add(field, problem);
         }
         if sweep.values() > Sweep::VALUES_MAX {
             let problem =
                 "has more than 10,000 values; `--each-item` and `--each-row` take longer lists";
-            return self.check(false, field, problem);
+            return self.add(field, problem);
         }
         self.sweep_names(field, sweep);
         if field == "fields" {
@@ -35,7 +35,7 @@ impl Faults {
             let has_items = sweep.fields.is_empty() || is_text || task.graph.each.is_some();
             self.check(has_items, field, "are those of items in JSON, and the task has none");
         } else {
-            self.own_items(field, task, sweep);
+            self.inline_items(field, task, sweep);
         }
         if sweep.names().next().is_some() {
             self.replaced_texts(task, sweep);
@@ -57,28 +57,31 @@ impl Faults {
                 } else {
                     format!("`{other}` and `{name}` are both `${variable}`")
                 };
-                self.check(false, field, &problem);
+                self.add(field, &problem);
             }
         }
     }
 
-    fn own_items(&mut self, field: &str, task: &TaskSpec, sweep: &Sweep) {
+    /// Checks a matrix or list that is written in the job itself.
+    fn inline_items(&mut self, field: &str, task: &TaskSpec, sweep: &Sweep) {
         let has_both = !sweep.matrix.is_empty() && sweep.list.len() + sweep.fields.len() > 0;
         let has_other = has_both || task.items.is_some() || task.graph.each.is_some();
         self.check(!has_other, field, "cannot be combined with other items or their `fields`");
         for (name, _) in sweep.matrix.iter().filter(|(_, values)| values.is_empty()) {
-            self.check(false, field, &format!("`{name}` has no values"));
+            self.add(field, &format!("`{name}` has no values"));
         }
         if let Some(all) = sweep.array(task.indices().parallel_max()) {
             let problem = format!("must be left out, or be 1-{} as `{field}` has", all.last);
             self.check(task.array == Some(all) && sweep.indices.is_none(), "array", &problem);
         }
+
         let values = || sweep.matrix.iter().flat_map(|(_, values)| values).chain(&sweep.list);
         let longest = |values: &[String]| values.iter().map(String::len).max().unwrap_or(0);
         let item: usize = sweep.matrix.iter().map(|(_, values)| longest(values)).sum();
         let is_small = values().map(String::len).sum::<usize>() <= limits::COMMAND_BYTES_MAX
             && item + longest(&sweep.list) <= ITEM_BYTES_MAX;
         self.check(is_small, field, "must have at most 1 MiB, and 120,000 bytes for one item");
+
         self.check(
             !values().any(|value| value.contains('\0')),
             field,
@@ -89,19 +92,21 @@ impl Faults {
         let problem =
             "has a reference, which is not substituted in this field; write it into the command";
         self.check(!values().any(refers), field, problem);
+
         for (item, number) in sweep.list.iter().zip(1..) {
             if let Err(problem) = Values::of(item.as_bytes(), &sweep.fields) {
-                return self.check(false, field, &format!("item {number} {problem}"));
+                return self.add(field, &format!("item {number} {problem}"));
             }
         }
     }
 
-    /// A value is one argument or one variable, and never becomes a command.
+    /// Checks where `{NAME}` is used: a value may become an argument or a variable, but never a command.
     fn replaced_texts(&mut self, task: &TaskSpec, sweep: &Sweep) {
         let script = script_position(&task.command);
         let process = &*task.process;
         let problem = "cannot be combined with names such as `{item}`, which do the same";
         self.check(process.replace.is_empty(), "process.replace", problem);
+
         let refers = |text: &str| task.graph.reads_results() && text.contains(reference::OPENING);
         let mixed = "cannot stand in one text with `${tasks.…}`";
         for (at, word) in task.command.iter().enumerate() {
@@ -123,75 +128,95 @@ impl Faults {
                 }
                 _ => continue,
             };
-            self.check(false, "command", &format!("`{{{name}}}` {problem}"));
+            self.add("command", &format!("`{{{name}}}` {problem}"));
         }
+
         for (variable, value) in task.env.iter().filter(|(_, value)| refers(value)) {
             if let Some(name) = sweep.name_in(value) {
-                self.check(false, &format!("env.{variable}"), &format!("`{{{name}}}` {mixed}"));
+                self.add(&format!("env.{variable}"), &format!("`{{{name}}}` {mixed}"));
             }
         }
+
         let artifacts = task.files.artifacts.iter().map(|path| ("artifacts", path));
         let uploads = task.files.uploads.iter().map(|upload| ("files", &upload.path));
         let others = [("cwd", &task.cwd), ("container.image", &task.container.image)];
         for (field, text) in others.into_iter().chain(artifacts).chain(uploads) {
             if let Some(name) = sweep.name_in(text) {
                 let problem = format!("`{{{name}}}` is only replaced in arguments and variables");
-                self.check(false, field, &problem);
+                self.add(field, &problem);
             }
         }
     }
 }
 
 impl TaskSpec {
-    /// A warning about a word of its command that looks as if a value were filled in, while none is.
+    /// Warns about a word of the command that looks like a placeholder, but is not replaced as one would expect.
     pub fn stray_name(&self) -> Option<String> {
-        let sweep = &*self.sweep;
         let script = script_position(&self.command);
-        let names = Vec::from_iter(sweep.names().take(10).map(|name| format!("`{{{name}}}`")));
-        let is_json = self.items.is_some_and(|items| items.kind == ItemsKind::Json);
-        let is_stray = |name: &&str| {
-            name.starts_with(char::is_alphabetic)
-                && name.chars().all(|c| c.is_alphanumeric() || c == '_')
-                && sweep.names().all(|own| own != *name)
-                && !(self.process.port && *name == "port")
-        };
-        self.command.iter().enumerate().find_map(|(at, word)| {
-            if let Some(name) = sweep.names().find(|name| is_misspelled(word, name)) {
-                let right = if Some(at) == script {
-                    format!("${}", variable(name, sweep))
-                } else {
-                    format!("{{{name}}}")
-                };
+        (0..self.command.len()).find_map(|at| self.warning_for_word(at, Some(at) == script))
+    }
+
+    fn warning_for_word(&self, at: usize, is_script: bool) -> Option<String> {
+        let sweep = &*self.sweep;
+        let word = &self.command[at];
+        if let Some(name) = sweep.names().find(|name| is_misspelled(word, name)) {
+            let right = if is_script {
+                format!("${}", variable(name, sweep))
+            } else {
+                format!("{{{name}}}")
+            };
+            return Some(format!(
+                "the value of `{name}` is not filled in like that; write `{right}`"
+            ));
+        }
+
+        if let Some(unknown) = unknown_variable(word, sweep)
+            && sweep.names().next().is_some()
+        {
+            let known = Vec::from_iter(sweep.names().take(10).map(|name| variable(name, sweep)));
+            return Some(format!("`{unknown}` is not set; the values are in {}", known.join(", ")));
+        }
+
+        if let Some(name) = sweep.name_in(word) {
+            let variable = variable(name, sweep);
+            if is_script && !word.contains("WINDLASS_ITEM") {
                 return Some(format!(
-                    "the value of `{name}` is not filled in like that; write `{right}`"
+                    "`{{{name}}}` is not filled in within a script; read the variable `{variable}`"
                 ));
             }
-            if let Some(unknown) = unknown_variable(word, sweep).filter(|_| !names.is_empty()) {
-                let known = Vec::from_iter(sweep.names().take(10).map(|name| variable(name, sweep)));
-                return Some(format!("`{unknown}` is not set; the values are in {}", known.join(", ")));
+            if is_code(&self.command[..at]) {
+                return Some(format!(
+                    "`{{{name}}}` becomes part of a program, which could then run a value as code; read the variable `{variable}` instead"
+                ));
             }
-            if let Some(name) = sweep.name_in(word) {
-                let variable = variable(name, sweep);
-                if Some(at) == script && !word.contains("WINDLASS_ITEM") {
-                    return Some(format!("`{{{name}}}` is not filled in within a script; read the variable `{variable}`"));
-                }
-                if is_code(&self.command[..at]) {
-                    return Some(format!("`{{{name}}}` becomes part of a program, which could then run a value as code; read the variable `{variable}` instead"));
-                }
-            }
-            let stray =
-                blanks(word).map(|(_, name)| name).find(is_stray).filter(|_| Some(at) != script)?;
-            let advice = match () {
-                () if !names.is_empty() => format!("the names are {}", names.join(", ")),
-                () if !self.process.replace.is_empty() => return None,
-                () if self.items.is_some() && stray == WHOLE => {
-                    "`--replace {item}` fills it in".to_owned()
-                }
-                () if is_json => format!("`--fields {stray}` fills it in"),
-                () => return None,
-            };
-            Some(format!("`{{{stray}}}` stays as it is; {advice}"))
-        })
+        }
+
+        if is_script { None } else { self.warning_for_unknown_name(word) }
+    }
+
+    /// Warns about a `{NAME}` in `word` for which the task has no value.
+    fn warning_for_unknown_name(&self, word: &str) -> Option<String> {
+        let is_unknown = |name: &&str| {
+            name.starts_with(char::is_alphabetic)
+                && name.chars().all(|c| c.is_alphanumeric() || c == '_')
+                && self.sweep.names().all(|known| known != *name)
+                && !(self.process.port && *name == "port")
+        };
+        let unknown = blanks(word).map(|(_, name)| name).find(is_unknown)?;
+
+        let names = Vec::from_iter(self.sweep.names().take(10).map(|name| format!("`{{{name}}}`")));
+        let advice = if !names.is_empty() {
+            format!("the names are {}", names.join(", "))
+        } else if !self.process.replace.is_empty() {
+            return None;
+        } else if self.items.is_some() && unknown == WHOLE {
+            "`--replace {item}` fills it in".to_owned()
+        } else if self.items.is_some_and(|items| items.kind == ItemsKind::Json) {
+            format!("`--fields {unknown}` fills it in")
+        } else {
+            return None;
+        };
+        Some(format!("`{{{unknown}}}` stays as it is; {advice}"))
     }
 }
 

@@ -9,7 +9,9 @@ impl JobSpec {
     /// Gives its task a terminal.
     pub fn put_at_terminal(&mut self) {
         for task in &mut self.tasks {
-            (task.process.terminal, task.at_most_once, task.on_lost) = (true, true, OnLost::Fail);
+            task.process.terminal = true;
+            task.at_most_once = true;
+            task.on_lost = OnLost::Fail;
         }
     }
 

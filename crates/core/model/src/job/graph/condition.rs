@@ -64,7 +64,7 @@ impl Truth {
         let sides = [&self, &other];
         let is_decided = sides.iter().any(|side| side.holds == decisive && side.doubt.is_none());
         let holds = if decisive { self.holds || other.holds } else { self.holds && other.holds };
-        let doubt = self.doubt.or(other.doubt).filter(|_| !is_decided);
+        let doubt = if is_decided { None } else { self.doubt.or(other.doubt) };
         Truth { holds, doubt, lack: self.lack.or(other.lack) }
     }
 }
@@ -218,6 +218,11 @@ impl<'a> Parser<'a> {
             let truth = self.or(depth + 1)?;
             return if self.take(")") { Ok(truth) } else { Err("lacks a `)`".to_owned()) };
         }
+        self.comparison()
+    }
+
+    /// Evaluates a comparison of two values, or a single value.
+    fn comparison(&mut self) -> Result<Truth, String> {
         let left = self.value()?;
         let comparisons: [Comparison; 6] = [
             ("==", Ordering::is_eq),
@@ -232,6 +237,7 @@ impl<'a> Parser<'a> {
             let holds = !["", "false", "null", "0"].contains(&left.trim());
             return Ok(Truth::plain(holds));
         };
+
         let right = self.value()?;
         let is_order = !matches!(operator, "==" | "!=");
         if self.empty == EmptyOrder::False && is_order && [left, right].contains(&"") {
@@ -285,7 +291,9 @@ fn doubt(left: &str, operator: &str, right: &str) -> Option<String> {
 /// A value for a message, which is stored: short, and without control characters.
 fn shown(value: &str) -> String {
     let mut short: String = value.chars().take(SHOWN_CHARS_MAX).collect();
-    short.extend((short.len() < value.len()).then_some('…'));
+    if short.len() < value.len() {
+        short.push('…');
+    }
     match number(value) {
         Some(_) => short.trim().to_owned(),
         None => format!("\"{}\"", short.replace('\n', r"\n").replace(char::is_control, "?")),

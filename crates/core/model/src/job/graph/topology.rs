@@ -53,8 +53,12 @@ impl Edges {
 
     fn reversed(&self) -> Edges {
         let mut starts = vec![0; self.starts.len()];
-        self.all.iter().for_each(|edge| starts[edge.task as usize + 1] += 1);
-        (1..starts.len()).for_each(|at| starts[at] += starts[at - 1]);
+        for edge in &self.all {
+            starts[edge.task as usize + 1] += 1;
+        }
+        for at in 1..starts.len() {
+            starts[at] += starts[at - 1];
+        }
         let mut next = starts.clone();
         let mut all = vec![Edge::default(); self.all.len()];
         for task in 0..self.starts.len() as u32 - 1 {
@@ -74,6 +78,7 @@ impl Topology {
         for (task, position) in job.tasks.iter().zip(0..) {
             positions.entry(Box::from(task.name.as_str())).or_insert(position);
         }
+
         let mut parents = Edges { starts: vec![0], all: Vec::new() };
         let mut unknown = Vec::new();
         for (child, position) in job.tasks.iter().zip(0..) {
@@ -89,9 +94,11 @@ impl Topology {
             return Err(TopologyError::Unknown(unknown));
         }
         parents.all.shrink_to_fit();
+
         let children = parents.reversed();
         let ranks = ranks(&parents, &children)?;
         let mut topology = Topology { positions, parents, children, ranks, is_read: Vec::new() };
+
         let mut is_read = vec![false; job.tasks.len()];
         let readers = job.tasks.iter().filter(|task| task.may_have_references());
         for reference in readers.flat_map(TaskSpec::references) {
@@ -100,6 +107,7 @@ impl Topology {
             }
         }
         topology.is_read = is_read;
+
         Ok(topology)
     }
 
@@ -131,7 +139,9 @@ impl Topology {
     /// All tasks, parents first.
     pub fn in_order(&self) -> Vec<TaskPosition> {
         let mut tasks = vec![0; self.ranks.len()];
-        self.ranks.iter().zip(0..).for_each(|(rank, task)| tasks[*rank as usize] = task);
+        for (rank, task) in self.ranks.iter().zip(0..) {
+            tasks[*rank as usize] = task;
+        }
         tasks
     }
 
@@ -211,6 +221,7 @@ fn ranks(parents: &Edges, children: &Edges) -> Result<Vec<u32>, TopologyError> {
     let tasks = 0..parents.starts.len() as u32 - 1;
     let mut missing: Vec<usize> = tasks.clone().map(|task| parents.of(task).len()).collect();
     let mut order: Vec<u32> = tasks.clone().filter(|task| missing[*task as usize] == 0).collect();
+
     let mut ranks = vec![0; missing.len()];
     let mut rank = 0;
     while let Some(&task) = order.get(rank) {
@@ -218,11 +229,15 @@ fn ranks(parents: &Edges, children: &Edges) -> Result<Vec<u32>, TopologyError> {
         rank += 1;
         for child in children.of(task) {
             missing[child.task as usize] -= 1;
-            order.extend((missing[child.task as usize] == 0).then_some(child.task));
+            if missing[child.task as usize] == 0 {
+                order.push(child.task);
+            }
         }
     }
+
     let is_left = |task: &u32| missing[*task as usize] > 0;
     let Some(mut task) = tasks.into_iter().find(is_left) else { return Ok(ranks) };
+
     // Each task that is left has a parent that is left, so following them leads into a cycle.
     let mut path = Vec::new();
     let mut visited = vec![None; missing.len()];
