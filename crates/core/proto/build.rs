@@ -83,6 +83,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(FILES, ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("windlass.bin"), prost::Message::encode_to_vec(&descriptors))?;
+
     // The protocol between nodes is served on another listener, so it is not part of the
     // descriptors for reflection.
     let with_peers =
@@ -91,9 +92,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for (message, field) in ENCODED_JOBS {
         leave_encoded(&mut descriptors, message, field).ok_or("a message lacks its job")?;
     }
+
     let mut config = tonic_prost_build::Config::new();
     config.enable_type_names();
     derive_json(&mut config);
+    generator().compile_fds_with_config(descriptors, config)?;
+    Ok(())
+}
+
+/// The code generator, with the fields whose Rust types differ from the default.
+fn generator() -> tonic_prost_build::Builder {
     tonic_prost_build::configure()
         .codec_path("crate::codec::Codec")
         .skip_debug(REDACTED.iter().copied())
@@ -146,8 +154,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".windlass.job.v1.Quota.counted")
         .btree_map(".windlass.record.v1.SetShares.weights")
         .btree_map(".windlass.v1.SetSharesRequest.weights")
-        .compile_fds_with_config(descriptors, config)?;
-    Ok(())
 }
 
 /// In Rust, this field has the bytes of its message, which are the same on the wire. As a message, a
@@ -157,7 +163,8 @@ fn leave_encoded(descriptors: &mut FileDescriptorSet, name: &str, field: &str) -
     let message = messages.find(|message| message.name() == name)?;
     let job = message.field.iter_mut().find(|known| known.name() == field)?;
     job.set_type(Type::Bytes);
-    (job.type_name, job.proto3_optional) = (None, Some(true));
+    job.type_name = None;
+    job.proto3_optional = Some(true);
     Some(())
 }
 

@@ -140,7 +140,10 @@ fn collect<'a>(
 
 /// The number of the next field, and its content if it has a length.
 fn next_field<'a>(message: &mut &'a [u8]) -> Option<(usize, &'a [u8])> {
-    (!message.is_empty()).then_some(())?;
+    if message.is_empty() {
+        return None;
+    }
+
     let (number, wire_type) = decode_key(message).ok()?;
     if wire_type != WireType::LengthDelimited {
         skip_field(wire_type, number, message, Default::default()).ok()?;

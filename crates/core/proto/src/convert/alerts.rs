@@ -87,6 +87,7 @@ impl TryFrom<job::Receiver> for AlertTarget {
         use job::receiver::Target;
         let job::Receiver { target, format, headers, secret, output } = receiver;
         let has_options = !format.is_empty() || !headers.is_empty() || secret.is_some();
+
         match required(target, "receiver.target")? {
             Target::Url(url) => {
                 let format = if format.is_empty() { Ok(Format::Webhook) } else { format.parse() };
@@ -94,13 +95,14 @@ impl TryFrom<job::Receiver> for AlertTarget {
                 let header = |job::AlertHeader { name, value }| {
                     Ok((name, required(value, "receiver.headers")?.try_into()?))
                 };
+                let url = url.try_into()?;
+                let headers =
+                    headers.into_iter().map(header).collect::<Result<_, InvalidField>>()?;
+
                 Ok(AlertTarget::Webhook(Webhook {
                     format,
-                    url: url.try_into()?,
-                    headers: headers
-                        .into_iter()
-                        .map(header)
-                        .collect::<Result<_, InvalidField>>()?,
+                    url,
+                    headers,
                     secret: secret.map(Into::into),
                     output: output.unwrap_or(format.has_output()),
                 }))

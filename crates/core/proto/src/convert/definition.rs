@@ -185,6 +185,7 @@ impl TryFrom<job::Schedule> for ScheduleSpec {
             Sent::EveryMs(ms) => Timing::Every(ms),
             Sent::AtMs(ms) => Timing::At(ms),
         };
+
         let sent = schedule.catch_up.unwrap_or_default();
         let usual = CatchUp::default();
         let catch_up = CatchUp {
@@ -192,8 +193,10 @@ impl TryFrom<job::Schedule> for ScheduleSpec {
             window_ms: sent.window_ms,
             max: if sent.max == 0 { usual.max } else { sent.max },
         };
+
         let overlap = (!schedule.overlap.is_empty()).then(|| Overlap::parse(&schedule.overlap));
         let deadline = (!schedule.deadline.is_empty()).then(|| Deadline::parse(&schedule.deadline));
+
         Ok(ScheduleSpec {
             name: schedule.name,
             timing,

@@ -49,8 +49,8 @@ pub fn decode_job(bytes: &[u8]) -> Result<JobSpec, InvalidField> {
     Ok(job)
 }
 
-/// A job without its tasks, and the encoding of each of them: converting them one by one saves the
-/// memory for all. Those after the first one that is too many are left out.
+/// Splits an encoded job into the job without tasks and its encoded tasks, so that they need not all be decoded
+/// at once. It returns at most one task more than a job may have.
 pub fn split_job(bytes: &[u8]) -> Result<(JobSpec, Vec<&[u8]>), InvalidField> {
     let invalid = |_| InvalidField("job");
     let mut rest = bytes;
@@ -62,9 +62,12 @@ pub fn split_job(bytes: &[u8]) -> Result<(JobSpec, Vec<&[u8]>), InvalidField> {
             head.merge_field(tag, wire_type, &mut rest, Default::default()).map_err(invalid)?;
             continue;
         }
+
         let length = prost::decode_length_delimiter(&mut rest).map_err(invalid)?;
         let task = rest.split_off(..length).ok_or(InvalidField("job"))?;
-        tasks.extend((tasks.len() <= limits::TASKS_MAX).then_some(task));
+        if tasks.len() <= limits::TASKS_MAX {
+            tasks.push(task);
+        }
     }
     Ok((head.try_into()?, tasks))
 }

@@ -15,7 +15,8 @@ pub fn public_job(spec: &JobSpec) -> job::Job {
     let mut job = job::Job::from(spec);
     job.alerts = spec.alerts.iter().map(|alert| (&alert.public()).into()).collect();
     for secret in job.tasks.iter_mut().flat_map(|task| &mut task.secrets) {
-        (secret.key, secret.value) = (0, Vec::new());
+        secret.key = 0;
+        secret.value = Vec::new();
     }
     job
 }
@@ -151,6 +152,7 @@ impl TryFrom<job::Task> for TaskSpec {
         };
         let resources = required(task.resources, "resources")?;
         let indices = task.array.map(model::Indices::try_from).transpose()?;
+
         let mut spec = TaskSpec {
             name: task.name,
             command: task.command.into_boxed_slice().into_vec(),
@@ -201,7 +203,10 @@ impl TryFrom<job::Task> for TaskSpec {
             graph: task.graph.map(TaskGraph::try_from).transpose()?.into(),
             placement: task.placement.map(Placement::try_from).transpose()?.unwrap_or_default(),
         };
-        indices.into_iter().for_each(|indices| spec.set_indices(indices));
+
+        if let Some(indices) = indices {
+            spec.set_indices(indices);
+        }
         Ok(spec)
     }
 }

@@ -126,25 +126,28 @@ impl From<Outcome> for job::Outcome {
     fn from(outcome: Outcome) -> Self {
         use job::not_started::Kind;
         use job::outcome::Ending as Wire;
+
         let is_postponed = matches!(outcome.ending, Ending::NotStarted(NotStarted::Postponed(_)));
         let not_started = |kind: Kind, why| {
             Wire::NotStarted(job::NotStarted { kind: kind as i32, why, is_postponed })
         };
+        let ending = match outcome.ending {
+            Ending::Exited { code } => Wire::Exited(code.unsigned_abs()),
+            Ending::Signaled { signal } => Wire::Signaled(signal.unsigned_abs()),
+            Ending::NotStarted(why) => match why {
+                NotStarted::Withdrawn => not_started(Kind::Withdrawn, String::new()),
+                NotStarted::NotFound(why) => not_started(Kind::NotFound, why),
+                NotStarted::NotExecutable(why) => not_started(Kind::NotExecutable, why),
+                NotStarted::Refused(why) => not_started(Kind::Refused, why),
+                NotStarted::Transient(why) | NotStarted::Postponed(why) => {
+                    not_started(Kind::Transient, why)
+                }
+            },
+            Ending::Gone => Wire::Gone(job::Gone {}),
+        };
+
         job::Outcome {
-            ending: Some(match outcome.ending {
-                Ending::Exited { code } => Wire::Exited(code.unsigned_abs()),
-                Ending::Signaled { signal } => Wire::Signaled(signal.unsigned_abs()),
-                Ending::NotStarted(why) => match why {
-                    NotStarted::Withdrawn => not_started(Kind::Withdrawn, String::new()),
-                    NotStarted::NotFound(why) => not_started(Kind::NotFound, why),
-                    NotStarted::NotExecutable(why) => not_started(Kind::NotExecutable, why),
-                    NotStarted::Refused(why) => not_started(Kind::Refused, why),
-                    NotStarted::Transient(why) | NotStarted::Postponed(why) => {
-                        not_started(Kind::Transient, why)
-                    }
-                },
-                Ending::Gone => Wire::Gone(job::Gone {}),
-            }),
+            ending: Some(ending),
             stopped: job::StopCause::from(outcome.stopped) as i32,
             started_us: outcome.started_us,
             ended_us: outcome.ended_us,
@@ -172,6 +175,7 @@ impl TryFrom<job::Outcome> for Outcome {
         use job::outcome::Ending as Wire;
         let stopped = job::StopCause::try_from(outcome.stopped)
             .map_err(|_| InvalidField("outcome.stopped"))?;
+
         let number = |n: u32| i32::try_from(n).map_err(|_| InvalidField("outcome.ending"));
         let ending = match required(outcome.ending, "outcome.ending")? {
             Wire::Exited(code) => Ending::Exited { code: number(code)? },
@@ -187,6 +191,7 @@ impl TryFrom<job::Outcome> for Outcome {
             }),
             Wire::Gone(_) => Ending::Gone,
         };
+
         Ok(Outcome {
             ending,
             stopped: stopped.into(),

@@ -55,6 +55,7 @@ impl TryFrom<job::Process> for ProcessOptions {
         } else {
             Some(process.stdin.try_into().map_err(|_| InvalidField("process.stdin"))?)
         };
+
         Ok(ProcessOptions {
             stdin,
             merge_output: process.merge_output,

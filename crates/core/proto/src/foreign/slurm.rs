@@ -25,9 +25,11 @@ impl Task {
 
     /// Its token, with only what that is for.
     pub fn token_scope(&self) -> TaskToken {
-        let is_for_gang = self.is_plain_gang();
-        let is_for_slurm = self.slurm().is_some();
-        TaskToken { is_for_gang, is_for_slurm, ..TaskToken::default() }
+        TaskToken {
+            is_for_gang: self.is_plain_gang(),
+            is_for_slurm: self.slurm().is_some(),
+            ..TaskToken::default()
+        }
     }
 
     /// Gives it another command, without the script, the terminal, the files for output and the environment of its own.
