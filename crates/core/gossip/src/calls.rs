@@ -39,7 +39,9 @@ impl Table {
         if self.left_out < self.told_size.div_ceil(CALLERS_MAX) {
             return None;
         }
-        (self.rounds, self.left_out) = (self.rounds + 1, 0);
+        self.rounds += 1;
+        self.left_out = 0;
+
         let random = self.draw();
         let (node, address) = self.choose(contacts, session, random, now_ms)?;
         let call = Call { node, address: address.to_owned() };
@@ -48,6 +50,7 @@ impl Table {
         Some(call)
     }
 
+    /// Chooses the member to call in this round, and its address.
     fn choose<'a>(
         &'a self,
         contacts: &'a BTreeMap<NodeId, String>,
@@ -55,44 +58,62 @@ impl Table {
         random: u64,
         now_ms: u64,
     ) -> Option<(NodeId, &'a str)> {
-        let limit_ms = self.silent_after_ms();
-        let heard_at = |node: &NodeId| {
-            let entry = self.others.get(node).filter(|entry| entry.is_younger(limit_ms, now_ms))?;
-            entry.record.listens().then_some((*node, entry.record.address.as_str()))
-        };
-        let is_due = |(node, _): &(NodeId, &str)| {
-            self.unanswered.get(node).is_none_or(|calls| {
-                let pause_ms = (calls.last_ms.saturating_sub(calls.first_ms) / 8).min(PAUSE_MS_MAX);
-                now_ms >= calls.last_ms + pause_ms
-            })
-        };
+        let is_due = |(node, _): &(NodeId, &str)| self.is_call_due(*node, now_ms);
         let pick = |among: &[(NodeId, &'a str)]| {
             Some(among[random.checked_rem(among.len() as u64)? as usize])
         };
-        // A control node that is said to have moved comes first, but cannot take all rounds.
-        let said = contacts.keys().filter_map(heard_at);
-        let moved: Vec<_> =
-            said.filter(|(node, at)| contacts[node] != *at).filter(is_due).collect();
+
+        // A control node with a new address comes first, but only in every other round.
+        let moved: Vec<_> = contacts
+            .keys()
+            .filter_map(|node| Some((*node, self.live_address(*node, now_ms)?)))
+            .filter(|(node, address)| contacts[node] != *address)
+            .filter(is_due)
+            .collect();
         if !moved.is_empty() && self.rounds.is_multiple_of(2) {
             return pick(&moved);
         }
-        // Most workers are like this one, and should cost the control nodes little.
-        let quiet = session.filter(|node| !self.own.listens() && heard_at(node).is_some());
-        if let Some((node, address)) = quiet.and_then(|node| contacts.get_key_value(&node)) {
-            return self.rounds.is_multiple_of(QUIET_ROUNDS).then_some((*node, address));
+
+        // Most workers have a session and do not listen. They call less often, to spare the control nodes.
+        if !self.own.listens()
+            && let Some(node) = session
+            && self.live_address(node, now_ms).is_some()
+            && let Some(address) = contacts.get(&node)
+        {
+            return self.rounds.is_multiple_of(QUIET_ROUNDS).then_some((node, address));
         }
+
+        let limit_ms = self.silent_after_ms();
         let mut alive = Vec::new();
         let mut silent = Vec::new();
         for (node, entry) in self.others.iter().filter(|(_, entry)| entry.record.listens()) {
             let list = if entry.is_younger(limit_ms, now_ms) { &mut alive } else { &mut silent };
             list.push((*node, entry.record.address.as_str()));
         }
-        let listed = contacts.iter().map(|(node, address)| (*node, address.as_str()));
-        silent.extend(listed.filter(|listed| heard_at(&listed.0) != Some(*listed)));
+        for (node, address) in contacts {
+            if self.live_address(*node, now_ms) != Some(address.as_str()) {
+                silent.push((*node, address.as_str()));
+            }
+        }
+
         if alive.is_empty() || self.rounds % SEARCH_ROUNDS == 1 {
             silent.retain(is_due);
             return pick(&silent).or_else(|| pick(&alive));
         }
         pick(&alive)
+    }
+
+    /// The address at which a member listens, unless it has fallen silent.
+    fn live_address(&self, node: NodeId, now_ms: u64) -> Option<&str> {
+        let entry = self.others.get(&node)?;
+        let is_live = entry.is_younger(self.silent_after_ms(), now_ms) && entry.record.listens();
+        is_live.then_some(entry.record.address.as_str())
+    }
+
+    /// Whether the pause after the last unanswered call to a member is over.
+    fn is_call_due(&self, node: NodeId, now_ms: u64) -> bool {
+        let Some(calls) = self.unanswered.get(&node) else { return true };
+        let pause_ms = (calls.last_ms.saturating_sub(calls.first_ms) / 8).min(PAUSE_MS_MAX);
+        now_ms >= calls.last_ms + pause_ms
     }
 }

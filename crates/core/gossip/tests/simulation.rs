@@ -71,7 +71,9 @@ impl World {
                 if self.arrives(to, from) {
                     delivered.push((to, from, self.message(to, from)));
                     let contact = self.nodes[from].contacts.get_mut(&call.node);
-                    contact.into_iter().for_each(|address| address.clone_from(&call.address));
+                    if let Some(address) = contact {
+                        address.clone_from(&call.address);
+                    }
                 }
             }
         }
@@ -128,7 +130,9 @@ fn news_reaches_a_thousand_nodes_within_fifteen_rounds() {
     let mut world = World::new(1, 1_000, 1_000);
     let all: Vec<_> = world.nodes.iter().map(|node| (node.id, node.address.clone())).collect();
     for node in &mut world.nodes {
-        all.iter().for_each(|(id, address)| node.table.remember(*id, address, node.clock_ms));
+        for (id, address) in &all {
+            node.table.remember(*id, address, node.clock_ms);
+        }
     }
     world.loss_percent = 0;
     world.run(3);
