@@ -35,8 +35,12 @@ pub fn parse_time(text: &str, zone: &Zone) -> Option<u64> {
             Some(zone.instant_ms(ms)? + ms % 1_000)
         };
     };
+
+    if text.contains('Z') {
+        return None;
+    }
     let ahead_ms = instant::parse_ms(&format!("1970-01-01T{}", &offset[1..]))?;
-    let ms = instant::parse_ms(time).filter(|_| !text.contains('Z'))?;
+    let ms = instant::parse_ms(time)?;
     if offset.starts_with('+') { ms.checked_sub(ahead_ms) } else { Some(ms + ahead_ms) }
 }
 

@@ -56,36 +56,18 @@ impl Timetable {
     ) -> Result<Timetable, Vec<Fault>> {
         let mut faults = Vec::new();
         let mut fault = |field: String, problem: String| faults.push(Fault { field, problem });
-        let (schedule, description) = match &spec.timing {
-            Timing::Cron { expression, seconds } => {
-                let parsed = Expression::parse(expression, *seconds);
-                let parsed = parsed.map_err(|error| match Expression::parse(expression, true) {
-                    Ok(_) => fault(
-                        "cron".to_owned(),
-                        "has six fields; if the first is for seconds, add `seconds: true`"
-                            .to_owned(),
-                    ),
-                    Err(_) => fault("cron".to_owned(), error.to_string()),
-                });
-                (
-                    parsed.ok().map(|parsed| Schedule::Expression(parsed.resolve(job_name))),
-                    Description::Expression,
-                )
-            }
-            Timing::Every(ms) => {
-                let every = match spec.from_ms {
-                    Some(from_ms) => Every::new(*ms, from_ms).since_1970(),
-                    None => Every::new(*ms, first_applied_ms / 1_000 * 1_000),
-                };
-                (Some(Schedule::Every(every)), Description::Every(*ms))
-            }
-            Timing::At(ms) => (Some(Schedule::At(*ms)), Description::At(*ms)),
-        };
+
+        let schedule = calendar_schedule(spec, job_name, first_applied_ms);
+        if let Err(problem) = &schedule {
+            fault("cron".to_owned(), problem.clone());
+        }
+
         let zone = zones.find(&spec.zone);
         if zone.is_none() {
             let problem = format!("`{}` is not a time zone such as `Europe/Berlin`", spec.zone);
             fault("zone".to_owned(), problem);
         }
+
         let mut exclusions = Exclusions::default();
         for (at, text) in spec.exclude.iter().enumerate().take(definition::limits::EXCLUSIONS_MAX) {
             if let Err(error) = exclusions.add(text) {
@@ -95,15 +77,26 @@ impl Timetable {
                 fault(format!("exclude[{at}]"), problem);
             }
         }
-        let (Some(schedule), Some(zone), true) = (schedule, zone, faults.is_empty()) else {
+
+        let (Ok(schedule), Some(zone)) = (schedule, zone) else { return Err(faults) };
+        if !faults.is_empty() {
             return Err(faults);
+        }
+
+        let calendar = Calendar {
+            schedule,
+            zone,
+            dst_gap: spec.dst_gap.map(gap),
+            dst_overlap: spec.dst_overlap.map(overlap),
+            exclusions,
+            first_ms: spec.from_ms.unwrap_or(0),
+            last_ms: spec.until_ms.unwrap_or(u64::MAX),
         };
-        let dst_gap = spec.dst_gap.map(gap);
-        let dst_overlap = spec.dst_overlap.map(overlap);
-        let first_ms = spec.from_ms.unwrap_or(0);
-        let last_ms = spec.until_ms.unwrap_or(u64::MAX);
-        let calendar =
-            Calendar { schedule, zone, dst_gap, dst_overlap, exclusions, first_ms, last_ms };
+        let description = match spec.timing {
+            Timing::Cron { .. } => Description::Expression,
+            Timing::Every(ms) => Description::Every(ms),
+            Timing::At(ms) => Description::At(ms),
+        };
         Ok(Timetable { calendar, catch_up: spec.catch_up, deadline: spec.deadline, description })
     }
 
@@ -157,6 +150,28 @@ impl Timetable {
                 days.filter_map(|local_ms| zone.instant_ms(local_ms)).find(|ms| *ms > tick_ms)
             }
         }
+    }
+}
+
+/// Converts the timing of a schedule, or says what is wrong with its cron expression.
+fn calendar_schedule(
+    spec: &ScheduleSpec,
+    job_name: &str,
+    first_applied_ms: u64,
+) -> Result<Schedule, String> {
+    match &spec.timing {
+        Timing::Cron { expression, seconds } => match Expression::parse(expression, *seconds) {
+            Ok(parsed) => Ok(Schedule::Expression(parsed.resolve(job_name))),
+            Err(_) if Expression::parse(expression, true).is_ok() => {
+                Err("has six fields; if the first is for seconds, add `seconds: true`".to_owned())
+            }
+            Err(error) => Err(error.to_string()),
+        },
+        Timing::Every(ms) => Ok(Schedule::Every(match spec.from_ms {
+            Some(from_ms) => Every::new(*ms, from_ms).since_1970(),
+            None => Every::new(*ms, first_applied_ms / 1_000 * 1_000),
+        })),
+        Timing::At(ms) => Ok(Schedule::At(*ms)),
     }
 }
 

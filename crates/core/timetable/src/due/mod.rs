@@ -112,10 +112,12 @@ impl Timetable {
 
     fn without_exclusions(&self) -> Calendar {
         let Calendar { schedule, zone, .. } = &self.calendar;
-        let schedule = schedule.clone();
-        let zone = zone.clone();
-        let exclusions = Exclusions::default();
-        Calendar { schedule, zone, exclusions, ..self.calendar }
+        Calendar {
+            schedule: schedule.clone(),
+            zone: zone.clone(),
+            exclusions: Exclusions::default(),
+            ..self.calendar
+        }
     }
 
     /// How old the latest tick may be to be caught up. By default it is the time to the tick after
@@ -193,9 +195,8 @@ impl Collector<'_> {
     fn push(&mut self, tick: Tick, trigger: Trigger, outcome: Option<TickOutcome>) {
         let Tick { at_ms, offset_s, .. } = tick;
         let deadline_ms = outcome.is_none().then(|| self.timetable.deadline_ms(at_ms)).flatten();
-        let tick = Moment { at_ms, offset_s };
         self.due.ticks.push(DueTick {
-            tick,
+            tick: Moment { at_ms, offset_s },
             last_ms: at_ms,
             count: 1,
             trigger,
@@ -222,10 +223,14 @@ impl Collector<'_> {
         };
         let count = self.all.count(after_ms, until_ms);
         let last_ms = nth_last(&self.all, after_ms, until_ms, 1).map_or(at_ms, |last| last.at_ms);
-        let tick = Moment { at_ms, offset_s };
-        let trigger = Trigger::CatchUp;
-        let outcome = Some(outcome);
-        self.due.ticks.push(DueTick { tick, last_ms, count, trigger, outcome, deadline_ms: None });
+        self.due.ticks.push(DueTick {
+            tick: Moment { at_ms, offset_s },
+            last_ms,
+            count,
+            trigger: Trigger::CatchUp,
+            outcome: Some(outcome),
+            deadline_ms: None,
+        });
         self.due.until_ms = last_ms;
     }
 }
@@ -242,7 +247,8 @@ pub(crate) fn nth_last(
         1 => calendar.next(from_ms).is_some_and(|tick| tick.at_ms <= until_ms),
         _ => calendar.count(from_ms, until_ms) >= nth,
     };
-    // Enough ticks follow `low`, and too few `high`.
+
+    // Step back, further each time, until enough ticks follow `low`. Too few follow `high`.
     let mut low = until_ms;
     let mut high = until_ms;
     let mut step_ms = 1_000;
@@ -254,9 +260,11 @@ pub(crate) fn nth_last(
         if has_enough(low) {
             break;
         }
-        (high, step_ms) = (low, step_ms.saturating_mul(8));
+        high = low;
+        step_ms = step_ms.saturating_mul(8);
     }
-    // Ticks are at least a second apart, so the first one after `low` is found when they are close.
+
+    // Bisect. Ticks are at least a second apart, so a range of a second has only one.
     loop {
         let first = calendar.next(low)?;
         if high - low <= 1_000 || !has_enough(first.at_ms) {
