@@ -41,6 +41,7 @@ impl State {
     pub fn apply(&mut self, index: u64, leader: (u64, u64), batch: &Batch) -> Applied {
         debug_assert!(index > self.applied, "every batch is applied once, in order");
         self.applied = index;
+
         let header = batch.header.unwrap_or_default();
         let refuse = |refused| Applied { refused: Some(refused), ..Applied::default() };
         if (header.leader_term, header.leader_node) != leader {
@@ -50,23 +51,27 @@ impl State {
         if incarnation.is_some_and(|current| current != header.incarnation) {
             return refuse(BatchRefusal::Incarnation);
         }
+
         self.raise_level(header.level);
         self.advance_time(&header);
-        let level = header.level;
-        let now_ms = self.time_ms;
-        let mut context = Context { index, level, now_ms, ..Context::default() };
-        self.staged.remove_expired(now_ms);
+        let mut context =
+            Context { index, level: header.level, now_ms: self.time_ms, ..Context::default() };
+        self.staged.remove_expired(context.now_ms);
         fire::due(self, &mut context);
         graph::settle(self, &mut context);
+
         // A run that has just ended must not make way for a tick before `Recover` has had its
         // effect: the tick may have run, and the next run id may have been used.
         let first = batch.commands.first().and_then(|command| command.kind.as_ref());
         if !matches!(first, Some(Kind::Recover(_))) {
             scheduling::settle_all(self, &mut context);
         }
-        let answers =
-            (batch.commands.iter()).map(|c| self.apply_command(&mut context, c.kind.as_ref()));
-        let answers = answers.collect();
+
+        let answers = batch
+            .commands
+            .iter()
+            .map(|command| self.apply_command(&mut context, command.kind.as_ref()))
+            .collect();
         Applied { answers, events: context.events, refused: None }
     }
 
@@ -78,10 +83,12 @@ impl State {
 
     /// The schedules that this command would pause, as users write them. It changes nothing.
     pub fn paused_by(&self, command: &Kind) -> Vec<String> {
-        let index = self.applied + 1;
-        let level = self.level;
-        let now_ms = self.time_ms;
-        let mut context = Context { index, level, now_ms, ..Context::default() };
+        let mut context = Context {
+            index: self.applied + 1,
+            level: self.level,
+            now_ms: self.time_ms,
+            ..Context::default()
+        };
         self.clone().apply_command(&mut context, Some(command));
         let paused = |event: Event| {
             let Event::Job(event) = event else { return None };
@@ -96,7 +103,9 @@ impl State {
     fn raise_level(&mut self, level: u32) {
         if self.level < level::APPROVAL_LIMITS && level >= level::APPROVAL_LIMITS {
             for (id, run) in self.runs.graphs() {
-                timers::approvals(level, id, run).for_each(|timer| self.timers.set(timer));
+                for timer in timers::approvals(level, id, run) {
+                    self.timers.set(timer);
+                }
             }
         }
         if self.level < level::CLOCKS && level >= level::CLOCKS {
@@ -196,7 +205,8 @@ fn mark(context: &mut Context, mark: u64) -> Answer {
     Answer::Done
 }
 
-/// The level that a batch needs for a command to count. Each is named, so that a new one does not compile without it.
+/// The lowest level of a batch in which a command is applied. There is no wildcard, so that a new command does not
+/// compile without a level.
 #[deny(clippy::wildcard_enum_match_arm)]
 fn level_of(kind: &Kind) -> u32 {
     match kind {
@@ -229,7 +239,7 @@ fn level_of(kind: &Kind) -> u32 {
         | Kind::RemoveMachine(_)
         | Kind::ReportPool(_) => level::POOLS,
         Kind::AddProcessor(add) => {
-            add.processor.as_ref().map_or(level::PROCESSORS, |it| it.remote().level)
+            add.processor.as_ref().map_or(level::PROCESSORS, |processor| processor.remote().level)
         }
         Kind::Approve(_) | Kind::StageTasks(_) => level::GRAPHS,
         Kind::ApplyJobs(_)

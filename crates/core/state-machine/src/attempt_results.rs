@@ -30,53 +30,81 @@ pub(crate) fn accept(
         outcome.results = Results { checkpoint, ..Results::default() }.into();
         return None;
     }
-    if level < level::ATTRIBUTES && outcome.results.artifacts.is_some() {
-        outcome.results.artifacts.iter_mut().for_each(|artifacts| artifacts.attributes = None);
-        outcome.results.left_out.clear();
-    }
+
     let spec = &run.spec.tasks[task as usize];
-    let succeeded =
-        |outcome: &Outcome| outcome.state(&spec.success_codes) == Some(TaskState::Succeeded);
-    let owes_artifacts = !spec.files.artifacts.is_empty() && spec.runner == Runner::Process;
-    if owes_artifacts && outcome.results.artifacts.is_none() && succeeded(outcome) {
-        outcome.results = Results::refused("its node has lost its artifacts").into();
-    }
-    if level >= level::PLAIN_FAILURES
-        && outcome.results.fault.starts_with(Results::MISSING_ARTIFACT)
-    {
-        let fault = std::mem::take(&mut outcome.results.fault);
-        if succeeded(outcome) {
-            outcome.results.fault = fault;
-        }
-    }
-    let is_kept = outcome.results.artifacts.is_some() && is_needed(run, task);
-    let kept_bytes = usize::from(is_kept) * 3 * (ARTIFACTS_BYTES + spec.name.len());
-    // Only history gets a result that no task refers to.
-    let unread =
-        outcome.results.result.as_ref().filter(|_| level >= level::SWEEPS && !is_read(run, task));
-    let counted = outcome.results.bytes() - unread.map_or(0, |result| result.len());
-    let bytes = run.results_bytes + (counted + kept_bytes) as u64;
-    if bytes > Results::RUN_BYTES_MAX {
+    check_artifacts(spec, level, outcome);
+
+    let run_bytes = run.results_bytes + counted_bytes(run, task, level, &outcome.results);
+    if run_bytes > Results::RUN_BYTES_MAX {
         outcome.results =
             Results::refused("the results of its run would have more than 16 MiB together").into();
         return None;
     }
     // A snapshot of the cluster only looks for the results of runs that have counted any.
-    run.results_bytes = bytes.max((outcome.results.bytes() > 0).into());
+    run.results_bytes = run_bytes.max((outcome.results.bytes() > 0).into());
+
     let graph = run.graph.as_ref()?;
-    if !succeeded(outcome) || !graph.topology.writes_items(&run.spec, task) {
+    if !has_succeeded(spec, outcome) || !graph.topology.writes_items(&run.spec, task) {
         return None;
     }
-    let written = outcome
-        .results
-        .items
-        .clone()
-        .ok_or_else(|| "its node is too old to take a list from it".to_owned());
-    written
-        .and_then(ItemList::parse)
-        .and_then(|list| with_fields(list, graph.topology.fan_outs(&run.spec, task)))
-        .map_err(|fault| outcome.results = Results::refused(fault).into())
-        .ok()
+    let list = match outcome.results.items.clone() {
+        Some(items) => ItemList::parse(items),
+        None => Err("its node is too old to take a list from it".to_owned()),
+    };
+    match list.and_then(|list| with_fields(list, graph.topology.fan_outs(&run.spec, task))) {
+        Ok(list) => Some(list),
+        Err(fault) => {
+            outcome.results = Results::refused(fault).into();
+            None
+        }
+    }
+}
+
+/// Drops what this level does not store about artifacts, and fails a successful attempt whose artifacts are missing.
+fn check_artifacts(spec: &TaskSpec, level: u32, outcome: &mut Outcome) {
+    // A mutable access would allocate results for an attempt that has none.
+    if level < level::ATTRIBUTES
+        && let Some(mut artifacts) = outcome.results.artifacts
+    {
+        artifacts.attributes = None;
+        outcome.results.artifacts = Some(artifacts);
+        outcome.results.left_out.clear();
+    }
+
+    let expects_artifacts = !spec.files.artifacts.is_empty() && spec.runner == Runner::Process;
+    if expects_artifacts && outcome.results.artifacts.is_none() && has_succeeded(spec, outcome) {
+        outcome.results = Results::refused("its node has lost its artifacts").into();
+    }
+
+    // A missing artifact is only reported if the attempt has not failed for another reason.
+    if level >= level::PLAIN_FAILURES
+        && outcome.results.fault.starts_with(Results::MISSING_ARTIFACT)
+    {
+        let fault = std::mem::take(&mut outcome.results.fault);
+        if has_succeeded(spec, outcome) {
+            outcome.results.fault = fault;
+        }
+    }
+}
+
+/// How much the results of an attempt count towards the limit of its run.
+fn counted_bytes(run: &Run, task: TaskPosition, level: u32, results: &Results) -> u64 {
+    let mut bytes = results.bytes();
+    if results.artifacts.is_some() && is_needed(run, task) {
+        bytes += 3 * (ARTIFACTS_BYTES + run.spec.tasks[task as usize].name.len());
+    }
+    // A result that no task refers to is only stored in history.
+    if let Some(result) = &results.result
+        && level >= level::SWEEPS
+        && !is_read(run, task)
+    {
+        bytes -= result.len();
+    }
+    bytes as u64
+}
+
+fn has_succeeded(spec: &TaskSpec, outcome: &Outcome) -> bool {
+    outcome.state(&spec.success_codes) == Some(TaskState::Succeeded)
 }
 
 /// The list, if each of its items has the fields that these tasks name.
@@ -100,8 +128,15 @@ pub(crate) fn keep(
     outcome: &Outcome,
     list: Option<ItemList>,
 ) {
-    let result = outcome.results.result.clone().filter(|_| is_read(run, task));
-    let artifacts = outcome.results.artifacts.filter(|_| is_needed(run, task));
+    let result = match &outcome.results.result {
+        Some(result) if is_read(run, task) => Some(result.clone()),
+        _ => None,
+    };
+    let artifacts = match outcome.results.artifacts {
+        Some(artifacts) if is_needed(run, task) => Some(artifacts),
+        _ => None,
+    };
+
     if result.is_some() || list.is_some() || artifacts.is_some() {
         let kept = run.tasks[task as usize].results.get_or_insert_default();
         kept.results.extend(result.map(|result| (ordinal, result)));

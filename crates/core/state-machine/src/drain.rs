@@ -53,25 +53,37 @@ fn without_room(state: &State, node: NodeId) -> BTreeSet<u64> {
     };
     let others = state.nodes.values().filter(|other| other.takes_work() && !is_leaving(other));
     let mut others: Vec<_> = others.map(|other| (other, Taken::of(other))).collect();
-    let mut stays = |at: &Assigned| {
-        let run = state.runs.touched(at.run)?;
-        let spec =
-            Some(&run.spec.tasks[at.task as usize]).filter(|spec| spec.checkpoint.is_some())?;
-        let requirements = spec.requirements();
-        let demand =
-            Demand { wants: at.wants, ..Demand::new(&run.spec, spec, requirements.as_deref()) };
+
+    let mut staying = BTreeSet::new();
+    for (seq, assigned) in state.node(node).into_iter().flat_map(|node| &node.assigned) {
+        let Some(run) = state.runs.touched(assigned.run) else { continue };
+        let spec = &run.spec.tasks[assigned.task as usize];
+        if spec.checkpoint.is_none() {
+            continue;
+        }
+
         let quota = state.sharing.quota(&run.spec.owner);
         let held = state.sharing.held(&run.spec.owner);
-        let is_allowed =
-            quota.is_none_or(|quota| quota.fit_count(&Amounts::default(), &held).is_ok());
-        let fits = |(other, taken): &&mut (&Arc<Node>, Taken)| {
+        let is_over_quota =
+            quota.is_some_and(|quota| quota.fit_count(&Amounts::default(), &held).is_err());
+        if run.held.is_some() || is_over_quota {
+            staying.insert(*seq);
+            continue;
+        }
+
+        let requirements = spec.requirements();
+        let mut demand = Demand::new(&run.spec, spec, requirements.as_deref());
+        demand.wants = assigned.wants;
+        let target = others.iter_mut().find(|(other, taken)| {
             taken.room(other, NodeLimits::default()).fit(&demand, 1).is_ok()
-        };
-        let found = others.iter_mut().find(fits).filter(|_| run.held.is_none() && is_allowed);
-        Some(found.map(|(other, taken)| taken.add(other, &demand, 1)).is_none())
-    };
-    let assigned = state.node(node).into_iter().flat_map(|node| &node.assigned);
-    assigned.filter(|(_, at)| stays(at) == Some(true)).map(|(seq, _)| *seq).collect()
+        });
+        if let Some((other, taken)) = target {
+            taken.add(other, &demand, 1);
+        } else {
+            staying.insert(*seq);
+        }
+    }
+    staying
 }
 
 /// Stops everything on the node, once the drain's deadline has passed.

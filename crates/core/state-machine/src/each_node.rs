@@ -76,9 +76,11 @@ pub(crate) fn wait_is_over(
     if !run.tasks[task as usize].has_ended() {
         run.tasks[task as usize].absence_ms = context.now_ms.saturating_add(each.wait_ms);
         let timer = timers::absence(id, task, run);
-        timer.into_iter().for_each(|timer| state.timers.set(timer));
+        if let Some(timer) = timer {
+            state.timers.set(timer);
+        }
         let when = format!("after a wait of {}", model::text::exact_duration_ms(each.wait_ms));
-        end_absent(state, context, (id, task), &when);
+        end_absent(state, context, id, task, &when);
         end::remove_run_if_ended(state, context, id);
     }
 }
@@ -96,7 +98,9 @@ pub(crate) fn make_way(state: &mut State, context: &mut Context, id: RunId) {
         of.live.is_empty() && of.waiting() == absent(state, id, task).len() as u64
     };
     if tasks.clone().all(only_waits) {
-        tasks.for_each(|task| end_absent(state, context, (id, task), "when the next tick comes"));
+        for task in tasks {
+            end_absent(state, context, id, task, "when the next tick comes");
+        }
         end::remove_run_if_ended(state, context, id);
     }
 }
@@ -118,21 +122,17 @@ fn absent(state: &State, id: RunId, task: TaskPosition) -> Vec<(u32, String)> {
     run.tasks[task as usize].queued.iter().filter_map(reason).collect()
 }
 
-fn end_absent(
-    state: &mut State,
-    context: &mut Context,
-    (run, task): (RunId, TaskPosition),
-    when: &str,
-) {
-    for (ordinal, why) in absent(state, run, task) {
-        let Some(of) = state.run_mut(run) else { return };
+fn end_absent(state: &mut State, context: &mut Context, id: RunId, task: TaskPosition, when: &str) {
+    for (ordinal, why) in absent(state, id, task) {
+        let Some(run) = state.run_mut(id) else { return };
         let is_allowed =
-            of.spec.tasks[task as usize].each_node.as_ref().is_some_and(|each| each.allow_absent);
+            run.spec.tasks[task as usize].each_node.as_ref().is_some_and(|each| each.allow_absent);
+        run.tasks[task as usize].uncounted_failed += u64::from(!is_allowed);
+
         let end = if is_allowed { TaskState::Skipped } else { TaskState::Dead };
         let why = format!("{why} {when}");
-        of.tasks[task as usize].uncounted_failed += u64::from(!is_allowed);
         let termination = Termination {
-            run,
+            run: id,
             task,
             wanted: &RangeSet::from_iter([ordinal]),
             state: end,

@@ -77,7 +77,9 @@ fn pending(state: &mut State, context: &mut Context, run: RunId, position: TaskP
     let Some(of) = state.run(run) else { return };
     let task = &of.tasks[position as usize];
     let mut wanted = task.queued.clone();
-    task.retry_state.keys().for_each(|ordinal| _ = wanted.remove(*ordinal));
+    for ordinal in task.retry_state.keys() {
+        wanted.remove(*ordinal);
+    }
     let termination = Termination {
         run,
         task: position,
@@ -114,7 +116,7 @@ fn total(state: &mut State, context: &mut Context, run: RunId, position: TaskPos
     end::remove_run_if_ended(state, context, run);
 }
 
-/// Ends a run like a cancel. If its `finally` tasks have begun, it is their own limit.
+/// Ends the main tasks of a run whose time limit has passed, or its `finally` tasks if those have begun.
 fn run_limit(state: &mut State, context: &mut Context, id: RunId) {
     let Some(run) = state.run_mut(id) else { return };
     let spec = run.spec.clone();
@@ -122,6 +124,9 @@ fn run_limit(state: &mut State, context: &mut Context, id: RunId) {
     let Some(graph) = &mut run.graph else { return };
     let is_finally = graph.finally_ms.is_some();
     graph.has_timed_out |= !is_finally && !is_canceled;
+    run.abandon_children("the time limit of its parent has passed", is_finally);
+    context.unsettled.insert(id);
+
     let (why, waiting, failure) = if is_finally {
         (
             "the time limit of `finally` has passed",
@@ -135,15 +140,21 @@ fn run_limit(state: &mut State, context: &mut Context, id: RunId) {
             (124, "timed_out: the time limit of the run has passed"),
         )
     };
-    run.abandon_children("the time limit of its parent has passed", is_finally);
-    context.unsettled.insert(id);
     let because = &Arc::new(Cause::new(Actor::Timeout, why));
-    for (of, task) in spec.tasks.iter().zip(0..).filter(|(of, _)| of.graph.is_finally == is_finally)
-    {
-        let wanted = &of.ordinals(None);
-        let stop = Some(StopCause::Deadline);
-        let termination =
-            Termination { run: id, task, wanted, state: waiting, stop, because, failure };
+
+    for (task, position) in spec.tasks.iter().zip(0..) {
+        if task.graph.is_finally != is_finally {
+            continue;
+        }
+        let termination = Termination {
+            run: id,
+            task: position,
+            wanted: &task.ordinals(None),
+            state: waiting,
+            stop: Some(StopCause::Deadline),
+            because,
+            failure,
+        };
         termination::terminate_elements(state, context, &termination);
     }
     termination::release_for_finally(state, id);

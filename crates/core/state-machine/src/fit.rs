@@ -57,9 +57,12 @@ pub struct Taken {
 impl Taken {
     /// What the attempts on a node have now.
     pub fn of(node: &Node) -> Taken {
-        let counted = node.counted_in_use.clone();
-        let gpus = node.gpus_in_use.clone();
-        Taken { allocated: node.allocated, counted, gpus, running: node.running() }
+        Taken {
+            allocated: node.allocated,
+            counted: node.counted_in_use.clone(),
+            gpus: node.gpus_in_use.clone(),
+            running: node.running(),
+        }
     }
 
     /// The node with this much taken.
@@ -222,23 +225,26 @@ static NO_GPUS: GpuUse = GpuUse::NONE;
 impl<'a> Room<'a> {
     /// The node as it is now.
     pub fn now(node: &'a Node, limits: NodeLimits) -> Room<'a> {
-        let allocated = node.allocated;
-        let running = node.running();
         Room {
             node,
-            allocated,
+            allocated: node.allocated,
             counted: &node.counted_in_use,
             gpus: &node.gpus_in_use,
-            running,
+            running: node.running(),
             limits,
         }
     }
 
     /// The node without any tasks.
     pub fn empty(node: &'a Node) -> Room<'a> {
-        let allocated = Resources::default();
-        let limits = NodeLimits::default();
-        Room { node, allocated, counted: &NOTHING, gpus: &NO_GPUS, running: 0, limits }
+        Room {
+            node,
+            allocated: Resources::default(),
+            counted: &NOTHING,
+            gpus: &NO_GPUS,
+            running: 0,
+            limits: NodeLimits::default(),
+        }
     }
 
     /// What has to be unallocated beside a task when it is placed: its headroom, and other load if it counts that.
@@ -256,34 +262,45 @@ impl<'a> Room<'a> {
         if demand.only.is_some_and(|only| only != self.node.id) {
             return Err(Misfit::OtherNode);
         }
-        let capacity = self.node.capacity;
-        let wants = demand.wants;
-        let limit = demand.placement.limit(capacity);
-        let mut most = most;
-        let lacking = demand.capabilities.without(self.node.capabilities());
+
+        let missing = demand.capabilities.without(self.node.capabilities());
         let is_unasked = self.node.takes() == foreign::Takes::IfAsked
             && !self.node.is_asked_for(demand.requirements);
-        if is_unasked || lacking != Capabilities::NONE {
-            demand.requirements.map_or(Ok(()), |requirements| self.node.accepts(requirements))?;
-            return Err(if is_unasked { Misfit::NotAsked } else { Misfit::Unsupported(lacking) });
+        if is_unasked || missing != Capabilities::NONE {
+            // An unmet constraint is reported first.
+            if let Some(requirements) = demand.requirements {
+                self.node.accepts(requirements)?;
+            }
+            return Err(if is_unasked { Misfit::NotAsked } else { Misfit::Unsupported(missing) });
         }
-        if let Some(requirements) = demand.requirements {
-            most = self.fit_requirements(requirements, most)?;
-        }
+        let most = match demand.requirements {
+            Some(requirements) => self.fit_requirements(requirements, most)?,
+            None => most,
+        };
+
+        let limit = demand.placement.limit(self.node.capacity);
         let mut taken = self.allocated;
         if demand.placement.by == By::Measured {
             taken.add(self.limits.foreign);
         }
-        let count = limit.fit_count(taken, wants, most);
-        if limit.has_room(taken, wants) && self.running < self.limits.tasks_max {
-            let Placement { count_disk, headroom_percent, .. } = demand.placement;
-            if count_disk && self.limits.free_disk_percent.unwrap_or(0) < headroom_percent.max(1) {
-                return Err(Misfit::Disk);
-            }
-            return Ok(count.min(self.limits.tasks_max - self.running));
+        if !limit.has_room(taken, demand.wants) || self.running >= self.limits.tasks_max {
+            return Err(self.why_no_room(demand.wants, limit));
         }
+
+        let Placement { count_disk, headroom_percent, .. } = demand.placement;
+        if count_disk && self.limits.free_disk_percent.unwrap_or(0) < headroom_percent.max(1) {
+            return Err(Misfit::Disk);
+        }
+
+        let count = limit.fit_count(taken, demand.wants, most);
+        Ok(count.min(self.limits.tasks_max - self.running))
+    }
+
+    /// Why an element does not fit within `limit`, which is the capacity of the node less the headroom.
+    fn why_no_room(&self, wants: Resources, limit: Resources) -> Misfit {
+        let capacity = self.node.capacity;
         let nothing = Resources::default();
-        Err(if !capacity.has_room(nothing, wants) {
+        if !capacity.has_room(nothing, wants) {
             Misfit::TooSmall
         } else if !limit.has_room(nothing, wants) {
             Misfit::TooSmallForHeadroom
@@ -295,7 +312,7 @@ impl<'a> Room<'a> {
             Misfit::Headroom
         } else {
             Misfit::Busy
-        })
+        }
     }
 
     fn fit_requirements(&self, requirements: &Requirements, most: u64) -> Result<u64, Misfit> {

@@ -47,9 +47,14 @@ impl State {
 
     fn check_run(&self, id: RunId, run: &Run, queue: &BTreeSet<QueueEntry>) -> Vec<&'static str> {
         let mut faults = Vec::new();
-        let mut check = |holds: bool, fault| faults.extend((!holds).then_some(fault));
+        let mut check = |holds: bool, fault| {
+            if !holds {
+                faults.push(fault);
+            }
+        };
         check(id <= self.last_run, "its number is above the last one given");
         check(!run.has_ended(), "it has ended but is still stored");
+
         if let Some(graph) = &run.graph {
             check(
                 graph.counts == run.count_graph(&graph.topology),
@@ -63,6 +68,7 @@ impl State {
             );
             check(self.dangling_link(id, run).is_none(), "it is linked to a run that has ended");
         }
+
         for ((task, spec), position) in run.tasks.iter().zip(&run.spec.tasks).zip(0..) {
             let array = spec.indices();
             let waits =
@@ -72,6 +78,7 @@ impl State {
             check(!task.live.keys().any(waits), "an element is both waiting and placed");
             let is_queued = |ordinal| task.queued.contains(ordinal);
             check(!task.delayed.iter().any(is_queued), "an element is both queued and delayed");
+
             let has_timers = task.delayed == self.delayed(id, position);
             check(has_timers, "its timers disagree with its delayed elements");
             let is_due = |(ordinal, retry_state): (&u32, &RetryState)| {
@@ -83,15 +90,18 @@ impl State {
             check(all_wait, "an element that is not waiting has a retry state");
             let goes_on = task.progress.iter().all(|(ordinal, _)| task.is_under_way(ordinal));
             check(goes_on, "an element that has ended has a checkpoint");
+
             let parallel_max = array.parallel_max() as usize;
             let is_within = parallel_max == 0 || task.live.len() <= parallel_max;
             check(is_within, "more elements are placed than its parallel limit allows");
+
             let has_succeeded = task.live.values().filter(|live| live.succeeded.is_some()).count();
             let is_whole = task.live.len() as u64 == spec.at_once();
             let may_wait = has_succeeded == 0 || is_whole && has_succeeded < task.live.len();
             check(may_wait, "a member has succeeded, and waits for nobody");
             let goes_on = task.live.values().any(|live| !live.is_being_ended());
             check(spec.gang.is_none() || is_whole || !goes_on, "a gang runs in part");
+
             let is_in_queue = queue.contains(&(self.shape(run, (id, position)), id, position));
             let agrees = is_in_queue == run.can_place_more(position);
             check(agrees, "the queue disagrees with what is queued");
@@ -113,11 +123,15 @@ impl State {
     /// Checks everything that is derived from the runs.
     fn check_indexes(&self, queue: &BTreeSet<QueueEntry>, broken: &mut Vec<String>) {
         let mut check = |holds: bool, fault: &str| {
-            broken.extend((!holds).then(|| fault.to_owned()));
+            if !holds {
+                broken.push(fault.to_owned());
+            }
         };
+
         let is_known = |run: &RunId| self.runs.contains(*run);
         let queue_is_known = queue.iter().all(|(_, run, _)| is_known(run));
         check(queue_is_known, "queue: it refers to an unknown run");
+
         let mut others = BTreeSet::new();
         for (timer, _) in self.timers.iter() {
             match timer {
@@ -128,13 +142,18 @@ impl State {
             }
         }
         check(others == self.expected_timers(), "timers: they disagree with tokens or drains");
+
         let named = self.runs.iter().filter(|(_, run)| !run.spec.name.is_empty());
         let names: BTreeSet<_> =
             named.map(|(id, run)| (run.spec.name.as_str().into(), id)).collect();
         check(names.iter().eq(self.names.iter()), "names: they disagree with the runs");
+
         let mut graphs = GraphIndex::default();
-        self.runs.iter().for_each(|(id, run)| graphs.insert(id, &run));
+        for (id, run) in self.runs.iter() {
+            graphs.insert(id, &run);
+        }
         check(graphs == self.graphs, "graphs: the index disagrees with the runs");
+
         let of_run = |run: &Run| run.tasks.iter().map(TaskRun::waiting).sum::<u64>();
         let waiting: u64 = self.runs.iter().map(|(_, run)| of_run(&run)).sum();
         check(waiting == self.waiting, "waiting: its sum disagrees with the runs");
@@ -153,7 +172,9 @@ impl State {
         let mut locks = Locks::default();
         for (_, run) in self.runs.iter() {
             let tasks = run.spec.tasks.iter().zip(run.tasks.iter());
-            tasks.for_each(|(spec, task)| locks.take(&spec.locks, task.live.len() as u64));
+            for (spec, task) in tasks {
+                locks.take(&spec.locks, task.live.len() as u64);
+            }
         }
         if !locks.all_held().eq(self.locks.all_held()) {
             broken.push("locks: what is held disagrees with what is placed".to_owned());
@@ -194,7 +215,9 @@ impl State {
         for (timer, ordinals) in self.timers.iter() {
             let Timer::Task { run: of, task: position, purpose, .. } = timer else { continue };
             if (*of, *position, *purpose) == (run, task, TaskTimer::Retry) {
-                ordinals.ranges().for_each(|range| delayed.insert_range(range));
+                for range in ordinals.ranges() {
+                    delayed.insert_range(range);
+                }
             }
         }
         delayed
@@ -208,39 +231,44 @@ impl State {
             }
         }
         broken.extend(self.duplicate_drain().map(str::to_owned));
+
         for (id, node) in &self.nodes {
             let mut fault = |what: &str| broken.push(format!("node {id}: {what}"));
             if placed.get(id).copied().unwrap_or_default() != node.assigned.len() as u64 {
                 fault("it has assignments that no run knows");
             }
+
             let mut allocated = Resources::default();
             let prefetched = node.assigned.values().filter(|assigned| assigned.prefetched).count();
             for assigned in node.assigned.values().filter(|assigned| !assigned.prefetched) {
                 allocated.add(assigned.own());
             }
             let mut counted = Counted::default();
-            node.assigned.values().for_each(|assigned| counted.add(&assigned.counted));
+            for assigned in node.assigned.values() {
+                counted.add(&assigned.counted);
+            }
             if allocated != node.allocated
                 || counted != node.counted_in_use
                 || prefetched as u64 != node.prefetched
             {
                 fault("its sums disagree with its assignments");
             }
+
             let loans = node.assigned.iter().filter_map(|(seq, at)| Some((at.loan?.lender, *seq)));
             let loans: BTreeSet<_> = loans.collect();
             if !node.has_all_lenders() || !loans.iter().eq(node.borrowers.iter()) {
                 fault("its loans disagree with its assignments");
             }
+
             if node.assigned.get_max().is_some_and(|(seq, _)| *seq > node.last_seq) {
                 fault("an assignment is numbered above the last one");
             }
             let epoch_min = self.cluster.map_or(0, Cluster::epoch_min);
-            node.fault(epoch_min)
-                .into_iter()
-                .chain(self.unstopped_after_drain(node))
-                .for_each(&mut fault);
-            let low = node.assigned.iter().find(|(_, assigned)| assigned.prefetched);
-            if low.is_some_and(|(seq, _)| *seq < node.prefetched_seq_min) {
+            for what in node.fault(epoch_min).into_iter().chain(self.unstopped_after_drain(node)) {
+                fault(what);
+            }
+            let first_prefetched = node.assigned.iter().find(|(_, assigned)| assigned.prefetched);
+            if first_prefetched.is_some_and(|(seq, _)| *seq < node.prefetched_seq_min) {
                 fault("a prefetched attempt is below `prefetched_seq_min`");
             }
         }
@@ -264,9 +292,9 @@ impl State {
             if run.tasks[task].live.get(&at.ordinal).is_some_and(|live| live.started_us > 0) {
                 holdings.start(owner, dominant(at.wants, &at.counted));
             }
-            holdings
-                .preemptible
-                .extend(run.spec.tasks[task].preemptible.then_some((at.run, at.task)));
+            if run.spec.tasks[task].preemptible {
+                holdings.preemptible.insert((at.run, at.task));
+            }
         }
         holdings
     }

@@ -57,7 +57,10 @@ impl Locks {
 
     /// Takes the locks of this many elements. The planner does so on its own copy.
     pub fn take(&mut self, wants: &Counted, elements: u64) {
-        for (name, amount) in wants.iter().filter(|_| elements > 0) {
+        if elements == 0 {
+            return;
+        }
+        for (name, amount) in wants.iter() {
             let held = self.held.entry(name.into()).or_default();
             *held = held.saturating_add(amount.saturating_mul(elements));
         }

@@ -30,7 +30,9 @@ pub(crate) fn insert(
     let encoded = limited.as_deref().unwrap_or(encoded);
     let id = RunId(state.last_run.0 + 1);
     state.last_run = ElementNumbers::of(id, &run.spec).map_or(id, |numbers| RunId(numbers.last()));
-    timers::of_run(state.level, id, &run).for_each(|timer| state.timers.set(timer));
+    for timer in timers::of_run(state.level, id, &run) {
+        state.timers.set(timer);
+    }
     context.events.push(Event::RunCreated { run: id });
     context.unsettled.extend(run.graph.as_ref().map(|_| id));
     if context.level >= level::GUESSES {

@@ -277,7 +277,9 @@ impl Node {
     /// Those that have borrowed from an attempt that has ended keep the CPUs: as their own, or
     /// from the attempt that had lent them first.
     fn end_loans(&mut self, seq: u64, mut own_loan: Option<Loan>) {
-        own_loan.iter().for_each(|loan| _ = self.borrowers.remove(&(loan.lender, seq)));
+        if let Some(loan) = &own_loan {
+            self.borrowers.remove(&(loan.lender, seq));
+        }
         for borrower in self.borrowers_of(seq).collect::<Vec<_>>() {
             self.borrowers.remove(&(seq, borrower));
             let Some(assigned) = self.assigned.get_mut(&borrower) else { continue };
@@ -297,11 +299,9 @@ impl Node {
     pub(crate) fn set_loan(&mut self, seq: u64, loan: Loan) -> Option<(u64, u64)> {
         let assigned = self.assigned.get_mut(&seq)?;
         let before = assigned.own();
-        assigned
-            .loan
-            .replace(loan)
-            .iter()
-            .for_each(|old| _ = self.borrowers.remove(&(old.lender, seq)));
+        if let Some(old) = assigned.loan.replace(loan) {
+            self.borrowers.remove(&(old.lender, seq));
+        }
         self.borrowers.insert((loan.lender, seq));
         self.allocated.sub(before);
         self.allocated.add(assigned.own());

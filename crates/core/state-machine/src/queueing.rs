@@ -22,7 +22,9 @@ impl State {
     /// Updates the place of all tasks of a run in the queue.
     pub(crate) fn update_queue_of_run(&mut self, run: RunId) {
         let tasks = self.runs.touched(run).map_or(0, |run| run.tasks.len());
-        (0..tasks as TaskPosition).for_each(|task| self.update_queue(run, task));
+        for task in 0..tasks as TaskPosition {
+            self.update_queue(run, task);
+        }
     }
 
     /// Removes all tasks of a run from the queue.

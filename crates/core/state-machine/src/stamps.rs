@@ -24,7 +24,8 @@ impl State {
 
     /// Takes the time of a batch.
     pub(crate) fn advance_time(&mut self, header: &Header) {
-        let Some(clock) = header.clock.filter(|_| header.level >= level::CLOCKS) else {
+        let clock = if header.level >= level::CLOCKS { header.clock } else { None };
+        let Some(clock) = clock else {
             self.time_ms = self.time_ms.max(header.time_ms);
             return;
         };

@@ -83,7 +83,9 @@ impl GraphIndex {
         let Some(graph) = &run.graph else { return };
         self.count += 1;
         self.followers.extend(run.spec.graph.after.iter().map(|after| (after.run, id)));
-        self.parents.extend((!graph.children.live().is_empty()).then_some(id));
+        if !graph.children.live().is_empty() {
+            self.parents.insert(id);
+        }
     }
 }
 
@@ -310,16 +312,20 @@ impl State {
             let uploads = job.tasks.iter().flat_map(|task| &task.files.uploads);
             trees.extend(uploads.flat_map(|upload| [upload.tree, upload.attributes]).flatten());
         });
-        self.runs.iter().for_each(|(_, run)| trees.extend(run.kept_artifacts()));
+        for (_, run) in self.runs.iter() {
+            trees.extend(run.kept_artifacts());
+        }
         trees
     }
 
     fn visit_uploading_jobs(&self, mut visit: impl FnMut(&JobSpec)) {
-        self.runs.iter().for_each(|(_, run)| visit(&run.spec));
+        for (_, run) in self.runs.iter() {
+            visit(&run.spec);
+        }
         let versions = self.jobs.iter().flat_map(|(_, job)| &job.versions);
-        versions
-            .filter(|version| version.has_uploads)
-            .for_each(|version| visit(&version.definition().job));
+        for version in versions.filter(|version| version.has_uploads) {
+            visit(&version.definition().job);
+        }
     }
 
     /// All nodes with a worker part.
@@ -356,7 +362,9 @@ impl State {
 
     /// Adds an API token, and the timer for its expiry.
     pub(crate) fn insert_token(&mut self, token: Token) {
-        token.timer().into_iter().for_each(|timer| self.timers.set(timer));
+        if let Some(timer) = token.timer() {
+            self.timers.set(timer);
+        }
         self.tokens.insert(token);
     }
 
@@ -405,8 +413,12 @@ impl State {
         change(run);
         let after = timers::run_limit(id, run);
         if before != after {
-            before.iter().for_each(|timer| self.timers.clear(timer));
-            after.into_iter().for_each(|timer| self.timers.set(timer));
+            if let Some(timer) = &before {
+                self.timers.clear(timer);
+            }
+            if let Some(timer) = after {
+                self.timers.set(timer);
+            }
         }
     }
 
@@ -451,13 +463,14 @@ impl State {
                 self.owners.remove(spec.owner.as_str());
             }
         }
-        timers::of_run(self.level, id, &run).for_each(|timer| self.timers.clear(&timer));
+        for timer in timers::of_run(self.level, id, &run) {
+            self.timers.clear(&timer);
+        }
         self.sharing.run_times.end_run(id);
         self.graphs.count -= u64::from(run.graph.is_some());
-        spec.graph
-            .after
-            .iter()
-            .for_each(|after| _ = self.graphs.followers.remove(&(after.run, id)));
+        for after in &spec.graph.after {
+            self.graphs.followers.remove(&(after.run, id));
+        }
         Some(run)
     }
 }

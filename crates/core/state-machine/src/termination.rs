@@ -34,58 +34,77 @@ pub(crate) fn terminate_elements(
     context: &mut Context,
     termination: &Termination<'_>,
 ) -> (u64, u64) {
-    let Termination { run: run_id, task: position, wanted, because, .. } = *termination;
+    let Termination { run: run_id, task: position, wanted, .. } = *termination;
     let Some(run) = state.runs.get_mut(run_id) else { return (0, 0) };
     if run.tasks[position as usize].has_ended() {
         return (0, 0);
     }
+
     let spec = &run.spec.tasks[position as usize];
-    let array = spec.indices();
     let final_state = spec.final_state(termination.state);
     // What ends one member of a gang ends all.
-    let members = spec.gang.filter(|_| !wanted.is_empty()).map(|_| spec.ordinals(None));
+    let is_gang = spec.gang.is_some() && !wanted.is_empty();
+    let members = is_gang.then(|| spec.ordinals(None));
     let wanted = members.as_ref().unwrap_or(wanted);
+    let (stopping, stops) = stop_placed(run, &Termination { wanted, ..*termination });
+
     let task = &mut run.tasks[position as usize];
     let waiting = task.waiting();
     let mut ended = RangeSet::new();
-    let mut stops: Vec<(NodeId, Attempt)> = Vec::new();
-    let mut stopping = 0;
     for range in wanted.ranges() {
         ended.extend_from(&task.blocked, range.clone());
         ended.extend_from(&task.queued, range.clone());
-        ended.extend_from(&task.delayed, range.clone());
-        let Some(cause) = termination.stop else { continue };
-        let ordinals: Vec<u32> = task.live.range(range).map(|(&ordinal, _)| ordinal).collect();
-        stopping += ordinals.len() as u64;
-        for ordinal in ordinals {
-            let Some(live) = task.live.get_mut(&ordinal) else { continue };
-            // An attempt that is only interrupted would be retried, so this stop has to replace that.
-            if live.stop.as_ref().is_none_or(|(cause, _)| cause.is_interruption()) {
-                live.stop = Some((cause, because.clone()));
-                let element = Element { run: run_id, task: position, index: array.index(ordinal) };
-                stops.push((live.node, Attempt { element, number: live.number }));
-            }
-        }
+        ended.extend_from(&task.delayed, range);
     }
     for (ordinal, due_ms) in remove_waiting(task, &ended) {
         state.timers.remove_retry(due_ms, run_id, position, ordinal);
     }
+
     task.add_ended(final_state, ended.len());
-    if let Some(ordinal) = ended.first().filter(|_| final_state.is_unsuccessful()) {
+    if final_state.is_unsuccessful()
+        && let Some(ordinal) = ended.first()
+    {
         let (exit_code, summary) = termination.failure;
         let summary = summary.replacen(termination.state.name(), final_state.name(), 1);
-        task.record_failure(Failure { ordinal, exit_code, summary }, members.is_some());
+        task.record_failure(Failure { ordinal, exit_code, summary }, is_gang);
     }
+
     let dequeued = waiting - task.waiting();
     run.note_ended(position, &ended, final_state);
-    context.unsettled.extend(run.graph.as_ref().map(|_| run_id));
+    if run.graph.is_some() {
+        context.unsettled.insert(run_id);
+    }
     state.waiting -= dequeued;
-    let counts = (ended.len(), stopping);
     if dequeued > 0 {
         state.update_queue(run_id, position);
     }
+
+    let counts = (ended.len(), stopping);
     push_events(context, &Termination { state: final_state, ..*termination }, ended, stops);
     counts
+}
+
+/// Marks the placed elements of a termination as stopping. Returns their number, and the attempts whose nodes have
+/// yet to be told.
+fn stop_placed(run: &mut Run, termination: &Termination<'_>) -> (u64, Vec<(NodeId, Attempt)>) {
+    let Termination { run: run_id, task: position, wanted, because, .. } = *termination;
+    let Some(cause) = termination.stop else { return (0, Vec::new()) };
+    let array = run.spec.tasks[position as usize].indices();
+    let task = &mut run.tasks[position as usize];
+
+    let placed = wanted.ranges().flat_map(|range| task.live.range(range));
+    let ordinals: Vec<u32> = placed.map(|(&ordinal, _)| ordinal).collect();
+    let mut stops = Vec::new();
+    for &ordinal in &ordinals {
+        let Some(live) = task.live.get_mut(&ordinal) else { continue };
+        // An attempt that is only interrupted would be retried, so this stop has to replace that.
+        if live.stop.as_ref().is_none_or(|(cause, _)| cause.is_interruption()) {
+            live.stop = Some((cause, because.clone()));
+            let element = Element { run: run_id, task: position, index: array.index(ordinal) };
+            stops.push((live.node, Attempt { element, number: live.number }));
+        }
+    }
+    (ordinals.len() as u64, stops)
 }
 
 /// Stops the placed ones among these elements so that they run again, unless they are being ended
@@ -107,6 +126,7 @@ pub(crate) fn interrupt(
         let number = live.number;
         stops.push((node, run.attempt(id, task, ordinal, number)));
     }
+
     let has_any = !stops.is_empty();
     push_stops(context, stops, cause);
     has_any
@@ -144,7 +164,10 @@ pub(crate) fn cancel_run(
     let Some(run) = state.run_mut(id) else { return (0, 0, 0) };
     run.canceled.get_or_insert_with(|| because.clone());
     run.abandon_children("its parent was canceled", force);
-    context.unsettled.extend(run.graph.as_ref().map(|_| id));
+    if run.graph.is_some() {
+        context.unsettled.insert(id);
+    }
+
     let spec = run.spec.clone();
     let mut ended = 0;
     let mut stopping = 0;
@@ -155,9 +178,11 @@ pub(crate) fn cancel_run(
         let all = task.ordinals(None);
         let (ended_now, stopping_now) =
             cancel_elements(state, context, (id, position), &all, because);
-        (ended, stopping, selected) =
-            (ended + ended_now, stopping + stopping_now, selected + all.len());
+        ended += ended_now;
+        stopping += stopping_now;
+        selected += all.len();
     }
+
     release_for_finally(state, id);
     (ended, stopping, selected - ended - stopping)
 }
@@ -186,12 +211,13 @@ pub(crate) fn if_too_many_failed(
         return;
     }
     task.max_failed_exceeded = true;
+
     let reason = match most {
         0 => "an element failed, and `max_failed` is 0".to_owned(),
         _ => format!("more than {most} of its elements failed"),
     };
     let wanted = spec.ordinals(None);
-    // A server is not left in the middle of a change.
+    // With `each_node`, running elements may finish, so that no machine is left in the middle of a change.
     let stop = spec.each_node.is_none().then_some(StopCause::Cancel);
     let termination = Termination {
         run: run_id,

@@ -92,12 +92,11 @@ impl Timer {
     /// The lowest possible timer of each kind.
     fn lowest() -> [Timer; 4] {
         let at_ms = 0;
-        let run = RunId(0);
         [
             Timer::Token { at_ms, id: "".into() },
             Timer::JoinToken { at_ms, id: [0; 8] },
             Timer::Drain { at_ms, node: NodeId::default() },
-            Timer::Task { at_ms, run, task: 0, purpose: TaskTimer::Retry },
+            Timer::Task { at_ms, run: RunId(0), task: 0, purpose: TaskTimer::Retry },
         ]
     }
 }
@@ -194,24 +193,27 @@ pub(crate) fn deadlines(
         })
 }
 
-/// The time limit of a task that has asked for its approval and not got it, in a state of this level.
+/// The timer that ends a task's wait for approval, if the task waits and this level has such limits.
 pub(crate) fn approval(
     level: u32,
-    (run, task): (RunId, TaskPosition),
-    of: &TaskRun,
+    run: RunId,
+    task: TaskPosition,
+    task_run: &TaskRun,
     spec: &TaskSpec,
 ) -> Option<Timer> {
-    let (after_ms, _) = spec.approval_limit().filter(|_| level >= level::APPROVAL_LIMITS)?;
-    let at_ms = of.ready_ms.filter(|_| of.approved.is_none())?.saturating_add(after_ms);
+    if level < level::APPROVAL_LIMITS || task_run.approved.is_some() {
+        return None;
+    }
+
+    let (after_ms, _) = spec.approval_limit()?;
+    let at_ms = task_run.ready_ms?.saturating_add(after_ms);
     Some(Timer::Task { at_ms, run, task, purpose: TaskTimer::Approval })
 }
 
 /// The same for all tasks of a run.
 pub(crate) fn approvals(level: u32, id: RunId, run: &Run) -> impl Iterator<Item = Timer> {
     let tasks = run.spec.tasks.iter().zip(0..).filter(|(spec, _)| spec.graph.approval.is_some());
-    tasks.filter_map(move |(spec, task)| {
-        approval(level, (id, task), &run.tasks[task as usize], spec)
-    })
+    tasks.filter_map(move |(spec, task)| approval(level, id, task, &run.tasks[task as usize], spec))
 }
 
 /// The end of the wait for nodes that are away, once the task has begun to wait.
@@ -228,7 +230,8 @@ pub(crate) fn run_limit(id: RunId, run: &Run) -> Option<Timer> {
     let limits = &run.spec.graph;
     let at_ms = match graph.finally_ms {
         Some(since_ms) => since_ms.saturating_add(limits.finally_limit_ms()),
-        None => graph.begun_ms.filter(|_| limits.timeout_ms > 0)?.saturating_add(limits.timeout_ms),
+        None if limits.timeout_ms == 0 => return None,
+        None => graph.begun_ms?.saturating_add(limits.timeout_ms),
     };
     Some(Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Run })
 }

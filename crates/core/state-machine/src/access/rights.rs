@@ -94,64 +94,94 @@ pub(super) fn of<'a>(
     if is_unix && person.user.is_empty() {
         return Err(Unadmitted::Left);
     }
-    let is_hers = |rule: &&AccessRule| match rule.id.as_str() {
-        "" => is_named_by(person, &rule.subject),
-        id => id == person.id,
-    };
-    let denies_her_user = |rule: &&AccessRule| {
-        rule.is_denied && rule.subject.strip_prefix("user:") == Some(&person.user)
-    };
-    let (mut rules, of_her_user): (Vec<_>, Vec<_>) =
-        all.filter(|rule| is_hers(rule) || denies_her_user(rule)).partition(is_hers);
-    let is_mapped = rules.iter().any(|rule| rule.maps_user);
-    if let Some(rule) =
-        rules.iter().find(|rule| rule.is_denied).or(of_her_user.first().filter(|_| is_mapped))
-    {
-        return Err(Unadmitted::Denied(rule.subject.clone()));
+    let rules = matching_rules(all, person)?;
+    if rules.is_empty() {
+        return Err(Unadmitted::NoRule);
     }
-    let role_of = |rule: &AccessRule| rule.role.parse().unwrap_or(Role::Viewer);
-    // Where rules disagree, that for herself counts, and then that with the higher role.
-    let is_group = |rule: &AccessRule| {
-        matches!(
-            SubjectKind::split(&rule.subject),
-            Some((SubjectKind::Group | SubjectKind::OidcGroup, _))
-        )
-    };
-    rules.sort_by_key(|rule| (is_group(rule), has_jobs(rule), std::cmp::Reverse(role_of(rule))));
-    let whole = || rules.iter().filter(|rule| !has_jobs(rule));
-    let narrowings = || rules.iter().filter_map(|rule| rule.narrowing.as_ref());
-    let jobs: BTreeSet<JobId> =
-        narrowings().flat_map(|of| &of.jobs).filter_map(|job| job.parse().ok()).collect();
-    let role = match whole().map(|rule| role_of(rule)).max() {
+
+    // The general rules are those that are not limited to certain jobs.
+    let general = || rules.iter().filter(|rule| !has_jobs(rule));
+    let role = match general().map(|rule| role_of(rule)).max() {
         Some(role) if is_unix => role.min(Role::Submitter),
         Some(role) => role,
-        None if rules.is_empty() => return Err(Unadmitted::NoRule),
         None => Role::Submitter,
     };
-    let (run_as, own_owner) =
-        match rules.iter().find(|rule| is_unix || rule.maps_user || !rule.run_as.is_empty()) {
-            Some(rule) if !rule.run_as.is_empty() => (Some(rule.run_as.clone()), actor(person)),
-            Some(_) if !person.user.is_empty() => (Some(person.user.clone()), person.owner.clone()),
-            _ => (None, actor(person)),
-        };
-    let is_own_details =
-        whole().all(|rule| rule.narrowing.as_ref().is_some_and(|of| of.is_own_details));
+
+    let user_rule = rules.iter().find(|rule| is_unix || rule.maps_user || !rule.run_as.is_empty());
+    let (run_as, default_owner) = match user_rule {
+        Some(rule) if !rule.run_as.is_empty() => (Some(rule.run_as.clone()), actor(person)),
+        Some(_) if !person.user.is_empty() => (Some(person.user.clone()), person.owner.clone()),
+        _ => (None, actor(person)),
+    };
+    let owner_rule = rules.iter().find(|rule| !rule.owner.is_empty());
+
+    let narrowings = rules.iter().filter_map(|rule| rule.narrowing.as_ref());
+    let jobs: BTreeSet<JobId> = narrowings
+        .flat_map(|narrowing| &narrowing.jobs)
+        .filter_map(|job| job.parse().ok())
+        .collect();
+    let narrowing = Narrowing {
+        jobs: Vec::from_iter(jobs),
+        is_only_jobs: general().next().is_none(),
+        is_own_details: general()
+            .all(|rule| rule.narrowing.as_ref().is_some_and(|narrowing| narrowing.is_own_details)),
+        person: person.id.clone(),
+    };
+
     Ok(Rights {
         role,
-        owner: rules
-            .iter()
-            .find(|rule| !rule.owner.is_empty())
-            .map_or(own_owner, |rule| rule.owner.clone()),
+        owner: owner_rule.map_or(default_owner, |rule| rule.owner.clone()),
         run_as,
-        allow_exec: whole().any(|rule| rule.allow_exec),
-        narrowing: Narrowing {
-            jobs: Vec::from_iter(jobs),
-            is_only_jobs: whole().next().is_none(),
-            is_own_details,
-            person: person.id.clone(),
-        },
+        allow_exec: general().any(|rule| rule.allow_exec),
+        narrowing,
         rules: rules.iter().map(|rule| rule.subject.clone()).collect(),
     })
+}
+
+/// The rules that apply to a person, in order of precedence. Fails if a rule denies access to the person, or to
+/// the Unix user that the person is mapped to.
+fn matching_rules<'a>(
+    all: impl Iterator<Item = &'a AccessRule>,
+    person: &Person,
+) -> Result<Vec<&'a AccessRule>, Unadmitted> {
+    let mut rules = Vec::new();
+    let mut user_denial = None;
+    for rule in all {
+        let applies = match rule.id.as_str() {
+            "" => is_named_by(person, &rule.subject),
+            id => id == person.id,
+        };
+        if applies {
+            rules.push(rule);
+        } else if rule.is_denied && rule.subject.strip_prefix("user:") == Some(&person.user) {
+            user_denial.get_or_insert(rule);
+        }
+    }
+
+    if let Some(denial) = rules.iter().find(|rule| rule.is_denied) {
+        return Err(Unadmitted::Denied(denial.subject.clone()));
+    }
+    if let Some(denial) = user_denial
+        && rules.iter().any(|rule| rule.maps_user)
+    {
+        return Err(Unadmitted::Denied(denial.subject.clone()));
+    }
+
+    // A rule for the person precedes one for a group. Then general rules come first, and then higher roles.
+    rules
+        .sort_by_key(|rule| (is_for_group(rule), has_jobs(rule), std::cmp::Reverse(role_of(rule))));
+    Ok(rules)
+}
+
+fn role_of(rule: &AccessRule) -> Role {
+    rule.role.parse().unwrap_or(Role::Viewer)
+}
+
+fn is_for_group(rule: &AccessRule) -> bool {
+    matches!(
+        SubjectKind::split(&rule.subject),
+        Some((SubjectKind::Group | SubjectKind::OidcGroup, _))
+    )
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub(crate) fn apply(
     change: &ChangeAccess,
 ) -> Result<Answer, Refusal> {
     let because = change.because.clone().unwrap_or_default();
-    let mut only = None;
+    let mut only_person = None;
     let audited = match proto::required(change.kind.as_ref(), "kind")? {
         Kind::SetRule(rule) => {
             let rule = AccessRule {
@@ -33,11 +33,13 @@ pub(crate) fn apply(
         }
         Kind::RemoveRules(subject) => {
             let keys: Vec<_> = state.access.rules_of(subject).map(key).collect();
-            keys.iter().for_each(|key| _ = state.access.rules.remove(key));
+            for key in &keys {
+                state.access.rules.remove(key);
+            }
             (!keys.is_empty()).then(|| (Action::RemoveRule, subject.clone()))
         }
         Kind::SetPerson(person) => {
-            only = Some(person.id.as_str());
+            only_person = Some(person.id.as_str());
             set_person(state, person.clone())?;
             None
         }
@@ -46,12 +48,9 @@ pub(crate) fn apply(
             begin_login(&mut state.access, login)?.map(|who| (Action::LogIn, who))
         }
         Kind::RenewLogin(login) => {
-            state
-                .access
-                .logins
-                .get_mut(&login.id)
-                .into_iter()
-                .for_each(|old| *old = Arc::new(login.clone()));
+            if let Some(stored) = state.access.logins.get_mut(&login.id) {
+                *stored = Arc::new(login.clone());
+            }
             return Ok(Answer::Done);
         }
         Kind::EndLogin(id) => {
@@ -61,11 +60,12 @@ pub(crate) fn apply(
                 .map(|person| (Action::LogOut, actor(person)))
         }
     };
+
     if let Some((action, on)) = audited {
         context.record_change(Change::new(action, on, &because, change.from.as_ref()));
     }
     if !matches!(change.kind, Some(Kind::BeginLogin(_) | Kind::EndLogin(_))) {
-        scheduling::follow_rights(state, context, only, &Cause::from(because));
+        scheduling::follow_rights(state, context, only_person, &Cause::from(because));
     }
     Ok(Answer::Done)
 }
@@ -77,7 +77,9 @@ fn set_rule(access: &mut Access, rule: AccessRule) -> Result<(Action, String), R
     {
         return Err(Refusal::Full { what: "rules for access" });
     }
-    replaced.iter().for_each(|key| _ = access.rules.remove(key));
+    for key in &replaced {
+        access.rules.remove(key);
+    }
     let action = if rule.is_denied { Action::Deny } else { Action::Allow };
     let on = if rule.role.is_empty() {
         rule.subject.clone()
@@ -128,7 +130,10 @@ fn begin_login(access: &mut Access, login: &Login) -> Result<Option<String>, Ref
 fn set_person(state: &mut State, mut person: Person) -> Result<(), Refusal> {
     match state.access.person(&person.id) {
         Some(known) if known.seen_ms > person.seen_ms => return Ok(()),
-        Some(known) => (person.name, person.owner) = (known.name.clone(), known.owner.clone()),
+        Some(known) => {
+            person.name = known.name.clone();
+            person.owner = known.owner.clone();
+        }
         None if state.access.people.len() >= Access::PEOPLE_MAX => {
             return Err(Refusal::Full { what: "people" });
         }

@@ -24,6 +24,7 @@ pub(crate) fn apply(
     if state.nodes.values().any(|node| node.name == add.name) {
         return Err(Refusal::NodeNameTaken);
     }
+
     let node = Node {
         id,
         name: add.name.clone(),
@@ -32,13 +33,14 @@ pub(crate) fn apply(
             memory_bytes: processor.memory_bytes,
         },
         labels: add.labels.iter().map(|label| (label.key.clone(), label.value.clone())).collect(),
-        // It never has another, since that would claim that its tasks are gone.
+        // The supervisor of a processor never changes: a new one would mean that its tasks are gone.
         supervisor: SupervisorId(id.0),
         epoch: 1 + state.epoch_floor.max(state.cluster.map_or(0, Cluster::epoch_min)),
         processor: Some(Arc::new(processor.clone())),
         ..Node::default()
     };
     state.nodes.insert(id, Arc::new(node));
+
     let on = format!("{} at {}", add.name, processor.url);
     let because = add.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::AddNode, on, &because, add.from.as_ref()));

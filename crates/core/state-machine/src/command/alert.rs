@@ -34,20 +34,22 @@ pub(crate) fn set_receiver(
             Action::RemoveReceiver
         }
     };
+
     let alerts = &mut state.alerts;
     alerts.for_cluster.remove(&set.name);
-    alerts
-        .for_cluster
-        .extend((set.for_cluster && set.receiver.is_some()).then(|| set.name.clone()));
+    if set.for_cluster && set.receiver.is_some() {
+        alerts.for_cluster.insert(set.name.clone());
+    }
     if alerts.for_cluster.is_empty() {
         alerts.troubles.clear();
     }
+
     let because = set.because.clone().unwrap_or_default();
     context.record_change(Change::new(action, set.name.clone(), &because, set.from.as_ref()));
     Ok(Answer::Done)
 }
 
-/// Only a change raises an alert, so a new leader repeats none.
+/// Records that a trouble has begun or ended. Only a change raises an alert, so a new leader repeats none.
 pub(crate) fn note_trouble(
     state: &mut State,
     context: &mut Context,
@@ -56,14 +58,15 @@ pub(crate) fn note_trouble(
     let trouble: Trouble = note.trouble.parse().map_err(|()| proto::InvalidField("trouble"))?;
     let alerts = &mut state.alerts;
     let key = (trouble, note.subject.clone());
-    let is_news = if note.is_over {
+    let has_changed = if note.is_over {
         alerts.troubles.remove(&key).is_some()
     } else {
         !alerts.for_cluster.is_empty() && alerts.troubles.insert(key).is_none()
     };
-    if !is_news || note.summary.is_empty() {
+    if !has_changed || note.summary.is_empty() {
         return Ok(Answer::Done);
     }
+
     for name in alerts.for_cluster.clone() {
         let target = AlertTarget::Receiver(name);
         let webhook = Webhook {

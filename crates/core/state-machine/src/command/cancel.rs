@@ -38,7 +38,8 @@ pub(crate) fn apply(
     Ok(Answer::Canceled { ended, stopping, already_ended })
 }
 
-/// Cancels the selected elements of some tasks, and counts them as a cancel of a run does.
+/// Cancels the selected elements of some tasks. Returns how many have ended, how many are being stopped, and how
+/// many had ended before.
 fn cancel_tasks(
     state: &mut State,
     context: &mut Context,
@@ -48,6 +49,7 @@ fn cancel_tasks(
 ) -> (u64, u64, u64) {
     let id = RunId(cancel.run);
     let Some(spec) = state.run(id).map(|run| run.spec.clone()) else { return (0, 0, 0) };
+
     let mut ended = 0;
     let mut stopping = 0;
     let mut already_ended = 0;
@@ -60,6 +62,7 @@ fn cancel_tasks(
                 .map(|range| *range.start()..=(*range.end()).min(count - 1))
                 .collect()
         };
+
         let (ended_now, stopping_now) =
             termination::cancel_elements(state, context, (id, task), &wanted, because);
         ended += ended_now;

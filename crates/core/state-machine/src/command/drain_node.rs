@@ -25,20 +25,23 @@ pub(crate) fn drain(
     if drain.resent && state.drain(node).is_none() {
         return Ok(Answer::Draining);
     }
+
     let because = drain.because.clone().unwrap_or_default();
     // Without a worker part there are no tasks to wait for.
-    let wait_ms = drain.wait_ms.filter(|_| state.node(node).is_some());
+    let wait_ms = if state.node(node).is_some() { drain.wait_ms } else { None };
     let until_ms = wait_ms.map(|wait_ms| context.now_ms.saturating_add(wait_ms));
     let since_ms = clear_drain(state, node).map_or(context.now_ms, |before| before.since_ms);
     let new = Drain { because: because.clone().into(), since_ms, until_ms, stops: false };
     state.set_drain(node, Some(new));
+
     let at_once = wait_ms == Some(0);
-    if let Some(until_ms) = until_ms.filter(|_| !at_once) {
+    if !at_once && let Some(until_ms) = until_ms {
         state.timers.set(Timer::Drain { at_ms: until_ms, node });
     }
     if !drain.resent {
         context.events.push(Event::NodeDraining { node });
     }
+
     if at_once {
         drain::stop(state, context, node)
     } else {
@@ -77,7 +80,9 @@ pub(crate) fn resume(
 /// Removes a node's drain and its timer.
 pub(super) fn clear_drain(state: &mut State, node: NodeId) -> Option<Drain> {
     let drain = state.set_drain(node, None)?;
-    if let Some(until_ms) = drain.until_ms.filter(|_| !drain.stops) {
+    if !drain.stops
+        && let Some(until_ms) = drain.until_ms
+    {
         state.timers.clear(&Timer::Drain { at_ms: until_ms, node });
     }
     Some(drain)

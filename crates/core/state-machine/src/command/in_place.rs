@@ -28,12 +28,14 @@ impl Place {
         Some(Place { node, borrowed: on.assigned.get(&seq)?.loan, lent: lent.collect() })
     }
 
-    /// Gives it to the next attempt of an element, if that is queued.
+    /// Gives this place to the next attempt of an element, if the element is queued.
     pub(super) fn take(
         self,
         state: &mut State,
         context: &mut Context,
-        (run, task, ordinal): (RunId, TaskPosition, u32),
+        run: RunId,
+        task: TaskPosition,
+        ordinal: u32,
     ) {
         let ordinals = vec![Range { first: ordinal, last: ordinal }];
         let pick = Pick { run: run.0, task, ordinals, ..Pick::default() };
@@ -41,12 +43,14 @@ impl Place {
         if !place::is_queued(state, context, &pick) {
             return;
         }
-        place::assign(state, context, (self.node, epoch), &pick, self.borrowed);
+
+        place::assign(state, context, self.node, epoch, &pick, self.borrowed);
         state.waiting -= 1;
         state.update_queue(run, task);
         for (seq, loan) in self.lent {
             lend_again(state, self.node, seq, loan.since(context));
         }
+
         if state.drain(self.node).is_some() {
             context.events.retain(
                 |event| !matches!(event, Event::NodeDrained { node } if *node == self.node),

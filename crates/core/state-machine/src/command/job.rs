@@ -23,12 +23,14 @@ pub(crate) fn apply(
 ) -> Result<Answer, Refusal> {
     let definitions = check(state, apply)?;
     scheduling::note_wall_clock(state, context, apply.now_ms);
+
+    let because = apply.because.clone().unwrap_or_default();
+    let token = apply.from.as_ref().map_or("", |from| &from.token);
     let mut applied = Vec::new();
     for (definition, wanted) in definitions.iter().zip(&apply.jobs) {
         let id = definition.id();
         let next = state.next_version(&id, &wanted.digest);
         if next.changed {
-            let because = apply.because.clone().unwrap_or_default();
             let version = JobVersion {
                 number: next.version,
                 definition: wanted.definition[..].into(),
@@ -36,26 +38,22 @@ pub(crate) fn apply(
                 digest: wanted.digest[..].try_into().expect("its length was checked"),
                 applied_ms: context.now_ms,
                 because: Arc::new(because.clone().into()),
-                token: apply.from.as_ref().map_or("", |from| &from.token).into(),
+                token: token.into(),
                 is_operator: apply.is_operator,
             };
             let change = JobChange::Applied { version: next.version };
             context.events.push(Event::job(&id, change, &version.because));
             add_version(state, context, definition, version, apply.now_ms);
+
             let on = format!("{id}@{}", next.version);
             context.record_change(Change::new(Action::ApplyJob, on, &because, apply.from.as_ref()));
         }
         applied.push(next);
     }
+
     // The token was valid when the request arrived, but may have been revoked or expired since.
-    let token = apply.from.as_ref().map_or("", |from| &from.token);
     if state.access.person(token).is_some() {
-        scheduling::follow_rights(
-            state,
-            context,
-            Some(token),
-            &apply.because.clone().unwrap_or_default().into(),
-        );
+        scheduling::follow_rights(state, context, Some(token), &because.into());
     } else if !token.is_empty() && state.tokens.get(token).is_none() {
         let why = "the token that the job was applied with is no longer valid";
         scheduling::pause_unauthorized(state, context, token, why);
@@ -67,13 +65,14 @@ pub(crate) fn apply(
 fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal> {
     let mut definitions = Vec::new();
     let mut ids = BTreeSet::new();
-    let mut new = 0;
+    let mut new_count = 0;
     for JobToApply { definition, digest, if_version } in &apply.jobs {
         let definition = decode(definition)?;
         let id = definition.id();
         if digest.len() != 16 || !ids.insert(id.clone()) {
             return Err(proto::InvalidField("jobs").into());
         }
+
         let job = state.jobs.get(&id);
         if job.is_some_and(|job| *job.owner != *definition.job.owner) {
             return Err(Refusal::OtherOwner { name: id.to_string() });
@@ -82,14 +81,20 @@ fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal
         if let Some(expected) = if_version.filter(|expected| *expected != current) {
             return Err(Refusal::OtherVersion { job: id, current, expected });
         }
-        if let Some(job) = job.filter(|_| state.next_version(&id, digest).changed) {
+        if let Some(job) = job
+            && state.next_version(&id, digest).changed
+        {
             require_ticks_recorded(job, apply.ticks_until_ms)?;
         }
-        new += usize::from(job.is_none());
+
+        new_count += usize::from(job.is_none());
         definitions.push(definition);
     }
+
     let bytes: u64 = apply.jobs.iter().map(|job| job.definition.len() as u64).sum();
-    if state.jobs.len() + new > Jobs::MAX || state.jobs.totals().bytes + bytes > Jobs::BYTES_MAX {
+    if state.jobs.len() + new_count > Jobs::MAX
+        || state.jobs.totals().bytes + bytes > Jobs::BYTES_MAX
+    {
         return Err(Refusal::Full { what: "registered jobs" });
     }
     Ok(definitions)
@@ -130,49 +135,41 @@ fn add_version(
     let earlier = state.jobs.get(&id).map(|job| job.current().definition().schedules);
     let earlier = earlier.unwrap_or_default();
     let succession = Succession::new(&earlier, &definition.schedules, context.level);
+
+    // Close the ledgers of the schedules that are renamed or removed.
     for (position, spec) in earlier.iter().enumerate() {
         match succession.successor(position).map(|at| &definition.schedules[at]) {
             Some(later) if later.name == spec.name => {}
-            Some(_) => Scheduler::with(state, context, &id, position, |of| of.end_paused_range()),
+            Some(_) => {
+                Scheduler::with(state, context, &id, position, |renamed| renamed.end_paused_range())
+            }
             None => Scheduler::with(state, context, &id, position, |removed| {
                 removed.drop_all("its schedule was removed")
             }),
         }
     }
+
+    let schedules = next_schedules(state, definition, &earlier, &succession, now_ms, context.level);
     let before = state.jobs.get(&id);
-    let old = before.map_or(&[][..], |job| &job.schedules);
-    let continued = (0..old.len()).filter(|at| succession.successor(*at).is_some());
-    let taken: BTreeSet<RunId> =
-        continued.flat_map(|at| old[at].active.iter().map(|(run, _)| *run)).collect();
-    let schedules = definition.schedules.iter().enumerate().map(|(position, spec)| {
-        if let Some(at) = succession.predecessor(position) {
-            return continue_as(
-                old[at].clone(),
-                &earlier[at],
-                (definition, spec),
-                (now_ms, context.level),
-            );
-        }
-        let mut active = surviving_runs(state, definition, &spec.name);
-        active.retain(|(run, _)| !taken.contains(run));
-        active.shrink();
-        let pause = succession.pause_source(position).and_then(|at| old[at].paused.as_deref());
-        let paused = pause.map(|pause| Box::new(Pause { ticks: None, ..pause.clone() }));
-        Arc::new(Schedule { active, paused, ..Schedule::new(&spec.name, now_ms) })
-    });
+    let is_update = before.is_some();
     let kept = before.map_or(&[][..], |job| &job.versions);
     let kept = &kept[kept.len().saturating_sub(RegisteredJob::VERSIONS_MAX - 1)..];
     let because = version.because.clone();
     let job = RegisteredJob {
         owner: definition.job.owner.as_str().into(),
         versions: kept.iter().cloned().chain([Arc::new(version)]).collect(),
-        schedules: schedules.collect(),
+        schedules,
     };
-    let positions = if before.is_some() { 0..job.schedules.len() } else { 0..0 };
+
     state.jobs.insert(id.clone(), job);
     state.define_triggers(definition);
     crate::triggers::drop_waiting_look(state, context, &id);
-    for position in positions {
+    if !is_update {
+        return;
+    }
+
+    // Resume the schedules that were paused because the last author had lost the rights for them.
+    for position in 0..definition.schedules.len() {
         Scheduler::with(state, context, &id, position, |scheduler| {
             if scheduler.schedule.paused.as_ref().is_some_and(|pause| pause.is_for_token()) {
                 scheduler.resume(&because);
@@ -181,16 +178,51 @@ fn add_version(
     }
 }
 
+/// The states of the schedules of a new version. Each continues an `earlier` schedule, or is new.
+fn next_schedules(
+    state: &State,
+    definition: &JobDefinition,
+    earlier: &[ScheduleSpec],
+    succession: &Succession,
+    now_ms: u64,
+    level: u32,
+) -> Vec<Arc<Schedule>> {
+    let old = state.jobs.get(&definition.id()).map_or(&[][..], |job| &job.schedules);
+    let continued = (0..old.len()).filter(|at| succession.successor(*at).is_some());
+    let continued_runs: BTreeSet<RunId> =
+        continued.flat_map(|at| old[at].active.iter().map(|(run, _)| *run)).collect();
+
+    let mut schedules = Vec::with_capacity(definition.schedules.len());
+    for (position, spec) in definition.schedules.iter().enumerate() {
+        if let Some(at) = succession.predecessor(position) {
+            let schedule = old[at].clone();
+            schedules.push(continue_as(schedule, &earlier[at], definition, spec, now_ms, level));
+            continue;
+        }
+
+        let mut active = surviving_runs(state, definition, &spec.name);
+        active.retain(|(run, _)| !continued_runs.contains(run));
+        active.shrink();
+        let pause = succession.pause_source(position).and_then(|at| old[at].paused.as_deref());
+        let paused = pause.map(|pause| Box::new(Pause { ticks: None, ..pause.clone() }));
+        schedules.push(Arc::new(Schedule { active, paused, ..Schedule::new(&spec.name, now_ms) }));
+    }
+    schedules
+}
+
 /// The state of a schedule after its description has changed from `earlier` to `spec`.
 fn continue_as(
     mut schedule: Arc<Schedule>,
     earlier: &ScheduleSpec,
-    (definition, spec): (&JobDefinition, &ScheduleSpec),
-    (now_ms, level): (u64, u32),
+    definition: &JobDefinition,
+    spec: &ScheduleSpec,
+    now_ms: u64,
+    level: u32,
 ) -> Arc<Schedule> {
     if earlier.name != spec.name {
         Arc::make_mut(&mut schedule).name = spec.name.as_str().into();
     }
+
     if !earlier.has_same_ticks(spec) {
         let schedule = Arc::make_mut(&mut schedule);
         let until_ms = schedule.until_ms.max(now_ms);
@@ -199,8 +231,10 @@ fn continue_as(
         } else {
             schedule.until_ms = until_ms;
         }
-        (schedule.next_ms, schedule.local_s) = (Some(0), 0);
+        schedule.next_ms = Some(0);
+        schedule.local_s = 0;
     }
+
     if spec.deadline.is_none() && !schedule.deadlines.is_empty() {
         Arc::make_mut(&mut schedule).deadlines.clear();
     }

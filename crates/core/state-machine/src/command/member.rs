@@ -44,6 +44,7 @@ pub(crate) fn admit(
     if state.members.is_revoked(node) {
         return Err(Refusal::NodeRevoked { node });
     }
+
     let full = state.members.len() >= Members::max(context.level);
     let known = state.members.get(node).is_some();
     let token = valid_token(state, context, token_id, member.roles)?;
@@ -59,12 +60,14 @@ pub(crate) fn admit(
     if full {
         return Err(Refusal::MembersFull { most: Members::max(context.level) });
     }
+
     token.used_by.push((node, key_hash));
     member.joined_ms = context.now_ms;
     member.key_hash = (context.level >= level::MEMBER_KEYS).then_some(key_hash);
     let on = format!("{} ({node}, {})", member.name, member.roles);
     state.members.set(node, member);
     state.pools.admit(token_id, node);
+
     let because = model::Cause::new(Actor::Node, "it has shown a join token").into();
     context.record_change(Change::new(Action::AdmitNode, on, &because, None));
     Ok(Answer::Admitted)

@@ -16,7 +16,7 @@ use crate::event::Event;
 use crate::run::Progress;
 use crate::state::State;
 
-/// A second move of an attempt replaces the reason and the node.
+/// Stops attempts with a checkpoint, so that they can move. A second move replaces the reason and the node.
 pub(crate) fn apply(
     state: &mut State,
     context: &mut Context,
@@ -24,14 +24,21 @@ pub(crate) fn apply(
 ) -> Result<Answer, Refusal> {
     let id = RunId(command.run);
     let task = command.task;
-    let to = (!command.node_id.is_empty()).then(|| NodeId::from_bytes(&command.node_id));
-    let to = to.map(|node| node.ok_or(InvalidField("node_id"))).transpose()?;
-    let to_name = to.map(|node| state.node_name(node).ok_or(Refusal::UnknownNode { node }));
-    let to_name = to_name.transpose()?.map(|name| format!(" to {name}")).unwrap_or_default();
+    let (to, to_name) = if command.node_id.is_empty() {
+        (None, String::new())
+    } else {
+        let node = NodeId::from_bytes(&command.node_id).ok_or(InvalidField("node_id"))?;
+        let name = state.node_name(node).ok_or(Refusal::UnknownNode { node })?;
+        (Some(node), format!(" to {name}"))
+    };
+
     let run = state.run_mut(id).ok_or(Refusal::UnknownRun { run: id })?;
     let job = run.spec.clone();
     let spec = job.tasks.get(task as usize).ok_or(Refusal::UnknownTask { run: id, task })?;
-    spec.checkpoint.as_ref().ok_or(InvalidField("task"))?;
+    if spec.checkpoint.is_none() {
+        return Err(InvalidField("task").into());
+    }
+
     let asked = command.because.clone().unwrap_or_default();
     let because = Arc::new(Cause::from(asked.clone()));
     let mut by_node: BTreeMap<NodeId, Vec<Attempt>> = BTreeMap::new();
@@ -39,15 +46,18 @@ pub(crate) fn apply(
         let live = run.tasks[task as usize].live.range(range);
         let moving = live.filter(|(_, live)| live.may_move(to)).map(|(ordinal, _)| *ordinal);
         for ordinal in moving.collect::<Vec<_>>() {
-            let of = &mut run.tasks[task as usize];
-            of.progress.set(ordinal, Progress { moves_to: to, ..of.progress.get(ordinal) });
-            let Some(live) = of.live.get_mut(&ordinal) else { continue };
+            let task_run = &mut run.tasks[task as usize];
+            let progress = Progress { moves_to: to, ..task_run.progress.get(ordinal) };
+            task_run.progress.set(ordinal, progress);
+
+            let Some(live) = task_run.live.get_mut(&ordinal) else { continue };
             live.stop = Some((StopCause::Checkpoint, because.clone()));
             let node = live.node;
             let number = live.number;
             by_node.entry(node).or_default().push(run.attempt(id, task, ordinal, number));
         }
     }
+
     let count = by_node.values().map(|attempts| attempts.len() as u64).sum();
     for (node, attempts) in by_node {
         context.events.push(Event::Stop { node, attempts, cause: StopCause::Checkpoint });

@@ -36,17 +36,19 @@ pub(crate) fn apply(
         refuse_all(PickRefusal::Recovering);
         return Ok(Answer::Placed { count: 0 });
     }
+
     let mut placed = 0;
     for pick in &place.picks {
         match check_alone(state, context, node, pick) {
-            Ok((count, loan)) => {
-                assign(state, context, (node, place.epoch), pick, loan);
-                leave_queue(state, (RunId(pick.run), pick.task), count);
+            Ok(CheckedPick { count, loan, .. }) => {
+                assign(state, context, node, place.epoch, pick, loan);
+                leave_queue(state, RunId(pick.run), pick.task, count);
                 placed += count;
             }
             Err(reason) => context.events.push(refused(pick, reason)),
         }
     }
+
     // Attempts may have ended since the plan was made, so there may be room for what it prefetched.
     if context.level >= level::ALLOCATE_AT_ONCE
         && let Some(node) = state.node_mut(node)
@@ -56,29 +58,34 @@ pub(crate) fn apply(
     Ok(Answer::Placed { count: placed })
 }
 
-/// Places one queued element without a plan, unless a plan would be refused or the room is kept for another.
+/// Places one queued element without a plan, unless a plan would be refused or the room is reserved for another task.
 pub(super) fn at_once(
     state: &mut State,
     context: &mut Context,
     node: NodeId,
-    (run, task, ordinal): (RunId, TaskPosition, u32),
+    run: RunId,
+    task: TaskPosition,
+    ordinal: u32,
 ) {
     let ordinals = vec![Range { first: ordinal, last: ordinal }];
     let pick = Pick { run: run.0, task, ordinals, ..Pick::default() };
     let Some(epoch) = state.node(node).map(|node| node.epoch) else { return };
-    let is_kept = context.level >= level::GUESSES
-        && takes_kept_room(state, node, (run, task, ordinal)).is_some();
-    if !state.is_recovering && !is_kept && check_alone(state, context, node, &pick).is_ok() {
-        assign(state, context, (node, epoch), &pick, None);
-        leave_queue(state, (run, task), 1);
+
+    let is_reserved = context.level >= level::GUESSES
+        && conflicting_reservation(state, node, run, task, ordinal).is_some();
+    if !state.is_recovering && !is_reserved && check_alone(state, context, node, &pick).is_ok() {
+        assign(state, context, node, epoch, &pick, None);
+        leave_queue(state, run, task, 1);
     }
 }
 
-/// The task whose room an element would take on a node.
-fn takes_kept_room(
+/// Another task whose reserved room an element would take on a node.
+fn conflicting_reservation(
     state: &State,
     node: NodeId,
-    (id, task, ordinal): (RunId, TaskPosition, u32),
+    id: RunId,
+    task: TaskPosition,
+    ordinal: u32,
 ) -> Option<QueuedTask> {
     let run = state.runs.touched(id)?;
     let spec = &run.spec.tasks[task as usize];
@@ -91,12 +98,13 @@ fn takes_kept_room(
 }
 
 /// Notes that elements of a task are placed.
-fn leave_queue(state: &mut State, (run, task): (RunId, TaskPosition), count: u64) {
+fn leave_queue(state: &mut State, run: RunId, task: TaskPosition, count: u64) {
     state.waiting -= count;
-    // The room is kept for an element that needs more than the others, and that is still waiting.
+
+    // The reservation stays if the next queued element needs more memory than the others.
     let is_raised = |run: &Run| {
-        let of = &run.tasks[task as usize];
-        of.queued.first().is_some_and(|first| of.raised_memory_bytes(first) > 0)
+        let task_run = &run.tasks[task as usize];
+        task_run.queued.first().is_some_and(|first| task_run.raised_memory_bytes(first) > 0)
     };
     if state.level < level::GUESSES || !state.runs.touched(run).is_some_and(is_raised) {
         state.sharing.end_reservation((run, task));
@@ -118,7 +126,6 @@ pub(crate) fn gang(
     gang: &PlaceGang,
 ) -> Result<Answer, Refusal> {
     let run = RunId(gang.run);
-    let task = gang.task;
     let picks = match check_gang(state, context, gang) {
         Ok(picks) => picks,
         Err(reason) => {
@@ -126,14 +133,30 @@ pub(crate) fn gang(
             return Ok(Answer::Placed { count: 0 });
         }
     };
-    picks.iter().for_each(|(node, pick)| assign(state, context, *node, pick, None));
+
+    for NodePick { node, epoch, pick } in &picks {
+        assign(state, context, *node, *epoch, pick, None);
+    }
     let count = gang.nodes.iter().map(|node| u64::from(node.members)).sum();
-    leave_queue(state, (run, task), count);
+    leave_queue(state, run, gang.task, count);
     Ok(Answer::Placed { count })
 }
 
-/// A node with its epoch, and what is placed there.
-type NodePick = ((NodeId, u64), Pick);
+/// The members of a gang that are placed on one node.
+struct NodePick {
+    node: NodeId,
+    epoch: u64,
+    pick: Pick,
+}
+
+/// A pick that still holds.
+struct CheckedPick {
+    /// How many elements it places.
+    count: u64,
+    /// The CPUs that its element borrows from another attempt.
+    loan: Option<Loan>,
+    is_gang: bool,
+}
 
 fn check_gang(
     state: &State,
@@ -146,6 +169,7 @@ fn check_gang(
     let run = state.runs.get(RunId(gang.run)).ok_or(PickRefusal::RunEnded)?;
     let spec = run.spec.tasks.get(gang.task as usize).ok_or(PickRefusal::Invalid)?;
     let per_node = 1..=spec.gang.ok_or(PickRefusal::Invalid)?.per_node_max();
+
     let mut picks = Vec::new();
     let mut nodes = BTreeSet::new();
     let mut first = 0;
@@ -157,9 +181,10 @@ fn check_gang(
         let ordinals = vec![Range { first, last: first.saturating_add(members - 1) }];
         let pick = Pick { run: gang.run, task: gang.task, ordinals, ..Pick::default() };
         check(state, context, node, &pick)?;
-        picks.push(((node, *epoch), pick));
+        picks.push(NodePick { node, epoch: *epoch, pick });
         first = first.saturating_add(*members);
     }
+
     if u64::from(first) != spec.at_once() {
         return Err(PickRefusal::Invalid);
     }
@@ -173,8 +198,9 @@ fn check_alone(
     context: &Context,
     node: NodeId,
     pick: &Pick,
-) -> Result<(u64, Option<Loan>), PickRefusal> {
-    let (checked, is_gang) = check(state, context, node, pick)?;
+) -> Result<CheckedPick, PickRefusal> {
+    let checked = check(state, context, node, pick)?;
+    let is_gang = checked.is_gang;
     if is_gang { Err(PickRefusal::Invalid) } else { Ok(checked) }
 }
 
@@ -186,14 +212,13 @@ fn refused(pick: &Pick, reason: PickRefusal) -> Event {
     Event::PickRefused { run: RunId(pick.run), reason }
 }
 
-/// Returns how many elements the pick places, with which loan, and whether they are members of a gang;
-/// or why it no longer holds.
+/// Checks that a pick still holds: its run may go on, its elements are queued, and they fit the node and all limits.
 fn check(
     state: &State,
     context: &Context,
     node: NodeId,
     pick: &Pick,
-) -> Result<((u64, Option<Loan>), bool), PickRefusal> {
+) -> Result<CheckedPick, PickRefusal> {
     let run = state.runs.get(RunId(pick.run)).ok_or(PickRefusal::RunEnded)?;
     let task = run.tasks.get(pick.task as usize).ok_or(PickRefusal::Invalid)?;
     let spec = &run.spec.tasks[pick.task as usize];
@@ -204,6 +229,7 @@ fn check(
         return Err(PickRefusal::RunHeld);
     }
     let count = count(task, pick, fence(state, context.index))?;
+
     let node = state.node(node).filter(|node| !node.is_lost).ok_or(PickRefusal::NodeEpoch)?;
     if node.drain.is_some() {
         return Err(PickRefusal::Draining);
@@ -213,48 +239,68 @@ fn check(
     {
         return Err(PickRefusal::Invalid);
     }
+
+    let loan = check_room(state, context, node, &run, pick, count)?;
+
+    let mut amounts = spec.amounts().times(count);
+    amounts.resources.cpu_milli -= loan.map_or(0, |loan| loan.cpu_milli);
+    let memory_bytes = extra_memory(&run, pick).fold(0, u64::saturating_add);
+    amounts.resources.add(Resources { cpu_milli: 0, memory_bytes });
+    check_limits(state, &run, pick.task, count, &amounts)?;
+    Ok(CheckedPick { count, loan, is_gang: spec.gang.is_some() })
+}
+
+/// Checks that a node has room for the `count` elements of a pick. Returns the loan, if the pick borrows CPUs.
+fn check_room(
+    state: &State,
+    context: &Context,
+    node: &Node,
+    run: &Run,
+    pick: &Pick,
+    count: u64,
+) -> Result<Option<Loan>, PickRefusal> {
+    let task = &run.tasks[pick.task as usize];
+    let spec = &run.spec.tasks[pick.task as usize];
     let requirements = spec.requirements();
     let mut demand = Demand::new(&run.spec, spec, requirements.as_deref());
     if context.level < level::NEEDS_OF_JOBS {
         demand.capabilities = foreign::needs_of_task(spec);
     }
-    // What elements reserve beyond the others, because `on_oom` has raised their limit.
-    let beyond = || {
-        let tried =
-            proto::element_ranges(&pick.ordinals).flat_map(|range| task.retry_state.range(range));
-        let raised =
-            tried.map(|(_, tried)| spec.resources_at(tried.raised_memory_bytes).memory_bytes);
-        raised.map(|bytes| bytes - spec.resources.memory_bytes)
-    };
+
+    let mut extra_bytes = extra_memory(run, pick);
     let limits = |lender| (lender == node.id).then(NodeLimits::default);
-    let loan = pick.borrows.then(|| state.loan_for(&run, pick.task, limits)).flatten();
+    let loan = if pick.borrows { state.loan_for(run, pick.task, limits) } else { None };
     let fits = if pick.borrows {
         let is_first = pick.ordinals.first().map(|range| range.first) == task.queued.first();
         loan.is_some()
             && count == 1
             && !pick.prefetched
-            && (is_first || beyond().all(|bytes| bytes == 0))
+            && (is_first || extra_bytes.all(|bytes| bytes == 0))
     } else if pick.prefetched {
         // Prefetched attempts take any room that becomes free, so they cannot honour a headroom.
         demand.allows_prefetch()
             && run.allows_prefetch(pick.task)
-            && with_memory(Room::empty(node), beyond().max()).fit(&demand, 1).is_ok()
+            && with_memory(Room::empty(node), extra_bytes.max()).fit(&demand, 1).is_ok()
             && node.prefetched + count <= Node::PREFETCHED_MAX
     } else {
         let room = Room::now(node, NodeLimits::default());
-        with_memory(room, beyond().reduce(u64::saturating_add)).fit(&demand, count) == Ok(count)
+        with_memory(room, extra_bytes.reduce(u64::saturating_add)).fit(&demand, count) == Ok(count)
     };
+
     if !fits {
         return Err(PickRefusal::NoRoom);
     }
-    let loan = loan.map(|(_, loan)| loan);
-    let mut amounts = spec.amounts().times(count);
-    amounts.resources.cpu_milli -= loan.map_or(0, |loan| loan.cpu_milli);
-    amounts
-        .resources
-        .add(Resources { cpu_milli: 0, memory_bytes: beyond().fold(0, u64::saturating_add) });
-    check_limits(state, &run, pick.task, count, &amounts)?;
-    Ok(((count, loan), spec.gang.is_some()))
+    Ok(loan.map(|(_, loan)| loan))
+}
+
+/// For each retried element of a pick, the bytes that `on_oom` has added to its memory.
+fn extra_memory(run: &Run, pick: &Pick) -> impl Iterator<Item = u64> {
+    let task = &run.tasks[pick.task as usize];
+    let spec = &run.spec.tasks[pick.task as usize];
+    proto::element_ranges(&pick.ordinals)
+        .flat_map(move |range| task.retry_state.range(range))
+        .map(move |(_, retry)| spec.resources_at(retry.raised_memory_bytes).memory_bytes)
+        .map(move |bytes| bytes - spec.resources.memory_bytes)
 }
 
 /// Checks what does not depend on the node, for elements that reserve `amounts` together.
@@ -308,10 +354,12 @@ fn count(task: &TaskRun, pick: &Pick, fence: Fence) -> Result<u64, PickRefusal> 
     }
 }
 
+/// Creates an attempt on the node for each element of a checked pick, and accounts for what they hold.
 pub(super) fn assign(
     state: &mut State,
     context: &mut Context,
-    (node, epoch): (NodeId, u64),
+    node: NodeId,
+    epoch: u64,
     pick: &Pick,
     loan: Option<Loan>,
 ) {
@@ -319,12 +367,12 @@ pub(super) fn assign(
     let run_id = RunId(pick.run);
     let loan = loan.map(|loan| loan.since(context));
     let State { runs, nodes, locks, sharing, .. } = state;
-    let (Some(run), Some(node_entry)) = (runs.get_mut(run_id), nodes.get_mut(&node)) else {
-        return;
-    };
+    let Some(run) = runs.get_mut(run_id) else { return };
+    let Some(node_entry) = nodes.get_mut(&node) else { return };
     let node_entry = std::sync::Arc::make_mut(node_entry);
     let spec = &run.spec.tasks[pick.task as usize];
     let task = &mut run.tasks[pick.task as usize];
+
     let first_seq = node_entry.last_seq + 1;
     let mut items = Vec::new();
     let mut resources = Resources::default();
@@ -335,6 +383,7 @@ pub(super) fn assign(
             let number = retry_state.attempts + 1;
             let wants = spec.resources_at(retry_state.raised_memory_bytes);
             resources.add(wants);
+
             let gpus = node_entry.gpus_in_use.choose(&node_entry.counted, &spec.counted);
             let seq = node_entry.assign(Assigned {
                 run: run_id,
@@ -346,34 +395,39 @@ pub(super) fn assign(
                 prefetched: pick.prefetched,
                 loan,
             });
-            task.live.insert(
-                ordinal,
-                ActiveAttempt {
-                    number,
-                    node,
-                    seq,
-                    fence,
-                    placed_ms: context.now_ms,
-                    has_room_since_placement: !pick.prefetched && context.level >= level::OCCUPANCY,
-                    started_us: 0,
-                    failures: retry_state.failures,
-                    losses: retry_state.losses,
-                    raised_memory_bytes: retry_state.raised_memory_bytes,
-                    stop: None,
-                    succeeded: None,
-                },
-            );
+
+            let attempt = ActiveAttempt {
+                number,
+                node,
+                seq,
+                fence,
+                placed_ms: context.now_ms,
+                has_room_since_placement: !pick.prefetched && context.level >= level::OCCUPANCY,
+                started_us: 0,
+                failures: retry_state.failures,
+                losses: retry_state.losses,
+                raised_memory_bytes: retry_state.raised_memory_bytes,
+                stop: None,
+                succeeded: None,
+            };
+            task.live.insert(ordinal, attempt);
             items.push((spec.indices().index(ordinal), number));
         }
     }
+
     let task = pick.task;
     let count = items.len() as u64;
     locks.take(&spec.locks, count);
     resources.cpu_milli -= loan.map_or(0, |loan| loan.cpu_milli);
     let amounts = Amounts { resources, counted: spec.counted.times(count) };
     sharing.holdings.place(&run.spec.owner, count, &amounts);
-    sharing.holdings.preemptible.extend(spec.preemptible.then_some((run_id, task)));
-    run.graph.iter_mut().for_each(|graph| graph.counts.placed += count);
+    if spec.preemptible {
+        sharing.holdings.preemptible.insert((run_id, task));
+    }
+    if let Some(graph) = &mut run.graph {
+        graph.counts.placed += count;
+    }
+
     context.events.push(Event::Assigned {
         node,
         epoch,

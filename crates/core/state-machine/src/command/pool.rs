@@ -46,6 +46,7 @@ pub(crate) fn set(
         Some(old) => old.machines.clone(),
     };
     state.pools.0.insert(spec.name.clone(), Pool { machines, ..Pool::new(spec) });
+
     let on = format!("{} with {} to {} machines", spec.name, spec.min, spec.max);
     let because = set.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::AddPool, on, &because, set.from.as_ref()));
@@ -64,10 +65,16 @@ pub(crate) fn remove(
     let because = remove.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::RemovePool, on, &because, remove.from.as_ref()));
     for id in &ids {
-        let pool = remove.name.clone();
-        let id = id.clone();
-        let reason = REMOVED.to_owned();
-        end_machine(state, context, &EndMachine { pool, id, reason, ..EndMachine::default() })?;
+        end_machine(
+            state,
+            context,
+            &EndMachine {
+                pool: remove.name.clone(),
+                id: id.clone(),
+                reason: REMOVED.to_owned(),
+                ..EndMachine::default()
+            },
+        )?;
     }
     if ids.is_empty() || remove.force {
         state.pools.0.remove(&remove.name);
@@ -88,6 +95,7 @@ pub(crate) fn start_machines(
     if state.members.join_tokens().count() + start.machines.len() > Members::TOKENS_MAX {
         return Err(Refusal::JoinTokensFull);
     }
+
     let mut tokens = std::collections::BTreeMap::new();
     for new in &start.machines {
         let (token, stored) = join_token(new)?;
@@ -107,7 +115,10 @@ pub(crate) fn start_machines(
             return Err(proto::InvalidField("machines.id").into());
         }
     }
-    tokens.into_iter().for_each(|(id, token)| state.insert_join_token(id, token));
+
+    for (id, token) in tokens {
+        state.insert_join_token(id, token);
+    }
     state.pools.0.insert(start.pool.clone(), pool);
     let because = cause(&start.pool, "");
     for new in &start.machines {
@@ -141,7 +152,7 @@ pub(crate) fn confirm_machine(
     Ok(Answer::Done)
 }
 
-/// A machine that is ending already can only get a deadline.
+/// Marks a machine as ending, and drains its node. If it is ending already, only the deadline can change.
 pub(crate) fn end_machine(
     state: &mut State,
     context: &mut Context,
@@ -153,37 +164,43 @@ pub(crate) fn end_machine(
     if end.if_idle && node.is_some_and(|node| !node.assigned.is_empty()) {
         return Ok(Answer::Done);
     }
+
     let because = cause(&end.pool, &end.reason);
     if machine.ending.is_none() {
         let pool = pool_mut(state, &end.pool)?;
         if end.is_failure && machine.requested_ms > pool.failures.at_ms {
-            let count = pool.failures.count.saturating_add(1);
-            let reason = end.reason.clone();
-            pool.failures = Failures { count, reason, at_ms: context.now_ms };
+            pool.failures = Failures {
+                count: pool.failures.count.saturating_add(1),
+                reason: end.reason.clone(),
+                at_ms: context.now_ms,
+            };
         }
         let ending = Machine { boot: None, ending: Some(end.reason.clone()), ..(*machine).clone() };
         pool.machines.insert(end.id.clone(), Arc::new(ending));
         state.remove_join_token(machine.token);
         context.record_change(Change::new(Action::EndMachine, end.id.clone(), &because, None));
     }
+
     let is_drained = |node| state.drain(node).is_some() && end.wait_ms.is_none();
-    if let Some(node) = machine.node.filter(|id| state.node_name(*id).is_some() && !is_drained(*id))
+    if let Some(node) = machine.node
+        && state.node_name(node).is_some()
+        && !is_drained(node)
     {
-        let node_id = node.to_bytes();
-        let because = Some(because);
-        let drain = DrainNode { node_id, wait_ms: end.wait_ms, because, ..DrainNode::default() };
+        let drain = DrainNode {
+            node_id: node.to_bytes(),
+            wait_ms: end.wait_ms,
+            because: Some(because),
+            ..DrainNode::default()
+        };
         let has_time = end.wait_ms.is_none() && context.level >= level::IN_PLACE;
-        drain_node::drain(
-            state,
-            context,
-            &drain,
-            if has_time { Ask::IfRoomElsewhere } else { Ask::All },
-        )?;
+        let ask = if has_time { Ask::IfRoomElsewhere } else { Ask::All };
+        drain_node::drain(state, context, &drain, ask)?;
     }
     Ok(Answer::Done)
 }
 
-/// The word of the provider does not shorten a lease. It only ends the wait of `on_lost: wait`.
+/// Forgets a machine that its provider reports as gone. That report does not shorten the lease of its node; it only
+/// ends the wait of `on_lost: wait`.
 pub(crate) fn remove_machine(
     state: &mut State,
     context: &mut Context,
@@ -193,10 +210,14 @@ pub(crate) fn remove_machine(
     let Some(machine) = found else { return Ok(Answer::Done) };
     let node = machine.node.and_then(|node| state.node(node));
     let may_run = node.is_some_and(|node| !node.is_lost && !node.assigned.is_empty());
-    let (Some(reason), false) = (&machine.ending, may_run) else {
-        let why = "cannot remove a machine that may still run tasks";
-        return Err(Refusal::Pool { name: remove.pool.clone(), why });
+    let reason = match &machine.ending {
+        Some(reason) if !may_run => reason,
+        _ => {
+            let why = "cannot remove a machine that may still run tasks";
+            return Err(Refusal::Pool { name: remove.pool.clone(), why });
+        }
     };
+
     if let Some(node) = machine.node.filter(|node| state.node_name(*node).is_some()) {
         let remove = RemoveNode {
             node_id: node.to_bytes(),
@@ -207,6 +228,7 @@ pub(crate) fn remove_machine(
         };
         remove_node::apply(state, context, &remove)?;
     }
+
     let pool = pool_mut(state, &remove.pool)?;
     pool.machines.remove(&remove.id);
     if pool.is_removed && pool.machines.is_empty() {

@@ -22,25 +22,25 @@ pub(crate) fn apply(
 ) -> Result<Answer, Refusal> {
     let id = RunId(preempt.run);
     let task = preempt.task;
-    let run = state.run(id).filter(|_| state.is_queued((id, task)));
-    let run = run.ok_or(Refusal::UnknownTask { run: id, task })?;
+    let run = match state.run(id) {
+        Some(run) if state.is_queued((id, task)) => run,
+        _ => return Err(Refusal::UnknownTask { run: id, task }),
+    };
     let priority = run.spec.tasks[task as usize].priority;
     if !state.sharing.may_preempt(&run.spec.owner) {
         return Err(InvalidField("run").into());
     }
+
     let check = |victim: &proto::job::Attempt| check(state, priority, Attempt::from(*victim));
     let victims: Option<Vec<_>> = preempt.victims.iter().map(check).collect();
+    let victims = victims.ok_or(InvalidField("victims"))?;
+
     let reason = format!("it has the higher priority {priority}, and needs the room");
     let because = Arc::new(Cause::new(Actor::Run(id), reason));
-    for (victim, ordinals, name) in victims.ok_or(InvalidField("victims"))? {
+    for (victim, ordinals, name) in victims {
         let task = (victim.element.run, victim.element.task);
-        if termination::interrupt(
-            state,
-            context,
-            task,
-            &ordinals,
-            (StopCause::Preemption, &because),
-        ) {
+        let stop = (StopCause::Preemption, &because);
+        if termination::interrupt(state, context, task, &ordinals, stop) {
             let because = Cause::clone(&because).into();
             context.record_change(Change::new(Action::Preempt, name, &because, None));
         }

@@ -29,14 +29,14 @@ pub(crate) fn begin(
     recover: &Recover,
 ) -> Result<Answer, Refusal> {
     let before = state.cluster.ok_or(Refusal::NotFounded)?;
-    let action = match recover.how.parse() {
-        Ok(action @ (Action::Restore | Action::Recover)) => action,
-        _ => return Err(proto::InvalidField("how").into()),
+    let Ok(action @ (Action::Restore | Action::Recover)) = recover.how.parse() else {
+        return Err(proto::InvalidField("how").into());
     };
     if recover.incarnation <= u32::from(before.incarnation) {
-        let current = before.incarnation;
-        let given = recover.incarnation;
-        return Err(Refusal::StaleIncarnation { current, given });
+        return Err(Refusal::StaleIncarnation {
+            current: before.incarnation,
+            given: recover.incarnation,
+        });
     }
     let incarnation =
         u16::try_from(recover.incarnation).map_err(|_| proto::InvalidField("incarnation"))?;

@@ -36,6 +36,7 @@ pub(crate) fn apply(
         return Err(Refusal::StaleHello { node, last, given: register.hello });
     }
     let capacity = proto::required(register.capacity.as_ref(), "capacity")?;
+
     let old = state.node(node).map(|node| (node.epoch, node.supervisor));
     for end in &register.recovered {
         report::apply_end(state, context, node, end, report::Next::Queued);
@@ -51,32 +52,28 @@ pub(crate) fn apply(
         None => 1 + state.epoch_floor.max(state.cluster.map_or(0, Cluster::epoch_min)),
         Some((epoch, old)) => epoch + u64::from(old != supervisor),
     };
+
     // A member that was drained before it had a worker part stays drained.
     let drain = if old.is_none() { state.members.set_drain(node, None) } else { None };
     let new = || Arc::new(Node { id: node, drain, ..Node::default() });
     let entry = state.nodes.entry(node).or_insert_with(new);
     let entry = Arc::make_mut(entry);
     if entry.epoch != epoch {
-        (entry.last_seq, entry.retained_seq_max) = (0, 0);
+        entry.last_seq = 0;
+        entry.retained_seq_max = 0;
     }
     entry.epoch = epoch;
     entry.supervisor = supervisor;
     entry.hello = register.hello;
     entry.lease_ms = register.lease_ms;
     entry.is_lost = false;
+    update_description(entry, register, context.level);
     entry.capacity = capacity.clone().into();
     entry.counted = Counted::from(capacity);
     if context.level >= level::ALLOCATE_AT_ONCE {
-        entry.allocate(); // It may have grown.
+        entry.allocate(); // The capacity may have grown.
     }
-    entry.name.clone_from(&register.name);
-    entry.version.clone_from(&register.version);
-    entry.containment.clone_from(&register.containment);
-    if context.level >= level::SHARING {
-        entry.host.clone_from(&register.host);
-    }
-    entry.labels =
-        register.labels.iter().map(|label| (label.key.clone(), label.value.clone())).collect();
+
     context.events.push(Event::NodeRegistered { node, epoch });
     if old.is_none_or(|(before, _)| before != epoch) {
         let reason = match old {
@@ -84,14 +81,22 @@ pub(crate) fn apply(
             Some(_) => format!("a new supervisor, epoch {epoch}"),
         };
         let because = Cause::new(Actor::Node, reason).into();
-        context.record_change(Change::new(
-            Action::RegisterNode,
-            register.name.clone(),
-            &because,
-            None,
-        ));
+        let name = register.name.clone();
+        context.record_change(Change::new(Action::RegisterNode, name, &because, None));
     }
     Ok(Answer::Registered { epoch })
+}
+
+/// Stores the name, labels and other facts that a node reports about itself.
+fn update_description(node: &mut Node, register: &RegisterNode, level: u32) {
+    node.name.clone_from(&register.name);
+    node.version.clone_from(&register.version);
+    node.containment.clone_from(&register.containment);
+    if level >= level::SHARING {
+        node.host.clone_from(&register.host);
+    }
+    node.labels =
+        register.labels.iter().map(|label| (label.key.clone(), label.value.clone())).collect();
 }
 
 /// Ends the attempts on a node whose tasks match `filter`, with an unknown outcome.

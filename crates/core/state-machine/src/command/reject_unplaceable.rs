@@ -28,12 +28,15 @@ pub(crate) fn apply(
     if spec.placement.when_full != WhenFull::Fail {
         return Err(proto::InvalidField("when_full").into());
     }
+
+    // Only queued elements that have never had an attempt are rejected.
     let task = &run.tasks[position as usize];
     let mut wanted = RangeSet::new();
     for range in proto::element_ranges(&reject.ordinals).filter(|range| !range.is_empty()) {
         wanted.extend_from(&task.queued, range.clone());
         task.retry_state.range(range).for_each(|(ordinal, _)| _ = wanted.remove(*ordinal));
     }
+
     let termination = Termination {
         run: run_id,
         task: position,

@@ -42,22 +42,27 @@ pub(crate) fn apply(
     if remove.cut_off {
         return cut_off(state, context, node, name, remove);
     }
-    let lives = node_entry.is_some_and(|node_entry| node_entry.lease_ms > 0 && !node_entry.is_lost);
-    if lives && state.members.is_revoked(node) {
+
+    let has_lease = node_entry.is_some_and(|entry| entry.lease_ms > 0 && !entry.is_lost);
+    if has_lease && state.members.is_revoked(node) {
         return Err(Refusal::NotRemovable { node, why: LEASED });
     }
-    let is_revoked = member.is_some() || node_entry.is_some_and(|node| node.has_driver());
-    let full = (is_revoked && !state.members.can_revoke(context.now_ms)).then_some(FULL);
-    if let Some(why) = full.or(node_entry.and_then(|node_entry| check(node_entry, remove))) {
+    let must_revoke = member.is_some() || node_entry.is_some_and(|entry| entry.has_driver());
+    if must_revoke && !state.members.can_revoke(context.now_ms) {
+        return Err(Refusal::NotRemovable { node, why: FULL });
+    }
+    if let Some(why) = node_entry.and_then(|entry| check(entry, remove)) {
         return Err(Refusal::NotRemovable { node, why });
     }
-    let (epoch, placed) = node_entry
-        .map_or((0, 0), |node_entry| (node_entry.epoch, node_entry.assigned.len() as u64));
+
+    let epoch = node_entry.map_or(0, |entry| entry.epoch);
+    let placed = node_entry.map_or(0, |entry| entry.assigned.len() as u64);
     let because = remove.because.clone().unwrap_or_default();
     let reason = format!("node {name} was removed by {}", because.actor);
     drain_node::clear_drain(state, node);
     lose_attempts(state, context, node, Cause::new(Actor::NodeRemoved, reason), |_| true);
     forget(state, node, epoch, context.now_ms);
+
     context.events.push(Event::NodeRemoved { node, name: name.clone() });
     context.record_change(Change::new(Action::RemoveNode, name, &because, remove.from.as_ref()));
     Ok(Answer::NodeRemoved { returned: placed })

@@ -1,6 +1,7 @@
 //! `Report`: records the starts and ends that a node reports. Entries that do not name the current
 //! attempt on this node are stale: they are counted and otherwise ignored.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{Actor, Attempt, Cause, Element, NodeId, Outcome, RunId, StopCause, level};
@@ -22,6 +23,7 @@ pub(crate) fn apply(
     report: &Report,
 ) -> Result<Answer, Refusal> {
     let node = node_in_epoch(state, &report.node_id, report.epoch)?;
+
     let mut stale = 0;
     for start in &report.starts {
         let attempt = start.attempt.map(Attempt::from);
@@ -32,16 +34,15 @@ pub(crate) fn apply(
     for end in &report.ends {
         stale += u64::from(!apply_end(state, context, node, end, Next::AtOnce));
     }
+
+    // Other runs may wait for the start of these runs.
     if !state.graphs.followers.is_empty() {
-        let attempts = report
-            .starts
-            .iter()
-            .map(|start| start.attempt)
-            .chain(report.ends.iter().map(|end| end.attempt));
-        let runs: std::collections::BTreeSet<_> =
-            attempts.flatten().map(|attempt| attempt.run).collect();
-        runs.into_iter()
-            .for_each(|run| crate::graph::note_start(state, context, model::RunId(run)));
+        let starts = report.starts.iter().filter_map(|start| start.attempt);
+        let ends = report.ends.iter().filter_map(|end| end.attempt);
+        let runs: BTreeSet<_> = starts.chain(ends).map(|attempt| RunId(attempt.run)).collect();
+        for run in runs {
+            crate::graph::note_start(state, context, run);
+        }
     }
     Ok(Answer::Reported { stale })
 }
@@ -127,6 +128,7 @@ fn withdrawn(state: &State, level: u32, node: NodeId, run: RunId) -> Option<Arc<
     }))
 }
 
+/// Records the end of an attempt. Returns false if the report is stale.
 fn ended(
     state: &mut State,
     context: &mut Context,
@@ -141,59 +143,73 @@ fn ended(
     if spec.is_some_and(|spec| spec.gang.is_some()) && outcome.started_us > 0 {
         started(state, context, node, attempt, outcome.started_us);
     }
+
     let Some((ordinal, live)) = current(state, node, attempt) else { return false };
-    let asked = live.stop.as_ref().map(|(cause, _)| *cause);
-    outcome.stopped =
-        asked.filter(|cause| Some(cause.for_node()) == outcome.stopped).or(outcome.stopped);
-    let because = match outcome.stopped {
-        None => None,
-        Some(StopCause::Timeout) => {
-            Some(Arc::new(Cause::new(Actor::Timeout, "it ran longer than its timeout")))
-        }
-        Some(StopCause::Down) => {
-            Some(Arc::new(Cause::new(Actor::Down, "its node was brought down")))
-        }
-        Some(StopCause::Lease) => Some(Arc::new(Cause::new(
-            Actor::Lease,
-            "its node ended it: it had not heard of a leader for as long as its lease",
-        ))),
-        Some(
-            StopCause::Cancel
-            | StopCause::Deadline
-            | StopCause::Preemption
-            | StopCause::Gang
-            | StopCause::Requeue,
-        ) => live.stop.as_ref().map(|(_, because)| because.clone()),
-        Some(StopCause::Checkpoint) => {
-            let asked = live.stop.as_ref().map(|(_, because)| because.clone());
-            asked
-                .or_else(|| Some(Arc::new(Cause::new(Actor::Checkpoint, "a periodic one was due"))))
-        }
-        Some(StopCause::Drain) => {
-            let stopped = live.stop.as_ref().map(|(_, because)| because.clone());
-            stopped.or_else(|| withdrawn(state, context.level, node, attempt.element.run))
-        }
-    };
     let Element { run, task, .. } = attempt.element;
-    let keeps_room = outcome.is_checkpointed();
-    // An attempt that is moved before it has started needs no checkpoint.
-    let goes_on =
-        keeps_room || outcome.stopped == Some(StopCause::Checkpoint) && outcome.started_us == 0;
-    let to = (goes_on && next == Next::AtOnce).then(|| match live.stop {
-        None => Some(node),
-        Some(_) => state.runs.touched(run)?.tasks[task as usize].progress.get(ordinal).moves_to,
-    });
-    let is_periodic = keeps_room && live.stop.is_none() && context.level >= level::IN_PLACE;
-    let same =
-        (is_periodic && next == Next::AtOnce).then(|| in_place::Place::of(state, node, live.seq));
-    end::attempt(state, context, attempt, outcome, because);
-    match (same.flatten(), to.flatten()) {
-        (Some(same), _) => same.take(state, context, (run, task, ordinal)),
-        (None, Some(to)) => place::at_once(state, context, to, (run, task, ordinal)),
-        (None, None) => {}
+    // Nodes know fewer causes than the state, so the requested cause is the more precise one.
+    if let Some((requested, _)) = &live.stop
+        && outcome.stopped == Some(requested.for_node())
+    {
+        outcome.stopped = Some(*requested);
     }
-    if keeps_room && let Some(node) = state.node_mut(node) {
+    let because =
+        outcome.stopped.and_then(|cause| stop_reason(state, context.level, run, live, cause));
+
+    // After a checkpoint, the next attempt is placed without a plan. An attempt that is moved before it has
+    // started needs no checkpoint for that.
+    let is_checkpointed = outcome.is_checkpointed();
+    let moves_unstarted = outcome.stopped == Some(StopCause::Checkpoint) && outcome.started_us == 0;
+    let mut next_node = None;
+    let mut same_place = None;
+    if next == Next::AtOnce && (is_checkpointed || moves_unstarted) {
+        if live.stop.is_none() {
+            next_node = Some(node);
+            if is_checkpointed && context.level >= level::IN_PLACE {
+                same_place = in_place::Place::of(state, node, live.seq);
+            }
+        } else if let Some(run) = state.runs.touched(run) {
+            next_node = run.tasks[task as usize].progress.get(ordinal).moves_to;
+        }
+    }
+
+    end::attempt(state, context, attempt, outcome, because);
+
+    if let Some(same_place) = same_place {
+        same_place.take(state, context, run, task, ordinal);
+    } else if let Some(next_node) = next_node {
+        place::at_once(state, context, next_node, run, task, ordinal);
+    }
+    if is_checkpointed && let Some(node) = state.node_mut(node) {
         node.allocate();
     }
     true
+}
+
+/// Who has stopped an attempt of `run`, and why.
+fn stop_reason(
+    state: &State,
+    level: u32,
+    run: RunId,
+    live: &ActiveAttempt,
+    cause: StopCause,
+) -> Option<Arc<Cause>> {
+    let requested = live.stop.as_ref().map(|(_, because)| because.clone());
+    let by = |actor: Actor, reason: &str| Some(Arc::new(Cause::new(actor, reason)));
+    match cause {
+        StopCause::Timeout => by(Actor::Timeout, "it ran longer than its timeout"),
+        StopCause::Down => by(Actor::Down, "its node was brought down"),
+        StopCause::Lease => by(
+            Actor::Lease,
+            "its node ended it: it had not heard of a leader for as long as its lease",
+        ),
+        StopCause::Cancel
+        | StopCause::Deadline
+        | StopCause::Preemption
+        | StopCause::Gang
+        | StopCause::Requeue => requested,
+        StopCause::Checkpoint => {
+            requested.or_else(|| by(Actor::Checkpoint, "a periodic one was due"))
+        }
+        StopCause::Drain => requested.or_else(|| withdrawn(state, level, live.node, run)),
+    }
 }

@@ -57,7 +57,8 @@ fn record_ticks(
     }
 
     let schedule = &mut scheduler.schedule;
-    (schedule.next_ms, schedule.local_s) = (due.next_ms, due.local_s);
+    schedule.next_ms = due.next_ms;
+    schedule.local_s = due.local_s;
     if !tracks_spent {
         schedule.until_ms = due.until_ms;
     } else if let Some(end_ms) = due.next_ms.and_then(|next_ms| spent.end_of(next_ms)) {
@@ -76,7 +77,9 @@ fn make_way(state: &mut State, context: &mut Context, id: &JobId, position: usiz
     };
     if context.level >= level::EACH_NODE && schedule.paused.is_none() && !schedule.active.is_empty()
     {
-        schedule.running().for_each(|(run, _)| each_node::make_way(state, context, run));
+        for (run, _) in schedule.running() {
+            each_node::make_way(state, context, run);
+        }
         scheduling::settle_all(state, context);
     }
 }
@@ -154,6 +157,8 @@ pub(crate) fn backfill(
 ) -> Result<Answer, Refusal> {
     let (id, position, on) = find(state, &backfill.job, &backfill.schedule, &backfill.owner)?;
     let because = backfill.because.clone().unwrap_or_default();
+
+    // A command without ticks cancels the backfill.
     let (Some(first), Some(last)) = (backfill.ticks.first(), backfill.ticks.last()) else {
         let why = format!("{} canceled its backfill", because.actor);
         let dropped = Scheduler::with(state, context, &id, position, |scheduler| {
@@ -163,6 +168,7 @@ pub(crate) fn backfill(
         context.record_change(Change::new(Action::Backfill, on, &because, backfill.from.as_ref()));
         return Ok(Answer::Backfilled { dropped });
     };
+
     require_author(state, &id)?;
     let waiting = state.jobs.get(&id).map_or(0, |job| job.schedules[position].backfill.len());
     if waiting + backfill.ticks.len() > Schedule::WAITING_MAX {
@@ -175,6 +181,7 @@ pub(crate) fn backfill(
     {
         return Err(Refusal::OtherBackfill { schedule: on });
     }
+
     let parallel = if context.level >= level::ALERTS { backfill.parallel } else { 0 };
     Scheduler::with(state, context, &id, position, |scheduler| {
         scheduler.schedule.backfill_parallel = parallel;
@@ -182,6 +189,7 @@ pub(crate) fn backfill(
         let ticks = backfill.ticks.iter().map(|tick| pending(tick, Trigger::Backfill));
         scheduler.schedule.backfill.extend(ticks);
     });
+
     let [from, to] = [first, last].map(|tick| instant::rfc3339_seconds(tick.at_ms));
     let params: String =
         backfill.params.iter().map(|one| format!(", with another `{}`", one.name)).collect();

@@ -27,16 +27,19 @@ pub(crate) fn apply(
     if let Some(why) = state.sharing.refuses_priority(&owner, set.priority) {
         return Err(Refusal::Quota(why));
     }
+
     // Only a decoded run can leave the queue.
     state.run_mut(id);
     // The queue is ordered by priority, so the run has to leave it for the change.
     state.remove_from_queue(id);
     if let Some(run) = state.run_mut(id) {
-        let tasks = &mut Arc::make_mut(&mut run.spec).tasks;
-        tasks.iter_mut().for_each(|task| task.priority = set.priority);
+        for task in &mut Arc::make_mut(&mut run.spec).tasks {
+            task.priority = set.priority;
+        }
     }
     state.update_queue_of_run(id);
     withdrawal::of_run(state, context, id);
+
     let because = set.because.clone().unwrap_or_default();
     let on = format!("{id} to {}", set.priority);
     context.record_change(Change::new(Action::SetPriority, on, &because, set.from.as_ref()));

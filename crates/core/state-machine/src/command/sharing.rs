@@ -46,13 +46,14 @@ pub(crate) fn set_quota(
     let quotas = &mut state.sharing.quotas;
     let owner = set.owner.as_str();
     let given = Quota::from(set.quota.clone().unwrap_or_default());
-    let quota = match quotas.get(owner).filter(|_| !set.reset) {
-        Some(before) => given.or(before),
-        None => given,
+    let quota = match quotas.get(owner) {
+        Some(before) if !set.reset => given.or(before),
+        _ => given,
     };
     if quota.counted.len() > Quota::COUNTED_MAX {
         return Err(Refusal::Full { what: "counted resources in this quota" });
     }
+
     let on = format!("{} to {quota}", if owner.is_empty() { "the default" } else { owner });
     if quota == Quota::default() {
         quotas.remove(owner);
@@ -61,6 +62,7 @@ pub(crate) fn set_quota(
     } else {
         return Err(Refusal::Full { what: "owners with a quota" });
     }
+
     let because = set.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::SetQuota, on, &because, set.from.as_ref()));
     Ok(Answer::Done)

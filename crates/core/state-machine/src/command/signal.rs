@@ -28,25 +28,23 @@ pub(crate) fn signal(
     let task = command.task;
     let signal = command.signal;
     let cuts_grace = signal == KILL && context.level >= level::KILL_IN_GRACE;
-    let (ordinals, name) = placed(state, (id, task), &command.ordinals, cuts_grace)?;
+    let (ordinals, name) = placed(state, id, task, &command.ordinals, cuts_grace)?;
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
+
     let first_only = run.spec.tasks[task as usize].gang.is_some_and(|gang| gang.first_only);
     let mut by_node: BTreeMap<(NodeId, SignalTarget), Vec<Attempt>> = BTreeMap::new();
     for ordinal in ordinals.iter() {
-        // The process that holds the room of a member would die of it.
+        // With `first_only`, the main process of the other members only holds their room, and a signal would kill it.
         let to = match SignalTarget::from(command.to()) {
             SignalTarget::Main if first_only && ordinal > 0 => continue,
             _ if first_only && ordinal > 0 => SignalTarget::Steps,
             to => to,
         };
         let Some(live) = run.tasks[task as usize].live.get(&ordinal) else { continue };
-        by_node.entry((live.node, to)).or_default().push(run.attempt(
-            id,
-            task,
-            ordinal,
-            live.number,
-        ));
+        let attempt = run.attempt(id, task, ordinal, live.number);
+        by_node.entry((live.node, to)).or_default().push(attempt);
     }
+
     let count = by_node.values().map(|attempts| attempts.len() as u64).sum();
     for ((node, to), attempts) in by_node {
         context.events.push(Event::Signal { node, attempts, signal, to });
@@ -67,7 +65,7 @@ pub(crate) fn requeue(
 ) -> Result<Answer, Refusal> {
     let id = RunId(command.run);
     let task = command.task;
-    let (mut ordinals, name) = placed(state, (id, task), &command.ordinals, false)?;
+    let (mut ordinals, name) = placed(state, id, task, &command.ordinals, false)?;
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
     let spec = &run.spec.tasks[task as usize];
     if spec.at_most_once {
@@ -87,21 +85,30 @@ pub(crate) fn requeue(
     Ok(Answer::Reached { count: ordinals.len() })
 }
 
-/// Those of the elements that are placed, by default without those that are being ended, and their name in the audit log.
+/// The wanted elements that are placed, and their name in the audit log. Elements that are being stopped are only
+/// included if `with_ending` is set.
 fn placed(
     state: &State,
-    (id, task): (RunId, TaskPosition),
+    id: RunId,
+    task: TaskPosition,
     wanted: &[Range],
     with_ending: bool,
 ) -> Result<(RangeSet, String), Refusal> {
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
     let spec = run.spec.tasks.get(task as usize).ok_or(Refusal::UnknownTask { run: id, task })?;
+
     let ranges = proto::element_ranges(wanted).filter(|range| !range.is_empty());
     let live = ranges.flat_map(|range| run.tasks[task as usize].live.range(range));
     let live = live
         .filter(|(_, live)| (with_ending || !live.is_being_ended()) && live.succeeded.is_none());
     let ordinals: RangeSet = live.map(|(ordinal, _)| *ordinal).collect();
-    let only = ordinals.first().filter(|_| ordinals.len() == 1 && spec.array.is_some());
-    let index = only.map(|ordinal| format!("[{}]", spec.indices().index(ordinal)));
-    Ok((ordinals, format!("{id}/{}{}", spec.name, index.unwrap_or_default())))
+
+    let mut name = format!("{id}/{}", spec.name);
+    if spec.array.is_some()
+        && ordinals.len() == 1
+        && let Some(ordinal) = ordinals.first()
+    {
+        name += &format!("[{}]", spec.indices().index(ordinal));
+    }
+    Ok((ordinals, name))
 }

@@ -27,24 +27,19 @@ pub(crate) fn apply(
     if staged.is_none() && !spec.has_elements() {
         return Err(proto::InvalidField("tasks").into());
     }
+
     if !state.keeps_expired() || state.keys.len() >= IdempotencyKeys::MAX {
         state.keys.remove_expired(now_ms);
     }
     let payload_hash = payload_hash(&submit.payload_hash);
     let key = (!submit.idempotency_key.is_empty())
         .then(|| KeyHash::of(&spec.owner, &submit.idempotency_key));
-    if let Some(key) = key {
-        if let Some(answer) = state.keys.get(key) {
-            return if answer.payload_hash == payload_hash {
-                Ok(Answer::Submitted { run: answer.run, already_existed: true })
-            } else {
-                Err(Refusal::KeyUsed { run: answer.run })
-            };
-        }
-        if state.keys.len() >= IdempotencyKeys::MAX {
-            return Err(Refusal::KeysFull);
-        }
+    if let Some(key) = key
+        && let Some(run) = earlier_submission(state, key, payload_hash)?
+    {
+        return Ok(Answer::Submitted { run, already_existed: true });
     }
+
     check_start_time(state, spec.graph.not_before_ms)?;
     let mut staged = staged.map(|job| job.ok_or(proto::InvalidField("staged"))).transpose()?;
     if let Some(job) = &mut staged {
@@ -58,29 +53,34 @@ pub(crate) fn apply(
         each_node::fill(state, &mut spec).map_err(Refusal::NotNow)?;
         staged = Some(proto::encode_job(&spec).into());
     }
+
     let spec = Arc::new(spec);
     let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;
-    submit.rerun.iter().try_for_each(|rerun| carry_over(&mut new, rerun))?;
+    if let Some(rerun) = &submit.rerun {
+        carry_over(&mut new, rerun)?;
+    }
     admission::note_after(state, &mut new, &submit.after)?;
-    new.held = spec
-        .graph
-        .starts_held
-        .then(|| Arc::new(Cause::new(Actor::parse(&spec.actor), "it was submitted so")));
-    let found = admission::find_child(state, &mut new, &submit.digest)?;
-    if found.is_none()
+    if spec.graph.starts_held {
+        new.held = Some(Arc::new(Cause::new(Actor::parse(&spec.actor), "it was submitted so")));
+    }
+
+    let existing_child = admission::find_child(state, &mut new, &submit.digest)?;
+    if existing_child.is_none()
         && let Some(why) = state.sharing.refuses(&spec, state.owner_run_count(&spec.owner))
     {
         return Err(Refusal::Quota(why));
     }
+
     let encoded = staged.as_deref().unwrap_or(&submit.job);
-    let run = found.unwrap_or_else(|| new_run::insert(state, context, new, encoded));
+    let run = existing_child.unwrap_or_else(|| new_run::insert(state, context, new, encoded));
     if let Some(key) = key {
         state.keys.insert(key, KeyAnswer { payload_hash, run, at_ms: now_ms });
     }
-    if found.is_some() {
+    if existing_child.is_some() {
         return Ok(Answer::Submitted { run, already_existed: true });
     }
     admission::add_child(state, run, &spec, &submit.digest);
+
     let (action, on) = match &submit.rerun {
         None => (Action::Submit, run.to_string()),
         Some(rerun) => (Action::Rerun, format!("{} as {run}", rerun.of)),
@@ -88,6 +88,25 @@ pub(crate) fn apply(
     let because = Because { actor: spec.actor.clone(), reason: String::new() };
     context.record_change(Change::new(action, on, &because, submit.from.as_ref()));
     Ok(Answer::Submitted { run, already_existed: false })
+}
+
+/// The run that this idempotency key has already created. Refuses a key that was used for another job, and a new key
+/// if no more can be stored.
+fn earlier_submission(
+    state: &State,
+    key: KeyHash,
+    payload_hash: PayloadHash,
+) -> Result<Option<RunId>, Refusal> {
+    if let Some(answer) = state.keys.get(key) {
+        if answer.payload_hash != payload_hash {
+            return Err(Refusal::KeyUsed { run: answer.run });
+        }
+        return Ok(Some(answer.run));
+    }
+    if state.keys.len() >= IdempotencyKeys::MAX {
+        return Err(Refusal::KeysFull);
+    }
+    Ok(None)
 }
 
 /// Refuses a start time in the future while the cluster's time is ahead, since the run would start early.
@@ -104,7 +123,9 @@ fn check_start_time(state: &State, not_before_ms: u64) -> Result<(), Refusal> {
 /// Truncates a hash to its first half, or pads a shorter one with zeros.
 fn payload_hash(hash: &[u8]) -> PayloadHash {
     let mut short = PayloadHash::default();
-    short.iter_mut().zip(hash).for_each(|(to, from)| *to = *from);
+    for (to, from) in short.iter_mut().zip(hash) {
+        *to = *from;
+    }
     short
 }
 
@@ -115,6 +136,7 @@ fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
     if rerun.tasks.len() != run.tasks.len() {
         return Err(invalid());
     }
+
     for (position, from) in rerun.tasks.iter().enumerate() {
         let task = &mut run.tasks[position];
         let waiting = if run.graph.is_some() { &mut task.blocked } else { &mut task.queued };
@@ -122,6 +144,7 @@ fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
         for range in proto::element_ranges(&from.ordinals) {
             waiting.extend_from(&all, range);
         }
+
         let results = from.results.as_ref().map(TaskResults::from_message).transpose();
         task.results = results.map_err(|_| invalid())?.map(Box::new);
         for count in &from.carried_over {
@@ -134,12 +157,14 @@ fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
             exit_code: failure.exit_code,
             summary: failure.summary.clone(),
         });
+
         let is_partial = task.unfinished() > 0 && task.ended_count() > 0;
         let splits_gang = is_partial && run.spec.tasks[position].gang.is_some();
         if splits_gang || task.unfinished() + task.ended_count() != all.len() {
             return Err(invalid());
         }
     }
+
     run.recount();
     if run.has_ended() { Err(invalid()) } else { Ok(()) }
 }

@@ -47,7 +47,9 @@ fn delete_expired_namesake(state: &mut State, context: &mut Context, name: &str)
         token.name == name && state.valid_token(&token.id, context.now_ms).is_none()
     };
     let Some(expired) = state.tokens.iter().find(is_namesake).cloned() else { return };
-    expired.timer().iter().for_each(|timer| state.timers.clear(timer));
+    if let Some(timer) = expired.timer() {
+        state.timers.clear(&timer);
+    }
     expire(state, context, &expired.id);
 }
 
@@ -59,13 +61,17 @@ pub(crate) fn rotate(
     let hash = rotate.hash[..].try_into().map_err(|_| proto::InvalidField("hash"))?;
     let unknown = || Refusal::UnknownToken { id: rotate.id.clone() };
     let old = state.tokens.remove(&rotate.id).ok_or_else(unknown)?;
-    old.timer().iter().for_each(|timer| state.timers.clear(timer));
+    if let Some(timer) = old.timer() {
+        state.timers.clear(&timer);
+    }
+
     let now_ms = context.now_ms;
     let since_ms = old.rotation.as_ref().map_or(old.created_ms, |last| last.at_ms);
     let expires_ms = match rotate.lasts_ms.unwrap_or(old.expires_ms.saturating_sub(since_ms)) {
         0 => 0,
         lasts_ms => now_ms.saturating_add(lasts_ms),
     };
+
     // The old text never lives longer than it would have.
     let ends_ms = [old.expires_ms, expires_ms].into_iter().filter(|at_ms| *at_ms > 0);
     let rotation = record::Rotation {
@@ -74,6 +80,7 @@ pub(crate) fn rotate(
         old_hash: old.hash.to_vec(),
         old_until_ms: ends_ms.fold(now_ms.saturating_add(rotate.overlap_ms), u64::min),
     };
+
     let on = format!("{} ({}, {})", old.name, old.id, old.role);
     state.insert_token(Token { hash, expires_ms, rotation: Some(rotation), ..Token::clone(&old) });
     let because = rotate.because.clone().unwrap_or_default();
@@ -89,7 +96,9 @@ pub(crate) fn revoke(
     let unknown = || Refusal::UnknownToken { id: revoke.id.clone() };
     let token = state.tokens.remove(&revoke.id).ok_or_else(unknown)?;
     access::retire(state, &token);
-    token.timer().iter().for_each(|timer| state.timers.clear(timer));
+    if let Some(timer) = token.timer() {
+        state.timers.clear(&timer);
+    }
     let on = format!("{} ({}, {})", token.name, token.id, token.role);
     let because = revoke.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::RevokeToken, on, &because, revoke.from.as_ref()));

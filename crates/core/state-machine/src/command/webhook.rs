@@ -60,13 +60,17 @@ pub(crate) fn end(state: &mut State, context: &mut Context, end: &EndWebhook) ->
 }
 
 fn undelivered(webhook: &Webhook, error: &str, is_retried: bool) -> Undelivered {
-    let receiver = webhook.url.clone();
-    let kind = webhook.kind.clone();
-    let error = error.to_owned();
-    Undelivered { receiver, is_webhook: true, kind, error, failed_ms: 0, is_retried }
+    Undelivered {
+        receiver: webhook.url.clone(),
+        is_webhook: true,
+        kind: webhook.kind.clone(),
+        error: error.to_owned(),
+        failed_ms: 0,
+        is_retried,
+    }
 }
 
-/// Tells the schedule of this name, or another one that has the receiver if it has moved.
+/// Records an undelivered alert in the schedule of this name, or in the schedule that its receiver has moved to.
 fn note_failure(
     state: &mut State,
     context: &mut Context,
@@ -74,14 +78,20 @@ fn note_failure(
     failure: Undelivered,
     schedule: &str,
 ) {
-    let Some(job) = state.jobs.get(id).filter(|_| !schedule.is_empty()) else { return };
+    if schedule.is_empty() {
+        return;
+    }
+    let Some(job) = state.jobs.get(id) else { return };
+
     let definition = job.current().definition();
     let specs = &definition.schedules;
     let mut positions = job.position(schedule).into_iter().chain(0..specs.len());
     if let Some(position) =
         positions.find(|at| definition.has_receiver(&specs[*at], &failure.receiver))
     {
-        Scheduler::with(state, context, id, position, |of| of.note_undelivered(failure));
+        Scheduler::with(state, context, id, position, |scheduler| {
+            scheduler.note_undelivered(failure)
+        });
     }
 }
 

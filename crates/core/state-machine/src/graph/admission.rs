@@ -37,20 +37,27 @@ pub(crate) fn find_child(
     if waits_for_ancestor(state, &run.spec, parent) {
         return Err(Refusal::WaitsForParent);
     }
-    let graph = state.run_mut(element.run).and_then(|of| of.graph.as_mut());
-    let graph = graph.filter(|_| !is_stopping).ok_or(Refusal::ParentEnded)?;
+    let graph = state.run_mut(element.run).and_then(|parent_run| parent_run.graph.as_mut());
+    let graph = graph.ok_or(Refusal::ParentEnded)?;
+    if is_stopping {
+        return Err(Refusal::ParentEnded);
+    }
+
     if let Some(found) =
         graph.children.find_again(element.task, ordinal, &child(&run.spec, parent, digest))
     {
         return Ok(Some(found));
     }
+
     if graph.depth >= Children::DEPTH_MAX {
         return Err(Refusal::Full { what: "runs above this child (32)" });
     }
     if graph.children.all().len() >= Children::MAX {
         return Err(Refusal::Full { what: "children of this run (100,000)" });
     }
-    run.graph.iter_mut().for_each(|own| own.depth = graph.depth + 1);
+    if let Some(child_graph) = &mut run.graph {
+        child_graph.depth = graph.depth + 1;
+    }
     Ok(None)
 }
 
@@ -81,7 +88,11 @@ fn waits_for_ancestor(state: &State, spec: &JobSpec, parent: Parent) -> bool {
         if id == parent.attempt.element.run {
             return true;
         }
-        let Some(run) = state.runs.touched(id).filter(|_| seen.insert(id)) else { continue };
+        let Some(run) = state.runs.touched(id) else { continue };
+        if !seen.insert(id) {
+            continue;
+        }
+
         next.extend(run.spec.graph.after.iter().map(|after| after.run));
         next.extend(
             run.graph.iter().flat_map(|graph| graph.children.live()).map(|(.., child)| child),

@@ -32,7 +32,7 @@ impl Outcome {
     }
 }
 
-/// The outcome for those of the elements that have one now.
+/// Groups blocked elements by their outcome, and leaves out those that still have to wait.
 pub(super) fn outcomes(
     run: &Run,
     graph: &GraphRun,
@@ -46,22 +46,23 @@ pub(super) fn outcomes(
     let mut add = |outcome: Option<Outcome>, ordinals: &RangeSet| {
         let Some(outcome) = outcome else { return };
         let all = outcomes.entry(outcome).or_default();
-        ordinals.ranges().for_each(|range| all.insert_range(range));
+        for range in ordinals.ranges() {
+            all.insert_range(range);
+        }
     };
+
     for (tally, ordinals) in tallies(run, graph, task, ordinals) {
         let Some(first) = ordinals.first() else { continue };
         match rule.decide(parents.len() as u32, tally) {
             Decision::Wait => {}
             Decision::Run if run.reads_element_wise(task) => {
                 for ordinal in ordinals.iter() {
-                    add(
-                        once_rule_holds(run, task, ordinal, level),
-                        &RangeSet::from_iter([ordinal]),
-                    );
+                    let outcome = once_rule_holds(run, task, ordinal, level);
+                    add(outcome, &RangeSet::from_iter([ordinal]));
                 }
             }
             Decision::Run => add(once_rule_holds(run, task, first, level), &ordinals),
-            decision => add(blame(run, (task, first), parents, decision), &ordinals),
+            decision => add(blame(run, task, first, parents, decision), &ordinals),
         }
     }
     outcomes
@@ -84,7 +85,9 @@ fn tallies(
         let mut split = Vec::new();
         for (tally, mut rest) in groups {
             for (end, ended) in element_ends(run, task, parent.task, &rest) {
-                ended.ranges().for_each(|range| rest.remove_range(range));
+                for range in ended.ranges() {
+                    rest.remove_range(range);
+                }
                 split.push((tally.with(end), ended));
             }
             split.push((tally, rest));
@@ -109,7 +112,9 @@ fn element_ends(
     let ends = run.tasks[parent as usize].results.iter().flat_map(|results| results.ends());
     let found = ends.map(|(state, ended)| {
         let mut both = RangeSet::new();
-        ordinals.ranges().for_each(|range| both.extend_from(ended, range));
+        for range in ordinals.ranges() {
+            both.extend_from(ended, range);
+        }
         (ParentEnd::of([state].into_iter(), allow_failure), both)
     });
     found.filter(|(_, both)| !both.is_empty()).collect()
@@ -118,7 +123,8 @@ fn element_ends(
 /// The outcome for an element whose rule cannot hold, with the first parent that is in the way.
 fn blame(
     run: &Run,
-    (task, ordinal): (TaskPosition, u32),
+    task: TaskPosition,
+    ordinal: u32,
     parents: &[Edge],
     decision: Decision,
 ) -> Option<Outcome> {
@@ -132,6 +138,7 @@ fn blame(
         };
         Some((parent, end))
     });
+
     let is_in_the_way = |end| rule.decide(1, Tally::default().with(end)) == decision;
     let (parent, end) = ends.into_iter().find(|(_, end)| is_in_the_way(*end))?;
     let name = &run.spec.tasks[parent.task as usize].name;
@@ -151,20 +158,27 @@ pub(super) fn give_up(decision: Decision, rule: Rule, parent: &str, end: ParentE
     Outcome::end(state, format!("{parent} {ended}, and the rule is `{rule}`"))
 }
 
-/// `None` while the element refers to a task that has not ended, as it may with `any_success`.
+/// The outcome for an element whose rule holds. It is `None` while the element refers to a task that has not ended,
+/// which `any_success` allows.
 fn once_rule_holds(run: &Run, task: TaskPosition, ordinal: u32, level: u32) -> Option<Outcome> {
     let spec = &run.spec.tasks[task as usize];
     let empty = if level >= level::EMPTY_ORDER { EmptyOrder::False } else { EmptyOrder::AsText };
     let condition = run.condition(task, ordinal, empty)?;
-    if let Some(doubt) = condition.doubt.filter(|_| level >= level::STRICT_ORDER) {
+    if level >= level::STRICT_ORDER
+        && let Some(doubt) = condition.doubt
+    {
         let why = format!("its condition cannot be decided: {doubt}");
         return Some(Outcome::end(TaskState::Dead, why));
     }
     if !condition.holds {
-        let lack = condition.lack.map_or_else(String::new, |lack| format!(": {lack}"));
-        return Some(Outcome::end(TaskState::Skipped, format!("its condition is false{lack}")));
+        let detail = condition.lack.map_or_else(String::new, |why| format!(": {why}"));
+        return Some(Outcome::end(TaskState::Skipped, format!("its condition is false{detail}")));
     }
-    if let (Some(source), None) = (run.source_of(task), spec.array) {
+
+    // A task with `each` that has not become an array has no items.
+    if let Some(source) = run.source_of(task)
+        && spec.array.is_none()
+    {
         run.end_of(source)?;
         let name = &run.spec.tasks[source as usize].name;
         return Some(match run.list_of(task) {
@@ -175,6 +189,7 @@ fn once_rule_holds(run: &Run, task: TaskPosition, ordinal: u32, level: u32) -> O
             ),
         });
     }
+
     if spec.references().next().is_none() {
         return Some(Outcome::Ready);
     }

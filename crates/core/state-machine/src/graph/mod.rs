@@ -54,37 +54,43 @@ pub(crate) fn note_start(state: &State, context: &mut Context, id: RunId) {
 fn begin(state: &mut State, context: &mut Context, id: RunId) {
     let Some(run) = state.runs.touched(id) else { return };
     let Some(graph) = run.graph.as_ref().filter(|graph| graph.begun_ms.is_none()) else { return };
+
     let decisions = run.spec.graph.after.iter().map(|after| {
         let end = graph.after.get(&after.run).copied();
         if after.or_start && state.runs.touched(after.run).is_some_and(|other| other.started_us > 0)
         {
             return (Decision::Run, after, end);
         }
-        (after.rule.decide(1, end.into_iter().fold(Tally::default(), Tally::with)), after, end)
+        let tally = end.into_iter().fold(Tally::default(), Tally::with);
+        (after.rule.decide(1, tally), after, end)
     });
-    let order = [Decision::Fail, Decision::Skip, Decision::Wait, Decision::Run];
-    let first = decisions.min_by_key(|(decision, ..)| order.iter().position(|of| of == decision));
+    let precedence = [Decision::Fail, Decision::Skip, Decision::Wait, Decision::Run];
+    let decisive = decisions
+        .min_by_key(|(decision, ..)| precedence.iter().position(|other| other == decision));
+
     let main = 0..run.spec.main_tasks() as TaskPosition;
-    match first {
+    match decisive {
         Some((Decision::Wait, ..)) => return,
         None | Some((Decision::Run, ..)) if context.now_ms < run.spec.graph.not_before_ms => return,
         Some((decision @ (Decision::Fail | Decision::Skip), after, Some(end))) => {
             let outcome = decide::give_up(decision, after.rule, &format!("run {}", after.run), end);
-            main.clone()
-                .for_each(|task| release::end_blocked(state, context, (id, task), None, &outcome));
+            for task in main.clone() {
+                release::end_blocked(state, context, id, task, None, &outcome);
+            }
         }
         _ => {}
     }
+
     let now_ms = context.now_ms;
     state.change_run_limit(id, |run| {
         let Some(graph) = &mut run.graph else { return };
         graph.begun_ms = Some(now_ms);
-        // The others are considered when a parent ends.
+        // Tasks that only wait for whole parents are considered when the first of those ends.
         for task in main {
             let parents = graph.topology.parents(task);
-            let has_news = graph.counts.tallies[task as usize] != Tally::default();
-            if has_news || parents.is_empty() || parents.iter().any(|parent| parent.is_element_wise)
-            {
+            let has_ended_parent = graph.counts.tallies[task as usize] != Tally::default();
+            let is_element_wise = parents.iter().any(|parent| parent.is_element_wise);
+            if has_ended_parent || parents.is_empty() || is_element_wise {
                 graph.reconsider(task, None);
             }
         }
@@ -95,7 +101,7 @@ fn begin(state: &mut State, context: &mut Context, id: RunId) {
 fn release_all(state: &mut State, context: &mut Context, id: RunId) {
     let next = |run: &mut Run| run.graph.as_mut()?.unsettled.elements.pop_first();
     while let Some((_, (task, ordinals))) = state.run_mut(id).and_then(next) {
-        release::consider(state, context, (id, task), &ordinals);
+        release::consider(state, context, id, task, &ordinals);
     }
 }
 
@@ -122,7 +128,9 @@ fn begin_finally(state: &mut State, context: &mut Context, id: RunId) -> bool {
             let Some(graph) = &mut run.graph else { return };
             graph.finally_ms = Some(context.now_ms);
             let finally = run.spec.main_tasks()..run.spec.tasks.len();
-            finally.for_each(|task| graph.reconsider(task as TaskPosition, None));
+            for task in finally {
+                graph.reconsider(task as TaskPosition, None);
+            }
         });
     }
     is_due

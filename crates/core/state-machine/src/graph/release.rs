@@ -10,11 +10,12 @@ use crate::state::State;
 use crate::termination::{self, Termination};
 use crate::timers;
 
-/// Looks at those of these elements that are blocked.
+/// Queues or ends the blocked elements among `ordinals`, as far as their parents allow a decision.
 pub(super) fn consider(
     state: &mut State,
     context: &mut Context,
-    (id, task): (RunId, TaskPosition),
+    id: RunId,
+    task: TaskPosition,
     ordinals: &RangeSet,
 ) {
     let Some(run) = state.runs.touched(id) else { return };
@@ -24,17 +25,19 @@ pub(super) fn consider(
     if since_ms.is_none() || run.tasks[task as usize].blocked.is_empty() {
         return;
     }
+
     fan_out(state, id, task);
     let Some(run) = state.runs.touched(id) else { return };
     let Some(graph) = &run.graph else { return };
     let mut blocked = RangeSet::new();
-    ordinals
-        .ranges()
-        .for_each(|range| blocked.extend_from(&run.tasks[task as usize].blocked, range));
+    for range in ordinals.ranges() {
+        blocked.extend_from(&run.tasks[task as usize].blocked, range);
+    }
+
     for (outcome, ordinals) in decide::outcomes(run, graph, task, blocked, context.level) {
         match outcome {
-            Outcome::Ready => make_ready(state, context, (id, task), &ordinals),
-            Outcome::End(..) => end_blocked(state, context, (id, task), Some(&ordinals), &outcome),
+            Outcome::Ready => make_ready(state, context, id, task, &ordinals),
+            Outcome::End(..) => end_blocked(state, context, id, task, Some(&ordinals), &outcome),
         }
     }
 }
@@ -43,8 +46,12 @@ pub(super) fn consider(
 fn fan_out(state: &mut State, id: RunId, task: TaskPosition) {
     let Some(run) = state.run_mut(id) else { return };
     let spec = &run.spec.tasks[task as usize];
-    let Some(each) = spec.graph.each.as_ref().filter(|_| spec.array.is_none()) else { return };
+    let Some(each) = &spec.graph.each else { return };
+    if spec.array.is_some() {
+        return;
+    }
     let Some(count @ 1..) = run.list_of(task).map(|list| list.count()) else { return };
+
     let array = ArraySpec { first: 1, last: count, step: 1, parallel_max: each.parallel_max };
     Arc::make_mut(&mut run.spec).tasks[task as usize].array = Some(array);
     run.tasks[task as usize].blocked = RangeSet::from_iter([0..=count - 1]);
@@ -55,36 +62,43 @@ fn fan_out(state: &mut State, id: RunId, task: TaskPosition) {
     state.runs.measure_again(id);
 }
 
-/// Queues elements, unless their task waits for a person. Its timeouts count from the first ones.
+/// Queues elements, unless their task waits for an approval. The task's timeouts start when its first element is ready.
 fn make_ready(
     state: &mut State,
     context: &mut Context,
-    (id, task): (RunId, TaskPosition),
+    id: RunId,
+    task: TaskPosition,
     ordinals: &RangeSet,
 ) {
     let Some(run) = state.runs.get_mut(id) else { return };
     let is_first = run.tasks[task as usize].ready_ms.is_none();
     run.tasks[task as usize].ready_ms.get_or_insert(context.now_ms);
+
     let absence = timers::absence(id, task, run);
-    let of = &mut run.tasks[task as usize];
+    let task_run = &mut run.tasks[task as usize];
     let spec = &run.spec.tasks[task as usize];
     if is_first {
         let deadlines = timers::deadlines(spec, context.now_ms, id, task);
-        let approval = timers::approval(state.level, (id, task), of, spec);
-        deadlines.chain(approval).chain(absence).for_each(|timer| state.timers.set(timer));
+        let approval = timers::approval(state.level, id, task, task_run, spec);
+        for timer in deadlines.chain(approval).chain(absence) {
+            state.timers.set(timer);
+        }
     }
-    match &of.approved {
+
+    match &task_run.approved {
         None if spec.graph.approval.is_some() => {
-            context.asking.extend(is_first.then_some((id, task)))
+            if is_first {
+                context.asking.push((id, task));
+            }
         }
         Some(because) if spec.is_gate() => {
             let outcome = Outcome::approved(because);
-            end_blocked(state, context, (id, task), Some(ordinals), &outcome);
+            end_blocked(state, context, id, task, Some(ordinals), &outcome);
         }
         _ => {
             for range in ordinals.ranges() {
-                of.blocked.remove_range(range.clone());
-                of.queued.insert_range(range);
+                task_run.blocked.remove_range(range.clone());
+                task_run.queued.insert_range(range);
             }
             state.waiting += ordinals.len();
             state.update_queue(id, task);
@@ -96,16 +110,17 @@ fn make_ready(
 pub(super) fn end_blocked(
     state: &mut State,
     context: &mut Context,
-    (run, task): (RunId, TaskPosition),
+    id: RunId,
+    task: TaskPosition,
     ordinals: Option<&RangeSet>,
     outcome: &Outcome,
 ) {
-    let (Outcome::End(end, actor, why), Some(of)) = (outcome, state.runs.touched(run)) else {
-        return;
-    };
-    let wanted = ordinals.unwrap_or(&of.tasks[task as usize].blocked).clone();
+    let Outcome::End(end, actor, why) = outcome else { return };
+    let Some(run) = state.runs.touched(id) else { return };
+
+    let wanted = ordinals.unwrap_or(&run.tasks[task as usize].blocked).clone();
     let termination = Termination {
-        run,
+        run: id,
         task,
         wanted: &wanted,
         state: *end,
@@ -115,6 +130,6 @@ pub(super) fn end_blocked(
     };
     termination::terminate_elements(state, context, &termination);
     if *end == TaskState::Dead {
-        termination::if_too_many_failed(state, context, run, task);
+        termination::if_too_many_failed(state, context, id, task);
     }
 }

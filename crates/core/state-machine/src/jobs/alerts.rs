@@ -59,9 +59,13 @@ impl Alerts {
     /// Keeps the outcome of an alert, but nothing that could be a credential.
     pub(crate) fn note_end(&mut self, webhook: &Webhook, error: &str, ended_ms: u64) {
         let receiver = receiver_of(webhook).to_string();
-        let url = String::new();
-        let error = error.to_owned();
-        let alert = Webhook { url, secret: None, receiver: None, error, ..webhook.clone() };
+        let alert = Webhook {
+            url: String::new(),
+            secret: None,
+            receiver: None,
+            error: error.to_owned(),
+            ..webhook.clone()
+        };
         self.push_ended(EndedAlert { alert: Some(alert), receiver, ended_ms });
     }
 

@@ -84,9 +84,12 @@ impl JobVersion {
 
     /// The rights of its alerts, if its job has this owner.
     pub fn alert_author(&self, owner: &str) -> AlertAuthor {
-        let owner = owner.to_owned();
-        let token = self.token.to_string();
-        AlertAuthor { owner, token, is_operator: self.is_operator, chain: Vec::new() }
+        AlertAuthor {
+            owner: owner.to_owned(),
+            token: self.token.to_string(),
+            is_operator: self.is_operator,
+            chain: Vec::new(),
+        }
     }
 
     /// Decodes the definition.
@@ -238,7 +241,9 @@ impl Jobs {
         self.totals.paused -= u64::from(before.paused.is_some());
         if before.due_ms() != after.due_ms() {
             let entry = |due_ms| (due_ms, id.clone(), position as u32);
-            before.due_ms().into_iter().for_each(|due_ms| _ = self.due.remove(&entry(due_ms)));
+            if let Some(due_ms) = before.due_ms() {
+                self.due.remove(&entry(due_ms));
+            }
             self.due.extend(after.due_ms().map(entry));
         }
     }
@@ -250,7 +255,9 @@ impl Jobs {
     }
 
     fn unindex(&mut self, id: &JobId, job: &RegisteredJob) {
-        job.due(id).for_each(|entry| _ = self.due.remove(&entry));
+        for entry in job.due(id) {
+            self.due.remove(&entry);
+        }
         let Totals { bytes, schedules, paused } = job.totals();
         self.totals.bytes -= bytes;
         self.totals.schedules -= schedules;
@@ -260,7 +267,9 @@ impl Jobs {
     /// Whether the index and the sums agree with the jobs.
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Jobs::default();
-        self.iter().for_each(|(id, job)| rebuilt.insert(id.clone(), RegisteredJob::clone(job)));
+        for (id, job) in self.iter() {
+            rebuilt.insert(id.clone(), RegisteredJob::clone(job));
+        }
         rebuilt == *self
     }
 }

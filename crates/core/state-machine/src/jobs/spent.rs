@@ -86,7 +86,9 @@ mod tests {
 
     fn spent(ranges: &[(u64, u64)]) -> Spent {
         let mut spent = Spent(Vec::new());
-        ranges.iter().for_each(|(after_ms, until_ms)| spent.insert(*after_ms, *until_ms));
+        for (after_ms, until_ms) in ranges {
+            spent.insert(*after_ms, *until_ms);
+        }
         spent
     }
 

@@ -24,7 +24,10 @@ impl Succession {
             Succession { predecessors: vec![None; later.len()], replaces_only_one: false };
         if level >= level::ALERTS {
             let likenesses: [fn(Placed<'_>, Placed<'_>) -> bool; 5] = [
-                |a, b| a.1.name == b.1.name && (has_own_name(a) || has_own_name(b)),
+                |(a_position, a), (b_position, b)| {
+                    a.name == b.name
+                        && (has_explicit_name(a, a_position) || has_explicit_name(b, b_position))
+                },
                 |(_, a), (_, b)| {
                     a.has_same_ticks(b) && (&a.params, &a.exclude) == (&b.params, &b.exclude)
                 },
@@ -32,7 +35,9 @@ impl Succession {
                 |(_, a), (_, b)| a.has_same_ticks(b),
                 |(_, a), (_, b)| a.timing == b.timing,
             ];
-            likenesses.into_iter().for_each(|is_same| pairs.add(earlier, later, is_same));
+            for is_same in likenesses {
+                pairs.add(earlier, later, is_same);
+            }
             pairs.replaces_only_one = earlier.len() == 1 && pairs.successor(0).is_none();
         }
         pairs.add(earlier, later, |(_, a), (_, b)| a.name == b.name);
@@ -75,7 +80,8 @@ impl Succession {
     }
 }
 
-fn has_own_name((position, spec): Placed<'_>) -> bool {
+/// Whether the name of a schedule differs from the default, which is its number.
+fn has_explicit_name(spec: &ScheduleSpec, position: usize) -> bool {
     spec.name != (position + 1).to_string()
 }
 

@@ -10,9 +10,15 @@ use super::{Failures, Machine, Pool, Pools};
 pub(crate) fn items(pools: &Pools) -> impl Iterator<Item = Kind> + '_ {
     let machine = |machine: &Arc<Machine>| {
         let Machine { id, token, requested_ms, boot, instance, node, ending } = (**machine).clone();
-        let token_id = token.to_vec();
-        let node_id = node.map(NodeId::to_bytes).unwrap_or_default();
-        SnapshotMachine { id, token_id, requested_ms, boot, instance, node_id, ending }
+        SnapshotMachine {
+            id,
+            token_id: token.to_vec(),
+            requested_ms,
+            boot,
+            instance,
+            node_id: node.map(NodeId::to_bytes).unwrap_or_default(),
+            ending,
+        }
     };
     pools.iter().map(move |pool| {
         Kind::Pool(Box::new(SnapshotPool {
@@ -30,9 +36,8 @@ pub(crate) fn items(pools: &Pools) -> impl Iterator<Item = Kind> + '_ {
 pub(crate) fn add(pools: &mut Pools, item: SnapshotPool) -> Result<(), String> {
     let spec = item.pool.ok_or("a pool has no settings")?;
     let failures = Failures { count: item.failures, reason: item.failure, at_ms: item.failed_ms };
-    let is_removed = item.is_removed;
-    let problem = item.problem;
-    let mut pool = Pool { is_removed, failures, problem, ..Pool::new(&spec) };
+    let mut pool =
+        Pool { is_removed: item.is_removed, failures, problem: item.problem, ..Pool::new(&spec) };
     for machine in item.machines {
         let SnapshotMachine { id, token_id, requested_ms, boot, instance, node_id, ending } =
             machine;

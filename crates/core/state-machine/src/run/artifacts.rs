@@ -22,17 +22,22 @@ impl Run {
                 let tree = kept.artifacts.get(&at)?.into();
                 Some(Upload { below, tree, attributes, path: String::new() })
             };
-            match spec.array_indices().filter(|_| !self.is_paired(task, parent)) {
-                Some(array) => trees.extend(
-                    kept.artifacts
-                        .keys()
-                        .filter_map(|at| upload(format!("{below}/{}", array.index(*at)), *at)),
-                ),
-                None => trees.extend(upload(below, if spec.array.is_some() { ordinal } else { 0 })),
+
+            if let Some(array) = spec.array_indices()
+                && !self.is_paired(task, parent)
+            {
+                for &at in kept.artifacts.keys() {
+                    trees.extend(upload(format!("{below}/{}", array.index(at)), at));
+                }
+            } else {
+                trees.extend(upload(below, if spec.array.is_some() { ordinal } else { 0 }));
             }
         }
+
         if trees.len() > WITH_ATTRIBUTES_MAX {
-            trees.iter_mut().for_each(|upload| upload.attributes.clear());
+            for upload in &mut trees {
+                upload.attributes.clear();
+            }
         }
         trees
     }

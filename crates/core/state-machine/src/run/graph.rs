@@ -78,7 +78,11 @@ impl GraphRun {
         let entry = self.unsettled.elements.entry(self.topology.rank(task));
         let (_, all) = entry.or_insert_with(|| (task, RangeSet::new()));
         match ordinals {
-            Some(ordinals) => ordinals.ranges().for_each(|range| all.insert_range(range)),
+            Some(ordinals) => {
+                for range in ordinals.ranges() {
+                    all.insert_range(range);
+                }
+            }
             None => all.insert_range(0..=u32::MAX - 1),
         }
     }
@@ -114,7 +118,9 @@ impl Run {
     /// Counts again after the tasks were set by other means than commands.
     pub(crate) fn recount(&mut self) {
         let counts = self.graph.as_ref().map(|graph| self.count_graph(&graph.topology));
-        if let (Some(graph), Some(counts)) = (&mut self.graph, counts) {
+        if let Some(graph) = &mut self.graph
+            && let Some(counts) = counts
+        {
             graph.counts = counts;
         }
     }
@@ -122,7 +128,11 @@ impl Run {
     /// Tells the graph that elements have just ended in this state.
     pub(crate) fn note_ended(&mut self, task: TaskPosition, ordinals: &RangeSet, state: TaskState) {
         let end = self.end_of(task);
-        let Some(graph) = self.graph.as_mut().filter(|_| !ordinals.is_empty()) else { return };
+        let Some(graph) = &mut self.graph else { return };
+        if ordinals.is_empty() {
+            return;
+        }
+
         let topology = graph.topology.clone();
         let spec = &self.spec.tasks[task as usize];
         graph.counts.elements_left -= ordinals.len();
@@ -130,6 +140,7 @@ impl Run {
         if topology.is_needed_element_wise(task) {
             self.tasks[task as usize].results.get_or_insert_default().add_ends(ordinals, state);
         }
+
         for child in topology.children(task) {
             match end {
                 Some(end) if !child.is_element_wise => {
@@ -142,6 +153,7 @@ impl Run {
                 None => {}
             }
         }
+
         if spec.graph.children && state != TaskState::Succeeded {
             let live = ordinals.ranges().flat_map(|range| graph.children.live_of(task, range));
             let why = "the task that submitted it did not succeed";
@@ -149,9 +161,9 @@ impl Run {
         }
     }
 
-    /// Tells the graph that an attempt has ended. Of the children of one that did not succeed, only
-    /// those with a name are left for the next; one that did succeed keeps only its own. Those that
-    /// were there at a checkpoint belong to all attempts after it.
+    /// Tells the graph that an attempt has ended, and abandons the children that are no longer wanted: after a
+    /// success those of earlier attempts, and otherwise those without a name.
+    /// Children that existed at a checkpoint stay.
     pub(crate) fn note_attempt_ended(
         &mut self,
         (task, ordinal): (TaskPosition, u32),
@@ -160,14 +172,17 @@ impl Run {
     ) {
         let Some(graph) = &mut self.graph else { return };
         graph.counts.placed -= 1;
+
         for (run, child) in graph.children.live_of(task, ordinal..=ordinal) {
-            let why = match succeeded {
-                _ if child.is_in_checkpoint => continue,
-                true if child.attempt != number => {
-                    "the last attempt of its task did not submit it again"
-                }
-                false if child.name.is_empty() => "the attempt that submitted it did not succeed",
-                _ => continue,
+            if child.is_in_checkpoint {
+                continue;
+            }
+            let why = if succeeded && child.attempt != number {
+                "the last attempt of its task did not submit it again"
+            } else if !succeeded && child.name.is_empty() {
+                "the attempt that submitted it did not succeed"
+            } else {
+                continue;
             };
             graph.unsettled.abandoned.push((run, why, false));
         }

@@ -253,8 +253,11 @@ impl TaskRun {
 impl Run {
     /// A new run; `None` if its job is not one that the state machine can run.
     pub(crate) fn new(spec: Arc<JobSpec>, submitted_ms: u64) -> Option<Run> {
-        let topology = spec.is_graph().then(|| Topology::new(&spec)).transpose().ok()?;
-        spec.has_elements().then_some(())?;
+        let topology = if spec.is_graph() { Some(Topology::new(&spec).ok()?) } else { None };
+        if !spec.has_elements() {
+            return None;
+        }
+
         let task = |count: &u32| {
             let all = RangeSet::from_iter([0..=count - 1]);
             match topology {

@@ -42,7 +42,9 @@ impl TaskResults {
             TaskState::Skipped => &mut self.skipped,
             _ => &mut self.failed,
         };
-        ordinals.ranges().for_each(|range| ends.insert_range(range));
+        for range in ordinals.ranges() {
+            ends.insert_range(range);
+        }
     }
 
     /// The ended elements, with `failed` for all kinds of failures.

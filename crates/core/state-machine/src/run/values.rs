@@ -74,9 +74,8 @@ impl Run {
 
     /// Whether the references of a task differ between its elements.
     pub fn reads_element_wise(&self, task: TaskPosition) -> bool {
-        let (Some(graph), spec) = (&self.graph, &self.spec.tasks[task as usize]) else {
-            return false;
-        };
+        let spec = &self.spec.tasks[task as usize];
+        let Some(graph) = &self.graph else { return false };
         let source = |reference: String| Some(graph.topology.resolve(&reference)?.0);
         let mut sources = spec.references().filter_map(source);
         spec.array.is_some() && sources.any(|source| self.is_paired(task, source))
@@ -109,27 +108,33 @@ impl Run {
             |why: &str| NoValue::Never(format!("`${{tasks.{reference}}}` has no value: {why}"));
         let found = self.graph.as_ref().and_then(|graph| graph.topology.resolve(reference));
         let (source, part) = found.ok_or_else(|| never("there is no such task"))?;
-        let of = &self.tasks[source as usize];
+        let source_task = &self.tasks[source as usize];
         let spec = &self.spec.tasks[source as usize];
-        let result = |ordinal| Some(&**of.results.as_ref()?.results.get(&ordinal)?);
+
         let is_paired = self.is_paired(task, source);
         let state = if is_paired {
-            (of.results.iter().flat_map(|results| results.ends()))
+            (source_task.results.iter().flat_map(|results| results.ends()))
                 .find_map(|(state, ordinals)| ordinals.contains(ordinal).then_some(state))
         } else {
-            of.has_ended().then(|| TaskState::overall(of.ended.keys().copied()))
+            source_task.has_ended().then(|| TaskState::overall(source_task.ended.keys().copied()))
         };
         let state = state.ok_or(NoValue::Pending)?;
         let Part::Result(path) = part else { return Ok(state.to_string()) };
-        let whole = match (spec.array.map(|array| array.count()), &spec.graph.each) {
-            _ if is_paired => result(ordinal).map(str::to_owned),
-            (Some(count), _) if count as usize > COMMAND_BYTES_MAX => {
+
+        let result = |ordinal| Some(&**source_task.results.as_ref()?.results.get(&ordinal)?);
+        let whole = if is_paired {
+            result(ordinal).map(str::to_owned)
+        } else if let Some(array) = spec.array {
+            if array.count() as usize > COMMAND_BYTES_MAX {
                 return Err(never("it is too large"));
             }
-            (Some(count), _) => Some(results::json_list((0..count).map(result))),
-            (None, Some(_)) => Some("[]".to_owned()),
-            (None, None) => result(0).map(str::to_owned),
+            Some(results::json_list((0..array.count()).map(result)))
+        } else if spec.graph.each.is_some() {
+            Some("[]".to_owned())
+        } else {
+            result(0).map(str::to_owned)
         };
+
         let whole =
             whole.ok_or_else(|| never(&format!("`{}` has written no result", spec.name)))?;
         results::select(&whole, path)

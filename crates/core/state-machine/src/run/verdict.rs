@@ -22,18 +22,23 @@ impl Run {
             let summary = "timed_out: the run took longer than its time limit".to_owned();
             return Verdict { state: TaskState::TimedOut, exit_code: 124, summary };
         }
+
         let tasks = self.tasks.iter().zip(&self.spec.tasks);
         let states = tasks.clone().flat_map(|(task, spec)| self.counted_states(task, spec));
         let state = TaskState::overall(states);
-        // The cause is a failure of its own rather than what followed from one, and not the clean-up.
+
+        // A graph reports a main task before a `finally` task, and a failure before its consequences.
         let failures = tasks.filter_map(|(task, spec)| {
             let worst = TaskState::overall(self.counted_states(task, spec));
-            let follows =
-                [TaskState::Canceled, TaskState::UpstreamFailed].iter().position(|of| *of == worst);
-            let order = self.graph.as_ref().map(|_| (spec.graph.is_finally, follows));
-            let counts = worst.is_unsuccessful() || self.graph.is_none();
-            Some((order, task.first_failure.as_ref().filter(|_| counts)?, &spec.name))
+            if self.graph.is_some() && !worst.is_unsuccessful() {
+                return None;
+            }
+            let consequences = [TaskState::Canceled, TaskState::UpstreamFailed];
+            let consequence = consequences.iter().position(|state| *state == worst);
+            let order = self.graph.is_some().then_some((spec.graph.is_finally, consequence));
+            Some((order, task.first_failure.as_ref()?, &spec.name))
         });
+
         let (exit_code, summary) = match failures.min_by_key(|(order, ..)| *order) {
             Some((Some(_), failure, name)) if self.tasks.len() > 1 => {
                 (failure.exit_code, format!("{} (task {name})", failure.summary))

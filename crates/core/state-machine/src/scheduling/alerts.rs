@@ -41,6 +41,7 @@ impl Scheduler<'_> {
         if targets.is_empty() {
             return;
         }
+
         let message = Webhook {
             job: self.id.job.to_string(),
             schedule: self.id.name.to_string(),
@@ -52,6 +53,7 @@ impl Scheduler<'_> {
             ..Webhook::default()
         };
         let author = self.version.alert_author(&self.definition.job.owner);
+
         for target in targets {
             let outgoing =
                 Outgoing { message: &message, job: &self.definition.job, author: &author };
@@ -60,10 +62,13 @@ impl Scheduler<'_> {
                 Ok(()) if is_webhook => {}
                 Ok(()) => self.note_delivered(&target.receiver()),
                 Err(error) => {
-                    let receiver = target.receiver();
-                    let kind = kind.to_string();
-                    let failure =
-                        Undelivered { receiver, is_webhook, kind, error, ..Undelivered::default() };
+                    let failure = Undelivered {
+                        receiver: target.receiver(),
+                        is_webhook,
+                        kind: kind.to_string(),
+                        error,
+                        ..Undelivered::default()
+                    };
                     self.note_undelivered(failure);
                 }
             }

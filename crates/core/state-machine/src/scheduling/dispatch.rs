@@ -40,7 +40,7 @@ pub(super) fn alert_of_end(run: RunId, last: &Run) -> Option<(AlertKind, String)
 /// Raises the alerts that a run has itself.
 pub(super) fn run_ended(state: &mut State, context: &mut Context, run: RunId, last: &Run) {
     let Some((kind, summary)) = alert_of_end(run, last) else { return };
-    raise(state, context, (run, &last.spec), kind, &summary);
+    raise(state, context, run, &last.spec, kind, &summary);
 }
 
 pub(super) fn approval_waits(
@@ -55,13 +55,14 @@ pub(super) fn approval_waits(
     let question = graph.approval.as_deref().unwrap_or_default();
     let colon = if question.is_empty() { "" } else { ": " };
     let summary = format!("{run}/{name} waits for an approval{colon}{question}");
-    raise(state, context, (run, &job), AlertKind::Approval, &summary);
+    raise(state, context, run, &job, AlertKind::Approval, &summary);
 }
 
 fn raise(
     state: &mut State,
     context: &mut Context,
-    (run, job): (RunId, &JobSpec),
+    run: RunId,
+    job: &JobSpec,
     kind: AlertKind,
     summary: &str,
 ) {
@@ -77,35 +78,36 @@ fn raise(
             ..Webhook::default()
         };
         let outgoing = Outgoing { message: &message, job, author: &alert.author };
-        // The outcome is kept with those of all alerts.
+        // `send` has already recorded any failure.
         let _ = outgoing.send(state, context, &alert.target);
     }
 }
 
-/// Tells all receivers of a job's failures about one that belongs to no run.
+/// Sends a job's `failed` alerts for a failure that belongs to no run, once to each receiver.
 pub(crate) fn job_failed(
     state: &mut State,
     context: &mut Context,
-    (version, definition): (&JobVersion, &JobDefinition),
+    version: &JobVersion,
+    definition: &JobDefinition,
     summary: String,
 ) {
     let job = &definition.job;
-    let raised_ms = context.now_ms;
-    let kind = AlertKind::Failed.to_string();
-    let owner = job.owner.clone();
     let message = Webhook {
         job: definition.id().to_string(),
-        kind,
-        raised_ms,
+        kind: AlertKind::Failed.to_string(),
+        raised_ms: context.now_ms,
         summary,
-        owner,
+        owner: job.owner.clone(),
         ..Webhook::default()
     };
     let outgoing = Outgoing { message: &message, job, author: &version.alert_author(&job.owner) };
+
     let failed = definition.alerts().filter(|(_, alert)| alert.on == AlertKind::Failed);
     let targets: BTreeMap<_, _> =
         failed.map(|(_, alert)| (alert.target.receiver(), &alert.target)).collect();
-    targets.values().for_each(|target| _ = outgoing.send(state, context, target));
+    for target in targets.values() {
+        let _ = outgoing.send(state, context, target);
+    }
 }
 
 fn id_of(job: &JobSpec) -> Option<JobId> {
@@ -124,7 +126,7 @@ pub(crate) fn enqueue(state: &mut State, webhook: &Webhook) -> Result<(), String
 }
 
 impl Outgoing<'_> {
-    /// Queues the message or starts the job. Otherwise it reports why not, and returns that.
+    /// Queues the message or starts the job. A failure is both recorded and returned.
     pub(super) fn send(
         &self,
         state: &mut State,
@@ -142,15 +144,19 @@ impl Outgoing<'_> {
             receiver: has_level.then(|| target.into()),
             ..self.message.clone()
         };
+
         let sent = match target {
             AlertTarget::Job(id) => self.start_job(state, context, id),
             _ => enqueue(state, &webhook),
         };
+
         if has_level && (sent.is_err() || matches!(target, AlertTarget::Job(_))) {
             let error = sent.as_ref().err().map_or("", String::as_str);
             state.alerts.note_end(&webhook, error, context.now_ms);
         }
-        if let (Err(error), Some(id)) = (&sent, id_of(self.job)) {
+        if let Err(error) = &sent
+            && let Some(id) = id_of(self.job)
+        {
             let why = format!("the alert `{}` was dropped: {error}", webhook.kind);
             let why = Cause::new(Actor::Schedule, why);
             context.events.push(Event::job(&id, JobChange::AlertUndelivered, &why));
@@ -158,7 +164,7 @@ impl Outgoing<'_> {
         sent
     }
 
-    /// The run belongs to no schedule, so only the alerts of its job can continue a chain.
+    /// Starts the job that an alert names. Its run belongs to no schedule, so only that job's alerts can start more.
     fn start_job(
         &self,
         state: &mut State,
@@ -173,6 +179,7 @@ impl Outgoing<'_> {
         if chain.len() + 1 >= CHAIN_MAX {
             return Err(format!("{CHAIN_MAX} runs in a row have started one another"));
         }
+
         let target = state.jobs.get(id).filter(|target| *target.owner == **owner);
         let version = target.ok_or_else(|| format!("`{owner}` has no job `{id}`"))?.current();
         let now = Moment { at_ms: context.now_ms, offset_s: 0 };
@@ -181,6 +188,7 @@ impl Outgoing<'_> {
         if context.level >= level::ALERTS {
             self.check_rights(state, id, &job)?;
         }
+
         add_variables(&mut job, self.message);
         let source = Source { version: version.number, ..Source::default() };
         let mut job = with_authors_rights(state, version, job, source)?;
@@ -235,6 +243,8 @@ fn add_variables(job: &mut JobSpec, alert: &Webhook) {
     ];
     for task in &mut job.tasks {
         task.env.retain(|(name, _)| !variables.iter().any(|(own, _)| own == name));
-        variables.iter().for_each(|(name, value)| task.add_variable(name, value));
+        for (name, value) in &variables {
+            task.add_variable(name, value);
+        }
     }
 }

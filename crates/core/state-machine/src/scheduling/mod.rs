@@ -113,9 +113,11 @@ impl Scheduler<'_> {
         };
         let job =
             job.map_err(|faults| faults.first().map(ToString::to_string).unwrap_or_default())?;
-        let schedule = self.id.name.to_string();
-        let tick_ms = pending.tick.at_ms;
-        let source = Source { version: self.version.number, schedule, tick_ms };
+        let source = Source {
+            version: self.version.number,
+            schedule: self.id.name.to_string(),
+            tick_ms: pending.tick.at_ms,
+        };
         with_authors_rights(self.state, &self.version, job, source)
     }
 
@@ -141,12 +143,17 @@ impl Scheduler<'_> {
     ) {
         // The leader may have counted the ticks of a pause just before it ended.
         let was_resumed = outcome == TickOutcome::Paused && self.schedule.paused.is_none();
-        for deadline in sent.deadlines.iter().filter(|_| !was_resumed) {
-            self.watch_missed(deadline.deadline_ms, deadline.tick_ms);
+        if !was_resumed {
+            for deadline in &sent.deadlines {
+                self.watch_missed(deadline.deadline_ms, deadline.tick_ms);
+            }
         }
-        let last_ms = sent.last_ms.max(first.tick.at_ms);
-        let count = sent.more + 1;
-        self.record_due(TickRecord { last_ms, count, ..self.entry(first, outcome) });
+
+        self.record_due(TickRecord {
+            last_ms: sent.last_ms.max(first.tick.at_ms),
+            count: sent.more + 1,
+            ..self.entry(first, outcome)
+        });
     }
 
     fn entry(
@@ -205,9 +212,9 @@ impl Scheduler<'_> {
     /// Refuses the ticks of backfills that have not started; returns how many there were.
     pub(crate) fn drop_backfill(&mut self, why: &str) -> u64 {
         let dropped = self.schedule.backfill.take();
-        dropped
-            .iter()
-            .for_each(|pending| _ = self.record(*pending, TickOutcome::Refused, None, why));
+        for pending in dropped.iter() {
+            self.record(*pending, TickOutcome::Refused, None, why);
+        }
         dropped.len() as u64
     }
 }
@@ -230,9 +237,12 @@ pub(crate) fn with_authors_rights(
     }
     each_node::fill(state, &mut job)?;
     job.set_alert_author(&version.alert_author(&job.owner));
-    let actor = Actor::Schedule.to_string();
-    let origin = "schedule".to_owned();
-    Ok(JobSpec { actor, origin, source: Some(Box::new(source)), ..job })
+    Ok(JobSpec {
+        actor: Actor::Schedule.to_string(),
+        origin: "schedule".to_owned(),
+        source: Some(Box::new(source)),
+        ..job
+    })
 }
 
 fn describe_missed(record: &TickRecord) -> String {

@@ -53,10 +53,14 @@ impl Scheduler<'_> {
         let joins = record.outcome == TickOutcome::Paused
             || (!record.outcome.is_missed() && self.schedule.paused_ticks().is_some());
         let joins = joins && self.has_level_alerts();
-        let Some(pause) = self.schedule.paused.as_mut().filter(|_| joins) else {
-            self.end_paused_range();
-            return self.add_to_ledger(record);
+        let pause = match &mut self.schedule.paused {
+            Some(pause) if joins => pause,
+            _ => {
+                self.end_paused_range();
+                return self.add_to_ledger(record);
+            }
         };
+
         let range = match pause.ticks.take() {
             Some(range) => TickRecord {
                 last_ms: record.last_ms,
@@ -67,6 +71,7 @@ impl Scheduler<'_> {
             None => record.clone(),
         };
         pause.ticks = Some(range.clone());
+
         self.context.events.push(Event::PausedTick(Box::new(record.clone())));
         self.alert_if_missed(&record);
         self.note_last(range);

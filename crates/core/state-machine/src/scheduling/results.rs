@@ -79,7 +79,9 @@ pub(crate) fn pause_unauthorized(state: &mut State, context: &mut Context, token
         of_token.map(|(id, job)| (id.clone(), job.clone())).collect();
     let reason = format!("{why}; apply the job again with a valid one");
     let because = Cause::new(Actor::TokenRevoked, reason);
-    jobs.iter().for_each(|(id, job)| pause_all(state, context, (id, job), &because));
+    for (id, job) in jobs.iter() {
+        pause_all(state, context, id, job, &because);
+    }
 }
 
 /// Pauses the schedules whose author, a person, has lost the rights for them, and resumes those whose author has them
@@ -92,11 +94,11 @@ pub(crate) fn follow_rights(
 ) {
     for (id, job) in state.jobs.clone().iter().filter(|(_, job)| !job.schedules.is_empty()) {
         let author = &*job.current().token;
-        let Some(person) =
-            state.access.person(author).filter(|_| only.is_none_or(|only| only == author))
-        else {
+        if only.is_some_and(|only| only != author) {
             continue;
-        };
+        }
+        let Some(person) = state.access.person(author) else { continue };
+
         if state.is_authorized(job.current()) {
             let is_waiting = |at: &usize| {
                 job.schedules[*at].paused.as_ref().is_some_and(|pause| pause.is_for_token())
@@ -108,23 +110,26 @@ pub(crate) fn follow_rights(
             }
             continue;
         }
-        let why = state
-            .access
-            .rights(person)
-            .map_or_else(|why| why.to_string(), |_| "no longer has the rights for it".to_owned());
+
+        let why = match state.access.rights(person) {
+            Ok(_) => "no longer has the rights for it".to_owned(),
+            Err(why) => why.to_string(),
+        };
         let reason = format!(
             "`{}`, who has applied the job, {why}; it goes on when that changes, or when somebody else applies it",
             crate::access::actor(person)
         );
-        pause_all(state, context, (id, job), &Cause::new(Actor::NoRights, reason));
+        pause_all(state, context, id, job, &Cause::new(Actor::NoRights, reason));
     }
 }
 
-/// One that a person has paused stays so when the job is applied again.
+/// Pauses the schedules of a job. An existing pause keeps its cause, so that applying the job again does not end a
+/// person's pause.
 fn pause_all(
     state: &mut State,
     context: &mut Context,
-    (id, job): (&JobId, &RegisteredJob),
+    id: &JobId,
+    job: &RegisteredJob,
     because: &Cause,
 ) {
     for position in (0..job.schedules.len()).filter(|at| job.schedules[*at].paused.is_none()) {
@@ -193,7 +198,11 @@ impl Scheduler<'_> {
         let counts = self.has_level_alerts()
             && last.spec.owner == self.definition.job.owner
             && last.verdict().state == TaskState::Succeeded;
-        let Some(source) = last.spec.source.as_ref().filter(|_| counts) else { return };
+        if !counts {
+            return;
+        }
+        let Some(source) = &last.spec.source else { return };
+
         self.schedule.note_repair(source.tick_ms, run);
         self.schedule.deadlines.retain(|(_, of_tick_ms)| *of_tick_ms > source.tick_ms);
         if source.tick_ms >= self.schedule.alerted_tick_ms {

@@ -32,7 +32,8 @@ pub(crate) fn reopen(state: &mut State, reopen: &ReopenTicks) -> Answer {
     }
 
     for missed in &reopen.missed {
-        let (Ok(id), Some(range)) = (missed.job.parse::<JobId>(), missed.range) else { continue };
+        let Ok(id) = missed.job.parse::<JobId>() else { continue };
+        let Some(range) = missed.range else { continue };
         let Some(job) = state.jobs.get(&id) else { continue };
         let Some(position) = job.position(&missed.schedule) else { continue };
 
@@ -82,7 +83,8 @@ impl Scheduler<'_> {
             return;
         }
 
-        (schedule.next_ms, schedule.local_s) = (Some(0), 0);
+        schedule.next_ms = Some(0);
+        schedule.local_s = 0;
         schedule.deadlines.retain(|(_, tick_ms)| *tick_ms <= until_ms);
         schedule.alerted_tick_ms = schedule.alerted_tick_ms.min(until_ms);
         schedule.last.take_if(|last| last.last_ms > until_ms);

@@ -43,6 +43,8 @@ impl StateBuilder {
         if is_first != matches!(kind, Kind::Header(_)) {
             return Err("the header must be the first item and occur only once".to_owned());
         }
+
+        // These items belong to the current run, and any other item completes it.
         match kind {
             Kind::Task(task) => return self.task(task),
             Kind::RetryState(retry_state) => {
@@ -52,6 +54,7 @@ impl StateBuilder {
             Kind::Progress(progress) => return self.current_run()?.add_progress(progress),
             _ => self.finish_run()?,
         }
+
         match kind {
             Kind::Header(header) => self.header(&header),
             Kind::Node(node) => self.node(node),
@@ -104,6 +107,7 @@ impl StateBuilder {
         if !self.state.nodes.values().all(|node| node.has_all_lenders()) {
             return Err("an attempt has borrowed from one that is not there".to_owned());
         }
+
         for (id, stored) in self.state.runs.stored() {
             if let StoredRun::Touched(run, _) = stored
                 && let Some(other) = self.state.dangling_link(id, run)
@@ -111,6 +115,7 @@ impl StateBuilder {
                 return Err(format!("run {id} waits for run {other}, which is not there"));
             }
         }
+
         self.state.sharing.holdings = self.state.count_holdings();
         if let Some(fault) = self.state.duplicate_drain().or(self.state.stale_reservation()) {
             return Err(fault.to_owned());
@@ -131,7 +136,8 @@ impl StateBuilder {
             return Err("the journal index or the id of a webhook is out of range".to_owned());
         }
         let state = &mut self.state;
-        (state.applied, state.time_ms) = (header.applied, header.time_ms);
+        state.applied = header.applied;
+        state.time_ms = header.time_ms;
         state.cluster_time = header.time.map(ClusterTime::from_message).unwrap_or_default();
         state.level = header.level;
         state.last_run = RunId(header.last_run);
@@ -151,16 +157,20 @@ impl StateBuilder {
     fn node(&mut self, item: SnapshotNode) -> ItemResult {
         let register = item.node.ok_or("a node has no description")?;
         let id = fields::node_id(&register.node_id)?;
+
         let drain = item.drain.map(|because| Drain {
             because: because.into(),
             since_ms: item.drain_since_ms,
             until_ms: item.drain_until_ms,
             stops: item.drain_stops,
         });
-        let timer = drain.as_ref().filter(|drain| !drain.stops).and_then(|drain| drain.until_ms);
-        if let Some(until_ms) = timer {
+        if let Some(drain) = &drain
+            && !drain.stops
+            && let Some(until_ms) = drain.until_ms
+        {
             self.state.timers.set(Timer::Drain { at_ms: until_ms, node: id });
         }
+
         let capacity = register.capacity.ok_or("a node has no capacity")?;
         let node = Node {
             id,
@@ -183,6 +193,7 @@ impl StateBuilder {
             drain,
             ..Node::default()
         };
+
         match self.state.nodes.insert(id, Arc::new(node)) {
             None => Ok(()),
             Some(_) => Err("a node occurs twice".to_owned()),
@@ -278,12 +289,13 @@ impl StateBuilder {
         if self.state.members.get(node).is_some() {
             return Err("a member occurs twice".to_owned());
         }
-        let since_ms = item.drain_since_ms;
-        let until_ms = None;
-        let stops = false;
         let drain = item.drain.clone();
-        member.drain =
-            drain.map(|because| Drain { because: because.into(), since_ms, until_ms, stops });
+        member.drain = drain.map(|because| Drain {
+            because: because.into(),
+            since_ms: item.drain_since_ms,
+            until_ms: None,
+            stops: false,
+        });
         if !item.key_hash.is_empty() {
             let key_hash = command::member::read_key_hash(&item.key_hash);
             member.key_hash = Some(key_hash.map_err(|refusal| refusal.to_string())?);
@@ -332,9 +344,9 @@ impl StateBuilder {
     /// Sets the timers of a run that are not due yet.
     fn timers(&mut self, id: RunId, run: &Run) {
         let State { timers, time_ms, level, .. } = &mut self.state;
-        timers::of_run(*level, id, run)
-            .filter(|timer| timer.at_ms() > *time_ms)
-            .for_each(|timer| timers.set(timer));
+        for timer in timers::of_run(*level, id, run).filter(|timer| timer.at_ms() > *time_ms) {
+            timers.set(timer);
+        }
     }
 
     fn new_run(&self, id: u64) -> Result<RunId, String> {

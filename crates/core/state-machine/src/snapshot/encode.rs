@@ -39,18 +39,19 @@ pub fn encode_with_unsuccessful<'a>(
     state: &'a State,
     unsuccessful: UnsuccessfulLookup<'a>,
 ) -> impl Iterator<Item = Vec<u8>> + 'a {
-    let mut count = 0;
+    let keys = state.keys.iter().map(|(key, answer)| SnapshotKey {
+        key_hash: key.0.to_vec(),
+        payload_hash: answer.payload_hash.to_vec(),
+        run: answer.run.0,
+        at_ms: answer.at_ms,
+    });
+    let staged =
+        state.staged.iter().map(|(part, at_ms)| SnapshotStaged { part: Some(part), at_ms });
+
     let items = std::iter::once(header(state))
         .chain(state.nodes.iter().map(|(id, node)| Kind::Node(self::node(*id, node))))
         .chain(state.runs.stored().flat_map(|(id, stored)| run(state, id, stored, unsuccessful)))
-        .chain(state.keys.iter().map(|(key, answer)| {
-            Kind::Key(SnapshotKey {
-                key_hash: key.0.to_vec(),
-                payload_hash: answer.payload_hash.to_vec(),
-                run: answer.run.0,
-                at_ms: answer.at_ms,
-            })
-        }))
+        .chain(keys.map(Kind::Key))
         .chain(state.tokens.iter().map(|token| Kind::Token(self::token(token))))
         .chain(crate::access::snapshot::items(&state.access))
         .chain(members(state))
@@ -58,14 +59,15 @@ pub fn encode_with_unsuccessful<'a>(
         .chain(crate::triggers::snapshot::items(state))
         .chain(crate::pools::snapshot::items(&state.pools))
         .chain(crate::sharing::snapshot::items(&state.sharing))
-        .chain(
-            state
-                .staged
-                .iter()
-                .map(|(part, at_ms)| Kind::Staged(SnapshotStaged { part: Some(part), at_ms })),
-        )
+        .chain(staged.map(Kind::Staged))
         .chain(overdue(state));
+    encode_items(items)
+}
+
+/// Encodes items in chunks, and appends the item that marks the end and holds their number.
+fn encode_items(items: impl Iterator<Item = Kind>) -> impl Iterator<Item = Vec<u8>> {
     let mut items = items.fuse();
+    let mut count = 0;
     let mut ended = false;
     std::iter::from_fn(move || {
         let mut chunk = Vec::new();
@@ -115,6 +117,7 @@ fn node(id: NodeId, node: &Node) -> SnapshotNode {
         hello: node.hello,
         host: node.host.clone(),
     };
+
     let drain = node.drain.as_ref();
     SnapshotNode {
         node: Some(register),
@@ -237,7 +240,7 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
 
 fn task<'a>(
     state: &'a State,
-    of: &'a TaskRun,
+    task_run: &'a TaskRun,
     task: TaskPosition,
     unsuccessful: Option<UnsuccessfulElements>,
 ) -> impl Iterator<Item = Kind> + 'a {
@@ -247,24 +250,25 @@ fn task<'a>(
     };
     let head = RunTask {
         task,
-        queued: proto::ranges(&of.queued),
-        delayed: proto::ranges(&of.delayed),
-        ended: of.ended.iter().map(count).collect(),
-        failure: of.first_failure.as_ref().map(|failure| Failure {
+        queued: proto::ranges(&task_run.queued),
+        delayed: proto::ranges(&task_run.delayed),
+        ended: task_run.ended.iter().map(count).collect(),
+        failure: task_run.first_failure.as_ref().map(|failure| Failure {
             ordinal: failure.ordinal,
             exit_code: failure.exit_code,
             summary: failure.summary.clone(),
         }),
-        max_failed_exceeded: of.max_failed_exceeded,
-        carried_over_failed: of.uncounted_failed,
-        absence_ms: of.absence_ms,
+        max_failed_exceeded: task_run.max_failed_exceeded,
+        carried_over_failed: task_run.uncounted_failed,
+        absence_ms: task_run.absence_ms,
         unsuccessful,
-        blocked: proto::ranges(&of.blocked),
-        ready_ms: of.ready_ms,
-        approved: of.approved.as_deref().cloned().map(Into::into),
-        results: of.results.as_ref().map(|results| results.to_message()),
+        blocked: proto::ranges(&task_run.blocked),
+        ready_ms: task_run.ready_ms,
+        approved: task_run.approved.as_deref().cloned().map(Into::into),
+        results: task_run.results.as_ref().map(|results| results.to_message()),
     };
-    let retry_state = of.retry_state.iter().map(|(ordinal, retry_state)| RetryState {
+
+    let retry_state = task_run.retry_state.iter().map(|(ordinal, retry_state)| RetryState {
         ordinal: *ordinal,
         attempts: retry_state.attempts,
         failures: retry_state.failures,
@@ -276,11 +280,13 @@ fn task<'a>(
     });
     let retry_state = chunks(retry_state)
         .map(move |retry_state| Kind::RetryState(TaskRetryState { task, retry_state }));
-    let placed = of.live.iter().map(|(ordinal, live)| self::placed(state, *ordinal, live));
+
+    let placed = task_run.live.iter().map(|(ordinal, live)| self::placed(state, *ordinal, live));
     let placed = chunks(placed).map(move |placed| Kind::Placed(TaskPlaced { task, placed }));
-    let progress = of.progress.iter().map(|(ordinal, progress)| progress.to_message(ordinal));
+    let progress = task_run.progress.iter().map(|(ordinal, progress)| progress.to_message(ordinal));
     let progress =
         chunks(progress).map(move |progress| Kind::Progress(TaskProgress { task, progress }));
+
     std::iter::once(Kind::Task(head)).chain(retry_state).chain(placed).chain(progress)
 }
 
@@ -317,16 +323,16 @@ fn overdue(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let due = state.timers.iter().filter(|(timer, _)| timer.at_ms() <= state.time_ms);
     due.filter_map(|(timer, _)| {
         let Timer::Task { at_ms, run, task, purpose } = timer else { return None };
-        let total = *purpose == TaskTimer::Total;
-        let of_run = *purpose == TaskTimer::Run;
-        let of_approval = *purpose == TaskTimer::Approval;
-        let of_begin = *purpose == TaskTimer::Begin;
-        let at_ms = *at_ms;
-        let run = run.0;
-        let task = *task;
-        let of_absence = *purpose == TaskTimer::Absence;
-        let timer =
-            SnapshotTimer { at_ms, run, task, total, of_run, of_approval, of_begin, of_absence };
+        let timer = SnapshotTimer {
+            at_ms: *at_ms,
+            run: run.0,
+            task: *task,
+            total: *purpose == TaskTimer::Total,
+            of_run: *purpose == TaskTimer::Run,
+            of_approval: *purpose == TaskTimer::Approval,
+            of_begin: *purpose == TaskTimer::Begin,
+            of_absence: *purpose == TaskTimer::Absence,
+        };
         (*purpose != TaskTimer::Retry).then_some(Kind::Timer(timer))
     })
 }

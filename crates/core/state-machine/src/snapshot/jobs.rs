@@ -29,14 +29,19 @@ pub(super) fn items(state: &State) -> impl Iterator<Item = Kind> + '_ {
 fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let receivers = state.alerts.receivers().map(|(name, target)| {
         let for_cluster = state.alerts.for_cluster.contains(name);
-        let name = name.clone();
-        let receiver = Some(target.into());
-        AlertsKind::Receiver(SetReceiver { name, receiver, for_cluster, ..SetReceiver::default() })
+        AlertsKind::Receiver(SetReceiver {
+            name: name.clone(),
+            receiver: Some(target.into()),
+            for_cluster,
+            ..SetReceiver::default()
+        })
     });
     let troubles = state.alerts.troubles.iter().map(|(trouble, subject)| {
-        let trouble = trouble.to_string();
-        let subject = subject.clone();
-        AlertsKind::Trouble(NoteTrouble { trouble, subject, ..NoteTrouble::default() })
+        AlertsKind::Trouble(NoteTrouble {
+            trouble: trouble.to_string(),
+            subject: subject.clone(),
+            ..NoteTrouble::default()
+        })
     });
     receivers
         .chain(troubles)
@@ -48,15 +53,15 @@ fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
 pub(super) fn add_alerts(state: &mut State, item: SnapshotAlerts) -> ItemResult {
     match item.kind.ok_or("an item of alerts is empty")? {
         AlertsKind::Receiver(SetReceiver { name, receiver, for_cluster, .. }) => {
-            state.alerts.for_cluster.extend(for_cluster.then(|| name.clone()));
+            if for_cluster {
+                state.alerts.for_cluster.insert(name.clone());
+            }
             let target = receiver.and_then(|receiver| receiver.try_into().ok());
             state.alerts.receivers.insert(name, target.ok_or("a receiver is invalid")?);
         }
         AlertsKind::Trouble(NoteTrouble { trouble, subject, .. }) => {
-            state
-                .alerts
-                .troubles
-                .insert((trouble.parse().map_err(|()| "a trouble is unknown")?, subject));
+            let trouble = trouble.parse().map_err(|()| "a trouble is unknown")?;
+            state.alerts.troubles.insert((trouble, subject));
         }
         AlertsKind::MailServer(server) => state.alerts.mail_server = Some(Arc::new(server)),
         AlertsKind::Ended(ended) => state.alerts.push_ended(ended),
@@ -90,6 +95,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
     };
     let param = |(name, value)| proto::job::Variable { name, value };
     let deadline = |&(deadline_ms, tick_ms)| TickDeadline { deadline_ms, tick_ms };
+
     SnapshotSchedule {
         job: job.to_string(),
         name: schedule.name.to_string(),
@@ -150,28 +156,20 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
     let id = item.job.parse::<JobId>().map_err(|error| error.to_string())?;
     let position = state.jobs.get(&id).and_then(|job| job.position(&item.name));
     let position = position.ok_or("a schedule belongs to no job")?;
-    let pending = |tick: &SnapshotTick| {
-        let trigger = tick.trigger.parse().map_err(|()| "a tick has an unknown trigger")?;
-        Ok::<_, &str>(PendingTick {
-            tick: Moment { at_ms: tick.at_ms, offset_s: tick.offset_s },
-            trigger,
-        })
-    };
-    let active = |tick: &SnapshotTick| pending(tick).map(|pending| (RunId(tick.run), pending));
-    let failed = |tick: &SnapshotTick| {
-        let repaired_by = (tick.repaired_by > 0).then_some(RunId(tick.repaired_by));
-        active(tick).map(|(run, of)| FailedTick {
-            of,
-            run: (run.0 > 0).then_some(run),
-            repaired_by,
-        })
-    };
+
     let record = |record: Option<proto::job::TickRecord>| {
         record.map(TickRecord::try_from).transpose().map_err(|error| error.to_string())
     };
     let last = record(item.last)?;
     let ticks = record(item.paused_ticks)?;
-    let since_ms = item.paused_ms;
+    let paused = item.paused.map(|because| Pause {
+        because: because.into(),
+        since_ms: item.paused_ms,
+        ticks,
+    });
+    let params = item.backfill_params.into_iter().map(|param| (param.name, param.value));
+    let active = |tick: &SnapshotTick| pending_tick(tick).map(|pending| (RunId(tick.run), pending));
+
     let schedule = Schedule {
         name: item.name.into(),
         first_applied_ms: item.first_applied_ms,
@@ -180,31 +178,39 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         local_s: item.local_s,
         spent: item.spent.into_iter().collect(),
         unknown_until_ms: item.unknown_until_ms,
-        paused: item
-            .paused
-            .map(|because| Box::new(Pause { because: because.into(), since_ms, ticks })),
+        paused: paused.map(Box::new),
         failures: item.failures,
         is_alerting: item.is_alerting,
         alerted_tick_ms: item.alerted_tick_ms,
         active: item.active.iter().map(active).collect::<Result<_, _>>()?,
-        waiting: item.waiting.iter().map(pending).collect::<Result<_, _>>()?,
-        backfill: item.backfill.iter().map(pending).collect::<Result<_, _>>()?,
+        waiting: item.waiting.iter().map(pending_tick).collect::<Result<_, _>>()?,
+        backfill: item.backfill.iter().map(pending_tick).collect::<Result<_, _>>()?,
         backfill_parallel: item.backfill_parallel,
-        backfill_params: item
-            .backfill_params
-            .into_iter()
-            .map(|one| (one.name, one.value))
-            .collect(),
-        failed: item.failed.iter().map(failed).collect::<Result<_, _>>()?,
+        backfill_params: params.collect(),
+        failed: item.failed.iter().map(failed_tick).collect::<Result<_, _>>()?,
         deadlines: item.deadlines.iter().map(|one| (one.deadline_ms, one.tick_ms)).collect(),
         undelivered: item.undelivered.into_iter().collect(),
         last: last.map(Box::new),
     };
+
     if let Some(fault) = state.schedule_fault(&schedule) {
         return Err(format!("a schedule of {id}: {fault}"));
     }
     state.jobs.set_schedule(&id, position, schedule);
     Ok(())
+}
+
+fn pending_tick(tick: &SnapshotTick) -> Result<PendingTick, &'static str> {
+    let trigger = tick.trigger.parse().map_err(|()| "a tick has an unknown trigger")?;
+    Ok(PendingTick { tick: Moment { at_ms: tick.at_ms, offset_s: tick.offset_s }, trigger })
+}
+
+fn failed_tick(tick: &SnapshotTick) -> Result<FailedTick, &'static str> {
+    Ok(FailedTick {
+        of: pending_tick(tick)?,
+        run: (tick.run > 0).then_some(RunId(tick.run)),
+        repaired_by: (tick.repaired_by > 0).then_some(RunId(tick.repaired_by)),
+    })
 }
 
 pub(super) fn add_webhook(state: &mut State, webhook: Webhook) -> ItemResult {

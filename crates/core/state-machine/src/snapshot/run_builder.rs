@@ -26,14 +26,18 @@ impl RunBuilder {
     pub(super) fn new(id: RunId, item: TouchedRun) -> Result<RunBuilder, String> {
         let mut run = fields::run(id, &item.job.ok_or("a run has no job")?, item.submitted_ms)?;
         run.results_bytes = item.results_bytes.min(model::Results::RUN_BYTES_MAX);
-        if let (Some(graph), Some(item)) = (&mut run.graph, item.graph) {
+        if let Some(graph) = &mut run.graph
+            && let Some(item) = item.graph
+        {
             for EndedRun { run, end } in item.after {
                 graph
                     .after
                     .insert(RunId(run), end.parse().map_err(|()| "a run has an unknown end")?);
             }
-            (graph.begun_ms, graph.finally_ms) = (item.begun_ms, item.finally_ms);
-            (graph.has_timed_out, graph.depth) = (item.has_timed_out, item.depth);
+            graph.begun_ms = item.begun_ms;
+            graph.finally_ms = item.finally_ms;
+            graph.has_timed_out = item.has_timed_out;
+            graph.depth = item.depth;
             graph.children = item.children.into_iter().collect();
         }
         run.canceled = item.canceled.map(|because| Arc::new(Cause::from(because)));
@@ -49,22 +53,25 @@ impl RunBuilder {
     }
 
     pub(super) fn add_task(&mut self, item: RunTask) -> ItemResult {
-        // Tasks that are still as they were at first keep sharing their memory.
+        // A task in its initial state is left untouched, so that it keeps sharing memory with the others.
         let blocked: RangeSet = proto::element_ranges(&item.blocked).collect();
-        let first =
+        let initial =
             RunTask { task: item.task, blocked: item.blocked.clone(), ..RunTask::default() };
         let known = self.run.tasks.get(item.task as usize).map(|task| &task.blocked);
         self.tasks_read += 1;
-        if !blocked.is_empty() && known == Some(&blocked) && item == first {
+        if !blocked.is_empty() && known == Some(&blocked) && item == initial {
             return Ok(());
         }
+
         let task = self.task(item.task)?;
-        (task.blocked, task.ready_ms) = (blocked, item.ready_ms);
+        task.blocked = blocked;
+        task.ready_ms = item.ready_ms;
         task.approved = item.approved.map(|because| Arc::new(because.into()));
         task.results =
             item.results.as_ref().map(TaskResults::from_message).transpose()?.map(Box::new);
         task.queued = proto::element_ranges(&item.queued).collect();
         task.delayed = proto::element_ranges(&item.delayed).collect();
+
         for count in item.ended {
             let state: TaskState =
                 count.state.parse().map_err(|()| "a task has an unknown state")?;
@@ -79,7 +86,8 @@ impl RunBuilder {
         if item.carried_over_failed > task.failed_count() {
             return Err("more failures were carried over than there are".to_owned());
         }
-        (task.uncounted_failed, task.absence_ms) = (item.carried_over_failed, item.absence_ms);
+        task.uncounted_failed = item.carried_over_failed;
+        task.absence_ms = item.absence_ms;
         Ok(())
     }
 
@@ -118,8 +126,9 @@ impl RunBuilder {
         let run = self.id;
         let task = item.task;
         let spec = self.run.spec.clone();
-        let of = self.task(task)?;
+        let task_run = self.task(task)?;
         let spec = &spec.tasks[task as usize];
+
         let mut assignments = Vec::with_capacity(item.placed.len());
         for placed in item.placed {
             let ordinal = placed.ordinal;
@@ -131,6 +140,7 @@ impl RunBuilder {
                 since_ms: placed.borrowed_since_ms,
             };
             let live = active_attempt(placed)?;
+
             let assigned = Assigned {
                 run,
                 task,
@@ -142,7 +152,7 @@ impl RunBuilder {
                 loan: (loan.lender > 0 && !prefetched).then_some(loan),
             };
             assignments.push(((live.node, live.seq), assigned));
-            if of.live.insert(ordinal, live).is_some() {
+            if task_run.live.insert(ordinal, live).is_some() {
                 return Err("an element is placed twice".to_owned());
             }
         }
@@ -178,10 +188,9 @@ fn is_consistent(task: &TaskRun, spec: &TaskSpec) -> bool {
     let ended = task.ended.values().try_fold(0u64, |sum, count| sum.checked_add(*count));
     let not_ended = task.unfinished();
     let mut waiting = task.queued.clone();
-    task.delayed
-        .ranges()
-        .chain(task.blocked.ranges())
-        .for_each(|range| waiting.insert_range(range));
+    for range in task.delayed.ranges().chain(task.blocked.ranges()) {
+        waiting.insert_range(range);
+    }
     let exists = |ordinal: u32| u64::from(ordinal) < count;
     ended.and_then(|ended| ended.checked_add(not_ended)) == Some(count)
         && waiting.len() == task.waiting() + task.blocked.len()

@@ -1,7 +1,6 @@
 //! A delivery to a webhook starts a run, unless it has had one in the last seven days.
 
 use model::RunId;
-use proto::job::TriggerEvent;
 use proto::record::Delivery;
 
 use super::{Hash, Job};
@@ -28,44 +27,48 @@ pub(super) fn apply(
             expected: delivery.version,
         });
     }
+
     let triggers = state.triggers_mut(&job.id);
-    while let Some((_, old)) =
-        triggers.by_age.front().filter(|(at_ms, _)| at_ms.saturating_add(KNOWN_MS) < context.now_ms)
+    while let Some((at_ms, old)) = triggers.by_age.front()
+        && at_ms.saturating_add(KNOWN_MS) < context.now_ms
     {
         triggers.deliveries.remove(old);
         triggers.by_age.pop_front();
     }
+
     let decided = match triggers.deliveries.get(&key) {
         Some(run) => Some(("repeated", Ok(*run))),
         None if !event.outcome.is_empty() => None,
-        None => Some(start(state, context, job, (key, delivery))),
+        None => Some(start(state, context, job, key, delivery)),
     };
     if let Some((outcome, run)) = decided {
-        let (run, detail) =
-            (run.as_ref().ok().map(|run| run.0), run.clone().err().unwrap_or_default());
-        event = TriggerEvent { outcome: outcome.to_owned(), run, detail, ..event };
+        event.outcome = outcome.to_owned();
+        event.run = run.as_ref().ok().map(|run| run.0);
+        event.detail = run.err().unwrap_or_default();
     }
+
     event.at_ms = context.now_ms;
     state.triggers_mut(&job.id).note(event.clone());
     Ok(Answer::Delivered(Box::new(event)))
 }
 
-/// Returns the outcome, with the run or the reason.
+/// Starts the run for a delivery. Returns the name of the outcome, and the run or the reason why there is none.
 fn start(
     state: &mut State,
     context: &mut Context,
     job: &Job,
-    (key, delivery): (Hash, &Delivery),
+    key: Hash,
+    delivery: &Delivery,
 ) -> (&'static str, Result<RunId, String>) {
     let triggers = state.triggers_mut(&job.id);
     if triggers.paused.is_some() {
         return ("unavailable", Err("the webhook is paused".to_owned()));
-    } else if triggers.deliveries.len() >= KNOWN_MAX {
-        return (
-            "unavailable",
-            Err("the webhook has started 250,000 runs in seven days".to_owned()),
-        );
     }
+    if triggers.deliveries.len() >= KNOWN_MAX {
+        let why = "the webhook has started 250,000 runs in seven days";
+        return ("unavailable", Err(why.to_owned()));
+    }
+
     let params = Vec::from_iter(
         delivery.params.iter().map(|param| (param.name.clone(), param.value.clone())),
     );
@@ -74,6 +77,7 @@ fn start(
         Err(why) => return ("refused", Err(why)),
     };
     let Ok(id) = run else { return ("unavailable", run) };
+
     let triggers = state.triggers_mut(&job.id);
     triggers.deliveries.insert(key, id);
     triggers.by_age.push_back((context.now_ms, key));

@@ -86,6 +86,7 @@ fn control(
     if state.jobs.get(id).is_some_and(|job| *job.owner != *control.owner) {
         return Err(Refusal::OtherOwner { name: id.to_string() });
     }
+
     let because = control.because.clone().unwrap_or_default();
     let triggers = state.triggers_mut(id);
     let action = match control.verb() {
@@ -94,14 +95,17 @@ fn control(
             Action::PauseTriggers
         }
         Verb::Resume => {
-            (triggers.paused, triggers.watch.ended_ms) = (None, 0);
+            triggers.paused = None;
+            triggers.watch.ended_ms = 0;
             Action::ResumeTriggers
         }
         Verb::Forget => {
-            (triggers.watch.forget_from_ms, triggers.watch.ended_ms) = (context.now_ms, 0);
+            triggers.watch.forget_from_ms = context.now_ms;
+            triggers.watch.ended_ms = 0;
             Action::ForgetKeys
         }
     };
+
     context.record_change(Change::new(action, id.to_string(), &because, control.from.as_ref()));
     Ok(Answer::Done)
 }
@@ -130,7 +134,8 @@ impl Job {
     ) -> Result<RunId, String> {
         let source = Source { version: self.version.number, ..Source::default() };
         let mut job = with_authors_rights(state, &self.version, job, source)?;
-        (job.origin, job.actor) = (origin.to_owned(), origin.to_owned());
+        job.origin = origin.to_owned();
+        job.actor = origin.to_owned();
         job.source.take_if(|_| job.name.is_empty());
         Ok(new_run::create(state, context, job))
     }

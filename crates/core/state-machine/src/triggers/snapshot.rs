@@ -55,7 +55,8 @@ pub(crate) fn add(state: &mut State, item: SnapshotTriggers) -> Result<(), Strin
     let id = item.job.parse::<JobId>().ok().filter(|id| state.jobs.get(id).is_some());
     let triggers = state.triggers_mut(&id.ok_or("triggers belong to no job")?);
     if let Some(watch) = item.watch {
-        (triggers.watch, triggers.paused) = (watch, item.paused.map(Into::into));
+        triggers.watch = watch;
+        triggers.paused = item.paused.map(Into::into);
         triggers.events = item.events.into_iter().map(Arc::new).collect();
     }
     triggers.keys.extend(hashes(&item.keys));

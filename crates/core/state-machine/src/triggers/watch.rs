@@ -30,35 +30,47 @@ pub(super) fn record(state: &mut State, context: &mut Context, job: &Job, look: 
     if look.run == 0 || triggers.watch.run != look.run {
         return Answer::Done;
     }
-    // After a pause the next look finds the same keys.
-    let watch = job.definition.watch.as_deref().filter(|_| triggers.paused.is_none());
+
+    // A paused watch ignores the keys, because the first look after the pause finds them again.
+    let watch = if triggers.paused.is_none() { job.definition.watch.as_deref() } else { None };
     if let Some(watch) = watch {
-        hashes(&look.forgotten).for_each(|key| _ = triggers.keys.remove(&key));
+        for key in hashes(&look.forgotten) {
+            triggers.keys.remove(&key);
+        }
         let room = Watch::KEYS_MAX.saturating_sub(triggers.keys.len());
         triggers.keys.extend(hashes(&look.skipped).take(room));
-        look.keys.iter().for_each(|key| start(state, context, (job, watch), key));
-    }
-    if look.is_last || watch.is_none() {
-        let of = &mut state.triggers_mut(&job.id).watch;
-        let labels = vec![Label { key: LOOK_LABEL.to_owned(), value: job.id.to_string() }];
-        let ended_before_ms = context.now_ms.saturating_add(1);
-        context.events.push(Event::Purge(Box::new(RunFilter {
-            labels,
-            since_ms: of.begun_ms,
-            ended_before_ms,
-            ..RunFilter::default()
-        })));
-        let refusal = Some(std::mem::take(&mut of.refusal)).filter(|own| !own.is_empty());
-        let refusal = refusal.unwrap_or_else(|| look.refusal.clone());
-        of.run = 0;
-        if watch.is_some() {
-            of.has_succeeded |= look.error.is_empty();
-            if look.error.is_empty() && of.forget_from_ms <= of.begun_ms {
-                of.forget_from_ms = 0;
-            }
-            end(state, context, job, if look.error.is_empty() { &refusal } else { &look.error });
+        for key in &look.keys {
+            start(state, context, job, watch, key);
+        }
+        if !look.is_last {
+            return Answer::Done;
         }
     }
+
+    // The look is over, and its run is removed from history.
+    let status = &mut state.triggers_mut(&job.id).watch;
+    context.events.push(Event::Purge(Box::new(RunFilter {
+        labels: vec![Label { key: LOOK_LABEL.to_owned(), value: job.id.to_string() }],
+        since_ms: status.begun_ms,
+        ended_before_ms: context.now_ms.saturating_add(1),
+        ..RunFilter::default()
+    })));
+    let refusal = std::mem::take(&mut status.refusal);
+    status.run = 0;
+    if watch.is_none() {
+        return Answer::Done;
+    }
+
+    if !look.error.is_empty() {
+        end(state, context, job, &look.error);
+        return Answer::Done;
+    }
+
+    status.has_succeeded = true;
+    if status.forget_from_ms <= status.begun_ms {
+        status.forget_from_ms = 0;
+    }
+    end(state, context, job, if refusal.is_empty() { &look.refusal } else { &refusal });
     Answer::Done
 }
 
@@ -66,31 +78,34 @@ pub(super) fn hashes(bytes: &[u8]) -> impl Iterator<Item = Hash> {
     bytes.as_chunks().0.iter().copied()
 }
 
-/// A key that gets no run stays new.
-fn start(state: &mut State, context: &mut Context, (job, watch): (&Job, &Watch), key: &str) {
+/// Starts a run for a new key. If that fails, the key is not remembered, so the next look tries again.
+fn start(state: &mut State, context: &mut Context, job: &Job, watch: &Watch, key: &str) {
     let known = &state.triggers_mut(&job.id).keys;
     let hash = hash(key.as_bytes());
-    let instance = match known.len() {
-        _ if known.contains(&hash) => return,
-        Watch::KEYS_MAX.. => Err(format!(
+    if known.contains(&hash) {
+        return;
+    }
+
+    let instance = if known.len() >= Watch::KEYS_MAX {
+        Err(format!(
             "the watch knows 1,000,000 keys; `windlass trigger forget {}` drops those that are gone",
             job.id
-        )),
-        _ => job.instance(&[(watch.param.clone(), key.to_owned())]),
+        ))
+    } else {
+        job.instance(&[(watch.param.clone(), key.to_owned())])
     };
     let started = instance.and_then(|instance| job.start(state, context, instance, "watch"));
+
     let triggers = state.triggers_mut(&job.id);
     let id = format!("{key:.300}");
     match started {
         Ok(run) => {
             triggers.keys.insert(hash);
-            let sender = "watch".to_owned();
-            let outcome = "ran".to_owned();
             triggers.note(TriggerEvent {
                 at_ms: context.now_ms,
-                sender,
+                sender: "watch".to_owned(),
                 id,
-                outcome,
+                outcome: "ran".to_owned(),
                 run: Some(run.0),
                 detail: String::new(),
             });
@@ -106,12 +121,13 @@ fn start(state: &mut State, context: &mut Context, (job, watch): (&Job, &Watch),
 fn end(state: &mut State, context: &mut Context, job: &Job, error: &str) {
     let of = &mut state.triggers_mut(&job.id).watch;
     of.failures = if error.is_empty() { 0 } else { of.failures.saturating_add(1) };
-    (of.ended_ms, of.error) = (context.now_ms, error.to_owned());
+    of.ended_ms = context.now_ms;
+    of.error = error.to_owned();
     let failures = of.failures;
     if job.definition.watch.as_ref().is_some_and(|watch| watch.alert_after_failures == failures) {
         let times =
             if failures == 1 { String::new() } else { format!(" {failures} times in a row") };
         let summary = format!("the watch has failed{times}: {error}");
-        scheduling::job_failed(state, context, (&job.version, &job.definition), summary);
+        scheduling::job_failed(state, context, &job.version, &job.definition, summary);
     }
 }

@@ -17,7 +17,9 @@ fn busy(elements: u8, flavor: u16) -> World {
     for prefetched in [false, true] {
         let count = if prefetched { elements - 3 } else { 3 };
         let kind = place(&world.state, 0, 0, count, prefetched, false);
-        kind.into_iter().for_each(|kind| _ = world.apply(kind, (1, 1)));
+        if let Some(kind) = kind {
+            world.apply(kind, (1, 1));
+        }
     }
     assert_eq!(task(&world).live.len(), usize::from(elements));
     world

@@ -63,7 +63,9 @@ impl Store {
                 }
                 Event::Started { attempt } => self.set_status(attempt, None, "running"),
                 Event::Stop { node, attempts, .. } => {
-                    attempts.iter().for_each(|one| self.set_status(one, Some(*node), "stopping"));
+                    for one in attempts {
+                        self.set_status(one, Some(*node), "stopping");
+                    }
                 }
                 Event::AttemptEnded(end) => self.end(end, time_ms),
                 Event::ElementsEnded { run, ordinals, state, .. } => {

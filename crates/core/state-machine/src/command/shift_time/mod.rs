@@ -75,7 +75,9 @@ fn shift_nodes(state: &mut State, shift: Shift) {
         }
 
         let Some(drain) = &mut node.drain else { continue };
-        if let Some(until_ms) = drain.until_ms.as_mut().filter(|_| !drain.stops) {
+        if !drain.stops
+            && let Some(until_ms) = &mut drain.until_ms
+        {
             state.timers.clear(&Timer::Drain { at_ms: *until_ms, node: id });
             *until_ms = shift.moved(*until_ms);
             state.timers.set(Timer::Drain { at_ms: *until_ms, node: id });
@@ -103,7 +105,9 @@ fn shift_triggers(state: &mut State, shift: Shift) {
         for at_ms in [&mut watch.begun_ms, &mut watch.ended_ms, &mut watch.forget_from_ms] {
             *at_ms = shift.past(*at_ms);
         }
-        triggers.by_age.iter_mut().for_each(|(at_ms, _)| *at_ms = shift.past(*at_ms));
+        for (at_ms, _) in triggers.by_age.iter_mut() {
+            *at_ms = shift.past(*at_ms);
+        }
         state.triggers.insert(job, shared);
     }
 }
@@ -125,7 +129,9 @@ fn shift_tokens(state: &mut State, shift: Shift) {
             rotation.old_until_ms = shift.moved(rotation.old_until_ms);
         }
 
-        old.timer().iter().for_each(|timer| state.timers.clear(timer));
+        if let Some(timer) = old.timer() {
+            state.timers.clear(&timer);
+        }
         state.insert_token(token);
     }
 }

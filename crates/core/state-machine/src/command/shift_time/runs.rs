@@ -59,7 +59,7 @@ fn shift_run(timers: &mut Timers, id: RunId, run: &mut Run, shift: Shift) {
     for position in 0..run.tasks.len() {
         let task = &mut run.tasks[position];
         shift_task(task, shift);
-        shift_retries(timers, (id, position as TaskPosition), task, shift);
+        shift_retries(timers, id, position as TaskPosition, task, shift);
     }
 }
 
@@ -76,7 +76,8 @@ fn shift_task(task: &mut TaskRun, shift: Shift) {
 
 fn shift_retries(
     timers: &mut Timers,
-    (id, position): (RunId, TaskPosition),
+    id: RunId,
+    position: TaskPosition,
     task: &mut TaskRun,
     shift: Shift,
 ) {

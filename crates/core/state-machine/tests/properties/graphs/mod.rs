@@ -73,7 +73,9 @@ proptest! {
         rerun_from in 0..TASKS_MAX,
     ) {
         let mut run = GraphRun::submit(tasks, is_reversed);
-        steps.iter().for_each(|step| run.step(*step));
+        for step in &steps {
+            run.step(*step);
+        }
         run.finish();
         run.rerun_from(rerun_from);
         steps.iter().rev().for_each(|step| run.step(*step));

@@ -227,12 +227,14 @@ impl GraphRun {
         for event in &applied.events {
             match event {
                 Event::AttemptEnded(end) => {
-                    end.state.into_iter().for_each(|state| {
-                        self.note_end(end.attempt.element.task, end.ordinal, state)
-                    });
+                    if let Some(state) = end.state {
+                        self.note_end(end.attempt.element.task, end.ordinal, state);
+                    }
                 }
                 Event::ElementsEnded { task, ordinals, state, .. } => {
-                    ordinals.iter().for_each(|ordinal| self.note_end(*task, ordinal, *state));
+                    for ordinal in ordinals.iter() {
+                        self.note_end(*task, ordinal, *state);
+                    }
                 }
                 _ => {}
             }

@@ -59,7 +59,9 @@ fn a_job_that_is_its_own_alert_does_not_loop() {
     let definition = nightly(|schedule| schedule.alerts = vec![start(Failed, "nightly")]);
     let mut world = World::with_job(&definition);
     world.tick([1]);
-    [1, 2].into_iter().for_each(|run| world.end(run, FAILURE));
+    for run in [1, 2] {
+        world.end(run, FAILURE);
+    }
     assert_eq!((world.raised(), world.live_runs()), (vec![(1, Failed)], vec![]));
 }
 
@@ -71,7 +73,9 @@ fn an_alert_starts_only_a_job_of_the_same_owner_with_a_valid_author() {
     for commands in [vec![], vec![apply(&of_bob)], revoked] {
         let definition = nightly(|schedule| schedule.alerts = vec![start(Failed, "page")]);
         let mut world = World::with_job(&definition);
-        commands.into_iter().for_each(|command| _ = world.accept(command));
+        for command in commands {
+            world.accept(command);
+        }
         world.tick([1]);
         world.end(1, FAILURE);
         assert!(world.has_lost_an_alert() && world.live_runs().is_empty());

@@ -75,7 +75,9 @@ fn a_lock_is_released_however_its_attempt_ends() {
     for steps in reports.chain(others) {
         for retries in [0, 1] {
             let mut world = holding(|task| task.retries.attempts = retries);
-            steps.iter().for_each(|step| world.step(step.clone()));
+            for step in &steps {
+                world.step(step.clone());
+            }
             assert_eq!(world.state.locks().all_held().count(), 0, "{steps:?}");
         }
     }

@@ -205,7 +205,9 @@ impl World {
 
     /// Records ticks that are on time, each in its own command.
     pub(super) fn tick(&mut self, seconds: impl IntoIterator<Item = u64>) {
-        seconds.into_iter().for_each(|second| self.record(Trigger::Schedule, [second]));
+        for second in seconds {
+            self.record(Trigger::Schedule, [second]);
+        }
     }
 
     pub(super) fn tick_with_deadline(&mut self, second: u64, deadline_ms: u64) {
