@@ -34,7 +34,8 @@ impl ClusterClock {
     pub(crate) fn stamp(&mut self, now: Now, state: &State) -> u64 {
         let shifts = state.cluster_time().shifts;
         if std::mem::replace(&mut self.shifts, shifts) != shifts && self.steady_ms.is_some() {
-            (self.stamp_ms, self.steady_ms) = (state.time_ms(), Some(now.steady_ms));
+            self.stamp_ms = state.time_ms();
+            self.steady_ms = Some(now.steady_ms);
         }
         self.stamp_after(now, state.time_ms())
     }
@@ -49,7 +50,8 @@ impl ClusterClock {
         let lead_ms = now.unix_ms.saturating_sub(self.stamp_ms);
         let lag_ms = self.stamp_ms.saturating_sub(now.unix_ms);
         if lead_ms <= STEP_MS && lag_ms == 0 {
-            (self.stamp_ms, self.credit_ms) = (now.unix_ms, 0);
+            self.stamp_ms = now.unix_ms;
+            self.credit_ms = 0;
             return self.stamp_ms;
         }
         if lead_ms.max(lag_ms) > SLEW_RANGE_MS {

@@ -34,7 +34,8 @@ impl WallClock {
 
     /// Goes by this reading at once, because it has been checked in another way.
     pub(crate) fn believe(&mut self, now: Now) -> Now {
-        (self.believed, self.jump) = (Some(now), None);
+        self.believed = Some(now);
+        self.jump = None;
         now
     }
 }
