@@ -11,7 +11,9 @@ use crate::show::out;
 /// The absolute path of the data directory, which may not exist yet.
 pub(crate) fn data_dir(named: Option<PathBuf>) -> Result<PathBuf, Failure> {
     let (dir, warning) = tilde::data_dir(named.map_or_else(default_dir, Ok)?);
-    warning.iter().for_each(|warning| out::note(format!("warning: {warning}")));
+    if let Some(warning) = warning {
+        out::note(format!("warning: {warning}"));
+    }
     std::path::absolute(&dir).map_err(|error| {
         Failure::new(format!("cannot find the data directory `{}`: {error}", dir.display()))
     })

@@ -96,7 +96,9 @@ impl JobFile {
     }
 
     fn warn(&self, warnings: &[Fault]) {
-        self.show(warnings).iter().for_each(|warning| out::note(format!("warning: {warning}")));
+        for warning in self.show(warnings) {
+            out::note(format!("warning: {warning}"));
+        }
     }
 
     /// Reads files to register, and reports the faults of all of them at once.

@@ -65,7 +65,8 @@ mod tests {
         }
         let check = |script: &str, change: fn(&mut TaskSpec)| {
             let mut task = TaskSpec::new(["/bin/sh", "-c", script].map(str::to_owned).into());
-            (task.files.artifacts, task.files.has_directory) = (vec!["model.bin".into()], true);
+            task.files.artifacts = vec!["model.bin".into()];
+            task.files.has_directory = true;
             change(&mut task);
             first(&task, directory.path())
         };

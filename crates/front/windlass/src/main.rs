@@ -103,6 +103,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
     show::color::set(line.color);
     let target = line.flags.target();
     let verbose = line.flags.verbose;
+
     match line.command {
         Command::Up(args) => up::execute(args, verbose),
         Command::Join(args) => join::execute(*args, verbose),

@@ -36,7 +36,8 @@ impl Node {
     /// Runs `work` on a thread that may block.
     async fn run<T: Send + 'static>(
         client: &mut Client,
-        (what, element): (String, String),
+        what: String,
+        element: String,
         work: impl FnOnce(&Node) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
         let runtime = tokio::runtime::Handle::current();
@@ -50,7 +51,8 @@ impl Node {
         let done = tokio::task::spawn_blocking(move || (work(&node), node)).await;
         let (result, node) =
             done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
-        // It may have turned to another node.
+
+        // The client may have switched to another node in the meantime.
         *client = node.client.into_inner().unwrap_or_else(PoisonError::into_inner);
         let failure = node.failure.into_inner().unwrap_or_else(PoisonError::into_inner);
         result.map_err(|error| {
@@ -119,38 +121,53 @@ pub(crate) async fn upload(
 ) -> Result<(), Failure> {
     let mut trees: BTreeMap<String, (Hash, Hash)> = BTreeMap::new();
     let tasks = job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty());
-    for upload in
-        tasks.flat_map(|task| &mut task.files.uploads).filter(|upload| upload.tree.is_none())
-    {
+    let uploads = tasks.flat_map(|task| &mut task.files.uploads);
+    for upload in uploads.filter(|upload| upload.tree.is_none()) {
         if !trees.contains_key(&upload.path) {
-            let (path, to) = Upload::parts(&upload.path)
-                .map_err(|invalid| Failure::usage(invalid.to_string()))?;
-            let what = format!("upload `{path}`");
-            let named = path;
-            let path = base.join(path);
-            let scanned = Scan::upload(&path, &to).and_then(|scan| Ok((scan.attributes()?, scan)));
-            let (attributes, scan) = scanned.map_err(|error| match error {
-                Error::Invalid(_) if path.is_dir() => {
-                    Failure::usage(format!("cannot {what}: {error}"))
-                        .hint("leave files out with a `.windlassignore` in that directory")
-                }
-                error => Failure::usage(format!("cannot {what}: {error}")),
-            })?;
-            note_ignored(named, &scan);
-            trees.insert(upload.path.clone(), (scan.stored.id, attributes.stored.id));
-            if !dry_run {
-                let push = move |node: &Node| {
-                    [scan, attributes].iter().try_for_each(|scan| {
-                        files::push(&scan.stored, |hash, size| scan.read(hash, size), node)
-                            .map(drop)
-                    })
-                };
-                Node::run(client, (what, String::new()), push).await?;
-            }
+            let ids = upload_path(client, upload, base, dry_run).await?;
+            trees.insert(upload.path.clone(), ids);
         }
-        (upload.tree, upload.attributes) = trees.get(&upload.path).copied().unzip();
+
+        let (tree, attributes) = trees[&upload.path];
+        upload.tree = Some(tree);
+        upload.attributes = Some(attributes);
     }
     Ok(())
+}
+
+/// Scans one upload, and sends it unless it is a `dry_run`. Returns the ids of its tree and of its
+/// attributes.
+async fn upload_path(
+    client: &mut Client,
+    upload: &Upload,
+    base: &Path,
+    dry_run: bool,
+) -> Result<(Hash, Hash), Failure> {
+    let (path, to) =
+        Upload::parts(&upload.path).map_err(|invalid| Failure::usage(invalid.to_string()))?;
+    let what = format!("upload `{path}`");
+    let named = path;
+    let path = base.join(path);
+
+    let scanned = Scan::upload(&path, &to).and_then(|scan| Ok((scan.attributes()?, scan)));
+    let (attributes, scan) = scanned.map_err(|error| match error {
+        Error::Invalid(_) if path.is_dir() => Failure::usage(format!("cannot {what}: {error}"))
+            .hint("leave files out with a `.windlassignore` in that directory"),
+        error => Failure::usage(format!("cannot {what}: {error}")),
+    })?;
+    note_ignored(named, &scan);
+
+    let ids = (scan.stored.id, attributes.stored.id);
+    if !dry_run {
+        let push = move |node: &Node| {
+            for scan in [scan, attributes] {
+                files::push(&scan.stored, |hash, size| scan.read(hash, size), node)?;
+            }
+            Ok(())
+        };
+        Node::run(client, what, String::new(), push).await?;
+    }
+    Ok(ids)
 }
 
 /// Says what stays behind.
@@ -191,7 +208,7 @@ pub(crate) async fn upload_entries<'a>(
         let read = |hash: &Hash, _| contents.get(hash).cloned().ok_or(Error::Missing);
         files::push(&stored, read, node).map(|_| stored.id)
     };
-    Node::run(client, (what, String::new()), push).await
+    Node::run(client, what, String::new(), push).await
 }
 
 /// The selected elements that have left artifacts. Says what those lack.
@@ -237,8 +254,9 @@ pub(crate) async fn download(
 ) -> Result<(u64, u64), Failure> {
     let artifacts =
         element.artifacts.clone().and_then(|left| model::Artifacts::try_from(left).ok());
-    let names = (format!("get the artifacts of `{}`", element.id), element.id.clone());
-    Node::run(client, names, move |node| {
+    let what = format!("get the artifacts of `{}`", element.id);
+
+    Node::run(client, what, element.id.clone(), move |node| {
         let model::Artifacts { tree, attributes, .. } = artifacts.ok_or(Error::Missing)?;
         let mut all = StoredTree::load(tree, |hash| ChunkReader::one(node, hash))?;
         if let Some(id) = attributes
@@ -250,18 +268,24 @@ pub(crate) async fn download(
                 node.element
             ));
         }
+
         let mut files = 0;
         let mut bytes = 0;
-        for (dir, tree) in
-            place(all.tree)?.into_iter().filter(|(_, tree)| tree.entries().next().is_some())
-        {
+        for (dir, tree) in place(all.tree)? {
+            if tree.entries().next().is_none() {
+                continue;
+            }
+
             let made = std::fs::create_dir_all(&dir);
             made.map_err(|error| {
                 Error::Failed(format!("cannot make `{}`: {error}", dir.display()))
             })?;
             let mut reader = ChunkReader::new(&tree, node);
             files::unpack(&tree, &dir, None, Modes::Masked, |hash| reader.read(hash))?;
-            (files, bytes) = (files + tree.size().0, bytes + tree.size().1);
+
+            let (new_files, new_bytes) = tree.size();
+            files += new_files;
+            bytes += new_bytes;
         }
         Ok((files, bytes))
     })

@@ -75,7 +75,8 @@ mod tests {
     fn a_path_is_kept_if_it_is_correct() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().canonicalize().unwrap();
-        let (real, link) = (dir.join("real"), dir.join("link"));
+        let real = dir.join("real");
+        let link = dir.join("link");
         fs::create_dir(&real).unwrap();
         std::os::unix::fs::symlink(&real, &link).unwrap();
         assert!(is_name_of(&link, &real) && is_name_of(&real, &real));

@@ -93,16 +93,23 @@ fn commands(root: &Command, describes_all: bool) -> String {
     let literal = root.get_styles().get_literal();
     let width = root.get_subcommands().map(|one| one.get_name().len()).max().unwrap_or(0);
     let find = |names: &'static str| names.split(' ').filter_map(|name| root.find_subcommand(name));
+
     let mut text = String::new();
     for (heading, common, others) in COMMANDS {
         let _ = writeln!(text, "{header}{heading}:{header:#}");
-        for one in find(common).chain(find(others).filter(|_| describes_all)) {
+        let mut described = Vec::from_iter(find(common));
+        if describes_all {
+            described.extend(find(others));
+        }
+
+        for one in described {
             let name = one.get_name();
             let about = one.get_about().cloned().unwrap_or_default();
             let _ = write!(text, "  {literal}{name:width$}{literal:#}  {about}");
             text.extend(one.get_visible_aliases().map(|alias| format!(" [alias: {alias}]")));
             text.push('\n');
         }
+
         if !describes_all && !others.is_empty() {
             let names = find(others).map(|one| format!("{literal}{}{literal:#}", one.get_name()));
             let also = if common.is_empty() { "" } else { "also: " };
@@ -110,6 +117,7 @@ fn commands(root: &Command, describes_all: bool) -> String {
         }
         text.push('\n');
     }
+
     text.trim_end().to_owned()
 }
 

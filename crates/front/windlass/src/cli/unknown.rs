@@ -8,7 +8,8 @@ use synonyms::Place;
 
 use crate::failure::Failure;
 
-/// The error for a word of another program, if that is what clap has refused in these words.
+/// Replaces clap's error about an unknown command or flag, such as one of another scheduler, with
+/// one that has a better hint. Returns `None` to keep clap's error.
 pub(crate) fn by_meaning(
     root: &Command,
     words: &[OsString],
@@ -21,6 +22,7 @@ pub(crate) fn by_meaning(
         _ => return None,
     };
     let Some(ContextValue::String(unknown)) = error.get(context) else { return None };
+
     let mut command = root;
     let mut path = Vec::new();
     for word in words.iter().skip(1).take_while(|word| *word != unknown.as_str()) {
@@ -29,30 +31,45 @@ pub(crate) fn by_meaning(
             path.push(below.get_name());
         }
     }
+
     let is_flag = unknown.starts_with('-');
-    let hint = match (is_flag, path.as_slice()) {
-        (true, ["run"]) => synonyms::hint(Place::Flag, unknown).map(str::to_owned),
-        (true, path) => {
-            let command = path
-                .last()
-                .map(|last| if ["history", "purge"].contains(last) { "ps" } else { last });
-            command
-                .and_then(|command| synonyms::hint(Place::FlagOf(command), unknown))
-                .map(str::to_owned)
-        }
-        (false, []) => synonyms::hint(Place::Command, unknown).map(str::to_owned),
-        (false, _) => synonyms::hint(Place::Subcommand, unknown).and_then(|names| {
-            let meant = names.split(' ').find(|name| command.find_subcommand(name).is_some())?;
-            Some(format!("it is called `windlass {} {meant}`", path.join(" ")))
-        }),
-    };
     let kind = if is_flag { "flag" } else { "command" };
-    let listing =
-        || format!("`{} --help` lists the {kind}s", [&["windlass"], &path[..]].concat().join(" "));
-    let hint = hint.or_else(|| is_far_fetched(unknown, error).then(listing))?;
+    let synonym =
+        if is_flag { flag_hint(&path, unknown) } else { command_hint(command, &path, unknown) };
+    let hint = match synonym {
+        Some(hint) => hint,
+        None if is_far_fetched(unknown, error) => {
+            let line = [&["windlass"], &path[..]].concat().join(" ");
+            format!("`{line} --help` lists the {kind}s")
+        }
+        None => return None,
+    };
+
     let owner =
         if path.is_empty() { "there is".to_owned() } else { format!("`{}` has", path.join(" ")) };
     Some(Failure::usage(format!("{owner} no {kind} `{unknown}`")).hint(hint))
+}
+
+/// Says what to use instead of the flag `unknown` in the command at `path`.
+fn flag_hint(path: &[&str], unknown: &str) -> Option<String> {
+    let place = match path {
+        [] => return None,
+        ["run"] => Place::Flag,
+        [.., "history" | "purge"] => Place::FlagOf("ps"),
+        [.., last] => Place::FlagOf(last),
+    };
+    synonyms::hint(place, unknown).map(str::to_owned)
+}
+
+/// Says what to use instead of the subcommand `unknown` of `parent`, which is at `path`.
+fn command_hint(parent: &Command, path: &[&str], unknown: &str) -> Option<String> {
+    if path.is_empty() {
+        return synonyms::hint(Place::Command, unknown).map(str::to_owned);
+    }
+
+    let names = synonyms::hint(Place::Subcommand, unknown)?;
+    let meant = names.split(' ').find(|name| parent.find_subcommand(name).is_some())?;
+    Some(format!("it is called `windlass {} {meant}`", path.join(" ")))
 }
 
 /// A command that lists by default takes flags there as those of the list, also the global ones.

@@ -76,17 +76,27 @@ async fn get(
     elements: &[ElementArtifacts],
     to: &std::path::Path,
 ) -> Result<(), Failure> {
-    let has_tasks = elements.iter().any(|element| element.task != elements[0].task);
+    let has_several_tasks = elements.iter().any(|element| element.task != elements[0].task);
     let mut files = 0;
     let mut bytes = 0;
     for element in elements {
         let mut dir = to.to_owned();
-        // The name comes from the node, and must not lead elsewhere.
-        dir.extend(model::job::normal_path(&element.task).filter(|_| has_tasks));
-        dir.extend(element.index.filter(|_| elements.len() > 1).map(|index| index.to_string()));
-        let got = transfer::download(client, element, move |tree| Ok(vec![(dir, tree)])).await?;
-        (files, bytes) = (files + got.0, bytes + got.1);
+        if has_several_tasks {
+            // The task's name comes from the node, and must not lead out of the directory.
+            dir.extend(model::job::normal_path(&element.task));
+        }
+        if elements.len() > 1
+            && let Some(index) = element.index
+        {
+            dir.push(index.to_string());
+        }
+
+        let (new_files, new_bytes) =
+            transfer::download(client, element, move |tree| Ok(vec![(dir, tree)])).await?;
+        files += new_files;
+        bytes += new_bytes;
     }
+
     let plural = if files == 1 { "" } else { "s" };
     out::line(format!("{files} file{plural}, {}, written to `{}`", size(bytes), to.display()))
 }

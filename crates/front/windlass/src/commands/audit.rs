@@ -91,10 +91,13 @@ async fn list(client: &mut Client, args: Args) -> Result<ChangePage, Failure> {
     // The node may return short pages.
     loop {
         let left = limit - listed.changes.len() as u32;
-        let actor = actor.clone();
-        let action = action.clone();
-        let before = listed.next;
-        let request = AuditRequest { since_ms, actor, action, limit: left, before };
+        let request = AuditRequest {
+            since_ms,
+            actor: actor.clone(),
+            action: action.clone(),
+            limit: left,
+            before: listed.next,
+        };
         let page = client.rpc.audit(request).await;
         let page = page.map_err(|status| client.failure("read the audit", &status))?.into_inner();
         listed.changes.extend(page.changes);

@@ -7,9 +7,10 @@ use json::{Setting, Settings};
 
 use crate::failure::{Failure, exit};
 use crate::global_flags::GlobalFlags;
+use crate::settings;
+use crate::settings::layers::{Layers, Source};
 use crate::settings::paths::{self, File};
 use crate::settings::tree::Tree;
-use crate::settings::{self, layers::Layers};
 use crate::show::out;
 use crate::show::table::{Align, Table};
 
@@ -104,42 +105,42 @@ fn show(tree: &Tree, layers: &Layers, args: &ShowArgs) -> Result<u8, Failure> {
     layers.fail_if_faulty()?;
     let rows = tree.settings.iter().zip(&layers.values);
     let rows = rows.filter(|(setting, value)| value.is_some() || !setting.hidden);
+
     if args.json {
-        let settings: Vec<_> = rows
-            .map(|(setting, value)| {
-                let (values, from) = match value {
-                    Some((values, source)) => (values, source.to_string()),
-                    None => (&setting.default, "default".to_owned()),
-                };
-                let values = values.clone();
-                let variable = setting.variable.clone();
-                Setting { name: setting.name(), values, from, variable }
-            })
-            .collect();
+        let settings = rows.map(|(setting, value)| effective(setting, value.as_ref())).collect();
         out::json(&Settings { files: layers.files.clone(), settings })?;
         return Ok(0);
     }
-    let left = |name| (name, Align::Left);
-    let mut table = Table::new(&[left("SETTING"), left("FROM"), left("VALUE")]);
+
     let rows: Vec<_> = rows.filter(|(_, value)| args.all || value.is_some()).collect();
     if rows.is_empty() {
         out::note("nothing is set; `--all` shows every setting with its default");
         return Ok(0);
     }
+
+    let left = |name| (name, Align::Left);
+    let mut table = Table::new(&[left("SETTING"), left("FROM"), left("VALUE")]);
     for (setting, value) in rows {
-        let (values, from) = match value {
-            Some((values, source)) => (values, source.to_string()),
-            None => (&setting.default, "default".to_owned()),
-        };
+        let Setting { name, values, from, .. } = effective(setting, value.as_ref());
         let shown = match values.join(" ") {
             nothing if nothing.is_empty() => "-".to_owned(),
             shown => shown,
         };
-        table.row(vec![setting.name(), from, shown]);
+        table.row(vec![name, from, shown]);
     }
+
     out::data(table.render())?;
     if !args.all {
         out::note("all other settings have their defaults; `--all` shows them too");
     }
     Ok(0)
+}
+
+/// A setting with the values that were given for it, or else with its default.
+fn effective(setting: &settings::tree::Setting, given: Option<&(Vec<String>, Source)>) -> Setting {
+    let (values, from) = match given {
+        Some((values, source)) => (values.clone(), source.to_string()),
+        None => (setting.default.clone(), "default".to_owned()),
+    };
+    Setting { name: setting.name(), values, from, variable: setting.variable.clone() }
 }

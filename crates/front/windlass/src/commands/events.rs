@@ -85,6 +85,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         let node = client.rpc.get_node(GetNodeRequest { id: args.event_filter.on.clone() }).await;
         node.map_err(|status| client.failure("watch events", &status))?;
     }
+
     let request = EventsRequest {
         filter: Some(args.event_filter.filter()),
         after: args.after,
@@ -98,6 +99,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if request.follow {
         return follow(&mut client, request, &mut printer).await;
     }
+
     let mut events = open(&mut client, request.clone()).await?;
     let most = if args.after.is_some() { usize::MAX } else { args.limit as usize };
     let mut last = VecDeque::new();
@@ -111,6 +113,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     for (json, event) in &last {
         printer.event(json, event)?;
     }
+
     if args.follow {
         let request = EventsRequest { follow: true, after: Some(printer.after), ..request };
         return follow(&mut client, request, &mut printer).await;
@@ -191,6 +194,22 @@ fn line(event: &Event, colored: bool, columns: Option<usize>) -> String {
     } else if !event.name.is_empty() {
         what.push_str(&format!(" ({})", event.name));
     }
+
+    let time = time::human_utc_ms(event.time_ms);
+    let time = time.trim_end_matches(" UTC");
+    let head = format!("{time}  {:<17} ", event.kind);
+    let words = format!("{what}  {}", details(event, colored));
+    let Some(columns) = columns else {
+        return format!("{}\n", format!("{head}{words}").trim_end());
+    };
+
+    let mut text = String::new();
+    fold::hanging(&mut text, &head, INDENT, &words, columns);
+    text
+}
+
+/// The end of an event's line, such as `failed, exit code 3, on n1`.
+fn details(event: &Event, colored: bool) -> String {
     let mut details = Vec::new();
     if !event.state.is_empty() {
         details.push(if colored {
@@ -202,12 +221,14 @@ fn line(event: &Event, colored: bool, columns: Option<usize>) -> String {
     if event.count > 1 {
         details.push(format!("{} elements", event.count));
     }
+
     // The summary of a run starts with its state.
     let summary = event.summary.strip_prefix(&format!("{}: ", event.state));
     let summary = summary.unwrap_or(&event.summary);
     if !summary.is_empty() && summary != event.state {
         details.push(printable(summary));
     }
+
     if !event.node.is_empty() && !event.id.is_empty() {
         details.push(format!("on {}", event.node));
     }
@@ -218,19 +239,7 @@ fn line(event: &Event, colored: bool, columns: Option<usize>) -> String {
         };
         details.push(format!("by {}{reason}", printable(&because.actor)));
     }
-    let time = time::human_utc_ms(event.time_ms);
-    let time = time.trim_end_matches(" UTC");
-    let kind = &event.kind;
-    let head = format!("{time}  {kind:<17} ");
-    let words = format!("{what}  {}", details.join(", "));
-    match columns {
-        None => format!("{}\n", format!("{head}{words}").trim_end()),
-        Some(columns) => {
-            let mut text = String::new();
-            fold::hanging(&mut text, &head, INDENT, &words, columns);
-            text
-        }
-    }
+    details.join(", ")
 }
 
 impl EventFilterArgs {

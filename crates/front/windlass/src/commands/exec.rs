@@ -65,18 +65,21 @@ pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Re
         terminal: is_terminal.then(terminal::size),
         term: std::env::var("TERM").unwrap_or_default(),
     };
+
     let what = format!("run a command in `{id}`");
     let (requests, sent) = mpsc::channel(4);
     let start = ExecStart { id, command: Some(command), actor: user::actor() };
     let _ = requests.try_send(ExecRequest { kind: Some(exec_request::Kind::Start(start)) });
     let called = client.exec().exec(ReceiverStream::new(sent)).await;
     let mut outputs = called.map_err(|status| client.failure(&what, &status))?.into_inner();
+
     let watch = |kind| signal(kind).map_err(terminal::unusable);
     let mut resized = watch(SignalKind::window_change())?;
     let mut terminated = watch(SignalKind::terminate())?;
     let _raw = is_terminal.then(RawMode::enter).transpose()?;
     let for_stdin = requests.clone();
     terminal::read_stdin(move |piece| for_stdin.blocking_send(input(piece)).is_ok());
+
     loop {
         let output = tokio::select! {
             output = outputs.message() => output.map_err(|status| client.failure(&what, &status))?,
@@ -86,6 +89,7 @@ pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Re
                 continue;
             }
         };
+
         match output.and_then(|output| output.kind) {
             Some(Kind::Stdout(bytes)) => out::data(bytes)?,
             Some(Kind::Stderr(bytes)) => _ = io::stderr().write_all(&bytes),

@@ -50,15 +50,17 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
     let mut client = Client::connect(&target).await?;
     args.filter.resolve(&client).await?;
     let found = list(&mut client, &args).await?;
+
     let mut sums = Vec::new();
     let mut shown = Vec::new();
     for run in &found.runs {
         let is_small = run.elements <= u64::from(ELEMENTS_MAX);
         let elements =
             if is_small || args.attempts { elements(&mut client, run).await? } else { None };
-        sums.push(elements.as_deref().filter(|_| is_small).map(Sum::of));
-        shown.push(elements.filter(|_| args.attempts).unwrap_or_default());
+        sums.push(if is_small { elements.as_deref().map(Sum::of) } else { None });
+        shown.push(if args.attempts { elements.unwrap_or_default() } else { Vec::new() });
     }
+
     if args.json {
         let runs = found.runs.iter().zip(&sums).zip(&shown).map(|((run, sum), shown)| PastRun {
             run: run.into(),
@@ -73,14 +75,14 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
         out::json(&History { runs: runs.collect(), next_before })?;
         return Ok(0);
     }
+
     out::data(if args.attempts {
         attempts_table(&shown.concat(), system::now_ms())
     } else {
         table(&found.runs, &sums, system::now_ms())
     })?;
     if found.damaged > 0 {
-        let count = found.damaged;
-        out::note(super::ps::damage_note(count));
+        out::note(super::ps::damage_note(found.damaged));
     }
     if found.next_before > 0 {
         out::note(format!("there are more: add `--before {}`", found.next_before));
@@ -181,15 +183,9 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
         ("COMMAND", Align::Left),
     ])
     .with_state_column(2);
+
     let names = name_width(screen_width());
     for (run, sum) in runs.iter().zip(sums) {
-        let span = |from_ms: u64, to_ms: u64| {
-            if from_ms == 0 || to_ms == 0 {
-                "-".to_owned()
-            } else {
-                model::text::duration_ms(to_ms.saturating_sub(from_ms))
-            }
-        };
         let started_ms = run.started_us / 1000;
         table.row(vec![
             run.run.to_string(),
@@ -209,7 +205,16 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
             super::ps::command(run),
         ]);
     }
+
     table.render()
+}
+
+/// The duration between two times, or `-` if either is not set.
+fn span(from_ms: u64, to_ms: u64) -> String {
+    if from_ms == 0 || to_ms == 0 {
+        return "-".to_owned();
+    }
+    model::text::duration_ms(to_ms.saturating_sub(from_ms))
 }
 
 fn attempts_table(elements: &[ElementStatus], now_ms: u64) -> String {

@@ -128,7 +128,9 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
 }
 
 fn note_undelivered(job: &JobSummary) {
-    job.undelivered.iter().for_each(|one| out::note(undelivered::line(one, system::now_ms())));
+    for alert in &job.undelivered {
+        out::note(undelivered::line(alert, system::now_ms()));
+    }
 }
 
 fn table(jobs: &[JobSummary], now_ms: u64) -> String {
@@ -146,13 +148,11 @@ fn table(jobs: &[JobSummary], now_ms: u64) -> String {
     for job in jobs {
         let version = job.version.clone().unwrap_or_default();
         let next = if job.next_ms > 0 { time::until(now_ms, job.next_ms) } else { String::new() };
-        let number = version.number.to_string();
-        let applied = time::ago(now_ms, version.applied_ms);
         table.row(vec![
             job.job.clone(),
-            number,
+            version.number.to_string(),
             job.owner.clone(),
-            applied,
+            time::ago(now_ms, version.applied_ms),
             next,
             job.command.clone(),
         ]);
@@ -208,6 +208,7 @@ async fn versions(client: &Client, args: VersionsArgs) -> Result<(), Failure> {
     if args.json {
         return out::json(&json::JobDetail::new(&answer, jobfile::to_value(&definition)));
     }
+
     if !args.diff {
         let left = Align::Left;
         let mut table = Table::new(&[
@@ -223,6 +224,8 @@ async fn versions(client: &Client, args: VersionsArgs) -> Result<(), Failure> {
         }
         return out::data(table.render());
     }
+
+    // The versions are listed newest first, and each is compared with its predecessor.
     for (at, version) in answer.versions.iter().enumerate() {
         let before = match answer.versions.get(at + 1) {
             Some(before) => Some(get(client, format!("{}@{}", args.job, before.number)).await?.1),

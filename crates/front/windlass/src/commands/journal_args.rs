@@ -55,6 +55,7 @@ impl JournalArgs {
             (None, Some(_)) => return Err(needs("password-file", "user")),
             (None, None) => None,
         };
+
         let settings = EtcdSettings {
             address: self.journal.clone().unwrap_or_default(),
             ca: self.journal_ca.as_deref().map(absolute).transpose()?,
@@ -62,22 +63,26 @@ impl JournalArgs {
             user,
             lock_ms: self.journal_lock,
         };
-        match &self.journal {
-            None if settings == EtcdSettings::default() => Ok(None),
-            None => Err(Failure::usage("the flags for etcd have no effect without `--journal`")
-                .hint("give all of them together: they replace those that the data directory remembers")),
-            // The address is not repeated, since it has the password.
-            Some(address) if address.contains('@') => {
-                Err(Failure::usage("`--journal` takes no user or password")
-                    .hint("use `--journal-user` and `--journal-password-file`"))
+
+        let Some(address) = &self.journal else {
+            if settings == EtcdSettings::default() {
+                return Ok(None);
             }
-            Some(_) => match settings.prefix() {
-                Ok(_) => Ok(Some(settings)),
-                Err(error) => {
-                    Err(Failure { exit: client::failure::exit::USAGE, ..Failure::from_error(&error) })
-                }
-            },
+            return Err(Failure::usage("the flags for etcd have no effect without `--journal`")
+                .hint("give all of them together: they replace those that the data directory remembers"));
+        };
+        if address.contains('@') {
+            // The message leaves out the address, since that contains the password.
+            return Err(Failure::usage("`--journal` takes no user or password")
+                .hint("use `--journal-user` and `--journal-password-file`"));
         }
+        if let Err(error) = settings.prefix() {
+            return Err(Failure {
+                exit: client::failure::exit::USAGE,
+                ..Failure::from_error(&error)
+            });
+        }
+        Ok(Some(settings))
     }
 }
 

@@ -1,6 +1,6 @@
 //! `windlass login` and `logout`: single sign-on in a terminal.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use client::addr::Address;
@@ -33,28 +33,23 @@ pub(crate) struct Args {}
 pub(crate) async fn log_in(target: Target) -> Result<u8, Failure> {
     let path = path(&target)?;
     let client = without_token(&target).await?;
-    let begun =
-        client.logins().begin_login(BeginLoginRequest::default()).await.map_err(|status| {
-            match status.code() {
-                Code::Unauthenticated => {
-                    client.failure("log in", &tonic::Status::unimplemented(""))
-                }
-                _ => client.failure("log in", &status),
-            }
-        })?;
+    let begun = client.logins().begin_login(BeginLoginRequest::default()).await;
+    let begun = begun.map_err(|status| match status.code() {
+        Code::Unauthenticated => client.failure("log in", &tonic::Status::unimplemented("")),
+        _ => client.failure("log in", &status),
+    })?;
+
     let BeginLoginResponse { flow, url, user_code, interval_ms, .. } = begun.into_inner();
     out::note(format!("to log in, open {url} on any device; the code is {user_code}"));
     let FinishLoginResponse { token, ends_ms, .. } =
         poll(&target, flow, Duration::from_millis(interval_ms)).await?;
-    // The earlier one could never be ended otherwise.
+
+    // End any earlier login now: that is impossible once its token is overwritten.
     let _ = end(&target, &path).await;
-    let kept = path
-        .parent()
-        .map_or(Ok(()), make_private_dir)
-        .and_then(|()| write_atomic(&path, token.as_bytes()));
-    kept.map_err(|error| {
+    save_token(&path, &token).map_err(|error| {
         Failure::new(format!("cannot save the login in `{}`: {error}", path.display()))
     })?;
+
     let me = whoami::ask(&Client::connect_as(&target, token).await?).await?;
     out::line(format!(
         "logged in as {}, with the role {}, until {} at the latest",
@@ -62,6 +57,7 @@ pub(crate) async fn log_in(target: Target) -> Result<u8, Failure> {
         me.role,
         time::human_utc_ms(ends_ms)
     ))?;
+
     if target.token_file.is_some()
         || std::env::var_os("WINDLASS_TOKEN").is_some_and(|token| !token.is_empty())
     {
@@ -70,6 +66,13 @@ pub(crate) async fn log_in(target: Target) -> Result<u8, Failure> {
         );
     }
     Ok(0)
+}
+
+fn save_token(path: &Path, token: &str) -> std::io::Result<()> {
+    if let Some(dir) = path.parent() {
+        make_private_dir(dir)?;
+    }
+    write_atomic(path, token.as_bytes())
 }
 
 async fn poll(
@@ -81,27 +84,29 @@ async fn poll(
     let mut failures = 0;
     loop {
         tokio::time::sleep(interval).await;
-        // A node closes a connection that shows no token for long.
+
+        // Connect anew each time, since a node closes connections that stay unauthenticated.
         let failure = match without_token(target).await {
-            Ok(client) => match client
-                .logins()
-                .finish_login(request.clone())
-                .await
-                .map(tonic::Response::into_inner)
-            {
-                Ok(finished) if !finished.token.is_empty() => return Ok(finished),
-                Ok(FinishLoginResponse { slow_down, .. }) => {
-                    (interval, failures) =
-                        (interval + Duration::from_secs(if slow_down { 5 } else { 0 }), 0);
-                    continue;
+            Ok(client) => {
+                let answer = client.logins().finish_login(request.clone()).await;
+                match answer.map(tonic::Response::into_inner) {
+                    Ok(finished) if !finished.token.is_empty() => return Ok(finished),
+                    Ok(FinishLoginResponse { slow_down, .. }) => {
+                        if slow_down {
+                            interval += Duration::from_secs(5);
+                        }
+                        failures = 0;
+                        continue;
+                    }
+                    Err(status) if status.code() == Code::Unavailable => {
+                        client.failure("log in", &status)
+                    }
+                    Err(status) => return Err(client.failure("log in", &status)),
                 }
-                Err(status) if status.code() == Code::Unavailable => {
-                    client.failure("log in", &status)
-                }
-                Err(status) => return Err(client.failure("log in", &status)),
-            },
+            }
             Err(failure) => failure,
         };
+
         failures += 1;
         if failures == FAILURES_MAX {
             return Err(failure);

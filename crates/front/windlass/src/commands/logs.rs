@@ -93,22 +93,25 @@ impl Args {
             }
             selector.attempt = Some(attempt);
         }
-        let streams = match (self.stdout, self.stderr) {
-            (true, _) => Streams::Stdout,
-            (_, true) => Streams::Stderr,
-            _ => Streams::Both,
+
+        let streams = if self.stdout {
+            Streams::Stdout
+        } else if self.stderr {
+            Streams::Stderr
+        } else {
+            Streams::Both
         };
         // The attempt is appended as text, because only the original spelling of a UUID names the task.
         let id = match self.attempt {
             Some(attempt) if !self.id.contains('#') => format!("{}#{attempt}", self.id),
             _ => self.id.clone(),
         };
-        let since_ms = self.since.unwrap_or(0);
+
         Ok(LogsRequest {
             id,
             follow: self.follow,
             streams: streams as i32,
-            since_ms,
+            since_ms: self.since.unwrap_or(0),
             tail: self.tail,
             grep: self.grep.clone().unwrap_or_default(),
         })
@@ -122,14 +125,12 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if args.grep.is_some() {
         client.require_level(level::GREP).await?;
     }
-    let mut output = Output::new(match (args.json, args.raw) {
-        (true, _) => OutputFormat::Json,
-        (_, true) => OutputFormat::Raw,
-        _ => OutputFormat::Text,
-    });
+
+    let mut output = Output::new(OutputFormat::from_flags(args.json, args.raw));
     if args.timestamps {
         output.add_timestamps();
     }
+
     client.discover_other_nodes();
     let selector = client::check_id(&request.id)?;
     let name = match &selector.run {
@@ -141,7 +142,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         && selector.task.is_none()
         && selector.indices.is_none()
         && selector.attempt.is_none();
-    if let Some(name) = name.filter(|_| args.all_runs) {
+
+    if args.all_runs
+        && let Some(name) = name
+    {
         for (run, id) in all_ids(&mut client, name, &request, &what).await? {
             output.continue_with_child(run);
             let request = LogsRequest { id, ..request.clone() };
@@ -149,17 +153,21 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         }
         return Ok(0);
     }
+
     request.id = client.resolve_id(&request.id).await?;
     if args.raw && is_one(&mut client, &request.id, &what).await? {
         output.set_single_element();
     }
-    if let Some(name) = name.filter(|_| args.since.is_some() || args.grep.is_some())
+    let is_search = args.since.is_some() || args.grep.is_some();
+    if is_search
+        && let Some(name) = name
         && runs_of(&mut client, name, request.since_ms, 2, &what).await?.len() > 1
     {
         out::note(format!(
             "this reads only the latest run of `{name}`; `--all-runs` reads the others too"
         ));
     }
+
     let id = request.id.clone();
     show_family(&mut client, request, &mut output, has_children, &what).await?;
     if output.last_ms().is_none()
@@ -230,9 +238,10 @@ async fn all_ids(
     } else if runs.is_empty() {
         client.resolve_id(name).await?;
     }
+
     let mut ids = Vec::new();
     let mut hidden = 0;
-    let mut lacking = 0;
+    let mut unmatched = 0;
     for run in runs.iter().rev() {
         let id = request.id.replacen(name, &run.run.to_string(), 1);
         let part = GetRunRequest { id: id.clone(), limit: 1, ..Default::default() };
@@ -241,14 +250,15 @@ async fn all_ids(
         } else if request.id != name
             && client.rpc.get_run(part).await.is_err_and(|status| status.code() == Code::NotFound)
         {
-            lacking += 1;
+            unmatched += 1;
         } else {
             ids.push((run.run, id));
         }
     }
+
     for (count, why) in [
         (hidden, "only their owners see their output"),
-        (lacking, "they have no matching task or element"),
+        (unmatched, "they have no matching task or element"),
     ] {
         if count > 0 {
             out::note(format!("{count} of {} runs are left out: {why}", runs.len()));
@@ -304,7 +314,8 @@ async fn show_all(
         if request.tail.is_some()
             && let Some(last_ms) = output.last_ms()
         {
-            (request.tail, request.since_ms) = (None, last_ms);
+            request.tail = None;
+            request.since_ms = last_ms;
         }
     }
 }

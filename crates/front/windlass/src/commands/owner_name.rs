@@ -14,10 +14,13 @@ pub(crate) async fn warn_of_mistake(client: &Client, owner: Option<&String>) {
         ));
         return;
     }
+
     // If the node cannot answer, the change itself reports why.
     let Ok(usage) = client.sharing().get_usage(GetUsageRequest::default()).await else { return };
     let known: Vec<String> = usage.into_inner().rows.into_iter().map(|row| row.name).collect();
-    if let Some(other) = document::closest(owner, &known).filter(|_| !known.contains(owner)) {
+    if !known.contains(owner)
+        && let Some(other) = document::closest(owner, &known)
+    {
         out::note(format!("warning: `{owner}` has run nothing recently; did you mean `{other}`?"));
     }
 }

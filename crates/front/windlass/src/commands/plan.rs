@@ -67,13 +67,13 @@ async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
 
 fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
     let changes = shown.diff.as_deref().unwrap_or_default();
-    let what = match (job.changed, job.version) {
-        (false, version) => format!("no change to version {version}"),
-        (true, 1) => "would be registered".to_owned(),
-        (true, version) if changes.is_empty() => {
+    let what = match job.version {
+        version if !job.changed => format!("no change to version {version}"),
+        1 => "would be registered".to_owned(),
+        version if changes.is_empty() => {
             format!("would be version {version}, with another author, source or other secrets")
         }
-        (true, version) => format!("would be version {version}"),
+        version => format!("would be version {version}"),
     };
     let mut text = format!(
         "{}: {what}{}\n{}",
@@ -81,33 +81,18 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
         register::outlook(job, system::now_ms()),
         diff::colored(changes)
     );
+
+    // In a job with many tasks, those with the same placement share a line.
+    let is_many = shown.tasks.len() > TASK_LINES_MAX;
     let mut places: Vec<(&str, usize, String)> = Vec::new();
     for task in &shown.tasks {
-        let more = (task.free + task.busy) as usize - task.nodes.len();
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        let nodes = format!("{}{more}", task.nodes.join(", "));
-        let place = match (task.free, task.busy) {
-            _ if !task.obstacles.is_empty() => {
-                format!("cannot run now: {}", printable(&task.obstacles.join("; ")))
-            }
-            (0, 0) if !task.pools.is_empty() => {
-                format!("would wait for a machine of the pool {}", task.pools.join(" or "))
-            }
-            (0, 0) => "would wait: no node that takes work is suitable".to_owned(),
-            (0, _) => format!("would wait for room on {nodes}"),
-            (_, 0) => format!("can run now on {nodes}"),
-            (free, _) => format!("can run on {nodes}; now on {free} of them"),
-        };
-        let place = match task.unenforced.as_slice() {
-            [] => place,
-            nodes => format!("{place}; its limits are not enforced on {}", nodes.join(", ")),
-        };
-        let is_many = shown.tasks.len() > TASK_LINES_MAX;
+        let place = placement(task);
         match places.iter_mut().find(|(.., other)| is_many && *other == place) {
             Some((_, others, _)) => *others += 1,
             None => places.push((&task.task, 0, place)),
         }
     }
+
     for (task, others, place) in places {
         text.push_str(&match others {
             0 => format!("task {task} {place}\n"),
@@ -115,4 +100,29 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
         });
     }
     text
+}
+
+/// Says where a task could run, in words that follow its name.
+fn placement(task: &json::TaskNodes) -> String {
+    let more = (task.free + task.busy) as usize - task.nodes.len();
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    let nodes = format!("{}{more}", task.nodes.join(", "));
+
+    let place = match (task.free, task.busy) {
+        _ if !task.obstacles.is_empty() => {
+            format!("cannot run now: {}", printable(&task.obstacles.join("; ")))
+        }
+        (0, 0) if !task.pools.is_empty() => {
+            format!("would wait for a machine of the pool {}", task.pools.join(" or "))
+        }
+        (0, 0) => "would wait: no node that takes work is suitable".to_owned(),
+        (0, _) => format!("would wait for room on {nodes}"),
+        (_, 0) => format!("can run now on {nodes}"),
+        (free, _) => format!("can run on {nodes}; now on {free} of them"),
+    };
+
+    match task.unenforced.as_slice() {
+        [] => place,
+        nodes => format!("{place}; its limits are not enforced on {}", nodes.join(", ")),
+    }
 }

@@ -114,10 +114,15 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
         ("TOOK", Align::Right),
     ];
     let some_failed = runs.iter().any(some_have_failed);
-    columns.extend(some_failed.then_some(("FAILED", Align::Right)));
+    if some_failed {
+        columns.push(("FAILED", Align::Right));
+    }
     let some_gpus = runs.iter().any(has_gpus);
-    columns.extend(some_gpus.then_some(("GPUS", Align::Right)));
+    if some_gpus {
+        columns.push(("GPUS", Align::Right));
+    }
     columns.push(("COMMAND", Align::Left));
+
     let mut table = Table::new(&columns).with_state_column(2);
     let names = name_width(screen_width());
     for run in runs {
@@ -132,11 +137,16 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
             time::ago(now_ms, run.submitted_ms),
             took(run, now_ms),
         ];
-        cells.extend(some_failed.then(|| failures(run)));
-        cells.extend(some_gpus.then(|| gpus(run)));
+        if some_failed {
+            cells.push(failures(run));
+        }
+        if some_gpus {
+            cells.push(gpus(run));
+        }
         cells.push(command(run));
         table.row(cells);
     }
+
     table.insert_owners(3, runs.iter().map(|run| &run.owner));
     table.render()
 }

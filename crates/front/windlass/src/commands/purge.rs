@@ -53,25 +53,28 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
             "select finished runs by `--name NAME`, `--state failed`, `--label KEY=VALUE` or `--older-than 30d`",
         ));
     }
-    let any = args.filter.is_empty() && args.older_than.is_none();
-    if any != args.all {
-        return Err(if any {
-            Failure::usage("no runs are selected")
-                .hint("select some, as with `--older-than 30d`, or all with `--all`")
-        } else {
-            Failure::usage("`--all` cannot be combined with other filters")
-        });
+
+    let has_filter = !args.filter.is_empty() || args.older_than.is_some();
+    if !has_filter && !args.all {
+        return Err(Failure::usage("no runs are selected")
+            .hint("select some, as with `--older-than 30d`, or all with `--all`"));
     }
+    if has_filter && args.all {
+        return Err(Failure::usage("`--all` cannot be combined with other filters"));
+    }
+
     let asks = !args.yes && !args.dry_run;
     if asks && !ask::is_possible() {
         return Err(Failure::usage("cannot ask for confirmation without a terminal")
             .hint("use `-y` to purge, or `--dry-run` to count"));
     }
+
     let mut client = Client::connect(&target).await?;
     args.filter.resolve(&client).await?;
     let mut filter = args.filter.filter();
     filter.ended_before_ms =
         args.older_than.map_or(0, |age| system::now_ms().saturating_sub(age).max(1));
+
     let preview = if asks || args.dry_run {
         Some(purge(&mut client, &filter, &args.reason, true).await?)
     } else {
@@ -82,6 +85,7 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
         Some(preview) if !is_confirmed(&preview)? => return Ok(1),
         _ => purge(&mut client, &filter, &args.reason, false).await?,
     };
+
     if args.json {
         out::json(&Purged::new(&purged, args.dry_run))?;
     } else {

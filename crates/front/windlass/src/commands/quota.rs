@@ -147,6 +147,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
                     "tasks have the default priority 50 unless they set another, so this quota refuses them",
                 );
             }
+
             let request = SetQuotaRequest {
                 owner: args.owner.unwrap_or_default(),
                 quota: Some(quota.into()),
@@ -157,9 +158,14 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             ("set the quota", args.json, client.sharing().set_quota(request).await)
         }
     };
+
     let quotas = answer.map_err(|status| client.failure(what, &status))?.into_inner();
-    if json { out::json(&json::Quotas::from(&quotas)) } else { out::data(table(quotas)) }
-        .map(|()| 0)
+    if json {
+        out::json(&json::Quotas::from(&quotas))?;
+    } else {
+        out::data(table(quotas))?;
+    }
+    Ok(0)
 }
 
 fn table(Quotas { default_quota, owners }: Quotas) -> String {
@@ -175,42 +181,39 @@ fn table(Quotas { default_quota, owners }: Quotas) -> String {
         ("PREEMPT", left),
         ("COUNTED", left),
     ]);
+
     let default =
         OwnerQuota { owner: "(default)".to_owned(), quota: default_quota, ..OwnerQuota::default() };
     for OwnerQuota { owner, quota, reserved, runs, .. } in [default].into_iter().chain(owners) {
         let quota = json::Quota::from(quota);
-        // `2 of 8`, or only one of the numbers.
-        let cell =
-            |has: Option<u64>, limit: Option<u64>, show: &dyn Fn(u64) -> String| match (has, limit)
-            {
-                (Some(has), Some(limit)) => format!("{} of {}", show(has), show(limit)),
-                (Some(one), None) | (None, Some(one)) => show(one),
-                (None, None) => "-".to_owned(),
-            };
+        let cpu_milli = reserved.as_ref().map(|reserved| reserved.cpu_milli);
+        let memory_bytes = reserved.as_ref().map(|reserved| reserved.memory_bytes);
         let counted = quota.counted.iter().map(|(name, limit)| {
-            let has = reserved.as_ref().map(|reserved| Counted::from(reserved).get(name));
+            let used = reserved.as_ref().map(|reserved| Counted::from(reserved).get(name));
             let show =
                 |amount| if amount == 0 { "0".to_owned() } else { shown_amount(name, amount) };
-            format!("{} {}", shown_name(name), cell(has, Some(*limit), &show))
+            format!("{} {}", shown_name(name), cell(used, Some(*limit), show))
         });
+
         table.row(vec![
             owner,
-            cell(
-                reserved.as_ref().map(|reserved| reserved.cpu_milli),
-                quota.cpu_milli,
-                &text::cpus,
-            ),
-            cell(
-                reserved.as_ref().map(|reserved| reserved.memory_bytes),
-                quota.memory_bytes,
-                &text::size,
-            ),
-            cell(reserved.as_ref().map(|_| runs), quota.runs, &|runs| runs.to_string()),
-            cell(None, quota.max_time_ms, &text::duration_ms),
+            cell(cpu_milli, quota.cpu_milli, text::cpus),
+            cell(memory_bytes, quota.memory_bytes, text::size),
+            cell(reserved.as_ref().map(|_| runs), quota.runs, |runs| runs.to_string()),
+            cell(None, quota.max_time_ms, text::duration_ms),
             quota.priority.to_string(),
             (if quota.may_preempt { "on" } else { "off" }).to_owned(),
             counted.collect::<Vec<_>>().join(", "),
         ]);
     }
     table.render()
+}
+
+/// Formats an amount and its limit as `2 of 8`, or only the one that is known.
+fn cell(used: Option<u64>, limit: Option<u64>, show: impl Fn(u64) -> String) -> String {
+    match (used, limit) {
+        (Some(used), Some(limit)) => format!("{} of {}", show(used), show(limit)),
+        (Some(one), None) | (None, Some(one)) => show(one),
+        (None, None) => "-".to_owned(),
+    }
 }

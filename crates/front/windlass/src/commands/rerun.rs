@@ -85,6 +85,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             Selector { task: Some(TaskSelector::Name(task.clone())), ..selector }.to_string()
         }
     };
+
     let mut client = Client::connect(&target).await?;
     // Resolve `last` now: after the first attempt it would refer to the new run.
     let id = client.resolve_id(&id).await?;
@@ -92,6 +93,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if changes != RerunRequest::default() {
         client.require_level(level::CORRECTIONS).await?;
     }
+
     let key = args.idempotency_key.unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let request = RerunRequest {
         id,
@@ -101,6 +103,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         actor: user::actor(),
         ..changes
     };
+
     let what = format!("repeat `{}`", args.id);
     let mut backoff = Retry::new();
     let answer = loop {
@@ -110,6 +113,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             Err(status) => backoff.wait(&mut client, &what, &status).await?,
         }
     };
+
     answer.warnings.iter().for_each(out::note);
     if args.json {
         out::json(&Submitted::from(&answer))?;
@@ -126,26 +130,24 @@ async fn changes(client: &mut Client, args: &Args, id: &str) -> Result<RerunRequ
         memory_bytes: args.memory.unwrap_or_default(),
         ..RerunRequest::default()
     };
+
     if let Some(path) = &args.file {
-        let old = client
-            .rpc
-            .get_run(GetRunRequest { id: id.to_owned(), limit: 1, states: Vec::new() })
-            .await;
-        let old =
-            old.map_err(|status| client.failure(&format!("repeat `{id}`"), &status))?.into_inner();
-        let old = old.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
+        let old = job_of_run(client, id).await?;
         let (mut job, directory) =
             run::file::job(path, Some(&old), &args.params, Vec::new(), |_| Ok(()))?;
         if job.name.is_empty() {
             job.name.clone_from(&old.name);
         }
         note_lost_flags(&old, &job);
+
         transfer::upload(client, &mut job, &directory, false).await?;
         request.job = Some(proto::encode_job(&job));
         return Ok(request);
     }
+
     request.params =
         args.params.iter().cloned().map(|(name, value)| Variable { name, value }).collect();
+
     let mut job = JobSpec { tasks: vec![TaskSpec::new(Vec::new())], ..JobSpec::default() };
     let upload = |path: &String| Upload { path: path.clone(), ..Upload::default() };
     job.tasks[0].files.uploads = args.uploads.iter().map(upload).collect();
@@ -154,22 +156,34 @@ async fn changes(client: &mut Client, args: &Args, id: &str) -> Result<RerunRequ
     Ok(request)
 }
 
-/// Says what the old run may have had from the flags of `run`, which a file knows nothing of.
+async fn job_of_run(client: &mut Client, id: &str) -> Result<JobSpec, Failure> {
+    let request = GetRunRequest { id: id.to_owned(), limit: 1, states: Vec::new() };
+    let answer = client.rpc.get_run(request).await;
+    let answer = answer.map_err(|status| client.failure(&format!("repeat `{id}`"), &status))?;
+    Ok(answer.into_inner().job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default())
+}
+
+/// Warns of variables, secrets and alerts that the old run had, perhaps from flags of `run`, and
+/// that the job file does not have.
 fn note_lost_flags(old: &JobSpec, new: &JobSpec) {
     let mut lost = BTreeSet::new();
     for (old, new) in old.tasks.iter().zip(&new.tasks).filter(|(old, new)| old.name == new.name) {
         let variables =
             old.env.iter().filter(|one| !one.0.starts_with("PARAM_") && !new.env.contains(one));
         lost.extend(variables.map(|(name, _)| name));
+
         let secrets = old
             .named_secrets
             .iter()
             .map(|(name, _)| name)
             .chain(old.secrets.iter().map(|one| &one.name));
-        lost.extend(secrets.filter(|name| new.named_secrets.iter().all(|(own, _)| own != *name)));
+        lost.extend(secrets.filter(|name| new.named_secrets.iter().all(|(kept, _)| kept != *name)));
     }
+
     let mut lost = Vec::from_iter(lost.into_iter().take(10).map(|name| format!("`{name}`")));
-    lost.extend((old.alerts.len() > new.alerts.len()).then(|| "alerts".to_owned()));
+    if old.alerts.len() > new.alerts.len() {
+        lost.push("alerts".to_owned());
+    }
     if !lost.is_empty() {
         out::note(format!(
             "the rerun uses only the settings in the file, and differs from the old run in: {}",

@@ -110,14 +110,13 @@ async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
         return Err(Failure::usage("others could see a value on the command line")
             .hint("leave it out to be asked for it, or use `--file FILE` or a pipe"));
     }
+
     let value = match file {
         None if std::io::stdin().is_terminal() => ask::hidden(&format!("value of `{name}`: "))?,
         file => {
-            job_file::read_text(
-                file.as_deref().unwrap_or(Path::new("-")),
-                NAMED_SECRET_BYTES_MAX + 2,
-            )?
-            .1
+            let path = file.as_deref().unwrap_or(Path::new("-"));
+            let (_, text) = job_file::read_text(path, NAMED_SECRET_BYTES_MAX + 2)?;
+            text
         }
     };
     let value = self::value(value.as_bytes());
@@ -125,6 +124,7 @@ async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
         // A command before the pipe may have failed.
         return Err(Failure::usage(format!("the value for `{name}` is empty, so it is not set")));
     }
+
     let client = Client::connect(target).await?;
     let what = format!("set the secret `{name}`");
     let request =
@@ -132,6 +132,7 @@ async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
     let secret =
         client.jobs().set_secret(request).await.map_err(|status| client.failure(&what, &status))?;
     let secret = secret.into_inner();
+
     if mask == Some(true) && !secret.is_masked {
         return Err(Failure::new(format!("`{}` is set, but not masked", secret.name))
             .hint("the node may have an older version: see `windlass version`"));

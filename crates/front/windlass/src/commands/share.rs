@@ -113,6 +113,19 @@ fn page(shares: &Shares) -> String {
         "off: the older run goes first".to_owned()
     };
     let least = text::exact_duration_ms(shares.min_run_time_ms);
+    let guesses = if shares.guesses {
+        "on: a task that is expected to end in time may pass a reservation"
+    } else {
+        "off: only a task with a timeout may pass a reservation"
+    };
+
+    format!(
+        "fair share  {turns}\npreemption  after a run time of {least}\nguesses     {guesses}\n\n{}",
+        owners_table(shares)
+    )
+}
+
+fn owners_table(shares: &Shares) -> String {
     let left = Align::Left;
     let right = Align::Right;
     let mut table = Table::new(&[
@@ -123,6 +136,7 @@ fn page(shares: &Shares) -> String {
         ("RUNS", right),
         ("RECENT USE", left),
     ]);
+
     for one in &shares.owners {
         let unit = match one.resource.as_str() {
             "memory" => "GiB",
@@ -138,13 +152,5 @@ fn page(shares: &Shares) -> String {
             format!("{} of one {unit}", text::duration_ms((one.used_hours * 3_600_000.0) as u64)),
         ]);
     }
-    let guesses = if shares.guesses {
-        "on: a task that is expected to end in time may pass a reservation"
-    } else {
-        "off: only a task with a timeout may pass a reservation"
-    };
-    format!(
-        "fair share  {turns}\npreemption  after a run time of {least}\nguesses     {guesses}\n\n{}",
-        table.render()
-    )
+    table.render()
 }

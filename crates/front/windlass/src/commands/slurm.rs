@@ -37,10 +37,12 @@ pub(crate) fn execute(Args { command: Command::Link { dir } }: &Args) -> Result<
         |path: &Path, error| Failure::new(format!("cannot make `{}`: {error}", path.display()));
     let program = std::env::current_exe().map_err(|error| failed(dir, error))?;
     let links = slurm::COMMANDS.map(|name| dir.join(name));
+
     // Links to another version are replaced.
-    let is_own = |target: PathBuf| target == program || target.ends_with("windlass");
-    let is_taken =
-        |link: &&PathBuf| link.symlink_metadata().is_ok() && !link.read_link().is_ok_and(is_own);
+    let is_windlass = |target: PathBuf| target == program || target.ends_with("windlass");
+    let is_taken = |link: &&PathBuf| {
+        link.symlink_metadata().is_ok() && !link.read_link().is_ok_and(is_windlass)
+    };
     if let Some(taken) = links.iter().find(is_taken) {
         return Err(Failure::new(format!(
             "`{}` exists, and is not a link to Windlass",
@@ -48,15 +50,18 @@ pub(crate) fn execute(Args { command: Command::Link { dir } }: &Args) -> Result<
         ))
         .hint("nothing was changed; name another directory, and put that first in PATH"));
     }
+
     std::fs::create_dir_all(dir).map_err(|error| failed(dir, error))?;
     for link in &links {
-        match std::fs::remove_file(link) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => std::os::unix::fs::symlink(&program, link),
+        if let Err(error) = std::fs::remove_file(link)
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(failed(link, error));
         }
-        .map_err(|error| failed(link, error))?;
+        std::os::unix::fs::symlink(&program, link).map_err(|error| failed(link, error))?;
     }
     out::line(format!("{} are in {}", slurm::COMMANDS.join(", "), dir.display()))?;
+
     let path = std::env::var_os("PATH").unwrap_or_default();
     let first =
         std::env::split_paths(&path).map(|dir| dir.join("sbatch")).find(|file| file.exists());

@@ -100,12 +100,14 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
         ("RESULT", Align::Left),
     ])
     .with_state_column(1);
+
     for element in elements {
-        // The attempt of an element that waits for its retry is past.
+        // An element that waits for its retry has no current attempt.
         let last = element.attempts.last();
-        let current = last.filter(|_| element.state != TaskState::Queued);
+        let current = if element.state == TaskState::Queued { None } else { last };
         let because = element.because.as_ref().map(|because| &because.reason);
         let result = because.or(last.map(|last| &last.summary)).filter(|text| !text.is_empty());
+
         let cells = [
             Some(element.id.clone()),
             Some(element.state.clone()),
@@ -117,6 +119,7 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
         ];
         table.row(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())).to_vec());
     }
+
     table.insert_owners(2, elements.iter().map(|element| &element.owner));
     table.insert_column(2, "ITEM", elements.iter().map(item::cell).collect());
     table.render()

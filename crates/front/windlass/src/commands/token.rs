@@ -287,6 +287,7 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
         ("USED", Align::Left),
         ("BY", Align::Left),
     ]);
+
     for token in tokens {
         table.row(vec![
             token.name.clone(),
@@ -306,6 +307,7 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
             token.creator.clone(),
         ]);
     }
+
     let only = |token: &Token| match &token.jobs[..] {
         [] => (token.details == Details::Own).then(|| "own details".to_owned()),
         jobs => Some(format!("job {}", jobs.join(","))),

@@ -114,16 +114,19 @@ async fn change(
         }
     };
     let status = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+
     if json {
-        out::json(&json::Trigger::from(&status))
-    } else {
-        let trouble = trouble(&status).filter(|_| !status.is_authorized && verb != Verb::Pause);
-        out::line(format!(
-            "{}: {done}{}",
-            status.job,
-            trouble.map(|why| format!(", but {why}")).unwrap_or_default()
-        ))
+        return out::json(&json::Trigger::from(&status));
     }
+
+    let mut line = format!("{}: {done}", status.job);
+    if !status.is_authorized
+        && verb != Verb::Pause
+        && let Some(why) = trouble(&status)
+    {
+        line.push_str(&format!(", but {why}"));
+    }
+    out::line(line)
 }
 
 /// What keeps them from starting runs, if anything does.

@@ -47,36 +47,45 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         }
         None => String::new(),
     };
+
     let lasts_ms = args.expires.map_or(0, |ms| ms.max(1));
     let request = CreateTicketRequest { lasts_ms, actor: user::actor() };
-    let link = async || {
-        let made = client.logins().create_ticket(request.clone()).await;
-        let made = made.map_err(|status| client.failure("create a ticket", &status))?;
-        let base = match made.metadata().get("windlass-base").and_then(|base| base.to_str().ok()) {
-            Some(origin) if origin.contains("://") => origin.to_owned(),
-            Some(scheme) => format!("{scheme}://{}", client.addr),
-            None => client.url(),
-        };
-        let made = made.into_inner();
-        let url = format!("{base}/ui/#/{screen}?ticket={}", made.ticket);
-        Ok::<_, Failure>(json::Link {
-            url,
-            expires_at: model::instant::rfc3339_ms(made.expires_ms),
-        })
-    };
-    let shown = link().await?;
+    let shown = create_link(&client, request.clone(), &screen).await?;
     if args.json {
         out::json(&shown)?
     } else {
         out::data(format!("{}\n", shown.url))?
     }
+
     if args.open {
-        open(&link().await?.url).map_err(|error| {
+        let link = create_link(&client, request, &screen).await?;
+        open(&link.url).map_err(|error| {
             Failure::new(format!("cannot open a browser: {error}"))
                 .hint("open the link yourself, or name a browser in BROWSER")
         })?;
     }
     Ok(0)
+}
+
+/// Creates a ticket, and returns the link that opens `screen` with it.
+async fn create_link(
+    client: &Client,
+    request: CreateTicketRequest,
+    screen: &str,
+) -> Result<json::Link, Failure> {
+    let made = client.logins().create_ticket(request).await;
+    let made = made.map_err(|status| client.failure("create a ticket", &status))?;
+
+    let base = match made.metadata().get("windlass-base").and_then(|base| base.to_str().ok()) {
+        Some(origin) if origin.contains("://") => origin.to_owned(),
+        Some(scheme) => format!("{scheme}://{}", client.addr),
+        None => client.url(),
+    };
+    let made = made.into_inner();
+    Ok(json::Link {
+        url: format!("{base}/ui/#/{screen}?ticket={}", made.ticket),
+        expires_at: model::instant::rfc3339_ms(made.expires_ms),
+    })
 }
 
 /// Other users can read the arguments of a browser, so it gets a private file that leads to the link.

@@ -92,21 +92,7 @@ impl Page {
 
     /// The state, each reason with the runs that hold resources, and what would change it.
     fn group(&self, why: &Why) -> String {
-        let state = if self.colored {
-            color::paint(&why.state, color::of_state(&why.state))
-        } else {
-            why.state.clone()
-        };
-        let mut text = format!("{}  {state}", ids(&why.id, why.elements.len()));
-        if why.count > 1 {
-            text.push_str(&format!(", {} elements", why.count));
-        }
-        if why.since_ms > 0 {
-            let ended = why.state.parse::<model::TaskState>().is_ok_and(|state| state.is_final());
-            let ago = model::text::duration_ms(self.now_ms.saturating_sub(why.since_ms));
-            text.push_str(&if ended { format!(", {ago} ago") } else { format!(" for {ago}") });
-        }
-        text.push('\n');
+        let mut text = self.group_heading(why);
         for one in &why.items {
             let item = truncate(&model::results::describe_item(&one.item), self.width * 2);
             self.lines(&mut text, &format!("  [{}] ", one.index), 6, &item);
@@ -114,6 +100,7 @@ impl Page {
         for reason in &why.reasons {
             self.reason(&mut text, reason);
         }
+
         let expected = why
             .expected
             .iter()
@@ -124,13 +111,36 @@ impl Page {
         if let Some(usual) = why.usual.as_ref().map(usual) {
             self.lines(&mut text, "  usual: ", 9, &usual);
         }
+
         // The last attempt is already covered by the reason, unless the element is back in the queue.
         let is_back = why.state == TaskState::Queued
             && why.reasons.iter().all(|reason| !["backoff", "preempted"].contains(&&*reason.code));
         if why.attempts.len() > 1 || is_back {
-            why.attempts.iter().for_each(|attempt| self.attempt(&mut text, attempt));
+            for attempt in &why.attempts {
+                self.attempt(&mut text, attempt);
+            }
         }
         text
+    }
+
+    /// The first line of a group: its elements, their state, and how long they have had it.
+    fn group_heading(&self, why: &Why) -> String {
+        let state = if self.colored {
+            color::paint(&why.state, color::of_state(&why.state))
+        } else {
+            why.state.clone()
+        };
+
+        let mut text = format!("{}  {state}", ids(&why.id, why.elements.len()));
+        if why.count > 1 {
+            text.push_str(&format!(", {} elements", why.count));
+        }
+        if why.since_ms > 0 {
+            let ended = why.state.parse::<model::TaskState>().is_ok_and(|state| state.is_final());
+            let ago = model::text::duration_ms(self.now_ms.saturating_sub(why.since_ms));
+            text.push_str(&if ended { format!(", {ago} ago") } else { format!(" for {ago}") });
+        }
+        text + "\n"
     }
 
     fn reason(&self, text: &mut String, reason: &Reason) {

@@ -81,7 +81,7 @@ pub(super) fn text(tree: &Tree, line: &ArgMatches) -> String {
 
 /// Paths are made absolute, since later starts may use another working directory.
 fn absolute_path(setting: &Setting, value: &str) -> String {
-    let path = (setting.value_name == "FILE").then(|| std::path::absolute(value).ok()).flatten();
+    let path = if setting.value_name == "FILE" { std::path::absolute(value).ok() } else { None };
     path.map_or_else(|| value.to_owned(), |path| path.display().to_string())
 }
 
@@ -118,20 +118,24 @@ fn load_from(
     if !path.exists() {
         return;
     }
+
     let mut joined = Layers::empty(tree);
     joined.add_file(command, tree, &File { path, named: false });
+
+    // A remembered setting applies unless it, or another one of its group, is given elsewhere.
     let given = |at: usize| {
         let setting = &tree.settings[at];
         layers.values[at].is_some() || line.is_some_and(|line| is_given(line, setting))
     };
-    let holds = |at: usize| {
+    let applies = |at: usize| {
         let key = tree.settings[at].key.as_str();
         let group = GROUPS.iter().find(|group| group.contains(&key)).copied().unwrap_or(&[]);
         let path = [tree::UP.to_owned()];
         !given(at) && !group.iter().filter_map(|key| tree.find(&path, key)).any(given)
     };
-    let holds: Vec<usize> = (0..tree.settings.len()).filter(|at| holds(*at)).collect();
-    for at in holds {
+    let applicable: Vec<usize> = (0..tree.settings.len()).filter(|at| applies(*at)).collect();
+
+    for at in applicable {
         layers.values[at] = joined.values[at].take();
     }
     layers.faults.append(&mut joined.faults);
@@ -159,7 +163,8 @@ mod tests {
 
     /// The saved settings that apply to `up` with these flags after `join` with those.
     fn holds(join: &[&str], up: &[&str]) -> Vec<String> {
-        let (command, dir) = (Cli::command(), tempfile::tempdir().unwrap());
+        let command = Cli::command();
+        let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join(FILE), joined(join)).unwrap();
         let tree = Tree::of(&command);
         let mut layers = Layers::empty(&tree);

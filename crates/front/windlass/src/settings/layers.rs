@@ -53,7 +53,9 @@ impl Layers {
     /// The settings of these files and of the environment.
     pub(super) fn of(command: &Command, tree: &Tree, files: &[Text]) -> Layers {
         let mut layers = Layers::empty(tree);
-        files.iter().for_each(|file| layers.add_text(command, tree, file));
+        for file in files {
+            layers.add_text(command, tree, file);
+        }
         layers.add_environment(command, tree);
         let unknown = variables::unknown(tree, std::env::vars_os().map(|(name, _)| name));
         layers.has_unknown_variables = !unknown.is_empty();
@@ -62,7 +64,9 @@ impl Layers {
     }
 
     pub(crate) fn add_file(&mut self, command: &Command, tree: &Tree, file: &File) {
-        Text::of(file).iter().for_each(|text| self.add_text(command, tree, text));
+        if let Some(text) = Text::of(file) {
+            self.add_text(command, tree, &text);
+        }
     }
 
     fn add_text(&mut self, command: &Command, tree: &Tree, Text { name, content }: &Text) {
@@ -177,16 +181,19 @@ pub(super) fn with_required(
     let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg) else {
         return None;
     };
-    let (at, below) = words
+
+    let (at, subcommand) = words
         .iter()
         .enumerate()
         .skip(1)
         .find_map(|(at, word)| Some((at, command.find_subcommand(word.to_str()?)?)))?;
+
     let mut all = words.to_vec();
     for name in missing {
         let long = name.strip_prefix("--")?.split([' ', '=']).next()?;
-        let arg = below.get_arguments().find(|arg| arg.get_long() == Some(long))?;
+        let arg = subcommand.get_arguments().find(|arg| arg.get_long() == Some(long))?;
         let value = arg.get_default_values().first()?;
+
         let mut flag = OsString::from(format!("--{long}"));
         if arg.get_action().takes_values() {
             flag.push("=");
@@ -196,5 +203,6 @@ pub(super) fn with_required(
         }
         all.insert(at + 1, flag);
     }
+
     Some(command.clone().try_get_matches_from(all))
 }

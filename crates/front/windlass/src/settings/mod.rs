@@ -56,7 +56,9 @@ pub(crate) fn command_line<C: OnDemand>(
     };
     if let Some(layers) = &parsed.layers {
         layers.fail_if_faulty()?;
-        layers.warnings.iter().for_each(|warning| notify(warning));
+        for warning in &layers.warnings {
+            notify(warning);
+        }
     }
     let matches = parsed.matches.map_err(not_parsed)?;
     Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))

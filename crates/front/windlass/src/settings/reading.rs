@@ -74,6 +74,7 @@ impl ParsedFile {
             let below: Vec<_> = path.iter().cloned().chain([key.clone()]).collect();
             let setting = tree.find(path, &key);
             let is_section = tree.sections.contains(&below);
+
             match (setting, node) {
                 // `node` is both an address and a command with flags of its own.
                 (_, Node::Map(entries)) if is_section => self.section(tree, &below, entries),
@@ -128,6 +129,7 @@ fn values(setting: &Setting, node: Node) -> Result<Vec<String>, String> {
         (ValueKind::One, name) => format!("expected one value, {name}"),
         (ValueKind::Many, name) => format!("expected values, each {name}"),
     };
+
     match (setting.value_kind, node) {
         (_, Node::Empty) => Err(format!("has no value: {}", expected())),
         (_, Node::Value(value)) => Ok(vec![value]),
@@ -193,29 +195,39 @@ impl<'a> Checker<'a> {
                 let good = matches!(values, [value] if value.parse::<u8>().is_ok());
                 (!good).then(|| "expected a number from 0 to 255".to_owned())
             }
-            ValueKind::One | ValueKind::Many => {
-                let path = if setting.shared {
-                    tree.settings.iter().find(|s| s.key == setting.key && !s.shared)?.path.clone()
-                } else {
-                    setting.path.clone()
-                };
-                let flags = values.iter().map(|value| format!("--{}={value}", setting.key));
-                let copy = self.copies.entry(path.first().cloned());
-                let copy = copy.or_insert_with(|| only_named(self.line, path.first().as_slice()));
-                let words = ["windlass".to_owned()].into_iter().chain(path).chain(flags);
-                let error = copy.try_get_matches_from_mut(words).err()?;
-                let is_value = matches!(
-                    error.kind(),
-                    ErrorKind::ValueValidation
-                        | ErrorKind::InvalidValue
-                        | ErrorKind::InvalidUtf8
-                        | ErrorKind::NoEquals
-                        | ErrorKind::TooManyValues
-                        | ErrorKind::WrongNumberOfValues
-                );
-                is_value.then(|| value_error(&error))
-            }
+            ValueKind::One | ValueKind::Many => self.parser_problem(tree, setting, values),
         }
+    }
+
+    /// Parses the values as flags, and returns clap's error if it is about a value.
+    fn parser_problem(
+        &mut self,
+        tree: &Tree,
+        setting: &Setting,
+        values: &[String],
+    ) -> Option<String> {
+        let path = if setting.shared {
+            tree.settings.iter().find(|s| s.key == setting.key && !s.shared)?.path.clone()
+        } else {
+            setting.path.clone()
+        };
+
+        let flags = values.iter().map(|value| format!("--{}={value}", setting.key));
+        let copy = self.copies.entry(path.first().cloned());
+        let copy = copy.or_insert_with(|| only_named(self.line, path.first().as_slice()));
+        let words = ["windlass".to_owned()].into_iter().chain(path).chain(flags);
+        let error = copy.try_get_matches_from_mut(words).err()?;
+
+        let is_value = matches!(
+            error.kind(),
+            ErrorKind::ValueValidation
+                | ErrorKind::InvalidValue
+                | ErrorKind::InvalidUtf8
+                | ErrorKind::NoEquals
+                | ErrorKind::TooManyValues
+                | ErrorKind::WrongNumberOfValues
+        );
+        is_value.then(|| value_error(&error))
     }
 }
 

@@ -9,10 +9,13 @@ fn expanded(path: &Path) -> Option<PathBuf> {
     Some(if rest.as_os_str().is_empty() { home } else { home.join(rest) })
 }
 
-/// The path that is meant. A file that exists below a directory called `~` still is.
+/// Expands a leading `~`, unless the path exists as written, below a directory called `~`.
 pub(crate) fn path(path: impl Into<PathBuf>) -> PathBuf {
     let path = path.into();
-    expanded(&path).filter(|_| !path.exists()).unwrap_or(path)
+    match expanded(&path) {
+        Some(in_home) if !path.exists() => in_home,
+        _ => path,
+    }
 }
 
 /// The same for the value of a setting.

@@ -170,17 +170,19 @@ fn setting(arg: &Arg, path: &[String]) -> Option<Setting> {
         ArgAction::Append => ValueKind::Many,
         _ => return None,
     };
+
     // A configuration file must not name further files to read.
     if path.is_empty() && key == "config" {
         return None;
     }
+
     let id = arg.get_id().to_string();
     let plural = id.replace('_', "-");
-    let own = arg.get_env().map(|name| name.to_string_lossy().into_owned());
+    let declared_variable = arg.get_env().map(|name| name.to_string_lossy().into_owned());
     let values = arg.get_value_names().and_then(|names| names.first());
     let defaults = arg.get_default_values().iter();
     Some(Setting {
-        variable: own.or_else(|| variable(path, &key)),
+        variable: declared_variable.or_else(|| variable(path, &key)),
         alias: (value_kind == ValueKind::Many && plural != key).then_some(plural),
         path: path.to_vec(),
         value_kind,

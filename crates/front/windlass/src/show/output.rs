@@ -23,6 +23,19 @@ pub(crate) enum OutputFormat {
     Json,
 }
 
+impl OutputFormat {
+    /// The format that `--json` and `--raw` select.
+    pub(crate) fn from_flags(json: bool, raw: bool) -> OutputFormat {
+        if json {
+            OutputFormat::Json
+        } else if raw {
+            OutputFormat::Raw
+        } else {
+            OutputFormat::Text
+        }
+    }
+}
+
 /// Prints output to two writers.
 pub(crate) struct Output<O = io::Stdout, E = io::Stderr> {
     format: OutputFormat,
@@ -75,7 +88,8 @@ impl<O: Write, E: Write> Output<O, E> {
 
     /// Continues with the output of another run, such as a child of the one shown so far. Each line names that run.
     pub(crate) fn continue_with_child(&mut self, run: u64) {
-        (self.run, self.is_child) = (Some(run), true);
+        self.run = Some(run);
+        self.is_child = true;
         self.seen.clear();
     }
 
@@ -110,27 +124,35 @@ impl<O: Write, E: Write> Output<O, E> {
             return Ok(());
         }
         self.last_ms = self.last_ms.max(chunk.time_us / 1_000);
+
         if self.format == OutputFormat::Json {
             let line = json::Line::Output(json::Output::new(self.run, &chunk));
             let mut line = serde_json::to_vec(&line).map_err(io::Error::other)?;
             line.push(b'\n');
             return self.stdout.write(&line);
         }
-        if let Some(run) = self.run.filter(|_| self.is_child) {
-            (chunk.task_name, chunk.many) = (format!("{run}/{}", chunk.task_name), true);
+
+        if self.is_child
+            && let Some(run) = self.run
+        {
+            chunk.task_name = format!("{run}/{}", chunk.task_name);
+            chunk.many = true;
         }
-        let mark = chunk.stream != STDOUT && chunk.stream != STDERR;
-        if mark {
+
+        let is_notice = chunk.stream != STDOUT && chunk.stream != STDERR;
+        if is_notice {
             let text = String::from_utf8_lossy(&chunk.data);
             // The text already names its origin: `[windlass: 5 bytes of output dropped here: …]`.
             let line = format!("{}{}\n", prefix(&chunk), text.trim_end());
             return self.stderr.write(line.as_bytes());
         }
+
         if (!chunk.many && !self.timestamps)
             || (self.format == OutputFormat::Raw && self.single_element)
         {
             return self.write(chunk.stream, &chunk.data);
         }
+
         let mut prefix =
             if self.format == OutputFormat::Raw { String::new() } else { prefix(&chunk) };
         if self.timestamps {
@@ -239,7 +261,8 @@ mod tests {
     }
 
     fn check(format: OutputFormat, chunks: Vec<Chunk>, stdout: &str, stderr: &str) {
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let mut output = Output::with(format, &mut out, &mut err, [false; 2]);
         for chunk in chunks {
             output.show(chunk.0).unwrap();
@@ -297,9 +320,11 @@ mod tests {
     #[test]
     fn lines_begin_with_their_times_if_wanted() {
         let mut first = chunk(3, 0, b"one\ntw").0;
-        (first.many, first.time_us) = (false, 1_000_000);
+        first.many = false;
+        first.time_us = 1_000_000;
         let mut second = chunk(3, 6, b"o\n").0;
-        (second.many, second.time_us) = (false, 2_500_000);
+        second.many = false;
+        second.time_us = 2_500_000;
         let mut output = Output::with(OutputFormat::Text, Vec::new(), Vec::new(), [false; 2]);
         output.add_timestamps();
         output.show(first).unwrap();

@@ -11,6 +11,7 @@ const WORD_MAX: usize = 40;
 pub(crate) fn text(page: &str, width: usize) -> String {
     let mut out = String::new();
     let mut lines = page.lines().peekable();
+
     while let Some(line) = lines.next() {
         if line.starts_with("```") {
             for code in lines.by_ref().take_while(|line| !line.starts_with("```")) {
@@ -41,6 +42,7 @@ pub(crate) fn text(page: &str, width: usize) -> String {
             fold(&strip_markup(&paragraph), "", "", width, &mut out);
         }
     }
+
     out
 }
 

@@ -54,8 +54,9 @@ impl Table {
     ) {
         if cells.iter().any(Option::is_some) {
             self.columns.insert(at, (name, Align::Left));
-            let rows = self.rows.iter_mut().zip(cells);
-            rows.for_each(|(row, cell)| row.insert(at, cell.unwrap_or_else(|| "-".to_owned())));
+            for (row, cell) in self.rows.iter_mut().zip(cells) {
+                row.insert(at, cell.unwrap_or_else(|| "-".to_owned()));
+            }
         }
     }
 
@@ -85,6 +86,7 @@ impl Table {
         if self.truncates {
             self.truncate_last_column();
         }
+
         let mut table = comfy_table::Table::new();
         table.load_style(presets::NOTHING);
         table.set_header(Row::from(
@@ -97,8 +99,9 @@ impl Table {
         for column in table.column_iter_mut() {
             column.set_padding((0, GAP));
         }
-        let states =
-            self.states.filter(|_| colored).map(|column| (column, self.column_start(column)));
+
+        let colored_column = if colored { self.states } else { None };
+        let states = colored_column.map(|column| (column, self.column_start(column)));
         let lines = table.lines().enumerate().map(|(at, line)| {
             let line = line.trim_end();
             match (states, at.checked_sub(1).and_then(|row| self.rows.get(row))) {

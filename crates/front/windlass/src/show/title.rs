@@ -34,7 +34,8 @@ mod tests {
         let shown = |name: &str| {
             let mut run = RunSummary { name: name.into(), ..RunSummary::default() };
             run.labels.push(Default::default());
-            (run.labels[0].name, run.labels[0].value) = ("title".into(), "draft".into());
+            run.labels[0].name = "title".into();
+            run.labels[0].value = "draft".into();
             of(&run)
         };
         assert_eq!(["nightly", "", "draft"].map(shown), ["nightly (draft)", "draft", "draft"]);

@@ -45,7 +45,7 @@ pub(super) async fn execute(client: &Client, args: &Args) -> Result<u8, Failure>
     Ok(0)
 }
 
-/// What follows "`SUBJECT` is".
+/// Describes a rule in words that complete the sentence "`SUBJECT` is".
 pub(super) fn describe(rule: &AccessRule) -> String {
     let first = match &rule.role {
         _ if rule.effect == "deny" => "denied".to_owned(),
@@ -53,15 +53,24 @@ pub(super) fn describe(rule: &AccessRule) -> String {
         Some(_) if !rule.jobs.is_empty() => format!("allowed to start {}", rule.jobs.join(" and ")),
         Some(role) => format!("allowed as {role}"),
     };
-    let more = [
-        rule.details
-            .as_ref()
-            .filter(|_| rule.jobs.is_empty())
-            .map(|whose| format!("sees {whose} details")),
-        rule.allow_exec.then(|| "may exec".to_owned()),
-        rule.owner.as_ref().map(|owner| format!("shares the owner {owner}")),
-        rule.run_as.as_ref().map(|user| format!("runs as {user}")),
-        rule.map_user.then(|| "maps to Unix users".to_owned()),
-    ];
-    [first].into_iter().chain(more.into_iter().flatten()).collect::<Vec<_>>().join(", ")
+
+    let mut parts = vec![first];
+    if rule.jobs.is_empty()
+        && let Some(whose) = &rule.details
+    {
+        parts.push(format!("sees {whose} details"));
+    }
+    if rule.allow_exec {
+        parts.push("may exec".to_owned());
+    }
+    if let Some(owner) = &rule.owner {
+        parts.push(format!("shares the owner {owner}"));
+    }
+    if let Some(user) = &rule.run_as {
+        parts.push(format!("runs as {user}"));
+    }
+    if rule.map_user {
+        parts.push("maps to Unix users".to_owned());
+    }
+    parts.join(", ")
 }

@@ -140,20 +140,25 @@ async fn change(
         actor: user::actor(),
         ..request
     };
-    let changed = client.access().change_rule(request).await;
-    let changed = json::ChangedRule::from(
-        changed.map_err(|status| client.failure(&what, &status))?.get_ref(),
-    );
-    changed.warnings.iter().for_each(|warning| out::note(format!("warning: {warning}")));
+    let answer = client.access().change_rule(request).await;
+    let answer = answer.map_err(|status| client.failure(&what, &status))?;
+    let changed = json::ChangedRule::from(answer.get_ref());
+
+    for warning in &changed.warnings {
+        out::note(format!("warning: {warning}"));
+    }
     if json {
         return out::json(&changed).map(|()| 0);
     }
+
     let is = if dry_run { "would be" } else { "is" };
     let new = changed.rule.as_ref().map(list::describe);
     for old in changed.removed.iter().map(list::describe).filter(|old| Some(old) != new.as_ref()) {
         out::line(format!("{subject} {is} no longer {old}"))?;
     }
-    new.iter().try_for_each(|new| out::line(format!("{subject} {is} {new}")))?;
+    if let Some(new) = new {
+        out::line(format!("{subject} {is} {new}"))?;
+    }
     note_paused(&changed.paused, dry_run);
     Ok(0)
 }

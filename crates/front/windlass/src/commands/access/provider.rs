@@ -94,36 +94,24 @@ pub(super) async fn execute(client: &Client, command: Command) -> Result<u8, Fai
                 common,
             } = *args;
             let ca = read(provider_ca.as_deref())?;
-            (
-                Some(SignOnProvider {
-                    issuer,
-                    client_id,
-                    scopes,
-                    params,
-                    groups_claim,
-                    user_claim,
-                    ca,
-                }),
-                read(secret_file.as_deref())?,
-                common,
-            )
+            let provider =
+                SignOnProvider { issuer, client_id, scopes, params, groups_claim, user_claim, ca };
+            (Some(provider), read(secret_file.as_deref())?, common)
         }
     };
-    let done = provider.as_ref().map_or("single sign-on is now disabled".to_owned(), |it| {
-        format!("people log in at {}", it.issuer)
-    });
-    let set = client
-        .access()
-        .set_provider(SetProviderRequest {
-            provider,
-            client_secret,
-            reason,
-            dry_run,
-            actor: user::actor(),
-        })
-        .await;
+    let done = match &provider {
+        Some(provider) => format!("people log in at {}", provider.issuer),
+        None => "single sign-on is now disabled".to_owned(),
+    };
+
+    let request =
+        SetProviderRequest { provider, client_secret, reason, dry_run, actor: user::actor() };
+    let set = client.access().set_provider(request).await;
     let set = set.map_err(|status| client.failure("change the provider", &status))?.into_inner();
-    set.warnings.iter().for_each(|warning| out::note(format!("warning: {warning}")));
+
+    for warning in &set.warnings {
+        out::note(format!("warning: {warning}"));
+    }
     if json {
         return out::json(&set).map(|()| 0);
     }

@@ -64,8 +64,11 @@ pub(super) struct Args {
 /// The port is 0 if there is none.
 fn host_and_port(text: &str) -> Result<(String, u16), String> {
     let invalid = || "write a name and perhaps a port, such as `smtp.example.org:587`".to_owned();
-    let parts = host_port::parse(text).filter(|_| !text.contains(['/', '@']));
-    let (host, port) = parts.ok_or_else(invalid)?;
+    if text.contains(['/', '@']) {
+        return Err(invalid());
+    }
+
+    let (host, port) = host_port::parse(text).ok_or_else(invalid)?;
     Ok((host.to_owned(), port.unwrap_or(0)))
 }
 

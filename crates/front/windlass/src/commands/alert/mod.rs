@@ -90,11 +90,14 @@ async fn test(client: &Client, TestArgs { receiver, json }: TestArgs) -> Result<
     let request = TestAlertRequest { receiver: Some((&receiver).into()), actor: user::actor() };
     let alert = client.jobs().test_alert(request).await;
     let alert = alert.map_err(|status| client.failure("send a test", &status))?.into_inner();
+
     let is_sent = alert.state == AlertState::Sent;
-    match is_sent {
-        _ if json => out::json(&json::Alert::from(&alert))?,
-        true => out::line(format!("sent to {}", alert.receiver))?,
-        false => out::line(printable(&format!("not sent to {}: {}", alert.receiver, alert.error)))?,
+    if json {
+        out::json(&json::Alert::from(&alert))?;
+    } else if is_sent {
+        out::line(format!("sent to {}", alert.receiver))?;
+    } else {
+        out::line(printable(&format!("not sent to {}: {}", alert.receiver, alert.error)))?;
     }
     Ok(u8::from(!is_sent))
 }

@@ -73,7 +73,8 @@ pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
     let SetArgs { named, mut receiver, cluster, headers, secret, output, no_output } = args;
     match &mut receiver {
         AlertTarget::Webhook(webhook) => {
-            (webhook.headers, webhook.secret) = (headers, secret.as_deref().map(SecretRef::new));
+            webhook.headers = headers;
+            webhook.secret = secret.as_deref().map(SecretRef::new);
             webhook.output = (webhook.output || output) && !no_output;
         }
         _ if secret.is_some() || !headers.is_empty() => {

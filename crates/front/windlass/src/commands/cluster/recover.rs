@@ -104,10 +104,12 @@ fn is_confirmed() -> Result<bool, Failure> {
 fn words(recovered: &Recovered, dir: &Path) -> String {
     let Recovered { cluster, incarnation, voters_lost, unconfirmed, last_run, output, .. } =
         recovered;
+
     let mut text = format!("cluster      {cluster}\nincarnation  {incarnation}\n");
     if let Some(rescued) = recovered.rescued_ms.map(model::instant::rfc3339_ms) {
         text.push_str(&format!("state        what this node saved at {rescued}; etcd had less\n"));
     }
+
     match voters_lost {
         None => {}
         Some(0) => text.push_str("voters lost  none\n"),
@@ -120,6 +122,7 @@ fn words(recovered: &Recovered, dir: &Path) -> String {
             "unconfirmed  {unconfirmed} entries that may never have been acknowledged; they count now\n"
         ));
     }
+
     text.push_str(&format!("runs         the next one is {}\n", last_run + 1));
     if let Some(output) = output {
         let what = match voters_lost {

@@ -89,8 +89,8 @@ mod tests {
             }
             let mut other = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
             let at = at.to_string();
-            let (own, others) =
-                (listener(&at, std::process::id()).await, listener(&at, other.id()).await);
+            let own = listener(&at, std::process::id()).await;
+            let others = listener(&at, other.id()).await;
             drop(other.stdin.take());
             other.wait().unwrap();
             assert!(own.is_some(), "{bound}");

@@ -95,7 +95,9 @@ pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failur
     };
     out::note(format!("node {} is down; {tasks}", server.node_name));
     let bytes_min = if most == 0 { 1 } else { SENT_AT_EXIT_BYTES };
-    node.iter().for_each(|node| unforwarded::warn(node, bytes_min));
+    if let Some(node) = &node {
+        unforwarded::warn(node, bytes_min);
+    }
     Ok(0)
 }
 

@@ -60,16 +60,21 @@ fn branches(graph: &Graph) -> Vec<Branch> {
     for run in &graph.runs {
         let root = of_run.get(&run.run.run).copied().unwrap_or_else(|| {
             let notes = run.parent.iter().map(|of| format!("child of run {}", of.run)).collect();
-            let label = label_of(&run.run);
-            let state = run.run.state.clone();
-            branches.push(Branch { label, state, notes, below: Vec::new() });
+            branches.push(Branch {
+                label: label_of(&run.run),
+                state: run.run.state.clone(),
+                notes,
+                below: Vec::new(),
+            });
             branches.len() - 1
         });
+
         let after = run.after.iter().map(|after| match Rule::from(after.rule) {
             Rule::AllSuccess => format!("after run {}", after.run),
             rule => format!("after run {} ({rule})", after.run),
         });
         branches[root].notes.extend(after);
+
         let of_task = add_tasks(&mut branches, run, root);
         for child in &run.children {
             let at = branches.len();
@@ -113,49 +118,65 @@ fn last_parents(tasks: &[GraphTask]) -> Vec<Option<usize>> {
     let positions: HashMap<&str, usize> =
         tasks.iter().enumerate().map(|(at, task)| (task.name.as_str(), at)).collect();
     let mut dependents = vec![Vec::new(); tasks.len()];
-    let mut open = vec![0; tasks.len()];
+    let mut parents_left = vec![0; tasks.len()];
     for (at, task) in tasks.iter().enumerate() {
         for parent in task.needs.iter().filter_map(|name| positions.get(name.as_str())) {
             dependents[*parent].push(at);
-            open[at] += 1;
+            parents_left[at] += 1;
         }
     }
+
+    // Tasks are visited level by level, so the last parent to be visited is the deepest.
     let mut last = vec![None; tasks.len()];
-    let mut level: Vec<usize> = (0..tasks.len()).filter(|at| open[*at] == 0).collect();
+    let mut level: Vec<usize> = (0..tasks.len()).filter(|at| parents_left[*at] == 0).collect();
     while !level.is_empty() {
         for parent in std::mem::take(&mut level) {
             for &at in &dependents[parent] {
-                (last[at], open[at]) = (Some(parent), open[at] - 1);
-                level.extend((open[at] == 0).then_some(at));
+                last[at] = Some(parent);
+                parents_left[at] -= 1;
+                if parents_left[at] == 0 {
+                    level.push(at);
+                }
             }
         }
     }
     last
 }
 
-/// What the position in the tree does not show.
+/// The facts about a task that its position in the tree, below the task `above`, does not show.
 fn notes(task: &GraphTask, above: Option<&str>) -> Vec<String> {
     let mut notes = Vec::new();
-    notes.extend((task.counts.len() > 1).then(|| counts(&task.counts)));
-    notes.extend(task.awaits_approval.then(|| "waits for approval".to_owned()));
+    if task.counts.len() > 1 {
+        notes.push(counts(&task.counts));
+    }
+    if task.awaits_approval {
+        notes.push("waits for approval".to_owned());
+    }
+
     let others: Vec<&str> =
         task.needs.iter().map(String::as_str).filter(|name| Some(*name) != above).collect();
-    notes.extend(match others.split_at_checked(NAMES_MAX + 1) {
-        _ if others.is_empty() => None,
-        None => Some(format!("also needs {}", others.join(", "))),
-        Some(_) => Some(format!(
-            "also needs {} and {} more",
-            others[..NAMES_MAX - 1].join(", "),
-            others.len() + 1 - NAMES_MAX
-        )),
-    });
-    notes.extend((!task.element_wise.is_empty()).then(|| "element by element".to_owned()));
+    if others.len() > NAMES_MAX {
+        let (named, rest) = others.split_at(NAMES_MAX - 1);
+        notes.push(format!("also needs {} and {} more", named.join(", "), rest.len()));
+    } else if !others.is_empty() {
+        notes.push(format!("also needs {}", others.join(", ")));
+    }
+    if !task.element_wise.is_empty() {
+        notes.push("element by element".to_owned());
+    }
+
     let rule = Rule::from(task.rule);
-    notes.extend((rule != Rule::default()).then(|| rule.to_string()));
+    if rule != Rule::default() {
+        notes.push(rule.to_string());
+    }
     notes.extend(task.condition.as_ref().map(|condition| format!("if {condition}")));
     notes.extend(task.each.as_ref().map(|list| format!("each item of {list}")));
-    notes.extend(task.allow_failure.then(|| "may fail".to_owned()));
-    notes.extend(task.finally.then(|| "finally".to_owned()));
+    if task.allow_failure {
+        notes.push("may fail".to_owned());
+    }
+    if task.finally {
+        notes.push("finally".to_owned());
+    }
     notes
 }
 

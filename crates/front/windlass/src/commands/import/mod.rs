@@ -229,9 +229,10 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
         return Err(Failure::usage("lines from stdin cannot be commented out")
             .hint("leave out `-` to take over your own crontab, or name its file"));
     }
+
     let crontab = Crontab::read(file)?;
     let has_cronie =
-        || ["/usr/bin/cronnext", "/usr/sbin/crond"].iter().any(|it| Path::new(it).exists());
+        || ["/usr/bin/cronnext", "/usr/sbin/crond"].iter().any(|path| Path::new(path).exists());
     let is_cronie = cron.map_or_else(has_cronie, |name| name == "cronie");
     let cron = if is_cronie { Cron::Cronie } else { Cron::Debian };
     let is_system = system || crontab.is_of_system();
@@ -239,23 +240,32 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
     if !common.dry_run && crontab.text.contains("MAILTO") {
         mail_domains = Some(register::mail_domains(&Client::connect(target).await?).await?);
     }
-    let found = import::crontab(
-        &crontab.text,
-        is_system,
-        cron,
-        &Context { mail_domains, ..common.context(Choices::default())? },
-    );
-    let mut report = Report::new(found, vec![crontab.name.clone()]);
+
+    let context = Context { mail_domains, ..common.context(Choices::default())? };
+    let found = import::crontab(&crontab.text, is_system, cron, &context);
+    let report = Report::new(found, vec![crontab.name.clone()]);
     if !take_over || report.import.jobs.is_empty() {
         let advice =
             "cron runs these lines as well until you remove them; `--take-over` comments them out";
         return common.finish(report, target, advice).await;
     }
+
+    take_over_lines(&crontab, report, target, common.json).await
+}
+
+/// Registers the imported jobs, and comments their lines out in the crontab.
+async fn take_over_lines(
+    crontab: &Crontab,
+    mut report: Report,
+    target: &Target,
+    json: bool,
+) -> Result<u8, Failure> {
     let mut client = Client::connect(target).await?;
     let registration = register::prepare(&mut client, &mut report).await?;
     let check = Registration { dry_run: true, ..registration.clone() };
     check.send(&client).await.map_err(|status| report.failure(&client, &registration, &status))?;
-    // In this order a job never belongs to both.
+
+    // The lines are commented out first, so that cron and Windlass never both run a job.
     crontab.replace(&import::comment_out(&crontab.text, &report.import.jobs))?;
     let applied = registration.send(&client).await.map_err(|status| {
         let failure = report.failure(&client, &registration, &status);
@@ -266,11 +276,8 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
             failure
         }
     })?;
-    report.print(
-        &applied,
-        common.json,
-        "the imported lines are commented out; cron still runs any others",
-    )
+
+    report.print(&applied, json, "the imported lines are commented out; cron still runs any others")
 }
 
 impl CommonArgs {
@@ -325,9 +332,13 @@ impl From<ChoiceArgs> for Choices {
             (Flag::SecretKeys, args.secret_keys),
             (Flag::File, args.files),
         ] {
-            pairs.iter().for_each(|(name, value)| choices.add(flag, name, value));
+            for (name, value) in &pairs {
+                choices.add(flag, name, value);
+            }
         }
-        args.ignore.iter().for_each(|field| choices.add(Flag::Ignore, field, ""));
+        for field in &args.ignore {
+            choices.add(Flag::Ignore, field, "");
+        }
         choices
     }
 }

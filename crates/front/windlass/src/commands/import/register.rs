@@ -21,8 +21,11 @@ pub(super) async fn all(
         pause(client, report).await?;
     }
     let mut applied = send(client, report, &registration).await?;
-    let paused = applied.iter_mut().zip(&report.import.jobs).filter(|(_, job)| job.is_paused);
-    paused.for_each(|(applied, _)| applied.next_ms = 0);
+    for (applied, job) in applied.iter_mut().zip(&report.import.jobs) {
+        if job.is_paused {
+            applied.next_ms = 0;
+        }
+    }
     Ok(applied)
 }
 
@@ -67,7 +70,9 @@ async fn upload(client: &mut Client, job: &mut ImportedJob) -> Result<(), Failur
         });
         let what = "upload the files of a job".to_owned();
         let tree = Some(transfer::upload_entries(client, what, entries).await?);
-        tasks.iter_mut().flat_map(|task| &mut task.files.uploads).for_each(|one| one.tree = tree);
+        for upload in tasks.iter_mut().flat_map(|task| &mut task.files.uploads) {
+            upload.tree = tree;
+        }
     }
     Ok(())
 }
@@ -87,17 +92,21 @@ async fn upload_input(client: &Client, bytes: Vec<u8>) -> Result<[u8; 32], Failu
 async fn pin(client: &Client, report: &mut Report) -> Result<(), Failure> {
     let planned = send(client, report, &registration(report, true)).await?;
     let import::Import { jobs, notes, .. } = &mut report.import;
-    let needy: Vec<_> = (0..jobs.len()).filter(|at| jobs[*at].needs_node).collect();
-    for &at in &needy {
-        let before = planned[at].before.clone().and_then(|it| JobDefinition::try_from(it).ok());
+    let to_pin: Vec<_> = (0..jobs.len()).filter(|at| jobs[*at].needs_node).collect();
+
+    // A job that is registered already keeps its node.
+    for &at in &to_pin {
+        let before = planned[at].before.clone().and_then(|job| JobDefinition::try_from(job).ok());
         if let Some([node]) = before.as_ref().map(nodes) {
             set_node(&mut jobs[at], node);
         }
     }
-    for at in needy {
-        let own = [&jobs[at]].into_iter();
-        let related = own.chain(jobs.iter().filter(|other| share_volume(&jobs[at], other)));
+
+    for at in to_pin {
+        let with_same_volume = jobs.iter().filter(|other| share_volume(&jobs[at], other));
+        let related = std::iter::once(&jobs[at]).chain(with_same_volume);
         let known = related.filter_map(|job| nodes(&job.definition).first()).next();
+
         let tasks = &planned[at].tasks;
         let suits = |name: &&String| tasks.iter().all(|task| task.names.contains(name));
         let first = || tasks.first()?.names.iter().filter(suits).min();
@@ -106,12 +115,18 @@ async fn pin(client: &Client, report: &mut Report) -> Result<(), Failure> {
             Failure::new(format!("`{id}` needs one node for its data, but none can run it now"))
                 .hint("name one with `--on NODE`; nothing is registered")
         })?;
+
         set_node(&mut jobs[at], &node);
-        let line = jobs[at].line;
-        let subject = "job".into();
-        let text = format!("`{id}` is pinned to `{node}`");
-        notes.push(Note { file: 0, line, subject, verdict: Verdict::Warning, text, flag: None });
+        notes.push(Note {
+            file: 0,
+            line: jobs[at].line,
+            subject: "job".into(),
+            verdict: Verdict::Warning,
+            text: format!("`{id}` is pinned to `{node}`"),
+            flag: None,
+        });
     }
+
     notes.sort_by_key(|note| (note.file, note.line));
     Ok(())
 }
@@ -121,7 +136,9 @@ fn nodes(definition: &JobDefinition) -> &[String] {
 }
 
 fn set_node(job: &mut ImportedJob, node: &str) {
-    job.definition.job.tasks.iter_mut().for_each(|task| task.nodes.names = vec![node.to_owned()]);
+    for task in &mut job.definition.job.tasks {
+        task.nodes.names = vec![node.to_owned()];
+    }
 }
 
 fn share_volume(one: &ImportedJob, other: &ImportedJob) -> bool {
@@ -141,7 +158,9 @@ async fn pause(client: &Client, report: &Report) -> Result<(), Failure> {
         let failed = |status| client.failure(&format!("pause `{id}`"), &status);
         if planned.changed {
             let mut held = job.definition.clone();
-            held.schedules.iter_mut().for_each(|one| one.exclude = vec!["* * * * *".to_owned()]);
+            for schedule in &mut held.schedules {
+                schedule.exclude = vec!["* * * * *".to_owned()];
+            }
             let reason = "import, until it is paused".to_owned();
             let first = Registration { definitions: vec![held], reason, ..Registration::default() };
             first.send(client).await.map_err(failed)?;

@@ -147,22 +147,24 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         ca: ca.map(|(_, text)| text).unwrap_or_default(),
         ecs: args.ecs.settings(),
     };
+
     let is_local = ["127.", "localhost", "[::1]"]
         .iter()
         .any(|host| processor.url.starts_with(&format!("http://{host}")));
     let is_exposed = processor.url.starts_with("http://") && !is_local;
+
     let client = Client::connect(&target).await?;
     let what = format!("add `{}`", args.name);
-    let labels = args.labels.into_iter().collect();
     let request = AddProcessorRequest {
         name: args.name,
         processor: Some(processor),
-        labels,
+        labels: args.labels.into_iter().collect(),
         reason: args.reason,
         actor: user::actor(),
     };
     let answer = client.processors().add_processor(request).await;
     let node = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+
     if args.json {
         out::json(&json::Node::from(&node))?
     } else {

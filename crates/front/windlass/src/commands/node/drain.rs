@@ -99,14 +99,16 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
     let what = format!("wait until nothing is left on `{id}`");
     client.discover_other_nodes();
+
     let mut backoff = Retry::new();
     let mut progress = Progress::new();
-    let mut named = RemainingTasks::default();
-    let mut most = 0;
-    let mut stops = false;
-    let mut gives_data = false;
+    let mut remaining_tasks = RemainingTasks::default();
+    let mut remaining_max = 0;
+    let mut has_noted_deadline = false;
+    let mut has_noted_data = false;
     let mut handover_since = None::<Instant>;
     let mut empty_since = None::<Instant>;
+
     loop {
         let node = match client.rpc.get_node(GetNodeRequest { id: id.to_owned() }).await {
             Ok(answer) => answer.into_inner(),
@@ -117,26 +119,31 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
             }
         };
         backoff.reset();
+
         let Some(drain) = &node.drain else {
             let message = format!("node {} takes work again", printable(&node.name));
             return Err(Failure::new(message).hint("somebody resumed the node in the meantime"));
         };
         let remaining = remaining(&node);
+
         if drain.gives_vote && handover_since.is_none() {
             out::note("left: its vote, until another control node takes it over");
         }
-        let late = drain.gives_vote
+        let is_handover_late = drain.gives_vote
             && handover_since.get_or_insert_with(Instant::now).elapsed() > HANDOVER_TIMEOUT;
-        if remaining == 0 && drain.gives_data && !std::mem::replace(&mut gives_data, true) {
+        if remaining == 0 && drain.gives_data && !has_noted_data {
+            has_noted_data = true;
             progress.clear();
             out::note("left: its files, history and output, until another control node has copies");
         }
-        let forwards = remaining == 0
+
+        let awaits_vote = drain.gives_vote && !is_handover_late;
+        let awaits_output = remaining == 0
             && unforwarded::is_under_way(&node)
             && empty_since.get_or_insert_with(Instant::now).elapsed() < FORWARDING_TIMEOUT;
-        if remaining == 0 && !forwards && !drain.gives_data && (late || !drain.gives_vote) {
+        if remaining == 0 && !awaits_output && !drain.gives_data && !awaits_vote {
             progress.clear();
-            if late {
+            if is_handover_late {
                 let name = printable(&node.name);
                 let seconds = HANDOVER_TIMEOUT.as_secs();
                 out::note(format!(
@@ -145,12 +152,14 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
             }
             return Ok(node);
         }
-        if drain.stops && !std::mem::replace(&mut stops, true) {
+
+        if drain.stops && !has_noted_deadline {
+            has_noted_deadline = true;
             out::note("the deadline has expired: the remaining tasks are being stopped");
         }
-        named.print_new(&node);
-        most = remaining.max(most);
-        progress.update("have left", most - remaining, most);
+        remaining_tasks.print_new(&node);
+        remaining_max = remaining_max.max(remaining);
+        progress.update("have left", remaining_max - remaining, remaining_max);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -53,22 +53,25 @@ struct ListArgs {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    let args = match args.command {
-        Some(Command::Ls(list)) => list,
-        Some(Command::Status(args)) => return status::execute(args, target).await,
-        Some(Command::Add(args)) => return add::execute(args, target).await,
-        Some(Command::Drain(args)) => return drain::execute(args, target).await,
-        Some(Command::Resume(args)) => return resume::execute(args, target).await,
-        Some(Command::Rm(args)) => return rm::execute(args, target).await,
-        None => args.list,
-    };
+    match args.command.unwrap_or(Command::Ls(args.list)) {
+        Command::Ls(args) => list(args.json, target).await,
+        Command::Status(args) => status::execute(args, target).await,
+        Command::Add(args) => add::execute(args, target).await,
+        Command::Drain(args) => drain::execute(args, target).await,
+        Command::Resume(args) => resume::execute(args, target).await,
+        Command::Rm(args) => rm::execute(args, target).await,
+    }
+}
+
+async fn list(json: bool, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let answer = client.rpc.list_nodes(ListNodesRequest {}).await;
     let list = answer.map_err(|status| client.failure("list nodes", &status))?.into_inner();
-    if args.json {
+    if json {
         out::json(&json::Nodes::from(&list))?;
         return Ok(0);
     }
+
     let mut nodes = list.nodes;
     nodes.sort_by(|one, other| one.name.cmp(&other.name));
     if let Some(age_ms) = list.without_leader_ms {
@@ -79,6 +82,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         ));
         return Ok(0);
     }
+
     out::data(table(&nodes))?;
     for node in nodes.iter().filter(|node| !node.reason.is_empty()) {
         out::note(format!("{} is {}: {}", node.name, node.state, node.reason));
@@ -94,18 +98,21 @@ fn table(nodes: &[NodeStatus]) -> String {
         ("MEMORY", Align::Right),
     ];
     let some_counted = nodes.iter().any(|node| !counted(node.capacity.as_ref()).is_empty());
-    columns.extend(some_counted.then_some(("COUNTED", Align::Left)));
+    if some_counted {
+        columns.push(("COUNTED", Align::Left));
+    }
     columns.extend([
         ("RUNNING", Align::Right),
         ("WAITING", Align::Right),
         ("CONTAINMENT", Align::Left),
         ("VERSION", Align::Left),
     ]);
-    // These come last, since scripts may count columns.
+    // The columns of the load come last, since scripts may count columns.
     let is_measured = nodes.iter().any(has_worker);
     if is_measured {
         columns.extend(["LOAD", "MEM FREE", "DISK FREE"].map(|name| (name, Align::Right)));
     }
+
     let mut table = Table::new(&columns).with_state_column(1);
     for node in nodes {
         let mut cells = vec![node.name.clone(), node.state.clone()];
@@ -114,9 +121,12 @@ fn table(nodes: &[NodeStatus]) -> String {
             table.row(cells);
             continue;
         }
+
         cells.push(reserved_of_capacity(node, |resources| text::cpus(resources.cpu_milli)));
         cells.push(reserved_of_capacity(node, |resources| text::size(resources.memory_bytes)));
-        cells.extend(some_counted.then(|| counted_resources(node)));
+        if some_counted {
+            cells.push(counted_resources(node));
+        }
         cells.extend([
             node.running.to_string(),
             node.waiting.to_string(),

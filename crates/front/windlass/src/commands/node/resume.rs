@@ -40,12 +40,16 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::json(&json::Resumed::from(&answer))?;
         return Ok(0);
     }
+
     let node = answer.node.unwrap_or_default();
     let name = printable(&node.name);
-    out::line(match answer.was_drained {
-        true if has_worker(&node) => format!("{name} takes work again"),
-        true => format!("{name} may vote and lead again"),
-        false => format!("{name} was not drained"),
-    })?;
+    let message = if !answer.was_drained {
+        format!("{name} was not drained")
+    } else if has_worker(&node) {
+        format!("{name} takes work again")
+    } else {
+        format!("{name} may vote and lead again")
+    };
+    out::line(message)?;
     Ok(0)
 }

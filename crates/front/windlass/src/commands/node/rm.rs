@@ -63,6 +63,7 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
             "use `-y` to disconnect the node or, if it is not connected, to confirm that its machine is off",
         ));
     }
+
     let mut client = Client::connect(&target).await?;
     let what = format!("remove `{name}`");
     if asks {
@@ -72,8 +73,8 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
             return Ok(1);
         }
     }
-    let actor = user::actor();
-    let request = RemoveNodeRequest { id: name, force, reason, actor };
+
+    let request = RemoveNodeRequest { id: name, force, reason, actor: user::actor() };
     let say_why = async {
         tokio::time::sleep(QUIET_WAIT).await;
         if force {
@@ -86,10 +87,12 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
         never = say_why => never,
     };
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+
     if json {
         out::json(&json::Removed::from(&answer))?;
         return Ok(0);
     }
+
     let name = printable(&answer.node.unwrap_or_default().name);
     out::line(match answer.returned {
         0 => format!("{name} is removed"),

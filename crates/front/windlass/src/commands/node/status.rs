@@ -94,50 +94,63 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
     if !node.reason.is_empty() {
         state.push_str(&format!(": {}", printable(&node.reason)));
     }
-    let has = node.capacity.clone().unwrap_or_default();
-    let taken = node.reserved.clone().unwrap_or_default();
-    let free = |has: u64, taken: u64| has.saturating_sub(taken);
-    let cpus = (free(has.cpu_milli, taken.cpu_milli), has.cpu_milli);
-    let memory = (free(has.memory_bytes, taken.memory_bytes), has.memory_bytes);
+
+    let mut facts =
+        vec![("node", printable(&node.name)), ("id", node.id.clone()), ("state", state)];
+    if node.state == NodeState::Disconnected
+        && let Some(heard) = &node.heard
+    {
+        facts.push(("gossip", printable(&heard.text)));
+    }
+    if let Some(drain) = &node.drain {
+        facts.push(("drain", drained(drain, node, now_ms)));
+    }
+    if has_worker(node) {
+        facts.extend(worker_facts(node, now_ms));
+    }
+    facts
+}
+
+/// The facts that only a node that runs tasks has.
+fn worker_facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    if let Some(processor) = &node.processor {
+        facts.push(("url", printable(&processor.url)));
+        if let Some(settings) = &processor.ecs {
+            facts.extend(ecs(settings));
+        }
+    }
+
+    let capacity = node.capacity.clone().unwrap_or_default();
+    let reserved = node.reserved.clone().unwrap_or_default();
+    let free_cpus = text::cpus(capacity.cpu_milli.saturating_sub(reserved.cpu_milli));
+    let free_memory = text::size(capacity.memory_bytes.saturating_sub(reserved.memory_bytes));
+    facts.push(("cpus", format!("{free_cpus} of {} free", text::cpus(capacity.cpu_milli))));
+    facts.push(("memory", format!("{free_memory} of {} free", text::size(capacity.memory_bytes))));
+    facts.extend(counted(&capacity, &reserved).map(|text| ("counted", text)));
+    facts.extend(node.load.iter().map(|load| ("machine", machine(load))));
+
+    let attempts = format!("{} running, {} waiting for room", node.running, node.waiting);
+    facts.push(("attempts", attempts));
+    facts.extend(node.reservation.iter().map(|one| ("keeps room", reservation(one, now_ms))));
+
+    facts.push(("containment", printable(&node.containment)));
+    if let Some(enforcement) = &node.enforcement {
+        facts.push(("limits", limits(enforcement.controllers, &enforcement.reason)));
+        if let Some(engine) = &enforcement.engine {
+            facts.push(("with images", limits(engine.controllers, &engine.reason)));
+        }
+    }
+
     let mut labels: Vec<_> =
         node.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     labels.sort();
     let labels = if labels.is_empty() { "-".to_owned() } else { printable(&labels.join(", ")) };
-    let drain = node.drain.as_ref().map(|drain| ("drain", drained(drain, node, now_ms)));
-    let heard = node.heard.as_ref().filter(|_| node.state == NodeState::Disconnected);
-    let heard = heard.map(|heard| ("gossip", printable(&heard.text)));
-    if !has_worker(node) {
-        let is = vec![("node", printable(&node.name)), ("id", node.id.clone()), ("state", state)];
-        return is.into_iter().chain(heard).chain(drain).collect();
-    }
-    let mut facts = vec![
-        ("node", printable(&node.name)),
-        ("id", node.id.clone()),
-        ("state", state),
-        ("cpus", format!("{} of {} free", text::cpus(cpus.0), text::cpus(cpus.1))),
-        ("memory", format!("{} of {} free", text::size(memory.0), text::size(memory.1))),
-        ("attempts", format!("{} running, {} waiting for room", node.running, node.waiting)),
-        ("containment", printable(&node.containment)),
-        ("labels", labels),
-        ("version", printable(&node.version)),
-        ("epoch", node.epoch.to_string()),
-    ];
-    facts.splice(8..8, node.forwarding.iter().map(|one| ("forwarding", forwarding(one))));
-    let engine = node.enforcement.iter().filter_map(|own| own.engine.as_ref());
-    facts.splice(
-        7..7,
-        engine.map(|engine| ("with images", limits(engine.controllers, &engine.reason))),
-    );
-    facts.splice(
-        7..7,
-        node.enforcement.iter().map(|own| ("limits", limits(own.controllers, &own.reason))),
-    );
-    facts.splice(6..6, node.reservation.iter().map(|one| ("keeps room", reservation(one, now_ms))));
-    facts.splice(5..5, node.load.iter().map(|load| ("machine", machine(load))));
-    facts.splice(5..5, counted(&has, &taken).map(|text| ("counted", text)));
-    facts.splice(3..3, node.processor.iter().filter_map(|it| it.ecs.as_deref()).flat_map(ecs));
-    facts.splice(3..3, node.processor.iter().map(|processor| ("url", printable(&processor.url))));
-    facts.splice(3..3, heard.into_iter().chain(drain));
+    facts.push(("labels", labels));
+
+    facts.extend(node.forwarding.iter().map(|one| ("forwarding", forwarding(one))));
+    facts.push(("version", printable(&node.version)));
+    facts.push(("epoch", node.epoch.to_string()));
     facts
 }
 

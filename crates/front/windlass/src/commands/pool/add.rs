@@ -118,12 +118,15 @@ struct Ec2Args {
 }
 
 pub(super) async fn execute(args: Args, target: &Target) -> Result<(), Failure> {
-    let (name, json, what) =
-        (args.name.clone(), args.json, format!("add the pool `{}`", args.name));
+    let name = args.name.clone();
+    let json = args.json;
+    let what = format!("add the pool `{name}`");
     let request = request(args)?;
+
     let client = Client::connect(target).await?;
     let pool = client.pools().add_pool(request).await;
     let pool = pool.map_err(|status| client.failure(&what, &status))?.into_inner();
+
     if json {
         out::json(&json::Pool::from(&pool))
     } else {
@@ -149,37 +152,43 @@ fn request(args: Args) -> Result<AddPoolRequest, Failure> {
         program: None,
         ec2: None,
     };
-    match (args.provider.as_str(), args.ec2) {
-        ("ec2", _) if !args.options.is_empty() => {
+
+    let ec2 = args.ec2;
+    if args.provider == "ec2" {
+        if !args.options.is_empty() {
             return Err(Failure::usage("`--option` is for providers that are programs")
                 .hint("`windlass pool add --help` lists the flags for EC2"));
         }
-        ("ec2", ec2) => {
-            settings.ec2 = Some(ProviderEc2 {
-                region: ec2.region.unwrap_or_default(),
-                launch_template: ec2.launch_template.unwrap_or_default(),
-                instance_type: ec2.instance_type,
-                subnets: ec2.subnets,
-                spot: ec2.spot,
-                tags: distinct("--tag", ec2.tags)?,
-                secret: ec2.secret,
-                machine_role: ec2.machine_role,
-                endpoint: ec2.aws_endpoint,
-            });
-        }
-        (_, ec2) if ec2 != Ec2Args::default() => {
+        settings.ec2 = Some(ProviderEc2 {
+            region: ec2.region.unwrap_or_default(),
+            launch_template: ec2.launch_template.unwrap_or_default(),
+            instance_type: ec2.instance_type,
+            subnets: ec2.subnets,
+            spot: ec2.spot,
+            tags: distinct("--tag", ec2.tags)?,
+            secret: ec2.secret,
+            machine_role: ec2.machine_role,
+            endpoint: ec2.aws_endpoint,
+        });
+    } else {
+        if ec2 != Ec2Args::default() {
             return Err(Failure::usage("the flags for EC2 need `--provider ec2`")
                 .hint("a program gets its settings with `--option KEY=VALUE`"));
         }
-        (name, _) => {
-            let name = name.to_owned();
-            let options = distinct("--option", args.options)?;
-            settings.program = Some(ProviderProgram { name, options });
-        }
+        settings.program = Some(ProviderProgram {
+            name: args.provider,
+            options: distinct("--option", args.options)?,
+        });
     }
-    let reason = Some(args.reason);
-    let actor = Some(user::actor());
-    Ok(AddPool { name: args.name, settings, replace: args.replace, reason, actor }.into())
+
+    let pool = AddPool {
+        name: args.name,
+        settings,
+        replace: args.replace,
+        reason: Some(args.reason),
+        actor: Some(user::actor()),
+    };
+    Ok(pool.into())
 }
 
 fn distinct<T>(flag: &str, pairs: Vec<(String, T)>) -> Result<BTreeMap<String, T>, Failure> {

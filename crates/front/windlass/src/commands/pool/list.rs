@@ -39,6 +39,7 @@ fn render(statuses: &[PoolStatus], now_ms: u64) -> String {
         ("INSTANCE", Left),
         ("REASON", Left),
     ]);
+
     let mut notes = String::new();
     for status in statuses {
         let pool = status.pool.clone().unwrap_or_default();
@@ -53,6 +54,7 @@ fn render(statuses: &[PoolStatus], now_ms: u64) -> String {
             [status.machines.len() as u32, pool.min, pool.max].map(|n| n.to_string());
         let idle = text::exact_duration_ms(pool.idle_ms);
         pools.row(vec![pool.name.clone(), provider, count, min, max, idle, machine(&pool)]);
+
         for one in status.machines.iter().cloned() {
             let age = time::ago(now_ms, one.requested_ms);
             let placed = one.placed.to_string();
@@ -60,9 +62,14 @@ fn render(statuses: &[PoolStatus], now_ms: u64) -> String {
         }
         notes.extend(self::notes(status, now_ms).map(|note| format!("{}: {note}\n", pool.name)));
     }
-    let has_machines = statuses.iter().any(|status| !status.machines.is_empty());
-    let parts = [Some(pools.render()), has_machines.then(|| machines.render()), Some(notes)];
-    parts.into_iter().flatten().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
+
+    let mut parts = vec![pools.render()];
+    if statuses.iter().any(|status| !status.machines.is_empty()) {
+        parts.push(machines.render());
+    }
+    parts.push(notes);
+    parts.retain(|part| !part.is_empty());
+    parts.join("\n")
 }
 
 fn notes(status: &PoolStatus, now_ms: u64) -> impl Iterator<Item = String> {

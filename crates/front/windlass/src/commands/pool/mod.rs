@@ -81,13 +81,17 @@ async fn remove(args: RemoveArgs, target: &Target) -> Result<(), Failure> {
     let request = RemovePoolRequest { name: name.clone(), force, reason, actor: user::actor() };
     let pool = client.pools().remove_pool(request).await;
     let pool = pool.map_err(|status| client.failure(&what, &status))?.into_inner();
+
     let ids: Vec<_> = pool.machines.iter().map(|machine| machine.id.as_str()).collect();
     if force && !ids.is_empty() {
         out::note(format!("stop these machines yourself, and `node rm` them: {}", ids.join(", ")));
     }
-    match json {
-        true => out::json(&json::Pool::from(&pool)),
-        false if force || ids.is_empty() => out::line(format!("{name} is removed")),
-        false => out::line(format!("{name} is removed once its machines have ended their tasks")),
+
+    if json {
+        out::json(&json::Pool::from(&pool))
+    } else if force || ids.is_empty() {
+        out::line(format!("{name} is removed"))
+    } else {
+        out::line(format!("{name} is removed once its machines have ended their tasks"))
     }
 }

@@ -28,10 +28,12 @@ impl Connection {
         }
     }
 
-    /// Passes data on until both directions have ended, or with `ends_with_task` until that of the task has.
+    /// Copies `from` to the task, and the task's data to `to`, until both directions have ended.
+    /// With `ends_with_task`, it returns as soon as the task has closed its side.
     pub(super) async fn pass(
         mut self,
-        (mut from, mut to): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
+        mut from: impl AsyncRead + Unpin,
+        mut to: impl AsyncWrite + Unpin,
         ends_with_task: bool,
     ) -> Result<(), Status> {
         let up = async {
@@ -44,19 +46,23 @@ impl Connection {
                 }
             }
         };
+
         let down = async {
             while let Some(Kind::Data(data)) =
                 self.responses.message().await?.and_then(|next| next.kind)
             {
-                match data.is_empty() {
-                    true if ends_with_task => break,
-                    true => to.shutdown().await?,
-                    false => to.write_all(&data).await?,
+                if !data.is_empty() {
+                    to.write_all(&data).await?;
+                } else if ends_with_task {
+                    break;
+                } else {
+                    to.shutdown().await?;
                 }
                 to.flush().await?;
             }
             Ok(())
         };
+
         tokio::select! {
             passed = down => passed,
             failed = up => failed,

@@ -82,19 +82,23 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Err(Failure::usage("--stdio: there is no local port")
             .hint("give only the port of the task"));
     }
+
     let mut client = Client::connect(&target).await?;
     client.discover_other_nodes();
     let id = client.resolve_id(&args.id).await?;
     let start =
         ForwardStart { id, port: remote.into(), is_probe: !args.stdio, actor: user::actor() };
+
     let mut reporter = QueueReporter::new();
     reporter.begin(&client, &start.id);
     let first = reporter.notify_during(open_first(&mut client, &start)).await?;
     drop(reporter);
+
     if args.stdio {
-        let passed = first.pass((tokio::io::stdin(), tokio::io::stdout()), true).await;
+        let passed = first.pass(tokio::io::stdin(), tokio::io::stdout(), true).await;
         return passed.map(|()| 0).map_err(|status| client.failure("keep the connection", &status));
     }
+
     let ForwardOpened { id, port } = first.opened;
     let listener = listen(local, port as u16).await?;
     let address = listener.local_addr().map_err(|error| Failure::from_error(&error))?.to_string();
@@ -103,6 +107,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     } else {
         out::line(format!("http://{address} is port {port} of {id}; Ctrl-C ends this"))?
     }
+
     // An attempt that follows is given another port.
     let start = ForwardStart { id: id.clone(), is_probe: false, ..start };
     tokio::select! {
@@ -188,7 +193,8 @@ async fn serve(mut stream: TcpStream, client: &Client, start: ForwardStart) -> R
     let opened = Connection::open(&client, start).await;
     let connection = opened.map_err(|status| client.failure("forward a connection", &status))?;
     let _ = stream.set_nodelay(true);
-    if connection.pass(stream.split(), false).await.is_err() {
+    let (from, to) = stream.split();
+    if connection.pass(from, to, false).await.is_err() {
         // So that what has arrived does not pass for all of it.
         let _ = rustix::net::sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
     }

@@ -80,18 +80,24 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn fetch(client: &mut Client, args: &Args) -> Result<Vec<Row>, Failure> {
     // `last` could be another run for the next page.
     let id = client.resolve_id(&args.id).await?;
-    let wanted = args.limit.filter(|_| args.sort.is_none()).unwrap_or(u32::MAX);
+    // Sorting needs all rows, whatever the limit.
+    let wanted = if args.sort.is_some() { u32::MAX } else { args.limit.unwrap_or(u32::MAX) };
+
     let mut rows = Vec::new();
     let mut bytes = 0;
     let mut after = String::new();
     loop {
-        let id = id.clone();
-        let states = args.states.clone();
-        let limit = wanted.min(PAGE);
-        let page = client.rpc.list_elements(ListElementsRequest { id, limit, states, after }).await;
+        let request = ListElementsRequest {
+            id: id.clone(),
+            limit: wanted.min(PAGE),
+            states: args.states.clone(),
+            after,
+        };
+        let page = client.rpc.list_elements(request).await;
         let failure =
             |status| client.failure(&format!("show the results of `{}`", args.id), &status);
         let page = page.map_err(failure)?.into_inner();
+
         rows.extend(page.elements.into_iter().map(Row::from).inspect(|row| bytes += row.bytes()));
         if bytes > BYTES_MAX {
             return Err(Failure::new(format!("the results of `{}` have more than 1 GiB", args.id))

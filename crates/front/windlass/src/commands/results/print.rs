@@ -20,35 +20,47 @@ pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
     let columns = sheet.columns();
     let heading = columns.iter().map(|name| if name == TOOK { "took" } else { name });
     let heading = Vec::from_iter(heading.map(|name| truncate(name, WIDTH_MAX)));
-    let cells = |row: &Row| {
-        let cell = |(value, name): (Option<String>, &String)| match (value, row.took_ms) {
-            (_, Some(ms)) if name == TOOK => model::text::duration_ms(ms),
-            (value, _) => truncate(value.as_deref().unwrap_or("-"), WIDTH_MAX),
-        };
-        Vec::from_iter(sheet.values(row).into_iter().zip(&columns).map(cell))
-    };
+
     let mut widths = Vec::from_iter(heading.iter().map(|name| width(name)));
     for row in &sheet.rows {
-        widths.iter_mut().zip(cells(row)).for_each(|(most, cell)| *most = width(&cell).max(*most));
-    }
-    let is_colored = color::on_stdout();
-    let line = |cells: Vec<String>| {
-        let mut line = String::new();
-        let mut gap = 0;
-        for ((cell, room), name) in cells.iter().zip(&widths).zip(&columns) {
-            line.extend(std::iter::repeat_n(' ', gap));
-            if is_colored && name == STATE {
-                line += &color::paint(cell, color::of_state(cell));
-            } else {
-                line += cell;
-            }
-            gap = room - width(cell) + 2;
+        for (widest, cell) in widths.iter_mut().zip(table_cells(sheet, &columns, row)) {
+            *widest = width(&cell).max(*widest);
         }
-        line + "\n"
-    };
-    out::data(line(heading))?;
-    let batch = |rows: &[Row]| String::from_iter(rows.iter().map(|row| line(cells(row))));
-    sheet.rows.chunks(BATCH).try_for_each(|rows| out::data(batch(rows)))
+    }
+
+    let is_colored = color::on_stdout();
+    let line = |cells: &[String]| table_line(cells, &columns, &widths, is_colored);
+    out::data(line(&heading))?;
+    for rows in sheet.rows.chunks(BATCH) {
+        let lines = rows.iter().map(|row| line(&table_cells(sheet, &columns, row)));
+        out::data(String::from_iter(lines))?;
+    }
+    Ok(())
+}
+
+fn table_cells(sheet: &Sheet, columns: &[String], row: &Row) -> Vec<String> {
+    let values = sheet.values(row).into_iter().zip(columns);
+    let cells = values.map(|(value, name)| match row.took_ms {
+        Some(ms) if name == TOOK => model::text::duration_ms(ms),
+        _ => truncate(value.as_deref().unwrap_or("-"), WIDTH_MAX),
+    });
+    cells.collect()
+}
+
+/// Pads each cell but the last to the width of its column.
+fn table_line(cells: &[String], columns: &[String], widths: &[usize], is_colored: bool) -> String {
+    let mut line = String::new();
+    let mut gap = 0;
+    for ((cell, room), name) in cells.iter().zip(widths).zip(columns) {
+        line.extend(std::iter::repeat_n(' ', gap));
+        if is_colored && name == STATE {
+            line += &color::paint(cell, color::of_state(cell));
+        } else {
+            line += cell;
+        }
+        gap = room - width(cell) + 2;
+    }
+    line + "\n"
 }
 
 pub(super) fn csv(sheet: &Sheet) -> Result<(), Failure> {
@@ -95,11 +107,13 @@ pub(super) fn json(rows: &[Row]) -> Result<(), Failure> {
         text.as_ref().map_or(Value::Null, parsed)
     };
     let line = |Row { id, state, took_ms, item, result }: &Row| {
-        let id = id.clone();
-        let state = state.clone();
-        let item = value(item);
-        let result = value(result);
-        let row = ResultRow { id, item, state, took_ms: *took_ms, result };
+        let row = ResultRow {
+            id: id.clone(),
+            item: value(item),
+            state: state.clone(),
+            took_ms: *took_ms,
+            result: value(result),
+        };
         format!("\n  {}", serde_json::to_string(&row).expect("all keys are strings"))
     };
     out::data("{\"results\": [")?;

@@ -69,13 +69,18 @@ impl Sheet {
         for row in &rows {
             for (names, text) in names.iter_mut().zip([&row.item, &row.result]) {
                 for (name, _) in cells(text.as_deref()) {
-                    match names.contains(&name) {
-                        false if names.len() < FIELDS_MAX => names.push(name),
-                        is_known => has_more_fields |= !is_known,
+                    if names.contains(&name) {
+                        continue;
+                    }
+                    if names.len() < FIELDS_MAX {
+                        names.push(name);
+                    } else {
+                        has_more_fields = true;
                     }
                 }
             }
         }
+
         let [of_items, of_results] = names;
         Sheet { rows, has_results: !of_results.is_empty(), of_items, of_results, has_more_fields }
     }
@@ -111,16 +116,22 @@ impl Sheet {
     pub(super) fn sort(&mut self, column: &str, is_reversed: bool) -> Result<(), Failure> {
         let columns = self.columns();
         let find = |column: &str| columns.iter().position(|name| name == column);
-        let Some(at) = find(column).or(find(TOOK).filter(|_| column == "took")) else {
-            let hint = match self.has_results {
-                _ if column.starts_with('-') => {
-                    "`--sort COLUMN --reverse` puts the largest first".to_owned()
-                }
-                true => format!("there are {}", columns.join(", ")),
-                false => format!("no element has a result yet; there are {}", columns.join(", ")),
+        let mut found = find(column);
+        if found.is_none() && column == "took" {
+            found = find(TOOK);
+        }
+
+        let Some(at) = found else {
+            let hint = if column.starts_with('-') {
+                "`--sort COLUMN --reverse` puts the largest first".to_owned()
+            } else if self.has_results {
+                format!("there are {}", columns.join(", "))
+            } else {
+                format!("no element has a result yet; there are {}", columns.join(", "))
             };
             return Err(Failure::usage(format!("--sort: there is no column `{column}`")).hint(hint));
         };
+
         let rows = std::mem::take(&mut self.rows).into_iter().zip(0u32..);
         let key = |(row, position): (Row, u32)| match at {
             0 => (Key::Number(position.into()), row),

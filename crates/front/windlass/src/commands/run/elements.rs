@@ -90,15 +90,21 @@ impl ElementArgs {
             rows.check_fields(&self.fields)?;
             self.rows.get_or_init(|| rows);
         }
-        let columns = self.rows.get().map(|rows| &rows.fields).filter(|_| self.fields.is_empty());
-        let fields = columns.unwrap_or(&self.fields);
+
+        let fields = match self.rows.get() {
+            Some(rows) if self.fields.is_empty() => &rows.fields,
+            _ => &self.fields,
+        };
         if !fields.is_empty() || !self.matrix.is_empty() {
             task.sweep.fields.clone_from(fields);
             task.sweep.matrix.clone_from(&self.matrix);
             task.sweep.matrix.sort();
             task.array = task.sweep.array(0);
         }
-        self.array.iter().for_each(|indices| task.set_indices(indices.clone()));
+
+        if let Some(indices) = &self.array {
+            task.set_indices(indices.clone());
+        }
         if let (Some(array), Some(most)) = (&mut task.array, self.parallel) {
             array.parallel_max = most;
         }
@@ -109,7 +115,8 @@ impl ElementArgs {
     pub(super) fn set_list(&self, task: &mut TaskSpec, items: Items, count: u32) {
         let all =
             ArraySpec { first: 1, last: count, step: 1, parallel_max: self.parallel.unwrap_or(0) };
-        (task.items, task.array) = (Some(items), task.array.or(Some(all)));
+        task.items = Some(items);
+        task.array = task.array.or(Some(all));
     }
 
     /// A warning about values that were probably meant otherwise.

@@ -82,7 +82,11 @@ impl EnvArgs {
 
     /// The one secret with all variables, if they are asked for so. Those that a task sets itself come before them.
     pub(super) fn sealed(&self) -> Option<Secret> {
-        let all = self.secret_env_all.then(own_variables)?;
+        if !self.secret_env_all {
+            return None;
+        }
+
+        let all = own_variables();
         let value: String = all.iter().flat_map(|(name, value)| [name, "=", value, "\0"]).collect();
         Some(Secret { name: ENVIRONMENT.to_owned(), key: 0, value: value.into() })
     }

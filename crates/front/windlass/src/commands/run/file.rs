@@ -24,14 +24,19 @@ pub(crate) fn job(
     let has_schedules = !definition.schedules.is_empty();
     let if_new = if old.is_none() { definition.faults_if_new() } else { Vec::new() };
     let moment = timetable::moment(&definition, system::now_ms());
+
     let mut all = old.map(|old| definition.params_in(old)).unwrap_or_default();
     all.retain(|(name, _)| params.iter().all(|(given, _)| given != name));
     all.extend_from_slice(params);
+
     let mut job = definition
         .into_instance(&all, moment)
         .map_err(|faults| job_file::failure(faults.iter().map(super::by_param)))?;
     add_flags(&mut job)?;
-    (job.owner, job.actor, job.origin) = (user::name(), user::actor(), "cli".to_owned());
+    job.owner = user::name();
+    job.actor = user::actor();
+    job.origin = "cli".to_owned();
+
     let faults = [job.faults(), if_new].concat();
     if !faults.is_empty() {
         return Err(job_file::failure(file.show(&faults).into_iter()));
@@ -57,7 +62,9 @@ pub(super) fn keep_only(job: &mut JobSpec, names: &[String]) -> Result<(), Failu
             ))
             .hint(hint));
         };
-        topology.with_ancestors(at as u32).ranges().for_each(|range| kept.insert_range(range));
+        for range in topology.with_ancestors(at as u32).ranges() {
+            kept.insert_range(range);
+        }
     }
     if main.len() < job.tasks.len() {
         out::note("`--only` leaves out the tasks of `finally` too");

@@ -48,10 +48,10 @@ fn upload(text: &str) -> Result<Upload, String> {
 fn get(text: &str) -> Result<Get, String> {
     let (path, here) =
         text.rsplit_once('=').map_or((text, None), |(path, here)| (path, Some(here)));
-    let normal = normal_path(path)
-        .filter(|_| !path.is_empty())
-        .ok_or("PATH must be within the task's directory, such as `out`")?;
+    let normal = if path.is_empty() { None } else { normal_path(path) };
+    let normal = normal.ok_or("PATH must be within the task's directory, such as `out`")?;
     files::pattern(&normal).map_err(|error| error.to_string())?;
+
     Ok(Get {
         path: normal,
         here: here.filter(|here| !here.is_empty()).map(crate::settings::tilde::path),
@@ -95,36 +95,38 @@ impl FileArgs {
 }
 
 impl Get {
-    /// The directory to write to, and what goes there. Nothing else does, whatever the node sends.
+    /// Returns the directory to write to, and the part of `all` that was asked for. Nothing else is
+    /// written, whatever the node sends.
     fn place(&self, all: &Tree, index: Option<u32>) -> Result<(PathBuf, Tree), Error> {
         let path = self.path.as_bytes();
         let mut dir = self.here.clone().unwrap_or_else(|| ".".into());
         let is_renamed = index.is_none() && self.here.is_some();
         dir.extend(index.map(|index| index.to_string()));
-        let (tree, left_out) = match files::pattern(&self.path)? {
-            Some(pattern) => {
-                let matches = |path: &[u8]| {
-                    Path::new(OsStr::from_bytes(path))
-                        .ancestors()
-                        .any(|path| path != "" && pattern.is_match(path))
-                };
-                return Ok((dir, all.filter(matches)?));
+
+        if let Some(pattern) = files::pattern(&self.path)? {
+            let matches = |path: &[u8]| {
+                Path::new(OsStr::from_bytes(path))
+                    .ancestors()
+                    .any(|path| path != "" && pattern.is_match(path))
+            };
+            return Ok((dir, all.filter(matches)?));
+        }
+
+        let (tree, left_out) = if !is_renamed {
+            all.extract(path, path)?
+        } else if path.is_empty() || all.get(path) == Some(&files::Entry::Dir) {
+            all.extract(path, b"")?
+        } else {
+            // As with `cp`, a file goes into a directory, or else gets the new name.
+            let is_dir = dir.is_dir() || dir.as_os_str().as_bytes().ends_with(b"/");
+            let named = if is_dir { Path::new(&self.path) } else { &dir };
+            let file = all.extract(path, named.file_name().unwrap_or_default().as_bytes())?;
+            if !is_dir {
+                dir = Path::new(".").join(dir.parent().unwrap_or(Path::new("")));
             }
-            None if !is_renamed => all.extract(path, path)?,
-            None if path.is_empty() || all.get(path) == Some(&files::Entry::Dir) => {
-                all.extract(path, b"")?
-            }
-            None => {
-                // As with `cp`, a file goes into a directory, or else gets the new name.
-                let is_dir = dir.is_dir() || dir.as_os_str().as_bytes().ends_with(b"/");
-                let named = if is_dir { Path::new(&self.path) } else { &dir };
-                let file = all.extract(path, named.file_name().unwrap_or_default().as_bytes())?;
-                if !is_dir {
-                    dir = Path::new(".").join(dir.parent().unwrap_or(Path::new("")));
-                }
-                file
-            }
+            file
         };
+
         let left_out = left_out.to_string();
         if !left_out.is_empty() {
             out::note(format!("left out of `{}`: {left_out}", dir.display()));

@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn errors_of_a_node_name_the_flag() {
-        let (less, list) = (ASK_FOR_LESS, "`windlass node ls` lists all nodes");
+        let less = ASK_FOR_LESS;
+        let list = "`windlass node ls` lists all nodes";
         check(&[("resources.cpu_milli", "too many")], &format!("--cpus: too many\nhint: {less}"));
         check(
             &[("resources.counted", "too many")],

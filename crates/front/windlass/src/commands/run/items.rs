@@ -45,11 +45,13 @@ pub(super) async fn upload(
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
     let mut rpc = client.rpc.clone();
     let call = rpc.upload(ReceiverStream::new(pieces));
+
     let mut progress = Progress::new();
     let length = std::fs::metadata(path).ok().filter(|meta| meta.is_file()).map(|meta| meta.len());
     let length = content.map(|text| text.len() as u64).or(length);
     let sent = |bytes| progress.bytes("sent", bytes, length);
     let reading = feed(read(path, kind, content), kind, sender.clone(), sent);
+
     tokio::pin!(call, reading);
     let mut sender = Some(sender);
     let answer = loop {
@@ -63,6 +65,7 @@ pub(super) async fn upload(
             },
         }
     };
+
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     let blob_sha256 = answer.blob.try_into();
     let blob_sha256 = blob_sha256.map_err(|_| {
@@ -143,22 +146,20 @@ async fn feed(
         ItemsKind::NulSeparated => Kind::NulSeparated,
         ItemsKind::File => Kind::File,
     } as i32);
+
     let mut bytes = 0;
     loop {
         if sender.send(UploadRequest { part: Some(part) }).await.is_err() {
             return Ok(()); // The node has answered already.
         }
-        match pieces.recv().await {
-            Some(piece) => {
-                let piece = piece?;
-                bytes += piece.len() as u64;
-                if kind == ItemsKind::File && bytes > STDIN_BYTES_MAX {
-                    return Err(io::ErrorKind::FileTooLarge.into());
-                }
-                sent(bytes);
-                part = Part::Data(piece);
-            }
-            None => return Ok(()),
+
+        let Some(piece) = pieces.recv().await else { return Ok(()) };
+        let piece = piece?;
+        bytes += piece.len() as u64;
+        if kind == ItemsKind::File && bytes > STDIN_BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
         }
+        sent(bytes);
+        part = Part::Data(piece);
     }
 }

@@ -163,7 +163,9 @@ impl JobArgs {
         for task in &mut job.tasks {
             task.secrets.extend(sealed.clone());
             task.env.retain(|(name, _)| variables.iter().all(|(other, _)| other != name));
-            variables.iter().for_each(|(name, value)| task.add_variable(name, value));
+            for (name, value) in &variables {
+                task.add_variable(name, value);
+            }
             replace(&mut task.named_secrets, &named);
         }
         Ok(())
@@ -211,43 +213,7 @@ impl JobArgs {
     }
 
     fn spec(&self) -> Result<JobSpec, Failure> {
-        let words = self.words(has_separator())?;
-        let mut task = TaskSpec::new(words.iter().map(|word| command::readable(word)).collect());
-        task.process = self.process.options(&words).into();
-        self.elements.fill(&mut task)?;
-        task.secrets = self.secrets.secrets()?;
-        let secrets: Vec<_> = task.secrets.iter().map(|secret| secret.name.as_str()).collect();
-        task.env = self.env.variables(&secrets)?;
-        task.secrets.extend(self.env.sealed());
-        task.named_secrets = self.secrets.named();
-        task.files = self.files.files().into();
-        task.container = self.container.container()?.into();
-        task.cwd = if task.has_own_files() {
-            self.cwd.clone().unwrap_or_default().display().to_string()
-        } else {
-            working_dir::directory(self.cwd.as_deref())?
-        };
-        self.policy.fill(&mut task);
-        self.sharing.fill(&mut task);
-        task.checkpoint = self.checkpoint.checkpoint();
-        task.runner = match self.runner {
-            RunnerArg::Process => Runner::Process,
-            RunnerArg::Noop => Runner::Noop,
-        };
-        task.priority = self.priority.unwrap_or(task.priority);
-        self.limits.fill(&mut task);
-        task.locks = self.locks.iter().cloned().collect();
-        task.nodes = self.nodes.selection().into();
-        task.graph = TaskGraph { children: self.children, ..TaskGraph::default() }.into();
-        task.success_codes = self.success_codes.clone();
-        task.at_most_once = self.at_most_once;
-        task.on_lost = match self.on_lost {
-            None | Some(OnLostArg::Requeue) => OnLost::Requeue,
-            Some(OnLostArg::Fail) => OnLost::Fail,
-            Some(OnLostArg::Wait) => OnLost::Wait,
-        };
-        self.repeats.fill(&mut task, matches!(self.on_lost, Some(OnLostArg::Requeue)));
-        task.each_node.iter_mut().for_each(|each| each.parallel_max = self.elements.parallel());
+        let task = self.task_spec()?;
         let user = user::name();
         Ok(JobSpec {
             namespace: "default".to_owned(),
@@ -261,6 +227,55 @@ impl JobArgs {
             tasks: vec![task],
             ..JobSpec::default()
         })
+    }
+
+    fn task_spec(&self) -> Result<TaskSpec, Failure> {
+        let words = self.words(has_separator())?;
+        let mut task = TaskSpec::new(words.iter().map(|word| command::readable(word)).collect());
+        task.process = self.process.options(&words).into();
+        self.elements.fill(&mut task)?;
+
+        task.secrets = self.secrets.secrets()?;
+        let secrets: Vec<_> = task.secrets.iter().map(|secret| secret.name.as_str()).collect();
+        task.env = self.env.variables(&secrets)?;
+        task.secrets.extend(self.env.sealed());
+        task.named_secrets = self.secrets.named();
+
+        task.files = self.files.files().into();
+        task.container = self.container.container()?.into();
+        task.cwd = if task.has_own_files() {
+            self.cwd.clone().unwrap_or_default().display().to_string()
+        } else {
+            working_dir::directory(self.cwd.as_deref())?
+        };
+
+        self.policy.fill(&mut task);
+        self.sharing.fill(&mut task);
+        task.checkpoint = self.checkpoint.checkpoint();
+        task.runner = match self.runner {
+            RunnerArg::Process => Runner::Process,
+            RunnerArg::Noop => Runner::Noop,
+        };
+
+        task.priority = self.priority.unwrap_or(task.priority);
+        self.limits.fill(&mut task);
+        task.locks = self.locks.iter().cloned().collect();
+        task.nodes = self.nodes.selection().into();
+        task.graph = TaskGraph { children: self.children, ..TaskGraph::default() }.into();
+
+        task.success_codes = self.success_codes.clone();
+        task.at_most_once = self.at_most_once;
+        task.on_lost = match self.on_lost {
+            None | Some(OnLostArg::Requeue) => OnLost::Requeue,
+            Some(OnLostArg::Fail) => OnLost::Fail,
+            Some(OnLostArg::Wait) => OnLost::Wait,
+        };
+
+        self.repeats.fill(&mut task, matches!(self.on_lost, Some(OnLostArg::Requeue)));
+        if let Some(each_node) = &mut task.each_node {
+            each_node.parallel_max = self.elements.parallel();
+        }
+        Ok(task)
     }
 
     fn labels(&self) -> Vec<(String, String)> {
@@ -419,7 +434,8 @@ mod tests {
         };
         assert_eq!((job.name.as_str(), task), ("n", expected));
         assert_eq!(job.labels, [("team".into(), "a".into()), ("b".into(), String::new())]);
-        let (success, failure) = (Keep { days: 7, runs: 10 }, Keep { days: 90, runs: 20 });
+        let success = Keep { days: 7, runs: 10 };
+        let failure = Keep { days: 90, runs: 20 };
         assert_eq!(job.retention, Some(Retention { success, failure }));
     }
 

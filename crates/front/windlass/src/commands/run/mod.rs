@@ -218,6 +218,7 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
     };
     // Faults of the schedule are reported before a node is needed.
     scheduled(&job)?;
+
     let mut client = Client::connect(target).await?;
     let mut uploaded = Vec::new();
     for source in args.job.uploads() {
@@ -228,14 +229,8 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
     }
     transfer::upload(&mut client, &mut job, Path::new("."), false).await?;
     let definition = scheduled(&job)?;
-    let path_warning =
-        job.tasks.first().and_then(|task| program::path_warning(&task.into(), &client.addr));
-    path_warning.iter().for_each(out::note);
-    job.tasks.iter().filter_map(crate::left_behind::in_command).for_each(out::note);
-    args.job
-        .warnings()
-        .chain(job.tasks.iter().filter_map(TaskSpec::stray_name))
-        .for_each(out::note);
+
+    print_warnings(args, &job, &client);
     match definition {
         Some(definition) => schedule::register(&client, definition, args.json).await,
         None => {
@@ -245,12 +240,25 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
     }
 }
 
+/// Warns of likely mistakes in a job from the command line.
+fn print_warnings(args: &Args, job: &JobSpec, client: &Client) {
+    if let Some(task) = job.tasks.first()
+        && let Some(warning) = program::path_warning(&task.into(), &client.addr)
+    {
+        out::note(warning);
+    }
+    job.tasks.iter().filter_map(crate::left_behind::in_command).for_each(out::note);
+    args.job.warnings().for_each(out::note);
+    job.tasks.iter().filter_map(TaskSpec::stray_name).for_each(out::note);
+}
+
 /// Submits the work, and follows its run unless the flags say otherwise.
 async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Result<u8, Failure> {
     let idempotency_key =
         args.idempotency_key.clone().unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let mut request = SubmitRequest { idempotency_key, ..SubmitRequest::default() };
     let after = after::resolve(&mut client, &args.after).await?;
+
     let mut bar_wanted = false;
     match work {
         Work::Job(mut job) => {
@@ -258,6 +266,7 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
             job.graph.not_before_ms = args.not_before.unwrap_or(job.graph.not_before_ms);
             job.graph.starts_held |= args.hold;
             client.require_level(job.level()).await?;
+
             if args.terminal.is_set() {
                 let (code, run) = terminal::run(&mut client, job, request.idempotency_key).await?;
                 if let Some(run) = run {
@@ -265,6 +274,7 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
                 }
                 return Ok(code);
             }
+
             request.job = Some(proto::encode_job(&job));
             let tasks = &job.tasks;
             bar_wanted =
@@ -278,6 +288,7 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
             request.registered = Some(RegisteredRun { after, ..run });
         }
     }
+
     let reads_stdin = args.job.reads_stdin() || args.file.as_deref().is_some_and(items::is_stdin);
     let mut stdin_warning = StdinWarning::new(reads_stdin);
     if args.detach {
@@ -285,11 +296,8 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
         stdin_warning.check();
         return submitted;
     }
-    let output = Output::new(match (args.json, args.raw) {
-        (true, _) => OutputFormat::Json,
-        (_, true) => OutputFormat::Raw,
-        _ => OutputFormat::Text,
-    });
+
+    let output = Output::new(OutputFormat::from_flags(args.json, args.raw));
     let follow = follow::Follow::new(
         client,
         request,

@@ -30,10 +30,15 @@ pub(super) fn path_warning(task: &Task, node: &str) -> Option<String> {
     if raw_words.any(|word| word.position == 0) {
         return None;
     }
+
     // The programs of other machines are unknown here.
     let is_here = Address::parse(node).is_ok_and(|address| address.is_loopback());
-    let given = task.env.iter().any(|variable| variable.name == "PATH");
-    let here = std::env::var_os("PATH").filter(|_| is_here && !given)?;
+    let sets_path = task.env.iter().any(|variable| variable.name == "PATH");
+    if !is_here || sets_path {
+        return None;
+    }
+
+    let here = std::env::var_os("PATH")?;
     let mut there = OsString::from(PATH);
     if task.graph.as_ref().is_some_and(|graph| graph.children) {
         // Its node adds the directory of this program.

@@ -27,11 +27,14 @@ pub(super) struct RepeatArgs {
 impl RepeatArgs {
     pub(super) fn fill(&self, task: &mut TaskSpec, repeat_lost: bool) {
         let usual = EachNode::default();
-        let allow_absent = self.allow_absent;
-        let wait_ms = self.absent_wait.unwrap_or(usual.wait_ms);
-        task.each_node = self
-            .each_node
-            .then(|| Box::new(EachNode { wait_ms, allow_absent, repeat_lost, ..usual }));
+        task.each_node = self.each_node.then(|| {
+            Box::new(EachNode {
+                wait_ms: self.absent_wait.unwrap_or(usual.wait_ms),
+                allow_absent: self.allow_absent,
+                repeat_lost,
+                ..usual
+            })
+        });
         task.poll_ms = self.poll.map_or(0, |ms| ms.max(1));
     }
 }

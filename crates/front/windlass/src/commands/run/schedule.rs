@@ -78,6 +78,7 @@ impl ScheduleArgs {
             let problem = format!("--{flag}: `{text}` is not a time such as `2026-12-24T18:00`");
             parse(text, &zone()).ok_or_else(|| Failure::usage(problem))
         };
+
         let timing = match (&self.cron, self.every, &self.at) {
             (Some(expression), ..) => {
                 Timing::Cron { expression: expression.clone(), seconds: self.seconds }
@@ -86,21 +87,16 @@ impl ScheduleArgs {
             (.., Some(at)) => Timing::At(time("at", at, timetable::parse_time)?),
             (None, None, None) => return Ok(None),
         };
+        let from = self.from.as_ref().map(|text| time("from", text, timetable::parse_time));
+        let until = self.until.as_ref().map(|text| time("until", text, timetable::parse_end));
+
         let usual = CatchUp::default();
         Ok(Some(ScheduleSpec {
             zone: zone().name().to_owned(),
             overlap: self.overlap.unwrap_or_default(),
             catch_up: CatchUp { policy: self.catch_up.unwrap_or(usual.policy), ..usual },
-            from_ms: self
-                .from
-                .as_ref()
-                .map(|text| time("from", text, timetable::parse_time))
-                .transpose()?,
-            until_ms: self
-                .until
-                .as_ref()
-                .map(|text| time("until", text, timetable::parse_end))
-                .transpose()?,
+            from_ms: from.transpose()?,
+            until_ms: until.transpose()?,
             alerts,
             ..ScheduleSpec::new(timing)
         }))
@@ -126,15 +122,17 @@ pub(super) async fn register(
     client.require_level(definition.level()).await?;
     let words = in_words(&definition);
     let tied = jobfile::tied_task_warning(&definition, "add `--pending-timeout TIME`");
+
     let registration = Registration { definitions: vec![definition], ..Registration::default() };
     let applied = registration.send(client).await;
     let applied = applied
         .map_err(|status| registration.failure(client, &status, |_, fault| by_flag(fault)))?;
+
     register::print(&applied, json)?;
     if let Some(Fault { problem, .. }) = tied {
         out::note(format!("warning: {problem}"));
     }
-    if let Some(words) = words.filter(|_| !json) {
+    if !json && let Some(words) = words {
         out::note(format!("it runs {words}"));
     }
     Ok(0)

@@ -39,10 +39,11 @@ impl TerminalArgs {
 }
 
 pub(super) fn require() -> Result<(), Failure> {
-    terminal::is_there().then_some(()).ok_or_else(|| {
-        Failure::usage("-it: standard input and output must be a terminal")
-            .hint("leave it out; `--stdin` passes a pipe or a file on")
-    })
+    if !terminal::is_there() {
+        return Err(Failure::usage("-it: standard input and output must be a terminal")
+            .hint("leave it out; `--stdin` passes a pipe or a file on"));
+    }
+    Ok(())
 }
 
 /// Returns the exit code, and the run unless a signal has ended this first.
@@ -56,9 +57,11 @@ pub(super) async fn run(
     let mut reporter = QueueReporter::new();
     let run = session.submitted().run;
     session.submitted().warnings.iter().for_each(out::note);
+
     reporter.begin(client, &run.to_string());
     let node = reporter.notify_during(session.started(client)).await?;
     drop(reporter);
+
     if let Some(node) = node {
         out::note(format!("run {run} on {}", crate::show::table::printable(&node)));
         match session.pass(client).await {
@@ -74,6 +77,7 @@ pub(super) async fn run(
             Err(failure) => return Err(failure.hint(format!("run {run} ends without it"))),
         }
     }
+
     let end = client.end_of(run).await?;
     if !follow::is_self_explanatory(&end) {
         out::note(format!("run {run} {}", end.summary));

@@ -47,6 +47,7 @@ pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Fa
     if !has("run") || has("--") || has("--help") || has("-h") {
         return None;
     }
+
     let words: Vec<&str> = words.iter().skip(1).map(|word| word.to_str()).collect::<Option<_>>()?;
     let mut line = line();
     line.build();
@@ -55,23 +56,27 @@ pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Fa
     let run = line.find_subcommand("run").filter(|run| run.get_name() == verb)?;
     let (mut given, at) = flags(run, of_run)?;
     let (before, command) = of_run.split_at_checked(at)?;
+
     let applies = |arg: &Arg, known: &[&str]| {
         arg.is_global_set() || known.contains(&arg.get_long().unwrap_or_default())
     };
     let Some((name, rest)) = command.split_first() else {
+        if !given.iter().any(|arg| arg.get_long() == Some("file")) {
+            return None;
+        }
         let other = given.iter().find(|arg| !applies(arg, &OF_JOB) && !applies(arg, &OF_FILE))?;
         let message = format!("`--{}` cannot be used with `--file`", other.get_long()?);
-        let has_file = given.iter().any(|arg| arg.get_long() == Some("file"));
-        return has_file.then(|| {
-            Failure::usage(message)
-                .hint("write it into the file; `windlass help job-file` explains how")
-        });
+        let hint = "write it into the file; `windlass help job-file` explains how";
+        return Some(Failure::usage(message).hint(hint));
     };
+
+    // The first word can name a registered job only if nothing but flags follows it.
     let after = flags(run, rest)
         .filter(|(_, end)| *end >= rest.len() && JobId::parse_with_version(name).is_ok());
     let Some((after, _)) = after else {
         return Some(misspelled_param(name, rest).unwrap_or_else(|| no_job(before, command)));
     };
+
     given.extend(after);
     let other = given.iter().find(|arg| !applies(arg, &OF_JOB))?.get_long()?;
     if other == "only" {

@@ -93,6 +93,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         reason,
         json,
     } = args;
+
     let client = Client::connect(target).await?;
     if missed || parallel.is_some() {
         client.require_level(level::CORRECTIONS).await?;
@@ -100,6 +101,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     if failed || !params.is_empty() {
         client.require_level(level::REPAIRS).await?;
     }
+
     let zone = zone_of(&client, &name).await?;
     let range = timetable::parse_range(from.as_deref(), to.as_deref(), &zone, system::now_ms())
         .map_err(Failure::usage)?;
@@ -120,6 +122,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     let answer = answer
         .map_err(|status| client.failure(&format!("backfill `{name}`"), &status))?
         .into_inner();
+
     let ticks = |count: u64| format!("{count} tick{}", if count == 1 { "" } else { "s" });
     let count = ticks(answer.ticks_ms.len() as u64);
     match (answer.ticks_ms.first(), answer.ticks_ms.last()) {

@@ -29,6 +29,7 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
     let client = Client::connect(target).await?;
     let what = format!("read the ledger of `{}`", args.schedule);
+
     let mut all = ListTicksResponse::default();
     loop {
         let limit = args.limit - all.ticks.len() as u32;
@@ -36,15 +37,19 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
             ListTicksRequest { schedule: args.schedule.clone(), limit, cursor: all.next_cursor };
         let page = client.jobs().list_ticks(request).await;
         let page = page.map_err(|status| client.failure(&what, &status))?.into_inner();
+
         all.ticks.extend(page.ticks);
-        (all.next_cursor, all.damaged) = (page.next_cursor, all.damaged + page.damaged);
+        all.next_cursor = page.next_cursor;
+        all.damaged += page.damaged;
         if all.next_cursor.is_empty() || all.ticks.len() >= args.limit as usize {
             break;
         }
     }
+
     if args.json {
         return out::json(&json::Ledger::from(&all)).map(|()| 0);
     }
+
     // A tick that has waited is decided after later ones.
     all.ticks
         .sort_by_key(|tick| std::cmp::Reverse(tick.record.as_ref().map(|record| record.tick_ms)));

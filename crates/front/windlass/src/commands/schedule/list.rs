@@ -68,8 +68,11 @@ async fn fetch_all(client: &Client, schedule: &str) -> Result<ListSchedulesRespo
 }
 
 fn failed_backfill(status: &ScheduleStatus) -> Option<String> {
-    let first =
-        status.backfill_failures.first().filter(|_| status.backfill == 0)?.record.as_ref()?;
+    if status.backfill > 0 {
+        return None;
+    }
+
+    let first = status.backfill_failures.first()?.record.as_ref()?;
     let more = match status.backfill_failed - 1 {
         0 => String::new(),
         more => format!(" and {more} more"),
@@ -88,54 +91,69 @@ fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
     );
     let mut notes = String::new();
     for status in schedules {
-        let spec = status.schedule.clone().unwrap_or_default();
-        let when = match spec.timing {
-            Some(Timing::Cron(expression)) => expression,
-            _ => status.description.clone(),
-        };
-        let next = match (&status.paused, status.next_ms) {
-            (Some(_), _) => "paused".to_owned(),
-            (None, 0) => "never".to_owned(),
-            (None, next_ms) => time::until(now_ms, next_ms),
-        };
-        let record = status.last.as_ref().and_then(|last| last.record.as_ref());
-        let last = record.map(|record| time::ago(now_ms, record.last_ms)).unwrap_or_default();
-        let waiting = [
-            (status.waiting, "waiting"),
-            (status.backfill, "to backfill"),
-            (status.backfill_failed.into(), "failed in a backfill"),
-        ];
-        let waiting = waiting
-            .iter()
-            .filter(|(count, _)| *count > 0)
-            .map(|(count, what)| format!("{count} {what}"));
-        let results: Vec<_> = status.last.iter().map(result).chain(waiting).collect();
-        table.row(vec![status.id.clone(), when, spec.zone, next, last, results.join(", ")]);
-        if let Some(because) = &status.paused {
-            let colon = if because.reason.is_empty() { "" } else { ": " };
-            let note =
-                format!("{} is paused ({}){colon}{}", status.id, because.actor, because.reason);
-            notes.push_str(&format!("{}\n", printable(&note)));
-        }
-        if (1..=now_ms).contains(&status.token_expires_ms) {
-            let token = &status.expiring_token;
-            notes.push_str(&format!(
-                "{} does not run, since the token `{token}` has expired; `windlass token rotate {token}` renews it\n",
-                status.id
-            ));
-        } else if status.token_expires_ms > 0 {
-            let token = &status.expiring_token;
-            let when = time::until(now_ms, status.token_expires_ms);
-            notes.push_str(&format!(
-                "{} will pause {when}, when the token `{token}` expires; `windlass token rotate {token}` renews it\n",
-                status.id
-            ));
-        }
-        notes.extend(failed_backfill(status));
-        notes.extend(status.undelivered.iter().map(|one| undelivered::line(one, now_ms) + "\n"));
+        table.row(row(status, now_ms));
+        notes.push_str(&notes_of(status, now_ms));
     }
+
     let gap = if notes.is_empty() { "" } else { "\n" };
     format!("{}{gap}{notes}", table.render())
+}
+
+fn row(status: &ScheduleStatus, now_ms: u64) -> Vec<String> {
+    let spec = status.schedule.clone().unwrap_or_default();
+    let when = match spec.timing {
+        Some(Timing::Cron(expression)) => expression,
+        _ => status.description.clone(),
+    };
+    let next = match (&status.paused, status.next_ms) {
+        (Some(_), _) => "paused".to_owned(),
+        (None, 0) => "never".to_owned(),
+        (None, next_ms) => time::until(now_ms, next_ms),
+    };
+    let record = status.last.as_ref().and_then(|last| last.record.as_ref());
+    let last = record.map(|record| time::ago(now_ms, record.last_ms)).unwrap_or_default();
+
+    let waiting = [
+        (status.waiting, "waiting"),
+        (status.backfill, "to backfill"),
+        (status.backfill_failed.into(), "failed in a backfill"),
+    ];
+    let waiting = waiting
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, what)| format!("{count} {what}"));
+    let results: Vec<_> = status.last.iter().map(result).chain(waiting).collect();
+
+    vec![status.id.clone(), when, spec.zone, next, last, results.join(", ")]
+}
+
+/// The lines about one schedule that are printed below the table.
+fn notes_of(status: &ScheduleStatus, now_ms: u64) -> String {
+    let mut notes = String::new();
+    if let Some(because) = &status.paused {
+        let colon = if because.reason.is_empty() { "" } else { ": " };
+        let note = format!("{} is paused ({}){colon}{}", status.id, because.actor, because.reason);
+        notes.push_str(&format!("{}\n", printable(&note)));
+    }
+
+    if (1..=now_ms).contains(&status.token_expires_ms) {
+        let token = &status.expiring_token;
+        notes.push_str(&format!(
+            "{} does not run, since the token `{token}` has expired; `windlass token rotate {token}` renews it\n",
+            status.id
+        ));
+    } else if status.token_expires_ms > 0 {
+        let token = &status.expiring_token;
+        let when = time::until(now_ms, status.token_expires_ms);
+        notes.push_str(&format!(
+            "{} will pause {when}, when the token `{token}` expires; `windlass token rotate {token}` renews it\n",
+            status.id
+        ));
+    }
+
+    notes.extend(failed_backfill(status));
+    notes.extend(status.undelivered.iter().map(|one| undelivered::line(one, now_ms) + "\n"));
+    notes
 }
 
 #[cfg(test)]

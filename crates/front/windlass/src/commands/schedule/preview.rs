@@ -132,10 +132,15 @@ fn refusal(text: &str, seconds: bool, error: &SyntaxError) -> Failure {
 
 fn facts(Preview { expression, resolved, description, calendar }: &Preview) -> String {
     let mut facts = Vec::new();
-    facts.extend((expression != description).then(|| ("expression", expression.clone())));
-    facts.extend((resolved != expression).then(|| ("resolved", resolved.clone())));
+    if expression != description {
+        facts.push(("expression", expression.clone()));
+    }
+    if resolved != expression {
+        facts.push(("resolved", resolved.clone()));
+    }
     facts.push(("description", description.clone()));
     facts.push(("zone", format!("{} (data of {})", calendar.zone.name(), Zone::data_version())));
+
     facts.iter().map(|(name, value)| format!("{name:<13}{value}\n")).collect()
 }
 
@@ -144,8 +149,12 @@ fn table(ticks: &[Tick]) -> String {
     let has_seconds = ticks.iter().any(|tick| tick.at_ms % 60_000 != 0);
     // `2026-03-29 01:00`, or with seconds.
     let short = |time: &str| time[..if has_seconds { 19 } else { 16 }].replace('T', " ");
+
     let mut columns = vec![("UTC", Align::Left), ("LOCAL TIME", Align::Left)];
-    columns.extend(has_notes.then_some(("NOTE", Align::Left)));
+    if has_notes {
+        columns.push(("NOTE", Align::Left));
+    }
+
     let mut table = Table::new(&columns);
     for tick in ticks {
         let local = tick.to_string();
@@ -162,11 +171,14 @@ fn table(ticks: &[Tick]) -> String {
             Some(ClockChange::Second) => "comes twice: second time".to_owned(),
             None => String::new(),
         };
+
         let mut cells = vec![
             short(&model::instant::rfc3339_ms(tick.at_ms)),
             format!("{} {} {offset}", date.weekday(), short(&local)),
         ];
-        cells.extend(has_notes.then_some(note));
+        if has_notes {
+            cells.push(note);
+        }
         table.row(cells);
     }
     table.render()

@@ -37,16 +37,16 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     let Args { schedule, force, reason, json } = args;
     let client = Client::connect(target).await?;
     let what = format!("run `{schedule}`");
-    let answer = client
-        .jobs()
-        .run_schedule(RunScheduleRequest { schedule, force, reason, actor: user::actor() })
-        .await;
+    let request = RunScheduleRequest { schedule, force, reason, actor: user::actor() };
+    let answer = client.jobs().run_schedule(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+
     let not_run = answer.record.as_ref().filter(|record| record.outcome != TickOutcome::Ran.name());
     if json {
         out::json(&json::RequestedTick::from(&answer))?;
         return Ok(if not_run.is_some() { exit::FAILED } else { 0 });
     }
+
     if let Some(record) = not_run {
         let record = proto::job::TickRecord { trigger: String::new(), ..record.clone() };
         let failure = Failure::new(format!("cannot {what}: {}{}", record.outcome, notes(&record)));
@@ -56,6 +56,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
             failure
         });
     }
+
     match answer.record {
         Some(record) => out::line(record.run.to_string())?,
         None => out::note(

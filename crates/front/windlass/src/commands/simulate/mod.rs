@@ -101,22 +101,22 @@ async fn history(client: &Client, since_ms: u64) -> Result<Recorded, Failure> {
     loop {
         let page = client.sharing().get_workload(GetWorkloadRequest { since_ms, from_run }).await;
         let page = page.map_err(failed)?.into_inner();
-        elements += page
-            .runs
-            .iter()
-            .flat_map(|run| &run.tasks)
-            .map(|task| task.ran_ms.len())
-            .sum::<usize>();
+
+        let tasks = page.runs.iter().flat_map(|run| &run.tasks);
+        elements += tasks.map(|task| task.ran_ms.len()).sum::<usize>();
         if elements > ELEMENTS_MAX {
             return Err(Failure::new("more than 20,000,000 elements have run in that time")
                 .hint("give a shorter period"));
         }
-        (from_run, recorded.skipped) = (page.next_run, recorded.skipped + page.damaged);
+
+        from_run = page.next_run;
+        recorded.skipped += page.damaged;
         past.add(page).map_err(|error| Failure::new(error.to_string()))?;
         if from_run == 0 {
             break;
         }
     }
+
     recorded.workload = past.finish();
     if recorded.workload.jobs.is_empty() {
         let ago = text::duration_ms(system::now_ms().saturating_sub(since_ms));
@@ -128,6 +128,7 @@ async fn history(client: &Client, since_ms: u64) -> Result<Recorded, Failure> {
     if recorded.skipped > 0 {
         out::note(format!("{} record(s) of history are damaged, and left out", recorded.skipped));
     }
+
     let shares =
         client.sharing().list_shares(ListSharesRequest {}).await.map_err(failed)?.into_inner();
     let quotas =

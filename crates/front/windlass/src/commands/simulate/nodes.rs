@@ -68,7 +68,9 @@ impl Nodes {
             }
         };
         let mut all = Resources::default();
-        real.iter().for_each(|node| all.add(node.capacity.resources));
+        for node in real {
+            all.add(node.capacity.resources);
+        }
         let usual =
             u128::from(all.memory_bytes) * u128::from(cpu_milli) / u128::from(all.cpu_milli.max(1));
         let memory_bytes = memory_bytes.unwrap_or(usual.try_into().unwrap_or(u64::MAX));

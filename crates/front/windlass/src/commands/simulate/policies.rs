@@ -59,8 +59,9 @@ impl PolicyArgs {
             return Err(Failure::usage(format!("no job has the owner `{owner}`"))
                 .hint("without these flags, the report lists the owners"));
         }
-        let implies_turns = self.half_life.is_some() || !self.weights.is_empty();
-        policies.fair_share = self.fair_share.unwrap_or(policies.fair_share || implies_turns);
+
+        let implies_fair_share = self.half_life.is_some() || !self.weights.is_empty();
+        policies.fair_share = self.fair_share.unwrap_or(policies.fair_share || implies_fair_share);
         policies.backfill = self.backfill.unwrap_or_default();
         policies.guesses = self.guesses.or(policies.guesses);
         policies.half_life_ms = self.half_life.or(policies.half_life_ms);
@@ -70,11 +71,19 @@ impl PolicyArgs {
             let before = policies.quotas.entry(owner).or_default();
             *before = quota.or(before);
         }
+
         for job in &mut workload.jobs {
-            let priority = self.priorities.iter().rfind(|(owner, _)| *owner == job.owner);
-            job.task.priority = priority.map_or(job.task.priority, |(_, priority)| *priority);
-            job.task.preemptible = self.preemptible.unwrap_or(job.task.preemptible);
-            job.task.timeout_ms = if self.ignore_limits { 0 } else { job.task.timeout_ms };
+            if let Some((_, priority)) =
+                self.priorities.iter().rfind(|(owner, _)| *owner == job.owner)
+            {
+                job.task.priority = *priority;
+            }
+            if let Some(preemptible) = self.preemptible {
+                job.task.preemptible = preemptible;
+            }
+            if self.ignore_limits {
+                job.task.timeout_ms = 0;
+            }
         }
         Ok(())
     }

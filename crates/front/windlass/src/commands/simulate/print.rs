@@ -34,18 +34,26 @@ pub(super) fn page(workload: &Workload, report: &Report, real: Option<&Report>) 
         .map(|name| (name, Align::Right));
     let mut all = Table::new(&[[("", Align::Left)].as_slice(), &numbers].concat());
     all.row(row("simulated", report.all));
-    real.iter().for_each(|real| all.row(row("real", real.all)));
+    if let Some(real) = real {
+        all.row(row("real", real.all));
+    }
+
     let mut columns = [[("OWNER", Align::Left)].as_slice(), &numbers].concat();
-    columns.extend(real.map(|_| ("REAL MEAN WAIT", Align::Right)));
+    if real.is_some() {
+        columns.push(("REAL MEAN WAIT", Align::Right));
+    }
     let mut by_owner = Table::new(&columns);
     let mut owners: Vec<_> = report.owners.iter().collect();
     owners.sort_by(|(_, one), (_, other)| other.utilization.total_cmp(&one.utilization));
     for (owner, figures) in owners.iter().take(OWNERS_MAX) {
-        let real = real.map(|real| {
-            real.owners.get(*owner).map(|own| time(own.wait_mean_s)).unwrap_or_default()
-        });
-        by_owner.row(row(owner, **figures).into_iter().chain(real).collect());
+        let mut cells = row(owner, **figures);
+        if let Some(real) = real {
+            let wait = real.owners.get(*owner).map(|figures| time(figures.wait_mean_s));
+            cells.push(wait.unwrap_or_default());
+        }
+        by_owner.row(cells);
     }
+
     let more = match owners.len().saturating_sub(OWNERS_MAX) {
         0 => String::new(),
         more => format!("and {more} more, which `--json` has\n"),

@@ -28,18 +28,20 @@ pub(super) fn read(path: &Path, nodes: &[Nodes], added: &[Nodes]) -> Result<Reco
         let hint = format!("`{program} FILE | windlass simulate --trace -`");
         return Err(failed("it is compressed".to_owned()).hint(hint));
     }
-    // Only its comments can have other characters than digits.
+    // Invalid UTF-8 does no harm, since a trace has only numbers outside its comments.
     let text = String::from_utf8_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n");
-    let own =
+
+    let from_header =
         swf::processors(&text).map(|cpus| Nodes::parse(&format!("1x{cpus}"))).and_then(Result::ok);
-    let real = match own {
+    let real = match from_header {
         None if nodes.is_empty() => Vec::new(),
         None => nodes::changed(&[], nodes, &[])?,
-        Some(own) => nodes::changed(&[], &[own], &[])?,
+        Some(machine) => nodes::changed(&[], &[machine], &[])?,
     };
     let all = nodes::changed(&real, nodes, added).unwrap_or_default();
     let largest =
         all.iter().map(|node| node.capacity.resources.cpu_milli / 1000).max().unwrap_or(1);
+
     let trace = swf::read(&text, largest).map_err(|error| failed(error.to_string()))?;
     if trace.jobs.is_empty() {
         return Err(failed("it has no job with a run time and processors".to_owned()));
@@ -53,6 +55,7 @@ pub(super) fn read(path: &Path, nodes: &[Nodes], added: &[Nodes]) -> Result<Reco
     if !trace.has_limits {
         out::note("the trace has no time limits, so each job's run time is used as its limit");
     }
+
     let workload = Workload { nodes: real, jobs: trace.jobs, ..Workload::default() };
     Ok(Recorded { workload, skipped: trace.skipped, ..Recorded::default() })
 }

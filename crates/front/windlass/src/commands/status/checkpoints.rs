@@ -21,14 +21,16 @@ pub(super) fn facts(attempts: &[AttemptStatus]) -> Vec<(&'static str, String)> {
             format!("{count} checkpoints, the last of {} at {}", size(last.bytes), at(attempt))
         }
     };
+
     let first = attempts.iter().position(|attempt| stored(attempt).is_some()).unwrap_or(0);
     let pairs = attempts[first..].iter().zip(&attempts[first + 1..]);
     let moves: Vec<_> = pairs.filter(|(from, to)| from.node != to.node).collect();
     let skipped = moves.len().saturating_sub(MOVES_MAX);
+
     let mut facts = vec![("saved", saved)];
-    facts.extend(
-        (skipped > 0).then(|| ("moved", format!("{skipped} times before these, see `--json`"))),
-    );
+    if skipped > 0 {
+        facts.push(("moved", format!("{skipped} times before these, see `--json`")));
+    }
     for (from, to) in &moves[skipped..] {
         let why = Some(because(from.because.as_ref())).filter(|why| !why.is_empty());
         let why = why.unwrap_or(from.summary.clone());

@@ -53,6 +53,7 @@ fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
         ("fence", attempt.fence.to_string()),
         ("placed", time::human_utc_ms(attempt.placed_ms)),
     ];
+
     if attempt.started_us > 0 {
         facts.push(("started", at(attempt.started_us)));
     }
@@ -63,41 +64,63 @@ fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
         };
         facts.push(("ended", at(attempt.ended_us) + &took));
     }
+
     if !attempt.summary.is_empty() {
         facts.push(("result", attempt.summary.clone()));
     }
     if let Some(because) = &attempt.because {
         facts.push(("because", because_of(&because.actor, &because.reason)));
     }
-    let remote = attempt.outcome.as_ref().and_then(|outcome| outcome.remote.as_ref());
-    facts.extend(remote.map(|job| ("on ECS", job.id.clone())));
-    if let Some(outcome) = attempt.outcome.as_ref().filter(|outcome| is_measured(attempt, outcome))
-    {
-        facts.push(("cpu", duration_ms(outcome.cpu_us / 1000)));
-        let usage = outcome.usage.map(Usage::from);
-        facts.push(("memory", memory(outcome.memory_peak_bytes, usage.unwrap_or_default())));
-        let disk = |usage: Usage| {
-            format!("{} read, {} written", size(usage.read_bytes), size(usage.written_bytes))
-        };
-        facts.extend(usage.map(|usage| ("disk", disk(usage))));
-        let unenforced = usage.map(|usage| usage.unenforced).filter(|limits| !limits.is_empty());
-        facts.extend(
-            unenforced.map(|limits| ("limits", format!("{limits} not enforced by its node"))),
-        );
-        facts.push(("output", output(outcome)));
-        let artifacts = outcome.results.as_ref().and_then(|results| results.artifacts.as_ref());
-        let plural = |files| if files == 1 { "" } else { "s" };
-        for (name, left) in [
-            ("artifacts", artifacts.map(AsRef::as_ref)),
-            ("checkpoint", checkpoints::stored(attempt)),
-        ] {
-            let text = |left: &Artifacts| {
-                format!("{} file{}, {}", left.files, plural(left.files), size(left.bytes))
-            };
-            facts.extend(left.map(|left| (name, text(left))));
+
+    let Some(outcome) = &attempt.outcome else { return facts };
+    if let Some(job) = &outcome.remote {
+        facts.push(("on ECS", job.id.clone()));
+    }
+    if is_measured(attempt, outcome) {
+        facts.extend(usage_facts(outcome));
+        facts.extend(file_facts(attempt, outcome));
+    }
+    facts
+}
+
+/// The resources that an attempt has used.
+fn usage_facts(outcome: &Outcome) -> Facts {
+    let usage = outcome.usage.map(Usage::from);
+    let mut facts = vec![
+        ("cpu", duration_ms(outcome.cpu_us / 1000)),
+        ("memory", memory(outcome.memory_peak_bytes, usage.unwrap_or_default())),
+    ];
+
+    if let Some(Usage { read_bytes, written_bytes, unenforced, .. }) = usage {
+        facts.push(("disk", format!("{} read, {} written", size(read_bytes), size(written_bytes))));
+        if !unenforced.is_empty() {
+            facts.push(("limits", format!("{unenforced} not enforced by its node")));
         }
-        let left_out = outcome.results.as_ref().map(|results| results.left_out.clone());
-        facts.extend(left_out.filter(|text| !text.is_empty()).map(|text| ("left out", text)));
+    }
+    facts.push(("output", output(outcome)));
+    facts
+}
+
+/// The artifacts and the checkpoint that an attempt has stored, and the files that were left out.
+fn file_facts(attempt: &AttemptStatus, outcome: &Outcome) -> Facts {
+    let describe = |stored: &Artifacts| {
+        let plural = if stored.files == 1 { "" } else { "s" };
+        format!("{} file{plural}, {}", stored.files, size(stored.bytes))
+    };
+
+    let mut facts = Facts::new();
+    if let Some(results) = &outcome.results
+        && let Some(artifacts) = &results.artifacts
+    {
+        facts.push(("artifacts", describe(artifacts)));
+    }
+    if let Some(checkpoint) = checkpoints::stored(attempt) {
+        facts.push(("checkpoint", describe(checkpoint)));
+    }
+    if let Some(results) = &outcome.results
+        && !results.left_out.is_empty()
+    {
+        facts.push(("left out", results.left_out.clone()));
     }
     facts
 }

@@ -64,6 +64,7 @@ const COMMAND_BYTES_MAX: usize = 2000;
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     client::check_id(&args.id)?;
     let mut client = Client::connect(&target).await?;
+
     if args.json {
         let limit =
             if args.all { elements::ALL } else { args.limit.unwrap_or(elements::DEFAULT_LIMIT) };
@@ -73,6 +74,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::json(&json::RunStatus { expected, ..json::RunStatus::from(&answer) })?;
         return Ok(0);
     }
+
     let room = if args.all { Some(elements::ALL) } else { args.limit };
     let mut answer = elements::worst_first(&mut client, &args.id, room, &args.states).await?;
     let end = stderr::last_lines(&client, &answer).await;
@@ -81,6 +83,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         elements::shrink(&mut answer.elements, end.len() + expected.len());
     }
     out::data(text(&answer, expected, system::now_ms()))?;
+
     let shown = answer.elements.len() as u64;
     let total = answer.elements_total;
     let limit = u64::from(room.unwrap_or(u32::MAX));
@@ -90,14 +93,14 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         }
     } else if shown < total {
         let order = "failed ones first, then running ones";
-        out::note(format!(
-            "{shown} of {total} elements, {order}; {}",
-            match args.all {
-                true => "select others with `ID[FIRST-LAST]` or `--state`",
-                false => "`--all` shows them all, `--state` or `ID[FIRST-LAST]` some",
-            }
-        ));
+        let advice = if args.all {
+            "select others with `ID[FIRST-LAST]` or `--state`"
+        } else {
+            "`--all` shows them all, `--state` or `ID[FIRST-LAST]` some"
+        };
+        out::note(format!("{shown} of {total} elements, {order}; {advice}"));
     }
+
     if !end.is_empty() {
         out::note(end.join("\n"));
     }
@@ -142,6 +145,7 @@ fn facts(
     let by = by.map(|actor| format!(" by {actor}")).unwrap_or_default();
     let counts: Vec<_> =
         run.counts.iter().map(|count| format!("{} {}", count.count, count.state)).collect();
+
     let mut facts = vec![
         ("run", format!("{}{name}", run.run)),
         ("state", run.state.clone()),
@@ -154,12 +158,14 @@ fn facts(
         },
         ("submitted", format!("{}{by}", time::human_utc_ms(run.submitted_ms))),
     ];
+
     if run.repaired_by > 0 {
         facts.push(("repaired", format!("by run {}", run.repaired_by)));
     }
     if answer.rerun_of > 0 {
         facts.push(("rerun of", answer.rerun_of.to_string()));
     }
+
     if run.started_us > 0 {
         facts.push(("started", time::human_utc_ms(run.started_us / 1000)));
     }
@@ -171,6 +177,7 @@ fn facts(
         };
         facts.push(("ended", time::human_utc_ms(run.ended_ms) + &took));
     }
+
     let by = |because: &Because| match because.reason.as_str() {
         "" => format!("by {}", because.actor),
         reason => format!("by {}: {reason}", because.actor),
@@ -181,6 +188,7 @@ fn facts(
     if !run.awaiting_approval.is_empty() {
         facts.push(("to approve", run.awaiting_approval.join(", ")));
     }
+
     // The settings of a task are shown if no other task is selected.
     let task = answer.elements.first().map(|first| &first.task);
     let task = task.filter(|task| answer.elements.iter().all(|other| other.task == **task));

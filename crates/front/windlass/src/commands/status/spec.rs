@@ -15,71 +15,72 @@ use super::element::Facts;
 pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
     let Ok(spec) = JobSpec::try_from(job.clone()) else { return Facts::new() };
     let mut facts = of_run(&spec.graph);
-    let mut tell = |name, values: Vec<String>| {
-        if !values.is_empty() {
-            facts.push((name, values.join(", ")));
-        }
-    };
+    let mut tell = |name, values: Vec<String>| add_fact(&mut facts, name, &values);
     tell("job", spec.source.iter().map(|source| self::source(&spec, source)).collect());
     tell("about", spec.description.trim().lines().take(1).map(str::to_owned).collect());
     tell("params", spec.params().iter().map(|(name, value)| format!("{name}={value}")).collect());
     tell("alerts", spec.alerts.iter().map(|one| format!("{} if {}", one.target, one.on)).collect());
     tell("labels", spec.labels.iter().map(|(key, value)| format!("{key}={value}")).collect());
+
     let is_selected = |of: &&TaskSpec| spec.tasks.len() == 1 || Some(of.name.as_str()) == task;
     if let Some(task) = spec.tasks.iter().find(is_selected) {
         if spec.tasks.len() > 1 && !task.command.is_empty() {
-            tell(
-                "command",
-                vec![model::words::shell_line(task.command.iter().map(String::as_str))],
-            );
+            let line = model::words::shell_line(task.command.iter().map(String::as_str));
+            facts.push(("command", line));
         }
-        tell("container", task.container.get().map(container).unwrap_or_default());
-        tell("needs", task.graph.needs.to_vec());
-        let named = task
-            .named_secrets
-            .iter()
-            .map(|(variable, secret)| format!("{variable} from {}", secret.name));
-        tell(
-            "secrets",
-            task.secrets.iter().map(|secret| secret.name.clone()).chain(named).collect(),
-        );
-        tell("locks", task.locks.iter().map(|(name, n)| format!("{name} {n}")).collect());
-        tell("retries", retries(&task.retries).into_iter().collect());
-        tell("timeouts", timeouts(task));
-        tell("max failed", task.max_failed.map(max_failed).into_iter().collect());
-        tell("each node", task.each_node.as_deref().map(each_node).unwrap_or_default());
-        tell(
-            "poll",
-            Vec::from_iter(
-                (task.poll_ms > 0).then(|| format!("every {}", exact_duration_ms(task.poll_ms))),
-            ),
-        );
-        tell("gang", task.gang.map(gang).unwrap_or_default());
-        tell(
-            "gives way",
-            Vec::from_iter(
-                task.preemptible.then(|| format!("to priorities above {}", task.priority)),
-            ),
-        );
-        tell("placement", placement(task.placement));
-        tell("nodes", nodes(&task.nodes));
-        tell(
-            "reserves",
-            Vec::from_iter((!task.counted.is_empty()).then(|| task.counted.to_string())),
-        );
-        tell("at most", limits(&task.limits));
-        tell("files", task.files.uploads.iter().map(|upload| upload.path.clone()).collect());
-        let (required, optional) = task.files.required_and_optional();
-        let optional = optional.iter().map(|path| format!("{path} (optional)"));
-        tell("keeps", required.iter().cloned().chain(optional).collect());
-        tell("checkpoint", task.checkpoint.as_deref().map(checkpoint).unwrap_or_default());
-        tell("process", process(&task.process));
-        tell(
-            "exported",
-            task.process.slurm.iter().flat_map(|slurm| slurm.exported.clone()).collect(),
-        );
+        facts.extend(of_task(task));
     }
-    tell("kept", spec.retention.map(kept).unwrap_or_default());
+
+    add_fact(&mut facts, "kept", &spec.retention.map(kept).unwrap_or_default());
+    facts
+}
+
+/// Adds a fact that lists `values`, unless there are none.
+fn add_fact(facts: &mut Facts, name: &'static str, values: &[String]) {
+    if !values.is_empty() {
+        facts.push((name, values.join(", ")));
+    }
+}
+
+fn of_task(task: &TaskSpec) -> Facts {
+    let mut facts = Facts::new();
+    let mut tell = |name, values: Vec<String>| add_fact(&mut facts, name, &values);
+
+    tell("container", task.container.get().map(container).unwrap_or_default());
+    tell("needs", task.graph.needs.to_vec());
+    let named = task
+        .named_secrets
+        .iter()
+        .map(|(variable, secret)| format!("{variable} from {}", secret.name));
+    tell("secrets", task.secrets.iter().map(|secret| secret.name.clone()).chain(named).collect());
+    tell("locks", task.locks.iter().map(|(name, n)| format!("{name} {n}")).collect());
+
+    tell("retries", retries(&task.retries).into_iter().collect());
+    tell("timeouts", timeouts(task));
+    tell("max failed", task.max_failed.map(max_failed).into_iter().collect());
+    tell("each node", task.each_node.as_deref().map(each_node).unwrap_or_default());
+    if task.poll_ms > 0 {
+        tell("poll", vec![format!("every {}", exact_duration_ms(task.poll_ms))]);
+    }
+    tell("gang", task.gang.map(gang).unwrap_or_default());
+    if task.preemptible {
+        tell("gives way", vec![format!("to priorities above {}", task.priority)]);
+    }
+
+    tell("placement", placement(task.placement));
+    tell("nodes", nodes(&task.nodes));
+    if !task.counted.is_empty() {
+        tell("reserves", vec![task.counted.to_string()]);
+    }
+    tell("at most", limits(&task.limits));
+
+    tell("files", task.files.uploads.iter().map(|upload| upload.path.clone()).collect());
+    let (required, optional) = task.files.required_and_optional();
+    let optional = optional.iter().map(|path| format!("{path} (optional)"));
+    tell("keeps", required.iter().cloned().chain(optional).collect());
+    tell("checkpoint", task.checkpoint.as_deref().map(checkpoint).unwrap_or_default());
+    tell("process", process(&task.process));
+    tell("exported", task.process.slurm.iter().flat_map(|slurm| slurm.exported.clone()).collect());
     facts
 }
 
@@ -106,7 +107,11 @@ fn checkpoint(&model::Checkpoint { signal, criu, every_ms }: &model::Checkpoint)
         "SIG?" => format!("on signal {signal}"),
         name => format!("on {name}"),
     };
-    [on].into_iter().chain((every_ms > 0).then(|| format!("every {}", time(every_ms)))).collect()
+    let mut parts = vec![on];
+    if every_ms > 0 {
+        parts.push(format!("every {}", time(every_ms)));
+    }
+    parts
 }
 
 fn container(container: &model::Container) -> Vec<String> {
@@ -209,12 +214,17 @@ fn placement(requested: Placement) -> Vec<String> {
     if requested == Placement::default() {
         return Vec::new();
     }
+
     let mut parts = vec![requested.policy.name().to_owned()];
     if requested.headroom_percent > 0 {
         parts.push(format!("{}% of each node stay free", requested.headroom_percent));
     }
-    parts.extend((requested.by == By::Measured).then(|| "by measured load".to_owned()));
-    parts.extend(requested.count_disk.then(|| "counting free disk".to_owned()));
+    if requested.by == By::Measured {
+        parts.push("by measured load".to_owned());
+    }
+    if requested.count_disk {
+        parts.push("counting free disk".to_owned());
+    }
     if requested.when_full == WhenFull::Fail {
         parts.push("does not wait for room".to_owned());
     }
@@ -266,23 +276,35 @@ fn process(process: &ProcessOptions) -> Vec<String> {
         terminal,
         port,
     } = process;
+
+    let mut parts = Vec::new();
+    if *terminal {
+        parts.push("at a terminal".to_owned());
+    }
+    if *port {
+        parts.push("has a port".to_owned());
+    }
+
+    if stdin.is_some() {
+        parts.push("reads an uploaded file".to_owned());
+    }
+    if *merge_output {
+        parts.push("stderr in stdout".to_owned());
+    }
     let verb = if output.append { "appends" } else { "writes" };
-    let file =
-        |stream, name: &String| (!name.is_empty()).then(|| format!("{verb} {stream} to {name}"));
-    let (output, error) = (file("output", &output.stdout), file("stderr", &output.stderr));
-    let stdin = stdin.map(|_| "reads an uploaded file".to_owned());
-    let merged = merge_output.then(|| "stderr in stdout".to_owned());
-    let replaced = (!replace.is_empty()).then(|| format!("replaces {replace}"));
-    let umask = umask.map(|umask| format!("umask {umask:03o}"));
-    let nice = nice.map(|nice| format!("nice {nice}"));
-    let ulimits = ulimits.iter().map(Ulimit::to_string);
-    let terminal = terminal.then(|| "at a terminal".to_owned());
-    let port = port.then(|| "has a port".to_owned());
-    [terminal, port, stdin, merged, output, error, replaced, umask, nice]
-        .into_iter()
-        .flatten()
-        .chain(ulimits)
-        .collect()
+    for (stream, name) in [("output", &output.stdout), ("stderr", &output.stderr)] {
+        if !name.is_empty() {
+            parts.push(format!("{verb} {stream} to {name}"));
+        }
+    }
+
+    if !replace.is_empty() {
+        parts.push(format!("replaces {replace}"));
+    }
+    parts.extend(umask.map(|umask| format!("umask {umask:03o}")));
+    parts.extend(nice.map(|nice| format!("nice {nice}")));
+    parts.extend(ulimits.iter().map(Ulimit::to_string));
+    parts
 }
 
 /// In the same units as flags: `90s`, `5m`, `2h`.
@@ -318,7 +340,8 @@ mod tests {
         assert_eq!(rendered(&task, &[]), "");
         task.retries.attempts = 3;
         task.retries.on = Conditions::parse("75,SIGKILL,timeout").unwrap();
-        (task.pending_timeout_ms, task.timeout_ms) = (60_000, 3_600_000);
+        task.pending_timeout_ms = 60_000;
+        task.timeout_ms = 3_600_000;
         task.warn = Some(model::Warn { signal: 10, before_ms: 30_000, ..Default::default() });
         task.max_failed = Some(MaxFailed::Percent(5));
         task.placement = Placement {

@@ -113,7 +113,9 @@ mod tests {
     fn the_last_lines_are_kept() {
         let check = |pieces: &[&str], expected: &[&str]| {
             let mut last = TailBuffer { most: 3, ..TailBuffer::default() };
-            pieces.iter().for_each(|piece| last.add(piece.as_bytes()));
+            for piece in pieces {
+                last.add(piece.as_bytes());
+            }
             assert_eq!(last.lines(), expected, "{pieces:?}");
         };
         check(&["a\nb", "c\n", "d\ne"], &["bc", "d", "e"]);

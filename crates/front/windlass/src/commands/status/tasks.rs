@@ -37,9 +37,13 @@ fn state(task: &TaskStatus) -> TaskState {
     TaskState::overall(task.counts.iter().filter_map(|count| count.state.parse().ok()))
 }
 
-/// The runs that its tasks have submitted, if there are any.
+/// A table of the runs that the tasks of this run have submitted, if there are any.
 pub(super) fn children(answer: &GetRunResponse) -> Option<String> {
-    let run = answer.run.as_ref().filter(|_| !answer.children.is_empty())?.run;
+    if answer.children.is_empty() {
+        return None;
+    }
+    let run = answer.run.as_ref()?.run;
+
     let mut table = Table::new(&[
         ("CHILD", Align::Right),
         ("NAME", Align::Left),

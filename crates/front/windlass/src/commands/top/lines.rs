@@ -14,17 +14,31 @@ const LINE_MAX: usize = 1_000;
 /// The most unfinished lines. Beyond that, the one of the oldest element is treated as finished.
 const PARTIAL_MAX: usize = 256;
 
+/// Identifies one output stream of one attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct StreamKey {
+    task: u32,
+    index: u32,
+    attempt: u32,
+    stream: u32,
+}
+
 /// Lines, oldest first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Lines {
     complete: VecDeque<String>,
-    /// By task, index, attempt and stream.
-    partial: BTreeMap<(u32, u32, u32, u32), String>,
+    /// The unfinished line of each stream.
+    partial: BTreeMap<StreamKey, String>,
 }
 
 impl Lines {
     pub(super) fn add(&mut self, chunk: &OutputChunk) {
-        let key = (chunk.task, chunk.index, chunk.attempt, chunk.stream);
+        let key = StreamKey {
+            task: chunk.task,
+            index: chunk.index,
+            attempt: chunk.attempt,
+            stream: chunk.stream,
+        };
         let prefix = prefix(chunk);
         for piece in String::from_utf8_lossy(&chunk.data).split_inclusive('\n') {
             let line = self.partial.entry(key).or_insert_with(|| prefix.clone());
@@ -33,6 +47,7 @@ impl Lines {
                 self.close(key);
             }
         }
+
         if self.partial.len() > PARTIAL_MAX
             && let Some(key) = self.partial.keys().next().copied()
         {
@@ -40,7 +55,7 @@ impl Lines {
         }
     }
 
-    fn close(&mut self, key: (u32, u32, u32, u32)) {
+    fn close(&mut self, key: StreamKey) {
         let line = self.partial.remove(&key).unwrap_or_default();
         self.complete.push_back(truncated(&line));
         if self.complete.len() > LINES_MAX {

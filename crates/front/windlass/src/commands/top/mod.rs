@@ -96,6 +96,7 @@ impl Top {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut next_frame = Instant::now();
         let mut stale = true;
+
         loop {
             tokio::select! {
                 input = self.inputs.recv() => {

@@ -67,6 +67,7 @@ impl NodePoller {
 
     fn follow(&mut self, id: String) {
         end(self.follow.take());
+
         let mut client = self.client.clone();
         let sender = self.sender.clone();
         self.follow = Some(tokio::spawn(async move {
@@ -88,6 +89,7 @@ impl NodePoller {
                     }
                 }
             };
+
             let input = match ended {
                 Ok(()) => Input::OutputEnded,
                 Err(status) => {

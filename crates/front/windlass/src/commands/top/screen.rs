@@ -129,7 +129,9 @@ mod tests {
         // `command` holds the terminal open.
         drop(command);
         let shown = std::thread::spawn(move || {
-            let (mut master, mut shown, mut piece) = (File::from(master), Vec::new(), [0; 4096]);
+            let mut master = File::from(master);
+            let mut shown = Vec::new();
+            let mut piece = [0; 4096];
             while let Ok(length @ 1..) = master.read(&mut piece) {
                 shown.extend_from_slice(&piece[..length]);
             }

@@ -230,6 +230,8 @@ impl Args {
         })?;
         let capacity =
             Resources { cpu_milli: self.cpus.unwrap_or(0), memory_bytes: self.memory.unwrap_or(0) };
+        let declares_gpus = self.resources.iter().any(|(name, _)| name == gpus::NAME);
+
         let runtimes = self.runtimes.find(&exe)?;
         let mut labels = self.all_labels();
         for (key, value) in runtimes.labels {
@@ -237,6 +239,7 @@ impl Args {
                 labels.push((key.to_owned(), value));
             }
         }
+
         self.proxy.apply()?;
         Ok(Config {
             container_engine: runtimes.engine,
@@ -247,17 +250,13 @@ impl Args {
             labels,
             capacity,
             counted: self.counted(),
-            device_dir: self
-                .resources
-                .iter()
-                .all(|(name, _)| name != gpus::NAME)
-                .then(|| self.device_dir.clone()),
+            device_dir: if declares_gpus { None } else { Some(self.device_dir.clone()) },
             closes_gpus: self.close_gpus,
             exe,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             storage: self.storage_config(),
-            // clap would repeat a URL that it refuses, with any password in it.
             exit_when_alone: self.exit_when_alone.filter(|ms| *ms > 0).map(Duration::from_millis),
+            // These URLs are parsed here, since clap would print an invalid one with its password.
             forward: node::Destination::parse_all(&self.forward)
                 .map_err(|error| Failure::usage(format!("`--forward`: {error}")))?,
             cluster_config,
@@ -384,7 +383,10 @@ fn public_url(text: &str) -> Result<String, &'static str> {
     let is_base =
         model::job::alerts::is_url(text) && text.len() <= 150 && !text.contains(['?', '#']);
     let expected = "expected a URL of at most 150 bytes, such as `https://windlass.example.org`";
-    is_base.then(|| text.trim_end_matches('/').to_owned()).ok_or(expected)
+    if !is_base {
+        return Err(expected);
+    }
+    Ok(text.trim_end_matches('/').to_owned())
 }
 
 #[cfg(test)]

@@ -47,6 +47,7 @@ fn config(args: Args, join: Option<node::Join>) -> Result<daemon::Config, Failur
     let keep_ms = args.keyspace.keep_ms()?;
     let keyspace = args.keyspace.keyspace.zip(keyspace_tls);
     let keyspace = keyspace.map(|(addr, tls)| KeyspaceConfig { addr, tls, keep_ms });
+
     let dir = dirs::data_dir(args.data_dir.clone())?;
     if dirs::holds_other_files(&dir) {
         let dir = dir.display();
@@ -54,15 +55,18 @@ fn config(args: Args, join: Option<node::Join>) -> Result<daemon::Config, Failur
             "`{dir}` contains other files, and the node adds its own; `--data-dir` chooses a separate directory"
         ));
     }
+
     let cluster_config = args.peer.cluster_config(join)?;
     tls.check(cluster_config.requested_roles())?;
-    if args.redirect && cluster_config.requested_roles().is_some_and(|roles| !roles.control) {
+    let is_worker_only = cluster_config.requested_roles().is_some_and(|roles| !roles.control);
+    if args.redirect && is_worker_only {
         return Err(Failure::usage("`--redirect` has no effect on a node that is only a worker")
             .hint("it forwards requests to control nodes: use the flag there"));
     }
-    if keyspace.is_some() && cluster_config.requested_roles().is_some_and(|roles| !roles.control) {
+    if keyspace.is_some() && is_worker_only {
         return Err(needs_control_node());
     }
+
     let collector =
         if args.otlp_sample > 0.0 { traces::collector(args.otlp_endpoint.clone()) } else { None };
     let node = args.node_config(cluster_config, dir, collector.is_some())?;

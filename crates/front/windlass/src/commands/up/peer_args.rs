@@ -62,11 +62,13 @@ impl PeerArgs {
             return Err(Failure::usage(format!("`{address}` is not an address for other nodes"))
                 .hint("write a name or an address and a port, such as `alpha.lan:7401`"));
         }
+
         if self.seed.len() > SEEDS_MAX {
             return Err(Failure::usage(format!("a node has at most {SEEDS_MAX} seeds"))
                 .hint("one reachable member is enough to find the others"));
         }
         let seeds = self.seed.iter().map(|seed| member_address(seed)).collect::<Result<_, _>>()?;
+
         let grace = self.certificate_grace.map(Duration::from_millis);
         let away_ms = self.voter_away.unwrap_or(node::VOTER_AWAY_MS);
         let life = self.certificate_life.map(Duration::from_millis);
@@ -94,9 +96,12 @@ pub(in crate::commands) fn member_address(host: &str) -> Result<String, Failure>
         Failure::usage(format!("`{host}` is not the address of a node"))
             .hint("write a name or an address, and its port for nodes: `alpha.lan:7401`")
     };
+    if host.contains(char::is_whitespace) {
+        return Err(wrong());
+    }
+
     let parts = host_port::parse(host)
         .or_else(|| host_port::split(host).map(|(name, port)| (name, Some(port))));
-    let parts = parts.filter(|_| !host.contains(char::is_whitespace));
     let (name, port) = parts.ok_or_else(wrong)?;
     Ok(host_port::join(name, port.unwrap_or(PORT)))
 }

@@ -80,5 +80,8 @@ fn socket(text: &str) -> Result<PathBuf, String> {
 
 fn program(text: &str) -> Result<PathBuf, String> {
     let is_valid = text.starts_with('/') || text == "none";
-    is_valid.then(|| text.into()).ok_or_else(|| "expected an absolute path, or `none`".to_owned())
+    if !is_valid {
+        return Err("expected an absolute path, or `none`".to_owned());
+    }
+    Ok(text.into())
 }

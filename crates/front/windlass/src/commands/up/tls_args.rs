@@ -110,7 +110,8 @@ mod tests {
     fn the_keyspace_has_tls_by_its_own_address() {
         let args =
             <TestArgs as clap::Parser>::try_parse_from(["up", "--api-name", "a"]).unwrap().args;
-        let (near, far) = ("127.0.0.1:1".parse().unwrap(), "0.0.0.0:2".parse().unwrap());
+        let near = "127.0.0.1:1".parse().unwrap();
+        let far = "0.0.0.0:2".parse().unwrap();
         let modes = |api, keyspace| args.modes(api, Some(keyspace)).unwrap();
         assert!(matches!(
             modes(near, far),

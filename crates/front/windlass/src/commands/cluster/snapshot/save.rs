@@ -198,7 +198,10 @@ impl Read for Pieces {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.taken == self.piece.len() {
             match self.receiver.recv() {
-                Ok(piece) => (self.piece, self.taken) = (piece, 0),
+                Ok(piece) => {
+                    self.piece = piece;
+                    self.taken = 0;
+                }
                 Err(_) => return Ok(0),
             }
         }

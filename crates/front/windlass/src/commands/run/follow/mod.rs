@@ -92,7 +92,7 @@ impl Follow {
         self.client.discover_other_nodes();
         let mut backoff = Retry::new();
         loop {
-            match self.stream(&mut backoff).await {
+            let status = match self.stream(&mut backoff).await {
                 Stop::Ended(end) => {
                     let code = self.ended(&end)?;
                     if !self.json {
@@ -102,23 +102,25 @@ impl Follow {
                 }
                 Stop::Detached => return Ok((self.detached(), None)),
                 Stop::Failed(failure) => return Err(failure),
-                Stop::Lost(status)
-                    if status.code() == Code::AlreadyExists
-                        && working_dir::resolve_links(&mut self.request) => {}
-                Stop::Lost(status) => {
-                    self.bar.clear();
-                    let what = self.what();
-                    let failed = tokio::select! {
-                        waited = backoff.wait(&mut self.client, &what, &status) => waited.err(),
-                        _ = self.interrupts.recv() => match self.interrupted().await {
-                            Some(_) => return Ok((self.detached(), None)),
-                            None => None,
-                        },
-                    };
-                    if let Some(failure) = failed {
-                        return Err(self.with_reconnect_hint(failure));
-                    }
-                }
+                Stop::Lost(status) => status,
+            };
+
+            if status.code() == Code::AlreadyExists && working_dir::resolve_links(&mut self.request)
+            {
+                continue;
+            }
+
+            self.bar.clear();
+            let what = self.what();
+            let failed = tokio::select! {
+                waited = backoff.wait(&mut self.client, &what, &status) => waited.err(),
+                _ = self.interrupts.recv() => match self.interrupted().await {
+                    Some(_) => return Ok((self.detached(), None)),
+                    None => None,
+                },
+            };
+            if let Some(failure) = failed {
+                return Err(self.with_reconnect_hint(failure));
             }
         }
     }
@@ -139,6 +141,7 @@ impl Follow {
                 },
             }
         };
+
         loop {
             tokio::select! {
                 event = events.message() => {
@@ -159,6 +162,7 @@ impl Follow {
                 () = self.bar.step() => {}
                 words = self.queue_reporter.next() => out::note(words),
             }
+
             if let Some(stop) = self.send_cancel().await {
                 return stop;
             }
@@ -189,8 +193,12 @@ impl Follow {
         if self.verbose {
             out::note(format!("run {run} is submitted"));
         }
-        let line = Line::Submitted { run };
-        self.json.then(|| out::json_line(&line).err()).flatten().map(Stop::Failed)
+        if self.json
+            && let Err(failure) = out::json_line(&Line::Submitted { run })
+        {
+            return Some(Stop::Failed(failure));
+        }
+        None
     }
 
     /// Handles Ctrl-C. The user is asked what to do; without a terminal the run is canceled. A second Ctrl-C detaches.
@@ -217,12 +225,18 @@ impl Follow {
     }
 
     async fn send_cancel(&mut self) -> Option<Stop> {
-        let (Cancel::Wanted, Some(run)) = (self.cancel, self.run) else { return None };
+        if self.cancel != Cancel::Wanted {
+            return None;
+        }
+        let run = self.run?;
+
         let mut rpc = self.client.rpc.clone();
-        let reason = "Ctrl-C".to_owned();
-        let actor = user::actor();
-        let call =
-            rpc.cancel(CancelRequest { ids: vec![run.to_string()], reason, actor, force: false });
+        let call = rpc.cancel(CancelRequest {
+            ids: vec![run.to_string()],
+            reason: "Ctrl-C".to_owned(),
+            actor: user::actor(),
+            force: false,
+        });
         tokio::select! {
             answer = call => match answer {
                 Ok(_) => {

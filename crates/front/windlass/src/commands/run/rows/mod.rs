@@ -53,16 +53,18 @@ impl Rows {
         })
     }
 
-    /// The error continues the name of the file.
+    /// Parses a table. An error is worded to follow the name of the file.
     fn parse(text: &str, chosen: Option<u8>) -> Result<Rows, String> {
         if text.contains('\0') {
             return Err("is not text; save the table as CSV".to_owned());
         }
+
         let declared = separator::declared(text);
         let (written, lines_before) = declared.map_or((text, 0), |(_, rest)| (rest, 1));
         let known = chosen.or(declared.map(|(separator, _)| separator));
         let separator = known.map_or_else(|| separator::choose(written), Ok)?;
-        // Spaces belong to a value, unless the heading shows that they are only for the eye.
+
+        // Spaces belong to a value, unless the heading shows that they only align the columns.
         let first = separator::records(written, separator).map_while(Result::ok).next();
         let is_padded = first.is_some_and(|names| names.iter().any(|name| name != name.trim()));
         let text = &*quotes::tidy(written, separator, is_padded).map_err(|(at, what)| {
@@ -72,6 +74,7 @@ impl Rows {
         if has_too_many_rows(text, separator) {
             return Err("has more than 10,000,000 rows; split it into several runs".to_owned());
         }
+
         let line =
             |row: &StringRecord| row.position().map_or(0, |at| line_at(text, at)) + lines_before;
         let mut records = separator::records(text, separator);
@@ -79,6 +82,7 @@ impl Rows {
         let heading = heading.map_err(|error| error.to_string())?;
         let mut rows = separator::records(text, separator).map_while(Result::ok).skip(1);
         let columns = Columns::of(&heading, || rows.any(|row| !row[0].is_empty()));
+
         let mut json = String::from("[");
         let mut doubt = doubt(&heading, text);
         for row in records {
@@ -98,6 +102,7 @@ impl Rows {
         if json.pop() == Some('[') {
             return Err("has no rows below the names of its columns".to_owned());
         }
+
         let fields = columns.names.into_iter().filter(|name| !name.is_empty());
         Ok(Rows { fields: fields.collect(), json: json + "]", doubt })
     }
@@ -155,16 +160,21 @@ fn doubt(heading: &StringRecord, text: &str) -> Option<String> {
     let first = lines.next()?;
     let stands_apart =
         lines.next() == Some("") && lines.take(2).filter(|line| !line.is_empty()).count() == 2;
-    let looks_like = match () {
-        () if heading.len() == 1 && heading[0].contains([',', ';', '\t', '|']) => {
-            return Some(
-                "the table has one column; `--separator` names what splits it into more".to_owned(),
-            );
-        }
-        () if heading.iter().all(|name| name.parse().is_ok_and(f64::is_finite)) => "values",
-        () if first.starts_with("# ") => "a comment",
-        () if stands_apart => "a title",
-        () => return None,
+
+    if heading.len() == 1 && heading[0].contains([',', ';', '\t', '|']) {
+        return Some(
+            "the table has one column; `--separator` names what splits it into more".to_owned(),
+        );
+    }
+
+    let looks_like = if heading.iter().all(|name| name.parse().is_ok_and(f64::is_finite)) {
+        "values"
+    } else if first.starts_with("# ") {
+        "a comment"
+    } else if stands_apart {
+        "a title"
+    } else {
+        return None;
     };
     Some(format!("the first row is used as the column names, but looks like {looks_like}"))
 }

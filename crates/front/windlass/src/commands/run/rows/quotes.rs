@@ -10,30 +10,31 @@ pub(super) fn tidy(text: &str, separator: u8, trims: bool) -> Result<Cow<'_, str
     if !trims && !text.contains('"') {
         return Ok(text.into());
     }
+
     let ends = [char::from(separator), '\r', '\n'];
     let is_space = |c: char| c == ' ' && separator != b' ';
     let mut tidy = String::with_capacity(text.len());
     let mut rest = text;
     while !rest.is_empty() {
+        let offset = text.len() - rest.len();
         let found = quoted(rest.trim_start_matches(is_space));
         let found = found.map(|(value, after)| (value, after.trim_start_matches(is_space)));
         let (value, after) = match found {
             Some((value, after)) if after.is_empty() || after.starts_with(ends) => (value, after),
             Some(_) if rest.starts_with('"') => {
-                return Err((
-                    text.len() - rest.len(),
-                    "whose value continues after the next quote",
-                ));
+                return Err((offset, "whose value continues after the next quote"));
             }
             None if rest.starts_with('"') => {
-                return Err((text.len() - rest.len(), "that is never closed"));
+                return Err((offset, "that is never closed"));
             }
             _ => {
                 let (value, after) = rest.split_at(rest.find(ends).unwrap_or(rest.len()));
-                // A quote must not come to stand first.
-                (if trims && !value.trim().starts_with('"') { value.trim() } else { value }, after)
+                // Trimming must not move a quote to the start, where it would open a quoted value.
+                let may_trim = trims && !value.trim().starts_with('"');
+                (if may_trim { value.trim() } else { value }, after)
             }
         };
+
         let (end, next) = after.split_at(after.len().min(1));
         tidy.extend([value, end]);
         rest = next;

@@ -4,11 +4,23 @@ use csv::StringRecord;
 
 use super::quotes;
 
-/// What is tried, with its word and its value of `--separator`.
-const USUAL: [(u8, &str, &str); 3] =
-    [(b'\t', "tabs", "tab"), (b';', "semicolons", "';'"), (b',', "commas", ",")];
+/// The separators that are tried if none is given.
+const USUAL: [Separator; 3] = [
+    Separator { byte: b'\t', plural: "tabs", flag_value: "tab" },
+    Separator { byte: b';', plural: "semicolons", flag_value: "';'" },
+    Separator { byte: b',', plural: "commas", flag_value: "," },
+];
 /// How many rows decide.
 const ROWS_MAX: usize = 100;
+
+#[derive(Clone, Copy)]
+struct Separator {
+    byte: u8,
+    /// Its name in messages.
+    plural: &'static str,
+    /// The value of `--separator` that chooses it, quoted for a shell.
+    flag_value: &'static str,
+}
 
 /// The value of `--separator`.
 pub(in super::super) fn parse(text: &str) -> Result<u8, String> {
@@ -49,7 +61,7 @@ pub(super) fn filled(row: &StringRecord) -> usize {
 
 /// How the first rows look with one separator.
 struct Reading {
-    usual: (u8, &'static str, &'static str),
+    separator: Separator,
     columns: usize,
     /// There are several columns, and each row has a value for each.
     fits: bool,
@@ -58,13 +70,15 @@ struct Reading {
 }
 
 impl Reading {
-    fn of(text: &str, usual: (u8, &'static str, &'static str)) -> Reading {
-        let text = quotes::tidy(text, usual.0, false).unwrap_or(text.into());
-        let rows = Vec::from_iter(records(&text, usual.0).map_while(Result::ok).take(ROWS_MAX));
+    fn of(text: &str, separator: Separator) -> Reading {
+        let text = quotes::tidy(text, separator.byte, false).unwrap_or(text.into());
+        let rows =
+            Vec::from_iter(records(&text, separator.byte).map_while(Result::ok).take(ROWS_MAX));
+
         let (columns, needed) = rows.first().map_or((0, 0), |first| (first.len(), filled(first)));
         let below = || rows.iter().skip(1);
         Reading {
-            usual,
+            separator,
             columns,
             fits: columns > 1 && below().all(|row| row.len() >= needed && filled(row) <= columns),
             splits_rows: 2 * below().filter(|row| row.len() > 1).count() > below().count(),
@@ -72,25 +86,29 @@ impl Reading {
     }
 }
 
-/// The one separator with which the first rows are a table. The error continues the name of the file.
+/// The one separator with which the first rows are a table. An error is worded to follow the name
+/// of the file.
 pub(super) fn choose(text: &str) -> Result<u8, String> {
     let readings = USUAL.map(|usual| Reading::of(text, usual));
-    let mut fitting = readings.iter().filter(|one| one.fits).map(|one| one.usual);
+    let mut fitting = readings.iter().filter(|one| one.fits).map(|one| one.separator);
     match (fitting.next(), fitting.next()) {
-        (Some((separator, ..)), None) => return Ok(separator),
-        (Some((_, one, one_flag)), Some((_, other, other_flag))) => {
+        (Some(only), None) => return Ok(only.byte),
+        (Some(one), Some(other)) => {
             return Err(format!(
-                "can be split at its {one} or at its {other}; choose with `--separator {one_flag}` or `--separator {other_flag}`"
+                "can be split at its {} or at its {}; choose with `--separator {}` or `--separator {}`",
+                one.plural, other.plural, one.flag_value, other.flag_value
             ));
         }
         _ => {}
     }
+
     let widest = readings.iter().max_by_key(|one| one.columns).filter(|one| one.columns > 1);
     match (widest, readings.iter().find(|one| one.splits_rows)) {
         // Reading it shows which row is wrong.
-        (Some(widest), _) => Ok(widest.usual.0),
-        (None, Some(Reading { usual: (separator, word, _), .. })) => {
-            let other = if *separator == b',' { "tab" } else { "," };
+        (Some(widest), _) => Ok(widest.separator.byte),
+        (None, Some(Reading { separator, .. })) => {
+            let word = separator.plural;
+            let other = if separator.byte == b',' { "tab" } else { "," };
             Err(format!(
                 "has {word} in its rows, but none in the first, which must name the columns; remove a title above the names, or add `--separator {other}` if there is one column"
             ))

@@ -22,6 +22,14 @@ const BAR_FROM: u16 = 100;
 /// A column that is only shown if a run has failed elements.
 const FAILED: &str = "FAILED";
 
+/// Which optional columns the table of runs has.
+#[derive(Clone, Copy)]
+struct OptionalColumns {
+    failed: bool,
+    gpus: bool,
+    owner: bool,
+}
+
 pub(super) fn render(state: &State, area: Rect, buffer: &mut Buffer) {
     let nodes = state.snapshot.as_ref().map_or(&[][..], |snapshot| &snapshot.nodes);
     let height = u16::try_from(nodes.len()).unwrap_or(u16::MAX).min(area.height / NODES_PART);
@@ -38,33 +46,35 @@ pub(super) fn render(state: &State, area: Rect, buffer: &mut Buffer) {
 fn node(node: &NodeStatus, room: usize, bars: bool) -> Line<'_> {
     let mut name = truncate(&node.name, room);
     name.push_str(&" ".repeat(room.saturating_sub(width(&name)) + 2));
-    let has = node.capacity.clone().unwrap_or_default();
+
+    let total = node.capacity.clone().unwrap_or_default();
     let taken = node.reserved.clone().unwrap_or_default();
-    let bar = |taken: u64, has: u64| {
-        let full = (BAR as u64 * taken).checked_div(has.max(taken)).unwrap_or(0) as usize;
+    let bar = |taken: u64, total: u64| {
+        let full = (BAR as u64 * taken).checked_div(total.max(taken)).unwrap_or(0) as usize;
         if bars {
             format!("[{}{}] ", "#".repeat(full), " ".repeat(BAR - full))
         } else {
             String::new()
         }
     };
-    let gpus = match [&taken, &has].map(|of| Counted::from(of).get(model::gpus::NAME)) {
+    let gpus = match [&taken, &total].map(|of| Counted::from(of).get(model::gpus::NAME)) {
         [_, 0] => String::new(),
-        // Thousandths, as those of CPUs.
-        [taken, has] => {
-            format!("  gpus {}{}/{}", bar(taken, has), text::cpus(taken), text::cpus(has))
+        // GPUs are counted in thousandths, like CPUs.
+        [taken, total] => {
+            format!("  gpus {}{}/{}", bar(taken, total), text::cpus(taken), text::cpus(total))
         }
     };
+
     Line::from(vec![
         Span::styled(name, Modifier::BOLD),
         state_span(&node.state),
         Span::raw(format!(
             "  cpus {}{}/{}{gpus}  memory {}/{}  running {}  waiting {}",
-            bar(taken.cpu_milli, has.cpu_milli),
+            bar(taken.cpu_milli, total.cpu_milli),
             text::cpus(taken.cpu_milli),
-            text::cpus(has.cpu_milli),
+            text::cpus(total.cpu_milli),
             text::size(taken.memory_bytes),
-            text::size(has.memory_bytes),
+            text::size(total.memory_bytes),
             node.running,
             node.waiting,
         )),
@@ -74,51 +84,52 @@ fn node(node: &NodeStatus, room: usize, bars: bool) -> Line<'_> {
 fn runs(state: &State, area: Rect, buffer: &mut Buffer) {
     let shown = state.runs();
     if shown.is_empty() {
-        let why = match (&state.snapshot, state.filter.is_empty()) {
-            (None, _) => "",
-            (Some(_), true) => "no runs yet: `windlass run -- echo hello` makes one",
-            (Some(_), false) => "no run has these words; esc shows all",
+        let why = if state.snapshot.is_none() {
+            ""
+        } else if state.filter.is_empty() {
+            "no runs yet: `windlass run -- echo hello` makes one"
+        } else {
+            "no run has these words; esc shows all"
         };
         Line::styled(why, style(Tone::Quiet)).render(area, buffer);
         return;
     }
+
     let title = match state.filter.as_str() {
         "" => "COMMAND".to_owned(),
         filter => format!("COMMAND (only `{filter}`)"),
     };
-    let right = |text: String| Cell::from(Line::from(text).alignment(Alignment::Right));
-    let some_failed = shown.iter().any(|run| ps::some_have_failed(run));
-    let mut head = vec![
-        right("RUN".into()),
-        Cell::from("NAME"),
-        Cell::from("STATE"),
-        right("DONE".into()),
-        right("TOOK".into()),
-    ];
-    head.extend(some_failed.then(|| right(FAILED.into())));
-    let has_gpus = shown.iter().any(|run| ps::has_gpus(run));
-    head.extend(has_gpus.then(|| right("GPUS".into())));
-    let has_owners = are_several(shown.iter().map(|run| &run.owner));
-    head.extend(has_owners.then(|| Cell::from("OWNER")));
-    head.push(Cell::from(title));
+    let optional = OptionalColumns {
+        failed: shown.iter().any(|run| ps::some_have_failed(run)),
+        gpus: shown.iter().any(|run| ps::has_gpus(run)),
+        owner: are_several(shown.iter().map(|run| &run.owner)),
+    };
     let names = name_width(usize::from(area.width));
-    let rows =
-        shown.iter().map(|run| row(run, names, state.now_ms, (some_failed, has_gpus, has_owners)));
     let widest = |cell: &dyn Fn(&RunSummary) -> String, head: &str| {
         let widths = shown.iter().map(|run| width(&cell(run)));
         Constraint::Length(widths.max().unwrap_or(0).max(head.len()) as u16)
     };
-    let mut widths = vec![
-        widest(&|run| run.run.to_string(), "RUN"),
-        widest(&|run| name(run, names), "NAME"),
-        Constraint::Length(9),
-        widest(&done, "DONE"),
-        Constraint::Length(8),
+
+    let mut columns = vec![
+        (right("RUN".into()), widest(&|run| run.run.to_string(), "RUN")),
+        (Cell::from("NAME"), widest(&|run| name(run, names), "NAME")),
+        (Cell::from("STATE"), Constraint::Length(9)),
+        (right("DONE".into()), widest(&done, "DONE")),
+        (right("TOOK".into()), Constraint::Length(8)),
     ];
-    widths.extend(some_failed.then(|| widest(&ps::failures, FAILED)));
-    widths.extend(has_gpus.then(|| widest(&ps::gpus, "GPUS")));
-    widths.extend(has_owners.then(|| widest(&|run| printable(&run.owner), "OWNER")));
-    widths.push(Constraint::Fill(1));
+    if optional.failed {
+        columns.push((right(FAILED.into()), widest(&ps::failures, FAILED)));
+    }
+    if optional.gpus {
+        columns.push((right("GPUS".into()), widest(&ps::gpus, "GPUS")));
+    }
+    if optional.owner {
+        columns.push((Cell::from("OWNER"), widest(&|run| printable(&run.owner), "OWNER")));
+    }
+    columns.push((Cell::from(title), Constraint::Fill(1)));
+
+    let (head, widths): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
+    let rows = shown.iter().map(|run| row(run, names, state.now_ms, optional));
     let table = Table::new(rows, widths)
         .header(Row::new(head).style(Modifier::BOLD))
         .row_highlight_style(Modifier::REVERSED);
@@ -126,13 +137,7 @@ fn runs(state: &State, area: Rect, buffer: &mut Buffer) {
     StatefulWidget::render(table, area, buffer, &mut at);
 }
 
-fn row(
-    run: &RunSummary,
-    names: usize,
-    now_ms: u64,
-    (some_failed, has_gpus, has_owners): (bool, bool, bool),
-) -> Row<'_> {
-    let right = |text: String| Cell::from(Line::from(text).alignment(Alignment::Right));
+fn row(run: &RunSummary, names: usize, now_ms: u64, optional: OptionalColumns) -> Row<'_> {
     let mut cells = vec![
         right(run.run.to_string()),
         Cell::from(name(run, names)),
@@ -140,11 +145,21 @@ fn row(
         right(done(run)),
         right(ps::took(run, now_ms)),
     ];
-    cells.extend(some_failed.then(|| right(ps::failures(run))));
-    cells.extend(has_gpus.then(|| right(ps::gpus(run))));
-    cells.extend(has_owners.then(|| Cell::from(printable(&run.owner))));
+    if optional.failed {
+        cells.push(right(ps::failures(run)));
+    }
+    if optional.gpus {
+        cells.push(right(ps::gpus(run)));
+    }
+    if optional.owner {
+        cells.push(Cell::from(printable(&run.owner)));
+    }
     cells.push(Cell::from(printable(&crate::commands::ps::command(run))));
     Row::new(cells)
+}
+
+fn right(text: String) -> Cell<'static> {
+    Cell::from(Line::from(text).alignment(Alignment::Right))
 }
 
 fn name(run: &RunSummary, most: usize) -> String {

@@ -184,25 +184,29 @@ impl State {
     fn key(&mut self, key: Key) -> Vec<Effect> {
         self.message = None;
         match (&mut self.prompt, key) {
-            (_, Key::Quit) => return vec![Effect::Quit],
+            (_, Key::Quit) => vec![Effect::Quit],
             (Prompt::Filter, key) => {
                 self.filter_key(key);
-                return Vec::new();
+                Vec::new()
             }
             (Prompt::Cancel(id), key) => {
                 let id = std::mem::take(id);
                 self.prompt = Prompt::None;
-                return match key {
+                match key {
                     Key::Char('y') => vec![Effect::Cancel(id), Effect::Refresh(self.open_run())],
                     _ => Vec::new(),
-                };
+                }
             }
             (Prompt::Help, _) => {
                 self.prompt = Prompt::None;
-                return Vec::new();
+                Vec::new()
             }
-            (Prompt::None, _) => {}
+            (Prompt::None, key) => self.command_key(key),
         }
+    }
+
+    /// Handles a key while no prompt is open.
+    fn command_key(&mut self, key: Key) -> Vec<Effect> {
         match key {
             Key::Char('q') => vec![Effect::Quit],
             Key::Char('?') => {

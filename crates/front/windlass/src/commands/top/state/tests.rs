@@ -53,7 +53,8 @@ fn the_selection_stays_when_new_runs_appear() {
 #[test]
 fn unfinished_runs_come_first() {
     let ended = |number| RunSummary { ended_ms: 1, ..run(number, "") };
-    let (mut state, runs) = (started(), vec![ended(4), run(3, ""), ended(2), run(1, "")]);
+    let mut state = started();
+    let runs = vec![ended(4), run(3, ""), ended(2), run(1, "")];
     state.handle(Input::Polled(Box::new(Snapshot { runs, ..Default::default() })));
     assert_eq!(Vec::from_iter(state.runs().iter().map(|run| run.run)), [3, 1, 4, 2]);
 }
