@@ -97,7 +97,9 @@ impl<'a, N: Node> Verdict<'a, N> {
 
     /// Fails at the first difference; returns a summary.
     pub fn check(mut self, accepted: &[Accepted], rng: &mut Rng) -> String {
-        accepted.iter().for_each(|accepted| self.check_run(accepted, rng));
+        for accepted in accepted {
+            self.check_run(accepted, rng);
+        }
         assert!(
             self.task_log.is_empty(),
             "tasks ran that were not submitted: {:#?}",

@@ -24,7 +24,9 @@ pub(crate) fn run(fleet: &Fleet, steps: Vec<Step>, rng: &mut Rng) {
         match steps[0].load {
             Load::Idle => steps.iter().for_each(|step| round.inject(step, rng)),
             Load::Busy => work::during(fleet, rng, |work, rng| {
-                steps.iter().for_each(|step| round.inject_while_busy(step, work, rng));
+                for step in steps {
+                    round.inject_while_busy(step, work, rng);
+                }
                 round.say("the work is judged");
             }),
         }

@@ -153,7 +153,9 @@ impl Daemon {
         // The daemon may just have started another supervisor.
         poll(PATIENCE, || {
             let left = [self.supervisors_and_guards(), self.tasks()].concat();
-            left.iter().for_each(|pid| signal(*pid, Signal::KILL));
+            for pid in &left {
+                signal(*pid, Signal::KILL);
+            }
             if left.is_empty() { Ok(()) } else { Err(format!("the processes {left:?} run")) }
         })
     }
@@ -255,7 +257,9 @@ impl Drop for Daemon {
             self.kill();
             // A wrapper such as `faketime` has the daemon as its child.
             let wrapped = processes::with_arguments(&[&self.file("ready").to_string_lossy()]);
-            wrapped.into_iter().for_each(|pid| signal(pid, Signal::KILL));
+            for pid in wrapped {
+                signal(pid, Signal::KILL);
+            }
         }
         if !self.keeps_supervisor {
             self.kill_supervisor();

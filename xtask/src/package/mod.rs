@@ -81,7 +81,9 @@ fn build(Options { out, profile, kinds }: &Options) -> Result<PathBuf> {
             Kind::Image => vec![image::build(&binary, &work, out)?],
             Kind::Wheels => wheels::build(&binary, &work, out)?.to_vec(),
         };
-        made.iter().for_each(|path| println!("{}", path.display()));
+        for path in &made {
+            println!("{}", path.display());
+        }
     }
     std::fs::remove_dir_all(&work).with_context(|| format!("removing `{}`", work.display()))?;
     Ok(binary)

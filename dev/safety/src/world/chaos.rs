@@ -186,7 +186,9 @@ impl World {
         self.heal_partition();
         self.all_join_again();
         let muted = self.muted_links();
-        muted.into_iter().for_each(|link| self.break_link(link, 100 * MS));
+        for link in muted {
+            self.break_link(link, 100 * MS);
+        }
         if self.profile.reopen {
             self.open_links().into_iter().for_each(|link| self.break_link(link, 100 * MS));
         }

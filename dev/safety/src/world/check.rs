@@ -70,7 +70,9 @@ impl World {
                 broken = Some(format!("more than {most} processes of {element:?}'s task live"));
             }
         }
-        broken.into_iter().for_each(|what| self.broken(what));
+        if let Some(what) = broken {
+            self.broken(what);
+        }
     }
 
     /// Compares the state of a control part with that of the others at the same index.

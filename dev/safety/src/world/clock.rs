@@ -242,7 +242,9 @@ impl World {
                     self.now_us,
                 );
                 let broken = self.clock.seal((leader, number), stamp_ms, self.now_us);
-                broken.into_iter().for_each(|what| self.broken(what));
+                if let Some(what) = broken {
+                    self.broken(what);
+                }
             }
             _ => self.seal_of_many((leader, number), stamp_ms),
         }

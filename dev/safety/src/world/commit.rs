@@ -220,7 +220,9 @@ impl World {
             | Event::Marked(_)
             | Event::Changed(_) => None,
         };
-        broken.into_iter().for_each(|what| self.broken(what));
+        if let Some(what) = broken {
+            self.broken(what);
+        }
     }
 
     /// Records a new run.
@@ -263,7 +265,9 @@ impl World {
         }
         self.oracle.outcomes.insert(ended.attempt, ended.outcome.clone());
         let broken = self.oracle.note_end(ended, now);
-        broken.into_iter().for_each(|what| self.broken(what));
+        if let Some(what) = broken {
+            self.broken(what);
+        }
         ended.state.and_then(|state| self.oracle.element_ends(ended.attempt.element, state))
     }
 

@@ -44,7 +44,9 @@ impl World {
         let can = |at: &usize| self.has_majority(*at) && self.is_right(*at);
         let able: Vec<usize> = (0..self.hosts.len()).filter(can).collect();
         let host = self.rng.pick(&able).copied();
-        host.into_iter().for_each(|host| _ = self.elect(host));
+        if let Some(host) = host {
+            _ = self.elect(host);
+        }
         host.is_some()
     }
 

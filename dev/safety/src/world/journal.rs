@@ -189,7 +189,9 @@ impl World {
         if written && self.crashes_at_write() {
             note!(self, "journal: crash after batch {number} is written");
             let host = self.host(life);
-            host.into_iter().for_each(|host| self.crash_control(host, 0));
+            if let Some(host) = host {
+                self.crash_control(host, 0);
+            }
         }
     }
 

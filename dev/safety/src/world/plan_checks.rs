@@ -86,7 +86,9 @@ fn takers(state: &State, input: &PlacementInput) -> Takers {
         takers.map(|(id, availability)| (*id, availability.has_offer)).collect();
     if takers.len() == 1 {
         // A single node counts as having made an offer.
-        takers.values_mut().for_each(|has_offer| *has_offer = true);
+        for has_offer in takers.values_mut() {
+            *has_offer = true;
+        }
     }
     takers
 }

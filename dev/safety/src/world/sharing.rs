@@ -117,7 +117,9 @@ impl World {
             broken.extend(gang.and_then(|gang| self.wrong_gang((run, task), gang, &members)));
         }
         broken.extend(self.oracle.partial_gang());
-        broken.into_iter().for_each(|what| self.broken(what));
+        for what in broken {
+            self.broken(what);
+        }
     }
 
     fn passed_quota(&mut self, owner: &str) -> Option<String> {

@@ -175,7 +175,9 @@ impl World {
             Some(to_supervisor::Kind::Start(start)) => {
                 let (first, count, seen) = (start.seq, start.items.len(), supervisor.seen);
                 let news = supervisor.enqueue(&start);
-                news.into_iter().for_each(|kind| self.notify_daemon(node, kind));
+                for kind in news {
+                    self.notify_daemon(node, kind);
+                }
                 note!(self, "node {node}: {count} to start from {first}, seen {seen:?}");
                 if self.is_lease_over(node) {
                     self.stop_for_lease(node, id);
@@ -327,7 +329,9 @@ impl World {
         if held.is_empty() {
             return self.end_supervisor(node);
         }
-        held.into_iter().for_each(|attempt| self.stop(node, id, attempt, StopCause::Down));
+        for attempt in held {
+            self.stop(node, id, attempt, StopCause::Down);
+        }
     }
 
     /// Ends a waiting attempt at once, and asks a running one to end.

@@ -55,7 +55,9 @@ fn a_worker_behind_nat_streams_output_and_survives_its_control_node() {
     let (mut dies, live): (Vec<_>, Vec<_>) =
         controls.iter().partition(|control| control.host.addr == control_node);
     let readers: Vec<Reader> = live.iter().map(|control| Reader::follow(control, &run)).collect();
-    readers.iter().for_each(|reader| assert_eq!(reader.next(), "one"));
+    for reader in &readers {
+        assert_eq!(reader.next(), "one");
+    }
 
     dies.pop().unwrap().kill();
     let killed = Instant::now();
@@ -66,14 +68,18 @@ fn a_worker_behind_nat_streams_output_and_survives_its_control_node() {
         _ => Ok(()),
     });
     task_log.touch("one");
-    readers.iter().for_each(|reader| assert_eq!(reader.next(), "two"));
+    for reader in &readers {
+        assert_eq!(reader.next(), "two");
+    }
     // By now the lease must have been renewed through the other node.
     find(|| match killed.elapsed() {
         passed if passed > LEASE * 2 => Ok(()),
         passed => Err(format!("only {passed:?} have passed")),
     });
     task_log.touch("two");
-    readers.iter().for_each(|reader| assert_eq!(reader.next(), "three"));
+    for reader in &readers {
+        assert_eq!(reader.next(), "three");
+    }
     task_log.touch("three");
     for control in live {
         let wait = control.windlass(&["wait", &run]).output().unwrap();

@@ -66,7 +66,9 @@ fn events_are_delivered_under_load() {
         });
         let results: Vec<_> = (0..30).map(|_| node.windlass(&["events", "--json"])).collect();
         done.store(true, Ordering::Relaxed);
-        submitters.into_iter().for_each(|one| one.join().unwrap());
+        for one in submitters {
+            one.join().unwrap();
+        }
         let failed: Vec<_> = results.iter().filter(|shown| !shown.0.status.success()).collect();
         assert!(failed.is_empty(), "{} of 30 failed: {}", failed.len(), failed[0]);
     });

@@ -29,7 +29,9 @@ fn check(node: &Node, name: &str, args: &[&str]) {
         Err(_) => text.lines().map(|line| serde_json::from_str(line).unwrap()).collect(),
     };
     assert!(!values.is_empty(), "{args:?}: {shown}");
-    values.iter().for_each(|value| hold(name, value));
+    for value in &values {
+        hold(name, value);
+    }
 }
 
 #[test]

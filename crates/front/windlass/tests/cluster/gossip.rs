@@ -36,7 +36,9 @@ pub(crate) fn the_cluster_finds_itself_after_every_control_node_has_moved() {
     assert_eq!(peer(&calls), "", "it has joined through a worker, and does not listen");
     controls.iter().chain([&calls]).for_each(|node| until_stored(node, &listens, true));
 
-    controls.iter_mut().for_each(|node| node.stop());
+    for node in &mut controls {
+        node.stop();
+    }
     // None of them is ready before it has found another.
     std::thread::scope(|scope| {
         let harness = &harness;

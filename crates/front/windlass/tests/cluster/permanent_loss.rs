@@ -160,7 +160,9 @@ pub(crate) fn moved_nodes_find_each_other_through_the_remaining_one() {
     let harness = Harness::new();
     let mut nodes = harness.three();
     let stays = nodes[0].ready["peer"].as_str().unwrap().to_owned();
-    nodes.iter_mut().for_each(|node| node.kill());
+    for node in &mut nodes {
+        node.kill();
+    }
     std::thread::scope(|scope| {
         for (node, peer) in nodes.iter_mut().zip([stays.as_str(), "127.0.0.1:0", "127.0.0.1:0"]) {
             let harness = &harness;

@@ -21,7 +21,9 @@ fn until_state(harness: &Harness, at: &Node, name: &str, state: &str) {
 fn three(harness: &Harness) -> [Node; 3] {
     let a = harness.start_first("a");
     let [b, c] = ["b", "c"].map(|name| harness.join(name, &a, "worker"));
-    ["b", "c"].iter().for_each(|name| until_state(harness, &a, name, "ready"));
+    for name in ["b", "c"] {
+        until_state(harness, &a, name, "ready");
+    }
     [a, b, c]
 }
 

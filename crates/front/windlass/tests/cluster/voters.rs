@@ -23,11 +23,15 @@ fn the_next_leader_completes_a_change_of_voters() {
     until("it is about to let them vote", || {
         harness.log(first.name).contains("Promote").then_some(())
     });
-    others.iter().for_each(|node| node.signal(Signal::STOP));
+    for node in &others {
+        node.signal(Signal::STOP);
+    }
     signal(first.supervisor_pid(), Signal::CONT);
     until("the change has begun", || (status(&harness, &first)?["changing"] == true).then_some(()));
     first.kill();
-    others.iter().for_each(|node| node.signal(Signal::CONT));
+    for node in &others {
+        node.signal(Signal::CONT);
+    }
     first.restart(&harness);
 
     let [b, c] = &others;

@@ -220,7 +220,9 @@ impl World {
         if self.oracle.state.locks().size(POOL) < 2 && !self.oracle.state.runs().is_empty() {
             commands.push(set_pool(3));
         }
-        commands.into_iter().for_each(|command| self.request(ClientRequest::Jobs(command)));
+        for command in commands {
+            self.request(ClientRequest::Jobs(command));
+        }
     }
 }
 

@@ -24,7 +24,9 @@ impl Lab {
     fn new() -> Lab {
         let (network, home) = (Network::new(), Home::new());
         let dir = home.path();
-        ["nvidia0", "nvidia1"].iter().for_each(|gpu| std::fs::write(dir.join(gpu), "").unwrap());
+        for gpu in ["nvidia0", "nvidia1"] {
+            std::fs::write(dir.join(gpu), "").unwrap();
+        }
         let control = Machine::new("c", network.host(1), "control", &dir);
         let mut worker = Machine::new("w", network.host_behind_nat(11), "worker", &dir);
         worker.flags = vec![format!("--device-dir={}", dir.display()), "--close-gpus".to_owned()];
@@ -119,7 +121,9 @@ fn open_mpi_5_makes_one_world_by_mpirun_and_no_lone_ranks_by_srun() {
     let workers = [("m1", 21), ("m2", 22)].map(|(name, number)| {
         Machine::new(name, lab.network.host(number), "worker", &lab.home.path())
     });
-    workers.iter().for_each(|worker| worker.join(&lab.control));
+    for worker in &workers {
+        worker.join(&lab.control);
+    }
     let program = "import os; from mpi4py import MPI\n\
         ranks = MPI.COMM_WORLD.gather(os.environ['WINDLASS_GANG_RANK'])\nif ranks: print(*sorted(ranks))";
     std::fs::write(lab.home.path().join("world.py"), program).unwrap();

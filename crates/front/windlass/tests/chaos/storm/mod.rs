@@ -80,7 +80,9 @@ fn cluster(
     let machines = Vec::from_iter(machines.into_iter().map(prepare));
     let (first, others) = machines.split_first().unwrap();
     first.start_first();
-    others.iter().for_each(|machine| machine.join(first));
+    for machine in others {
+        machine.join(first);
+    }
     first.until_voters(3);
     machines
 }

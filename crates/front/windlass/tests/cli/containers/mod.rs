@@ -23,7 +23,9 @@ const EAT: &str = "exec dd if=/dev/zero of=/dev/null bs=64M count=1";
 /// Makes a root file system with busybox in `dir`, and `dir.tar` of it.
 pub(crate) fn make_root(dir: &Path) {
     testkit::needs::programs(&["busybox"]);
-    ["bin", "etc", "tmp"].iter().for_each(|name| fs::create_dir_all(dir.join(name)).unwrap());
+    for name in ["bin", "etc", "tmp"] {
+        fs::create_dir_all(dir.join(name)).unwrap();
+    }
     fs::set_permissions(dir.join("tmp"), fs::Permissions::from_mode(0o1777)).unwrap();
     fs::copy("/bin/busybox", dir.join("bin/busybox")).unwrap();
     for name in "sh cat dd echo env grep id ls mkdir pwd rm sleep stty touch tr true tty".split(' ')

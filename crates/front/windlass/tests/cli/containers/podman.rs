@@ -37,7 +37,9 @@ impl Podman {
         let dir = podman.dir.path();
         make_root(&dir.join("image"));
         fs::write(dir.join("settings"), SETTINGS).unwrap();
-        ["etc/cdi", "work"].iter().for_each(|name| fs::create_dir_all(dir.join(name)).unwrap());
+        for name in ["etc/cdi", "work"] {
+            fs::create_dir_all(dir.join(name)).unwrap();
+        }
         let device = json!({ "path": "/dev/nvidia0", "hostPath": "/dev/zero" });
         let devices = [json!({ "name": "0", "containerEdits": { "deviceNodes": [device] } })];
         let described =

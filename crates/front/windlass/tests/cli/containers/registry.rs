@@ -109,9 +109,9 @@ fn only_images_that_the_node_has_pulled_go_when_the_disk_is_low() {
         state,
     );
     let set_use = |time| {
-        records
-            .iter()
-            .for_each(|record| fs::File::open(record.path()).unwrap().set_modified(time).unwrap())
+        for record in &records {
+            fs::File::open(record.path()).unwrap().set_modified(time).unwrap();
+        }
     };
     let removed = || images.remove_unused().unwrap().len();
     set_use(std::time::UNIX_EPOCH);

@@ -100,9 +100,9 @@ fn another_user_runs_in_a_directory_of_root() {
     testkit::needs::root();
     let node = home().up();
     let root = node.home().path().join("root");
-    ["run", "var/tmp", "srv", "secret"]
-        .iter()
-        .for_each(|dir| fs::create_dir_all(root.join(dir)).unwrap());
+    for dir in ["run", "var/tmp", "srv", "secret"] {
+        fs::create_dir_all(root.join(dir)).unwrap();
+    }
     symlink("/run", root.join("var/run")).unwrap();
     fs::write(root.join("etc/hosts"), "of the image").unwrap();
     fs::write(root.join("secret/key"), "hidden").unwrap();

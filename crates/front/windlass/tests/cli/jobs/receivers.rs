@@ -233,7 +233,9 @@ fn jobs_start_one_another_but_never_in_a_circle() {
     };
     std::fs::create_dir(node.home().path().join("jobs")).unwrap();
     refused(line(&node, "apply jobs"), "has no job files");
-    [("a", "b"), ("b", "c"), ("c", "")].into_iter().for_each(|(name, next)| job(name, next));
+    for (name, next) in [("a", "b"), ("b", "c"), ("c", "")] {
+        job(name, next);
+    }
     write(&node, "jobs/README.md", "not a job");
     done(line(&node, "apply jobs"));
     done(line(&node, "plan jobs"));

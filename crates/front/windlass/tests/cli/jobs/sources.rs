@@ -19,7 +19,9 @@ fn only_the_jobs_of_that_source_and_owner_are_removed() {
     let dir = node.home().path().join("jobs");
     std::fs::create_dir(&dir).unwrap();
     refused(line(&node, "apply jobs --source git --prune"), "has no");
-    ["a", "b", "c"].iter().for_each(|name| write(&node, &format!("jobs/{name}.yaml"), &job(name)));
+    for name in ["a", "b", "c"] {
+        write(&node, &format!("jobs/{name}.yaml"), &job(name));
+    }
     done(line(&node, "apply jobs --source git"));
     apply(&node, &job("by-hand"));
     write(&node, "bobs.yaml", &job("bobs"));

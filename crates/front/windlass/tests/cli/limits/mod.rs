@@ -148,9 +148,9 @@ fn a_task_is_told_only_its_own_gpus() {
     let home = Home::new();
     let devices = home.path().join("dev");
     std::fs::create_dir(&devices).unwrap();
-    ["nvidia0", "nvidia1", "nvidiactl"]
-        .iter()
-        .for_each(|name| std::fs::write(devices.join(name), "").unwrap());
+    for name in ["nvidia0", "nvidia1", "nvidiactl"] {
+        std::fs::write(devices.join(name), "").unwrap();
+    }
     let node =
         home.up_with(&["--device-dir", devices.to_str().unwrap(), "--resource", "scratch=500GiB"]);
     let told = |flags: &[&str]| {

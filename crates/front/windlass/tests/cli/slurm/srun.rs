@@ -63,9 +63,9 @@ fn the_tasks_and_the_room_of_a_killed_srun_are_freed() {
 #[test]
 fn steps_divide_the_gpus_of_their_job() {
     let devices = tempfile::tempdir().unwrap();
-    ["nvidia0", "nvidia1", "nvidia2"]
-        .iter()
-        .for_each(|name| std::fs::write(devices.path().join(name), "").unwrap());
+    for name in ["nvidia0", "nvidia1", "nvidia2"] {
+        std::fs::write(devices.path().join(name), "").unwrap();
+    }
     let site = Site::with(&["--device-dir", devices.path().to_str().unwrap()]);
     let script = "show() { srun -n1 --gpus 1 sh -c 'echo $CUDA_VISIBLE_DEVICES >> seen; until test $(wc -l < seen) = 2; do sleep 0.05; done'; }
         show & show; wait; sort seen | xargs; srun -n1 printenv CUDA_VISIBLE_DEVICES; squeue -h -o %b";

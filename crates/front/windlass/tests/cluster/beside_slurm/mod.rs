@@ -56,9 +56,9 @@ fn windlass_prints_what_slurm_does() {
     let harness = Harness::with_lease(2 * testkit::PATIENCE);
     let dir = harness.path("");
     std::fs::create_dir(dir.join("dev")).unwrap();
-    ["dev/nvidia0", "dev/nvidia1"]
-        .iter()
-        .for_each(|gpu| std::fs::write(dir.join(gpu), "").unwrap());
+    for gpu in ["dev/nvidia0", "dev/nvidia1"] {
+        std::fs::write(dir.join(gpu), "").unwrap();
+    }
     let start = |name, words: &[&str]| {
         let mut command = harness.windlass();
         command.args(words).args([

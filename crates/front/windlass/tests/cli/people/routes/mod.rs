@@ -134,14 +134,14 @@ fn each_caller_gets_what_the_table_says_and_no_marker() {
             }
         }
     };
-    REST.iter().for_each(|row| {
-        check(*row, &|token, route, more| call::rest(node.api(), token, route, more))
-    });
-    GRPC.iter().for_each(|row| {
+    for row in REST {
+        check(*row, &|token, route, more| call::rest(node.api(), token, route, more));
+    }
+    for row in GRPC {
         check(*row, &|token, name, more| {
             runtime.block_on(call::grpc(node.api(), token, name, more))
-        })
-    });
+        });
+    }
     assert!(faults.is_empty(), "{}", faults.join("\n"));
     assert!(
         with_marker.len() >= 35,
