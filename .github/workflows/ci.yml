@@ -26,4 +26,4 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: .ci/in-debian cargo xtask test
+      - run: .ci/in-debian sh -c 'cargo xtask test && cargo xtask test --integration'

@@ -1,6 +1,6 @@
 //! Runs the chaos test for a long time: nodes in network namespaces that are killed, cut off, paused and restarted.
 //!
-//! `cargo xtask test` runs the same test for two minutes, so a failure found here can be reproduced there with its
+//! `cargo xtask test --all` runs the same test for two minutes, so a failure found here can be reproduced there with its
 //! seed.
 
 use std::process::ExitCode;

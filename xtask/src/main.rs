@@ -29,10 +29,11 @@ const USAGE: &str = "\
 usage: cargo xtask <chore>
 
   tidy                      check the rules for code and documentation
-  test [--quick | --all] [--no-skip] [-- FILTER…]
-                            build the binary, run the tests, end with a count; `--all` includes those that
-                            take minutes, and `--no-skip` fails if a test cannot run on this machine;
-                            `--quick` is for every commit, and installs nothing
+  test [--quick | --integration | --all] [--no-skip] [-- FILTER…]
+                            run the basic tests, which need only Rust, and end with a count; `--integration`
+                            runs those with real servers instead, and installs what they need; `--all` runs both
+                            and the long ones, with a new seed; a test that is named in FILTER runs in any case,
+                            and gets what it needs unless `--quick` is given; `--no-skip` fails if a test cannot run
   bench [--pairs N] [--scale SHARE] [--binary PATH] [WORK…]
                             build as for the packages and print the table of speeds; all works by default:
                             idle, array, latency; submit, durable, crowd, chain, noop, history,

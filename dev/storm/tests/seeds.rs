@@ -1,6 +1,6 @@
 //! Runs some fixed seeds and a few new ones, each in its own process, and prints them.
 //!
-//! The second half of the fixed ones runs only with `cargo xtask test --all`, or if it is asked for.
+//! The new ones and the second half of the fixed ones run only with `cargo xtask test --all`, or if they are asked for.
 
 use std::hash::{BuildHasher, RandomState};
 use std::process::{Command, Output};

@@ -64,5 +64,7 @@ fn give_up(what: &str) -> ! {
     // The harness would hide `eprintln!`. One write that begins a new line stays apart from what others print.
     let line = format!("\n{LACKS}{name}: {what}\n");
     std::io::stderr().write_all(line.as_bytes()).expect("stderr is open");
-    panic!("this test {what}\nhint: `cargo xtask test` installs what it can, and skips the rest");
+    panic!(
+        "this test {what}\nhint: `cargo xtask test --integration` installs what it can, and skips the rest"
+    );
 }

@@ -12,62 +12,26 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 use super::summary::Summary;
-use super::{Extent, run_streamed};
-use crate::{package, workspace};
+use super::tiers::{self, PURE_PACKAGES, Tier};
+use super::{run_streamed, times};
+use crate::{package, tools, workspace};
 
-/// Packages whose tests only compute, so that their run time does not matter.
-const PURE_PACKAGES: [&str; 16] = [
-    "calendar",
-    "document",
-    "gossip",
-    "history",
-    "import",
-    "jobfile",
-    "json",
-    "state-machine",
-    "model",
-    "progress",
-    "proto",
-    "query",
-    "reactor",
-    "safety",
-    "storm",
-    "timetable",
-];
+/// Packages beside the pure ones whose tests never wait for a deadline, so that they can run at any speed.
+const UNHURRIED_PACKAGES: [&str; 4] = ["history", "progress", "safety", "storm"];
 
-/// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one
-/// by one.
-const LONG: [(&str, &str); 13] = [
-    ("tests/seeds.rs", "invariants_hold_in_the_second_half"),
-    ("tests/chaos/main.rs", "storm::"),
-    ("tests/chaos/main.rs", "lab::"),
-    ("tests/cluster/main.rs", "beside_slurm::debians"),
-    ("tests/cluster/main.rs", "schedules::for_two_minutes"),
-    ("tests/cluster/main.rs", "on_etcd::"),
-    ("tests/cluster/main.rs", "forwarding::s3::a_million"),
-    ("tests/cluster/main.rs", "forwarding::syslog::a_million"),
-    ("tests/cluster/main.rs", "pools::program::a_pool_grows"),
-    ("tests/cli/main.rs", "containers::kills::for_five_thousand"),
-    ("tests/cli/main.rs", "criu::in_the_emulated_machine"),
-    ("tests/cli/main.rs", "slurm::clients::workflows"),
-    ("tests/package/main.rs", ""),
-];
-
-/// What `--quick` leaves out: a package, the start of a source file, and the tests in it that still run.
-const NOT_QUICK: [(&str, &str, &[&str]); 9] = [
-    ("windlass", "tests/cli/", &["help_pages::", "logging::", "queries::", "run::", "usage::"]),
-    ("windlass", "tests/", &[]),
-    ("safety", "tests/", &[]),
-    ("progress", "tests/", &[]),
-    ("storm", "", &[]),
-    ("journal-etcd", "tests/", &[]),
-    ("driver-http", "tests/", &[]),
-    ("pool-provider", "tests/", &[]),
-    ("runner", "tests/", &[]),
-];
+/// The variables from which `testkit::Rng` and proptest take their seeds.
+const SEED_VARIABLES: [&str; 2] = [super::SEED_VARIABLE, "PROPTEST_RNG_SEED"];
 
 /// How many tests with real processes run at once for each CPU. They use about a third of one.
 const WAITING_TESTS_PER_CPU: usize = 3;
+
+/// Which tests run, and how.
+pub(super) struct Selection<'a> {
+    pub(super) tiers: &'a [Tier],
+    /// The user's arguments for the test binaries.
+    pub(super) filter: &'a [String],
+    pub(super) seed: u64,
+}
 
 /// A test binary.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,31 +78,44 @@ fn binary(message: &Value) -> Option<Binary> {
 
 impl Binary {
     fn only_computes(&self) -> bool {
-        PURE_PACKAGES.contains(&self.package.as_str())
+        let package = self.package.as_str();
+        PURE_PACKAGES.contains(&package) || UNHURRIED_PACKAGES.contains(&package)
     }
 
-    /// The starts of the names of its long tests.
-    fn long_tests(&self) -> impl Iterator<Item = &'static str> {
-        LONG.iter().filter(|(source, _)| self.source == *source).map(|(_, tests)| *tests)
-    }
-
-    /// The only tests that run, if not all do.
-    fn only(&self, extent: Extent) -> Option<&'static [&'static str]> {
-        let mut rules = NOT_QUICK.iter().filter(|_| extent == Extent::Quick);
-        let rule = rules.find(|(package, source, _)| {
-            self.package == *package && self.source.starts_with(source)
-        });
-        rule.map(|(_, _, tests)| *tests)
-    }
-
-    fn command(&self, filter: &[String], extent: Extent) -> Command {
-        let mut command = Command::new(&self.executable);
-        if extent < Extent::All {
-            command.args(self.long_tests().flat_map(|tests| ["--skip", tests]));
+    /// The arguments that select its tests, or `None` if it has none in these tiers.
+    fn arguments(&self, selection: &Selection) -> Result<Option<Vec<String>>> {
+        let mut arguments = selection.filter.to_vec();
+        if selection.tiers == Tier::ALL {
+            return Ok(Some(arguments));
         }
-        command.args(self.only(extent).unwrap_or_default());
-        command.args(filter).current_dir(&self.directory).stdin(Stdio::null());
+
+        // The harness matches any part of a name, and a tier is defined by the start. So each test is named in full.
+        let mut list = Command::new(&self.executable);
+        list.arg("--list").args(selection.filter);
+        let listed = tools::run_program(&mut list, "build the tests again")?;
+        let names: Vec<_> = (listed.lines().filter_map(|line| line.strip_suffix(": test")))
+            .filter(|name| {
+                selection.tiers.contains(&tiers::tier_of(&self.package, &self.source, name))
+            })
+            .map(str::to_owned)
+            .collect();
+        if names.is_empty() {
+            return Ok(None);
+        }
+
+        arguments.retain(|argument| argument != "--exact");
+        arguments.push("--exact".to_owned());
+        arguments.extend(names);
+        Ok(Some(arguments))
+    }
+
+    fn command(&self, arguments: &[String], seed: u64) -> Command {
+        let mut command = Command::new(&self.executable);
+        command.args(arguments).current_dir(&self.directory).stdin(Stdio::null());
         command.env("CARGO_MANIFEST_DIR", &self.directory);
+        command.envs(SEED_VARIABLES.map(|variable| (variable, seed.to_string())));
+        times::request(&mut command);
+
         if self.only_computes() {
             return with_lowest_priority(&command);
         }
@@ -171,73 +148,65 @@ fn with_lowest_priority(of: &Command) -> Command {
     command
 }
 
-/// Says which tests have not run.
-pub(super) fn say_what_is_left_out(extent: Extent) {
-    if extent == Extent::Quick {
-        println!("\nleft out, since this is a quick run (`cargo xtask test` runs them too):");
-        for (package, source, tests) in NOT_QUICK {
-            let but = if tests.is_empty() { "" } else { ", all but " };
-            println!("    {package} {source}{but}{}", tests.join(" "));
-        }
-    } else if extent == Extent::Usual {
-        println!("\nleft out, since they take minutes (`cargo xtask test --all` runs them too):");
-        for (source, tests) in LONG {
-            println!("    {source} {tests}");
-        }
-    }
-}
+/// Runs the selected tests of all binaries.
+pub(super) fn run(all: &[Binary], selection: &Selection) -> Result<Summary> {
+    let (computing, waiting): (Vec<_>, Vec<_>) =
+        all.iter().partition(|binary| binary.only_computes());
 
-/// Runs all binaries with these arguments.
-pub(super) fn run(all: &[Binary], filter: &[String], extent: Extent) -> Result<Summary> {
-    let (computing, playing): (Vec<_>, Vec<_>) = all
-        .iter()
-        .filter(|binary| binary.only(extent) != Some(&[]))
-        .partition(|binary| binary.only_computes());
     std::thread::scope(|scope| {
-        let beside = scope.spawn(|| {
-            let mut summary = Summary::default();
-            for binary in computing {
-                // Print the output at the end, since other tests are printing meanwhile.
-                let mut lines = vec![binary.title()];
-                run_one(binary, filter, extent, &mut summary, |line| lines.push(line.to_owned()))?;
-                println!("{}", lines.join("\n"));
-            }
-            // Not needed if only certain tests are selected, or none of the packages.
-            if filter.is_empty() && extent == Extent::All {
-                // The package tests come last and find the program built. If the build fails, they report it.
-                let _ = package::quick_build()
-                    .and_then(|cargo| Ok(with_lowest_priority(&cargo).status()?));
-            }
-            Ok(summary)
-        });
+        let background = scope.spawn(|| run_in_background(&computing, selection));
         let mut summary = Summary::default();
-        for binary in playing {
-            println!("{}", binary.title());
-            run_one(binary, filter, extent, &mut summary, |line| println!("{line}"))?;
+        for binary in waiting {
+            run_one(binary, selection, &mut summary, |line| println!("{line}"))?;
         }
-        let beside: Result<Summary> = match beside.join() {
-            Ok(beside) => beside,
+
+        match background.join() {
+            Ok(computed) => summary.add(computed?),
             Err(panic) => std::panic::resume_unwind(panic),
-        };
-        summary.add(beside?);
+        }
         Ok(summary)
     })
 }
 
+fn run_in_background(binaries: &[&Binary], selection: &Selection) -> Result<Summary> {
+    let mut summary = Summary::default();
+    for binary in binaries {
+        // Print the output at the end, since other tests are printing meanwhile.
+        let mut output = String::new();
+        run_one(binary, selection, &mut summary, |line| output.extend([line, "\n"]))?;
+        print!("{output}");
+    }
+
+    // The package tests come last and find the program built. If the build fails, they report it.
+    if selection.filter.is_empty()
+        && selection.tiers.contains(&Tier::Long)
+        && let Ok(mut cargo) = package::quick_build()
+    {
+        // With the environment of those tests, or cargo would build it again for them.
+        let _ = with_lowest_priority(cargo.envs([times::UNLOCK])).status();
+    }
+    Ok(summary)
+}
+
 fn run_one(
     binary: &Binary,
-    filter: &[String],
-    extent: Extent,
+    selection: &Selection,
     summary: &mut Summary,
-    mut tell: impl FnMut(&str),
+    mut print: impl FnMut(&str),
 ) -> Result<()> {
+    let Some(arguments) = binary.arguments(selection)? else { return Ok(()) };
+    print(&binary.title());
     summary.read(&binary.title());
-    let status = run_streamed(binary.command(filter, extent), |line| {
+
+    let label = format!("{} {}", binary.package, binary.source);
+    let status = run_streamed(binary.command(&arguments, selection.seed), |line| {
+        let line = summary.times.record(&label, line);
         summary.read(line);
-        summary.shown(line).iter().for_each(|line| tell(line));
+        if let Some(shown) = summary.shown(line) {
+            print(&shown);
+        }
     });
-    let status = status.with_context(|| binary.title())?;
-    summary.ended(status);
+    summary.ended(status.with_context(|| binary.title())?);
     Ok(())
 }
 
@@ -270,38 +239,29 @@ mod tests {
     }
 
     #[test]
-    fn long_tests_exist_and_are_left_out_by_name() {
-        for (source, _) in LONG {
-            let places = ["crates/front/windlass", "dev/safety", "xtask"]
-                .map(|dir| workspace::root().join(dir).join(source));
-            assert!(places.iter().any(|path| path.exists()), "{source}");
-        }
-        let mut chaos = binary(&message("windlass", true)).unwrap();
-        chaos.source = "tests/chaos/main.rs".to_owned();
-        let args = |extent| {
-            chaos.command(&[], extent).get_args().map(|arg| arg.to_owned()).collect::<Vec<_>>()
+    fn only_the_tests_of_the_chosen_tiers_are_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut cli = binary(&message("windlass", true)).unwrap();
+        cli.source = "tests/cli/main.rs".to_owned();
+        cli.executable = dir.path().join("cli");
+        testkit::write_script(&cli.executable, "printf '%s: test\\n' run::a rerun::b");
+
+        let arguments = |tiers| {
+            let selection = Selection { tiers, filter: &[], seed: 1 };
+            cli.arguments(&selection).unwrap().map(|words| words.join(" "))
         };
-        assert_eq!(
-            (args(Extent::Usual), args(Extent::All)),
-            (["--skip", "storm::", "--skip", "lab::"].map(Into::into).into(), vec![])
-        );
+        assert_eq!(arguments(&[Tier::Basic]).unwrap(), "--exact run::a");
+        assert_eq!(arguments(&[Tier::Integration]).unwrap(), "--exact rerun::b");
+        assert_eq!(arguments(&[Tier::Long]), None);
+        assert_eq!(arguments(Tier::ALL).unwrap(), "");
     }
 
     #[test]
-    fn a_quick_run_has_all_unit_tests_and_a_few_of_the_program() {
-        let only = |package, source: &str, extent| {
-            Binary { source: source.to_owned(), ..binary(&message(package, true)).unwrap() }
-                .only(extent)
-        };
-        assert_eq!(only("windlass", "src/main.rs", Extent::Quick), None);
-        assert_eq!(only("windlass", "tests/chaos/main.rs", Extent::Quick), Some(&[][..]));
-        assert_eq!(only("windlass", "tests/chaos/main.rs", Extent::Usual), None);
-        let cli = std::fs::read_to_string(
-            workspace::root().join("crates/front/windlass/tests/cli/main.rs"),
-        )
-        .unwrap();
-        for module in only("windlass", "tests/cli/main.rs", Extent::Quick).unwrap() {
-            assert!(cli.contains(&format!("mod {};", module.trim_end_matches(':'))), "{module}");
+    fn tests_of_both_kinds_get_the_seed() {
+        for package in ["model", "runner"] {
+            let command = binary(&message(package, true)).unwrap().command(&[], 4711);
+            let seeds = command.get_envs().filter(|(_, value)| *value == Some("4711".as_ref()));
+            assert_eq!(seeds.count(), SEED_VARIABLES.len(), "{package}");
         }
     }
 
@@ -316,9 +276,10 @@ mod tests {
         };
         let good = "echo \"test result: ok. 2 passed; 0 failed; 0 ignored; $1\"";
         let all = [of("safety", good), of("node", good), of("api", "kill -9 $$")];
-        let summary = run(&all, &["name".to_owned()], Extent::All).unwrap();
+        let selection = Selection { tiers: Tier::ALL, filter: &["name".to_owned()], seed: 1 };
+        let summary = run(&all, &selection).unwrap();
         assert!(!summary.is_good());
         assert!(summary.to_string().contains("4 passed, 1 failed"), "{summary}");
-        assert!(run(&all[..2], &["name".to_owned()], Extent::All).unwrap().is_good());
+        assert!(run(&all[..2], &selection).unwrap().is_good());
     }
 }

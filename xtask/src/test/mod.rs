@@ -1,21 +1,30 @@
-//! Runs all tests of the workspace and prints a summary.
+//! Runs tests of the workspace and prints a summary.
 //!
-//! This only needs cargo, so it works in a fresh clone and for any user. What else the tests need is installed, below
-//! the target directory if possible, and a test that still lacks something is skipped by name.
+//! Without arguments it needs only cargo, and must never install anything. For the other tiers it installs what tests
+//! need, below the target directory if possible, and a test that still lacks something is skipped by name.
 
 mod lanes;
 mod summary;
 mod targets;
+mod tiers;
+mod times;
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{BufRead as _, BufReader, PipeReader};
 use std::process::{Child, Command, ExitCode, ExitStatus};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use lanes::Selection;
+use tiers::Tier;
 
-use crate::tools;
+use crate::{tools, workspace};
 
+/// The variable with which the user chooses a seed.
+const SEED_VARIABLE: &str = "WINDLASS_TEST_SEED";
+/// The seed of all runs but those with `--all`, so that chance cannot fail a good checkout.
+const FIXED_SEED: u64 = 1;
 /// How long to wait for remaining output after cargo has exited.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often to check whether cargo has exited while there is no output.
@@ -25,24 +34,30 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let Options { extent, may_skip, filter } = Options::parse(args)?;
     let is_by_name = !targets::names(filter).is_empty();
-    let builds = targets::builds(&crate::workspace::metadata(&["--no-deps"])?, filter);
+    // A test that is asked for by name runs in any case.
+    let tiers = if is_by_name { Tier::ALL } else { extent.tiers() };
+    let selection = Selection { tiers, filter, seed: choose_seed(extent)? };
+
     let binaries = std::thread::scope(|scope| {
-        if !is_by_name && extent != Extent::Quick {
+        if extent.may_install() && !is_by_name {
             scope.spawn(|| tools::install(&tools::all(extent == Extent::All)));
         }
-        // This builds the binary as well, so tests never start an old one.
-        builds.iter().map(|selection| lanes::build(selection)).collect::<Result<Vec<_>>>()
+        build(&selection)
     })?;
-    let binaries = binaries.concat();
-    // A test that is asked for by name runs in any case.
-    let chosen = if is_by_name { Extent::All } else { extent };
-    let mut summary = lanes::run(&binaries, filter, chosen)?;
-    // Such tests say what they lack, one thing at a time.
+
+    let mut summary = lanes::run(&binaries, &selection)?;
+    // Tests say what they lack, one thing at a time.
     while is_by_name && extent != Extent::Quick && tools::install(&summary.lacked())? {
         println!("\nrunning the tests again, with what they have lacked");
-        summary = lanes::run(&binaries, filter, chosen)?;
+        summary = lanes::run(&binaries, &selection)?;
     }
-    lanes::say_what_is_left_out(chosen);
+
+    tiers::say_what_is_left_out(tiers);
+    let times = workspace::target_directory()?.join(extent.times_file());
+    std::fs::write(&times, summary.times.table()).context("writing the times of the tests")?;
+    println!("\nthe time of each test is in {}", times.display());
+    println!("{SEED_VARIABLE}={} repeats their random choices", selection.seed);
+
     let skips_fail = !may_skip && summary.has_skipped();
     if skips_fail {
         println!(
@@ -51,6 +66,30 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     }
     print!("{summary}");
     Ok(if summary.is_good() && !skips_fail { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Builds the selected tests. That builds the binary as well, so tests never start an old one.
+fn build(selection: &Selection) -> Result<Vec<lanes::Binary>> {
+    let metadata = workspace::metadata(&["--no-deps"])?;
+    if selection.tiers == [Tier::Basic] {
+        return lanes::build(&targets::basic_build(&metadata));
+    }
+
+    let mut binaries = Vec::new();
+    for arguments in targets::builds(&metadata, selection.filter) {
+        binaries.extend(lanes::build(&arguments)?);
+    }
+    Ok(binaries)
+}
+
+fn choose_seed(extent: Extent) -> Result<u64> {
+    match std::env::var(SEED_VARIABLE) {
+        Ok(seed) => {
+            seed.parse().with_context(|| format!("{SEED_VARIABLE} must be a number, not `{seed}`"))
+        }
+        Err(_) if extent == Extent::All => Ok(RandomState::new().hash_one(0)),
+        Err(_) => Ok(FIXED_SEED),
+    }
 }
 
 /// The arguments of `cargo xtask test`.
@@ -66,10 +105,11 @@ impl Options<'_> {
         let mut options = Options { extent: Extent::Usual, may_skip: true, filter: &[] };
         for (at, arg) in args.iter().enumerate() {
             match arg.as_str() {
-                "--all" | "--quick" if options.extent != Extent::Usual => {
-                    bail!("give one of `--quick` and `--all`, once")
+                "--all" | "--integration" | "--quick" if options.extent != Extent::Usual => {
+                    bail!("give one of `--quick`, `--integration` and `--all`, once")
                 }
                 "--all" => options.extent = Extent::All,
+                "--integration" => options.extent = Extent::Integration,
                 "--quick" => options.extent = Extent::Quick,
                 "--no-skip" => options.may_skip = false,
                 "--" => return Ok(Options { filter: &args[at + 1..], ..options }),
@@ -80,14 +120,38 @@ impl Options<'_> {
     }
 }
 
-/// Which tests run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The flag that says which tests run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Extent {
-    /// Those for every commit.
-    Quick,
-    /// All but those that take minutes each.
+    /// No flag.
     Usual,
+    /// As without a flag, but nothing is installed even for a test that is asked for by name.
+    Quick,
+    Integration,
     All,
+}
+
+impl Extent {
+    fn tiers(self) -> &'static [Tier] {
+        match self {
+            Extent::Usual | Extent::Quick => &[Tier::Basic],
+            Extent::Integration => &[Tier::Integration],
+            Extent::All => Tier::ALL,
+        }
+    }
+
+    fn may_install(self) -> bool {
+        self.tiers().contains(&Tier::Integration)
+    }
+
+    /// Each flag has its own file, because `.ci/run` uses two.
+    fn times_file(self) -> &'static str {
+        match self {
+            Extent::Usual | Extent::Quick => "test-times.tsv",
+            Extent::Integration => "test-times-integration.tsv",
+            Extent::All => "test-times-all.tsv",
+        }
+    }
 }
 
 /// Runs a command and passes on each line of its output.
@@ -165,6 +229,12 @@ mod tests {
             Options { extent: Extent::All, may_skip: false, filter: &all[3..] }
         );
         assert!(Options::parse(&args(&["name"])).is_err());
+    }
+
+    #[test]
+    fn without_arguments_nothing_is_installed() {
+        assert!(!Options::parse(&[]).unwrap().extent.may_install());
+        assert!(Options::parse(&["--integration".to_owned()]).unwrap().extent.may_install());
     }
 
     #[test]

@@ -6,9 +6,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::process::ExitStatus;
 
+use super::times::Times;
+
 /// The counts so far.
 #[derive(Default)]
 pub(super) struct Summary {
+    pub(super) times: Times,
     passed: u64,
     failed: u64,
     /// The number of failures when the previous binary ended.
@@ -103,6 +106,7 @@ impl Summary {
 
     /// Adds the counts of binaries that ran in parallel.
     pub(super) fn add(&mut self, other: Summary) {
+        self.times.add(other.times);
         self.passed += other.passed;
         self.failed += other.failed;
         self.failed_before = self.failed;

@@ -1,22 +1,49 @@
-//! Which test targets may have the tests that are asked for by name, so that the others need not be built.
+//! Which test targets may have the tests that are asked for, so that the others need not be built.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
 
+use super::tiers;
+
 /// With more targets than this, one build of everything is quicker.
 const TARGETS_MAX: usize = 6;
 
+/// Each target that has tests, with its package.
+fn test_targets(metadata: &Value) -> Vec<(&Value, &Value)> {
+    let mut all = Vec::new();
+    for package in metadata["packages"].as_array().into_iter().flatten() {
+        let targets = package["targets"].as_array().into_iter().flatten();
+        all.extend(targets.filter(|target| target["test"] == true).map(|target| (package, target)));
+    }
+    all
+}
+
+/// The arguments of cargo that build the basic tests.
+pub(super) fn basic_build(metadata: &Value) -> Vec<String> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let mut arguments = BTreeSet::from(["--lib".to_owned()]);
+    for (package, target) in test_targets(metadata) {
+        let name = text(&package["name"]);
+        let directory = text(&package["manifest_path"]).replace("Cargo.toml", "");
+        let source = text(&target["src_path"]).replace(&directory, "");
+        if !tiers::has_basic_tests(&name, &source) {
+            continue;
+        }
+
+        arguments.insert(format!("--package={name}"));
+        if target["kind"][0] == "test" {
+            arguments.insert(format!("--test={}", text(&target["name"])));
+        }
+    }
+    arguments.into_iter().collect()
+}
+
 /// The arguments of cargo for each build that is needed. `filter` is what the test binaries get.
 pub(super) fn builds(metadata: &Value, filter: &[String]) -> Vec<Vec<String>> {
-    let packages = metadata["packages"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let all: Vec<(&Value, &Value)> = (packages.iter())
-        .flat_map(|package| {
-            package["targets"].as_array().into_iter().flatten().map(move |it| (package, it))
-        })
-        .filter(|(_, target)| target["test"] == true)
-        .collect();
+    let all = test_targets(metadata);
     let names = names(filter);
     let has_one = |target: &Value| {
         let source = source(Path::new(target["src_path"].as_str().unwrap_or_default()));
@@ -52,7 +79,7 @@ pub(super) fn names(filter: &[String]) -> Vec<&str> {
 }
 
 /// The lines of a target that can give a test a part of its name. It may have more than the target's own.
-fn source(root: &Path) -> String {
+pub(super) fn source(root: &Path) -> String {
     let has_folder = root.ends_with("main.rs") || root.ends_with("lib.rs");
     lines(if has_folder { root.parent().unwrap_or(root) } else { root })
 }
@@ -78,6 +105,26 @@ fn lines(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Otherwise the integration tests would compile most crates a second time.
+    #[test]
+    fn the_basic_tests_are_built_with_the_features_of_the_workspace() {
+        let features = |packages: &[String]| {
+            let mut tree = crate::workspace::cargo();
+            tree.args(["tree", "--prefix", "none", "--format", "{p} {f}"]).args(packages);
+            let lines = crate::tools::run_program(&mut tree, "install cargo").unwrap();
+            lines.lines().map(|line| line.replace(" (*)", "")).collect::<BTreeSet<_>>()
+        };
+        let mut packages = basic_build(&crate::workspace::metadata(&["--no-deps"]).unwrap());
+        packages.retain(|argument| argument.starts_with("--package"));
+        assert!(packages.contains(&"--package=windlass".to_owned()), "{packages:?}");
+
+        let differing = &features(&packages) - &features(&["--workspace".to_owned()]);
+        assert!(
+            differing.is_empty(),
+            "add features to the dev-dependencies of `windlass`: {differing:?}"
+        );
+    }
 
     #[test]
     fn only_the_targets_with_such_a_test_are_built() {

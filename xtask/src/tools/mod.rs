@@ -179,9 +179,9 @@ pub(crate) fn remedy(reason: &str) -> Option<String> {
         }
         _ if reason.starts_with(needs::ROOT) => Some("run them as root".to_owned()),
         (Some(package), _) => Some(format!("install it; Debian has it in `{package}`")),
-        (_, Some(_)) => Some(
-            "`cargo xtask test` without `--quick` fetches it, or warns why it cannot".to_owned(),
-        ),
+        (_, Some(_)) => {
+            Some("`cargo xtask test --integration` fetches it, or warns why it cannot".to_owned())
+        }
         (None, None) => None,
     }
 }

@@ -2,7 +2,6 @@
 //! arrays run in images, in root file systems and on the processor.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -41,7 +40,8 @@ fn run(sizes: [usize; 3], between: usize) {
         let kind = kind.replace(" .", &format!(" .:{here} --cpus 0.5"));
         done(sh(&node, &format!("-d {kind} --array 1-{size}%3 --losses-max 1000"), &script));
     }
-    let random = RandomState::new();
+    let mut random = testkit::Rng::new();
+    let mut first = 0;
     for (turn, begun) in (between..elements).step_by(between).enumerate() {
         testkit::find_within(TURN_MAX, || {
             let started = read(&node, "notes").matches(" start").count();
@@ -56,7 +56,10 @@ fn run(sizes: [usize; 3], between: usize) {
             }
         });
         // Each of the five has its turn in every round.
-        match (random.hash_one(turn / 5) as usize % 5 + turn) % 5 {
+        if turn % 5 == 0 {
+            first = random.from(0, 5) as usize;
+        }
+        match (first + turn) % 5 {
             0 => node = engine.node(node.crash(), &[]),
             1 => kill_all(&format!("__supervisor\0--dir\0{here}"), ""),
             2 => kill_all(&mark, "task-shim"),
