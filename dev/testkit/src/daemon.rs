@@ -136,6 +136,13 @@ impl Daemon {
         }
     }
 
+    /// Sends a signal to the guard and then to the supervisor. The guard would undo a SIGSTOP of the supervisor alone.
+    pub fn signal_guard_and_supervisor(&self, with: Signal) {
+        for pid in self.supervisors_and_guards() {
+            signal(pid, with);
+        }
+    }
+
     /// Kills the supervisor; its guard ends the tasks.
     pub fn kill_supervisor(&self) {
         self.supervisors().into_iter().for_each(|pid| signal(pid, Signal::KILL));

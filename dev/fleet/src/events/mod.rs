@@ -11,6 +11,7 @@ mod new_host_name;
 mod reboot;
 mod restart;
 mod start_ahead;
+mod stopped_supervisor;
 mod upgrade;
 mod weeks_off;
 mod wrong_clock;
@@ -35,6 +36,7 @@ pub(crate) const ALL: &[&Event] = &[
     &wrong_clocks::EVENT,
     &start_ahead::EVENT,
     &key_rotation::EVENT,
+    &stopped_supervisor::EVENT,
 ];
 
 /// The event with which a round from an older release begins.

@@ -61,15 +61,31 @@ impl Worker {
         effects.push(to_control(to_control::Kind::Hello(hello)));
     }
 
+    /// Why the node takes no work, as far as the daemon can tell.
+    fn health_problem(&self) -> Option<&str> {
+        if !self.supervisor_responds {
+            Some("its supervisor does not respond")
+        } else if !self.unhealthy.is_empty() {
+            Some(&self.unhealthy)
+        } else {
+            None
+        }
+    }
+
     fn degraded(&self, of_supervisor: &str) -> String {
-        Vec::from_iter([of_supervisor, &self.unhealthy].into_iter().filter(|why| !why.is_empty()))
-            .join("; ")
+        match self.health_problem() {
+            None => of_supervisor.to_owned(),
+            Some(why) if of_supervisor.is_empty() => why.to_owned(),
+            Some(why) => format!("{of_supervisor}; {why}"),
+        }
     }
 
     /// A node that is unhealthy takes no task, which leaders of any version understand.
     fn crowding(&self) -> Option<Crowding> {
-        let unhealthy = Crowding { tasks_max: 0, why: self.unhealthy.clone() };
-        Some(unhealthy).filter(|it| !it.why.is_empty()).or_else(|| self.crowding.clone())
+        match self.health_problem() {
+            Some(why) => Some(Crowding { tasks_max: 0, why: why.to_owned() }),
+            None => self.crowding.clone(),
+        }
     }
 
     /// Reports the condition of the node, which decides whether it is given work.

@@ -53,6 +53,8 @@ pub enum Event {
     Predecessors(Predecessors),
     /// The supervisor sent a message.
     FromSupervisor(FromSupervisor),
+    /// The supervisor has stopped responding, or responds again.
+    SupervisorResponds(bool),
     /// The supervisor is gone.
     SupervisorLost,
     /// The load of the machine has changed.
@@ -96,6 +98,7 @@ pub struct Worker {
     config: Config,
     /// The hello of the supervisor, while it is running.
     supervisor: Option<supervisor::Hello>,
+    supervisor_responds: bool,
     is_outdated: bool,
     /// `None` while they are not known.
     predecessors: Option<Predecessors>,
@@ -133,6 +136,7 @@ impl Worker {
         Worker {
             config,
             supervisor: None,
+            supervisor_responds: true,
             is_outdated: false,
             predecessors: None,
             held: BTreeSet::new(),
@@ -208,11 +212,16 @@ impl Worker {
                 self.offers.held(&self.held);
                 self.lease.adopt(hello.lease.unwrap_or_default());
                 self.supervisor = Some(hello);
+                self.supervisor_responds = true;
                 self.hello(now, effects);
             }
             Event::FromSupervisor(message) => self.on_supervisor_message(now, message, effects),
             Event::Outdated(is_outdated) => self.is_outdated = is_outdated,
             Event::Predecessors(predecessors) => self.predecessors = Some(predecessors),
+            Event::SupervisorResponds(responds) => {
+                self.supervisor_responds = responds;
+                self.condition(effects);
+            }
             Event::SupervisorLost => self.supervisor_lost(effects),
 
             Event::Measured(load) => {

@@ -8,6 +8,8 @@
 //! guard exits only when it has no child left. So it needs no disk, lock or record for them, and cannot kill
 //! what another supervisor has started.
 //!
+//! It also continues a supervisor that a signal has stopped, since that would enforce no lease or timeout.
+//!
 //! It must do nothing else, so that only SIGKILL ends it: no runtime, no protocol, and no other
 //! thread while it waits.
 
@@ -16,6 +18,7 @@ use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 
 use container::{Remains, StateDir};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::{lock, log, startup};
 use crate::args::{self, Args};
@@ -58,7 +61,20 @@ fn supervise(args: &Args) -> io::Result<ExitStatus> {
     client::detach(&mut command);
     let mut supervisor = command.spawn()?;
     lower_oom_score();
+
+    continue_whenever_stopped(Pid::from_child(&supervisor));
     supervisor.wait()
+}
+
+/// Returns when the child has exited, without reaping it. The stops of a debugger are not reported to a parent, so one
+/// can still attach.
+fn continue_whenever_stopped(child: Pid) {
+    let events = WaitIdOptions::EXITED | WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT;
+    while let Ok(Some(status)) = waitid(WaitId::Pid(child), events) {
+        if !status.stopped() || kill_process(child, Signal::CONT).is_err() {
+            return;
+        }
+    }
 }
 
 /// Kills all descendants of this process, until there are none.
@@ -83,6 +99,8 @@ fn kill_descendants(args: &Args) {
 fn remove_containers(args: &Args) {
     let mut all = Vec::new();
     lock::try_with_lock(&args.data_dir, || all = Remains::all(&StateDir::within(&args.data_dir)));
-    all.iter().for_each(|remains| _ = remains.kill());
+    for remains in &all {
+        let _ = remains.kill();
+    }
     all.iter().for_each(Remains::remove_container);
 }

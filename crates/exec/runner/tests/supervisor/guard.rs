@@ -100,3 +100,16 @@ fn the_guard_kills_fork_bombs_and_frozen_processes() {
         node.checks_leftovers = false;
     }
 }
+
+#[test]
+fn the_guard_continues_a_stopped_supervisor() {
+    for kind in kinds() {
+        let mut node = Node::guarded(kind);
+        for index in 1..=2 {
+            testkit::processes::signal(supervisor_pid(&node).into(), testkit::Signal::STOP);
+            node.started(&task(&["sleep", "1000"]), index);
+            node.stop(index, model::StopCause::Cancel);
+            assert_eq!(node.end(index).stopped, Some(model::StopCause::Cancel), "{kind}");
+        }
+    }
+}

@@ -117,7 +117,7 @@ fn another_node_may_lead_only_once_the_sole_one_has_a_lease() {
     let harness = Harness::on_etcd(Etcd::start(1));
     let mut a = harness.start_first("a");
     // The lease counts once the supervisor has confirmed it.
-    testkit::processes::signal(a.supervisor_pid(), Signal::STOP);
+    a.signal_guard_and_supervisor(Signal::STOP);
     let b = harness.join("b", &a, "control");
     let status = until("it is announced", || {
         harness
@@ -126,7 +126,7 @@ fn another_node_may_lead_only_once_the_sole_one_has_a_lease() {
     });
     assert_eq!(status["members"][1]["vote"], "learner", "{status}");
     a.kill();
-    testkit::processes::signal(a.supervisor_pid(), Signal::CONT);
+    a.signal_guard_and_supervisor(Signal::CONT);
     status_with(&harness, &b, "leader    unknown");
     let refused = refusal(harness.ask(&b, &["cluster", "token"]));
     assert!(refused.contains("lock in etcd"), "{refused}");

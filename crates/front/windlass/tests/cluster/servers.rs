@@ -147,3 +147,26 @@ fn a_node_takes_no_work_while_its_health_command_fails() {
         told(&harness, &a, "node a is") == ["node_degraded", "node_recovered"]
     });
 }
+
+#[test]
+fn a_node_is_degraded_while_its_supervisor_does_not_respond() {
+    let harness = Harness::new();
+    let a = harness.start("a", &["up"]);
+    let state = || harness.json(&a, &["node", "ls"]).unwrap()["nodes"][0]["state"].clone();
+
+    a.signal_guard_and_supervisor(testkit::Signal::STOP);
+    harness.json(&a, &["run", "-d", "--", "true"]).unwrap();
+    until("it is degraded", || state() == "degraded");
+    harness.json(&a, &["run", "-d", "--", "true"]).unwrap();
+    for run in ["1", "2"] {
+        until("`why` names the cause", || {
+            text(&harness.ask(&a, &["why", run]).stdout).contains("its supervisor does not respond")
+        });
+    }
+
+    a.signal_guard_and_supervisor(testkit::Signal::CONT);
+    for run in ["1", "2"] {
+        assert!(harness.ask(&a, &["wait", run]).status.success());
+    }
+    until("it is ready", || state() == "ready");
+}

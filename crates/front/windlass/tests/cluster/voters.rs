@@ -1,7 +1,6 @@
 //! An interrupted change of voters is completed.
 
 use serde_json::Value;
-use testkit::processes::signal;
 use testkit::{Signal, until};
 
 use crate::harness::{Harness, Node};
@@ -18,7 +17,7 @@ fn the_next_leader_completes_a_change_of_voters() {
     let harness = Harness::new();
     let mut first = harness.start_first("first");
     // The change starts only after the first node has a lease for its own tasks, which its supervisor has to confirm.
-    signal(first.supervisor_pid(), Signal::STOP);
+    first.signal_guard_and_supervisor(Signal::STOP);
     let others = [harness.join("b", &first, "control"), harness.join("c", &first, "control")];
     until("it is about to let them vote", || {
         harness.log(first.name).contains("Promote").then_some(())
@@ -26,7 +25,7 @@ fn the_next_leader_completes_a_change_of_voters() {
     for node in &others {
         node.signal(Signal::STOP);
     }
-    signal(first.supervisor_pid(), Signal::CONT);
+    first.signal_guard_and_supervisor(Signal::CONT);
     until("the change has begun", || (status(&harness, &first)?["changing"] == true).then_some(()));
     first.kill();
     for node in &others {

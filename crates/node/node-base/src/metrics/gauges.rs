@@ -137,7 +137,7 @@ impl Gauges {
         out.gauge("node_epoch", help, view.state.node(self.node).map_or(0, |node| node.epoch))?;
         if let heard @ 1.. = self.heard.load(Ordering::Relaxed) {
             let help =
-                "Time since the last message from the supervisor; also grows while it is idle";
+                "Time since the last message from the supervisor; up to 10 s while it is idle";
             let silent_ms = now_ms.saturating_sub(heard);
             out.float("supervisor_silent_seconds", help, silent_ms as f64 / 1e3)?;
         }

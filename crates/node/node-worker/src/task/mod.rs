@@ -8,6 +8,7 @@ mod conditions;
 mod directory;
 pub mod health;
 mod images;
+mod liveness;
 pub mod load;
 mod local_tasks;
 mod staging;
@@ -22,6 +23,7 @@ use std::time::Duration;
 pub use assignments::AssignmentSource;
 use conditions::Conditions;
 pub use images::Images;
+use liveness::{Finding, Liveness};
 pub use local_tasks::LocalTasks;
 use proto::session::{ToWorker, to_worker};
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
@@ -195,6 +197,9 @@ impl<C: Connector> Task<C> {
         let mut conditions = self.local.as_ref().map(Conditions::of).unwrap_or_default();
         let mut out = self.supervisor_up(&connection).await;
         let mut ended_at = None;
+        let mut liveness = Liveness::new();
+        let answers_probes =
+            self.local.is_some() && connection.hello().level >= liveness::SUPERVISOR_LEVEL_MIN;
 
         loop {
             if !out.is_empty() && connection.send(std::mem::take(&mut out)).await.is_err() {
@@ -218,6 +223,7 @@ impl<C: Connector> Task<C> {
 
             let next = tokio::select! {
                 received = connection.receive() => {
+                    liveness.heard();
                     match self.handle_received(received, &mut connection, &mut out) {
                         Ok(()) => continue,
                         Err(_) => return ConnectionEnd::Lost,
@@ -235,6 +241,14 @@ impl<C: Connector> Task<C> {
                     Done::Collected(ended) => from_supervisor(from_supervisor::Kind::Ended(ended)),
                 },
                 event = conditions.next() => event,
+                finding = liveness.next(), if answers_probes => match finding {
+                    Finding::Quiet => {
+                        out.push(liveness::probe());
+                        continue;
+                    }
+                    Finding::Unresponsive => Event::SupervisorResponds(false),
+                    Finding::Recovered => Event::SupervisorResponds(true),
+                },
                 Ok(()) = down.changed() => {
                     if !*down.borrow_and_update() {
                         continue;

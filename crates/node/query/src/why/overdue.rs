@@ -41,7 +41,21 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
             "none needed: it starts within moments, or the node reports an error",
         );
     }
+
     let waited = text::duration_ms(now_ms.saturating_sub(live.placed_ms));
+    if let Some(connection) = context.view.connections.get(&live.node)
+        && !connection.degraded.is_empty()
+    {
+        let why = &connection.degraded;
+        return Reason::new(
+            ReasonCode::Starting,
+            format!(
+                "it is placed on node {name}, which has not started it for {waited} and is degraded: {why}"
+            ),
+            "the node recovers, or its machine is rebooted",
+        );
+    }
+
     let node = context.view.state.node(live.node);
     let allocated = node.map_or(0, |node| node.running());
     let run = allocated.saturating_sub(context.view.overdue(live.node, now_ms));
