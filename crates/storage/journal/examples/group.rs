@@ -1,5 +1,5 @@
-//! Measures the throughput of a group of three journals. They run in this process and on one disk, and call
-//! each other directly.
+//! Measures the throughput of a group of three journals, and how much a compaction delays proposals. They run in
+//! this process and on one disk, and call each other directly.
 //!
 //! `cargo run --release -p journal --example group -- DIR`
 
@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use journal::raft::{Config, Raft, ResponseFuture, Start, Transport, Unreachable};
-use journal::{Consensus, Group, Journal, LeaderId, Leadership};
+use journal::{Consensus, Group, Journal, LeaderId, Leadership, Snapshot};
 use tokio::sync::mpsc;
+
+const SNAPSHOT_BYTES: usize = 200 << 20;
 
 /// All journals, by node.
 #[derive(Default)]
@@ -58,6 +60,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
         println!("{count} voters");
         for bytes in [1 << 10, 100 << 10] {
             measure(&journals[0], leader, bytes).await?;
+        }
+        // The third compaction trims the log and deletes the first snapshot.
+        for _ in 0..3 {
+            measure_compaction(&journals[0], leader).await?;
         }
         for journal in journals {
             journal.shutdown().await;
@@ -138,5 +144,35 @@ async fn measure(
             bytes >> 10
         );
     }
+    Ok(())
+}
+
+/// Makes small proposals, one after the other, for as long as a compaction takes.
+async fn measure_compaction(journal: &Raft, leader: LeaderId) -> Result<(), Box<dyn Error>> {
+    let upto = journal.barrier().await?;
+    let content: Snapshot = Box::new(|out| {
+        let part = vec![7; 1 << 16];
+        (0..SNAPSHOT_BYTES / part.len()).try_for_each(|_| out.write_all(&part))
+    });
+
+    let mut took = Vec::new();
+    let proposals = async {
+        loop {
+            let start = Instant::now();
+            match journal.propose(leader, Bytes::from(vec![1; 1 << 10])).await {
+                Ok(_) => took.push(start.elapsed()),
+                Err(error) => return error,
+            }
+        }
+    };
+    tokio::select! {
+        compacted = journal.compact(upto, content) => compacted?,
+        error = proposals => return Err(error.into()),
+    };
+
+    took.sort();
+    let longest = took.last().ok_or("no proposal was committed during a compaction")?;
+    let [median, slow] = [50, 99].map(|percent| took[took.len() * percent / 100]);
+    println!("  during a compaction: median {median:.2?}, p99 {slow:.2?}, longest {longest:.2?}");
     Ok(())
 }

@@ -3,7 +3,6 @@
 mod death;
 mod disk;
 mod group;
-mod pace;
 mod restart;
 mod restore;
 mod snapshots;
@@ -44,36 +43,4 @@ async fn passes_the_contract_without_a_cache_on_one_thread() {
     let dir = TempDir::new().unwrap();
     let config = Config { cache_bytes: 0, ..config(dir.path()) };
     conformance::check(Raft::open(config).await.unwrap()).await;
-}
-
-/// Prints the throughput; nothing is asserted, because machines differ.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn measures_throughput() {
-    let dir = TempDir::new().unwrap();
-    let journal =
-        Raft::open(Config { segment_bytes: 8 << 20, ..config(dir.path()) }).await.unwrap();
-    let leader = wait_for_leader(&journal).await;
-    let count = 300;
-    let mut took = Vec::new();
-    for _ in 0..count {
-        let start = Instant::now();
-        journal.propose(leader, Bytes::from(vec![1; 1000])).await.unwrap();
-        took.push(start.elapsed());
-    }
-    took.sort();
-    let journal = Arc::new(journal);
-    let start = Instant::now();
-    let tasks: Vec<_> = (0..2000)
-        .map(|_| {
-            let journal = journal.clone();
-            tokio::spawn(async move { journal.propose(leader, Bytes::from(vec![1; 1000])).await })
-        })
-        .collect();
-    for task in tasks {
-        task.await.unwrap().unwrap();
-    }
-    let rate = 2000.0 / start.elapsed().as_secs_f64();
-    let (median, slow) = (took[count / 2], took[count * 99 / 100]);
-    println!("a proposal of 1 kB: median {median:?}, 99% {slow:?}; 2000 at once: {rate:.0}/s");
-    journal.shutdown().await;
 }
