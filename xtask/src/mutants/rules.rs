@@ -144,7 +144,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "elements rejected despite free nodes",
-        file: "crates/core/reactor/src/placement/picks.rs",
+        file: "crates/core/reactor/src/placement/place/draft.rs",
         from: "if !self.candidates.nodes.all_connected()\n            || self\n                .candidates\n                .can_allocate(",
         to: "if !self.candidates.nodes.all_connected()\n            && self.candidates.can_allocate(",
     },

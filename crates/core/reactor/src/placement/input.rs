@@ -143,7 +143,7 @@ impl PlacementInput {
     }
 
     /// Whether a task could not start, since it needs a list that is awaited.
-    pub(super) fn awaits_list(&self, task: &TaskSpec) -> bool {
+    pub(crate) fn awaits_list(&self, task: &TaskSpec) -> bool {
         task.uploads().any(|list| self.awaited_lists.contains(&list))
     }
 }

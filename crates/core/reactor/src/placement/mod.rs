@@ -20,46 +20,32 @@
 //! A plan is only a proposal: the state machine checks every pick again when it is committed. Planning
 //! runs outside the control task, on a view of the state, and looks at a bounded number of tasks.
 
-mod input;
-
-mod builder;
-mod candidate;
-mod candidates;
-mod chunks;
-mod distribute;
+mod capacity;
+pub mod estimate;
+mod explain;
 mod forecast;
-mod gang;
-mod gate;
-pub mod guess;
-mod holds;
-mod leaving;
-mod limits;
-mod loans;
+mod input;
+mod make_room;
 mod nodes;
-mod pack;
+mod order;
 mod parked;
-mod picks;
-mod prefetched;
-mod pull;
-mod random;
-mod ranked;
+mod phases;
+mod place;
+mod policies;
 mod request;
-mod round_robin;
-mod scarce;
-mod spread;
-pub mod standing;
-mod turns;
+mod reserve;
 mod waiting;
-mod when_full;
 
 use state_machine::State;
 
-use builder::PlanBuilder;
-use candidates::Candidates;
+use capacity::candidates::Candidates;
+pub use estimate as guess;
 pub use input::{Backfill, Expected, NodeAvailability, Obstacle, PlacementInput, Plan};
-use nodes::Nodes;
+use nodes::index::Nodes;
+pub use order::standing;
 pub use parked::parked;
-use picks::Picks;
+use phases::PlanBuilder;
+use place::draft::Picks;
 use waiting::Growth;
 pub use waiting::{Needs, RESERVATIONS_MAX, Supply, limits_in_the_way};
 

@@ -4,12 +4,12 @@ use model::{Counted, NodeId, Policy, RunId, TaskPosition};
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Shape};
 
-use super::candidate::{Candidate, NodeKind};
-use super::guess::Lasts;
+use crate::placement::estimate::Lasts;
+use crate::placement::nodes::candidate::{Candidate, NodeKind};
 
 /// What a request makes of room that is kept for other tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum KeptRoom {
+pub(crate) enum KeptRoom {
     /// It takes nothing that another task waits for, since the shortest get that first.
     Avoided,
     /// It takes what it may by its run time, and what is spare.
@@ -20,32 +20,32 @@ pub(super) enum KeptRoom {
 
 /// Elements of one task that can be placed interchangeably.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Request<'a> {
-    pub(super) run: RunId,
-    pub(super) task: TaskPosition,
+pub(crate) struct Request<'a> {
+    pub(crate) run: RunId,
+    pub(crate) task: TaskPosition,
     /// The ordinal of the first element.
-    pub(super) first: u32,
-    pub(super) count: u64,
+    pub(crate) first: u32,
+    pub(crate) count: u64,
     /// What each element asks of its node.
-    pub(super) demand: Demand<'a>,
-    pub(super) shape: &'a Shape,
-    pub(super) lasts: Lasts,
-    pub(super) kept_room: KeptRoom,
+    pub(crate) demand: Demand<'a>,
+    pub(crate) shape: &'a Shape,
+    pub(crate) lasts: Lasts,
+    pub(crate) kept_room: KeptRoom,
     /// Only nodes of this kind come into question.
-    pub(super) kind: Option<NodeKind>,
+    pub(crate) kind: Option<NodeKind>,
     /// The node of the previous attempt. Another one is preferred.
-    pub(super) avoid: Option<NodeId>,
+    pub(crate) avoid: Option<NodeId>,
     /// Only nodes that the task prefers come into question.
-    pub(super) preferred_only: bool,
+    pub(crate) preferred_only: bool,
     /// Whether their run lets them wait on a node.
-    pub(super) may_prefetch: bool,
+    pub(crate) may_prefetch: bool,
     /// Nodes for overflow come into question, although the task does not ask for them.
-    pub(super) overflows: bool,
+    pub(crate) overflows: bool,
 }
 
 impl<'a> Request<'a> {
     /// Asks whether there is room for one element of any task of a shape.
-    pub(super) fn one(shape: &'a Shape) -> Request<'a> {
+    pub(crate) fn one(shape: &'a Shape) -> Request<'a> {
         let run = RunId(0);
         let avoid = None;
         let preferred_only = false;
@@ -66,29 +66,29 @@ impl<'a> Request<'a> {
         }
     }
 
-    pub(super) fn queued(&self) -> QueuedTask {
+    pub(crate) fn queued(&self) -> QueuedTask {
         (self.run, self.task)
     }
 
     /// Whether it needs more memory than the others of its shape, after `on_oom`.
-    pub(super) fn is_raised(&self) -> bool {
+    pub(crate) fn is_raised(&self) -> bool {
         self.demand.wants.memory_bytes != self.shape.wants.memory_bytes
     }
 
     /// The locks that each element takes.
-    pub(super) fn locks(&self) -> &'a Counted {
+    pub(crate) fn locks(&self) -> &'a Counted {
         static NONE: Counted = Counted::NONE;
         self.demand.requirements.map_or(&NONE, |requirements| &requirements.locks)
     }
 
     /// The same for an element that borrows this much of its CPUs.
-    pub(super) fn borrowing(mut self, cpu_milli: u64) -> Request<'a> {
+    pub(crate) fn borrowing(mut self, cpu_milli: u64) -> Request<'a> {
         self.demand.wants.cpu_milli = self.demand.wants.cpu_milli.saturating_sub(cpu_milli);
         self
     }
 
     /// Whether the request may be placed on this node, if it fits.
-    pub(super) fn may_use(&self, candidate: &Candidate) -> bool {
+    pub(crate) fn may_use(&self, candidate: &Candidate) -> bool {
         let is_preferred = || {
             let requirements = self.demand.requirements;
             requirements.is_none_or(|requirements| candidate.node.is_preferred(requirements))
@@ -103,7 +103,7 @@ impl<'a> Request<'a> {
     }
 
     /// The same request, first for the nodes that suit it best, then for all others.
-    pub(super) fn by_preference(self) -> impl Iterator<Item = Request<'a>> {
+    pub(crate) fn by_preference(self) -> impl Iterator<Item = Request<'a>> {
         let nodes = self.demand.requirements.map(|requirements| &requirements.nodes);
         let prefers = nodes.is_some_and(|nodes| !nodes.prefer.is_empty());
         let avoids = self.avoid.into_iter().map(Some).chain([None]);
@@ -114,7 +114,7 @@ impl<'a> Request<'a> {
     }
 
     /// Whether the policy places only on nodes that have made an offer.
-    pub(super) fn is_pull(&self) -> bool {
+    pub(crate) fn is_pull(&self) -> bool {
         self.demand.placement.policy == Policy::Pull
     }
 }

@@ -1,0 +1,3 @@
+//! Explains why tasks wait.
+
+pub(crate) mod obstacles;

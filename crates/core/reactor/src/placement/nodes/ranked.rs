@@ -1,0 +1,101 @@
+//! Nodes ordered by a key that changes while a plan places elements. Nodes with and without an
+//! offer are kept apart.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::collections::btree_set::Range;
+
+use model::NodeId;
+
+/// The position of a node in the list of candidates. It depends on when the node was first seen, so
+/// the order of slots must decide nothing.
+pub(crate) type Slot = usize;
+
+/// The sort key of a node, its id as a tie-breaker, and its slot.
+pub(crate) type Entry<K> = (K, NodeId, Slot);
+
+/// Whether the node has made an offer, and its sort key. `None` if it is not ranked.
+pub(crate) type RankKey<K> = Option<(bool, K)>;
+
+/// Which nodes to iterate over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NodeFilter {
+    All,
+    Offering,
+    NotOffering,
+}
+
+#[derive(Debug)]
+pub(crate) struct RankedNodes<K> {
+    offering: BTreeSet<Entry<K>>,
+    not_offering: BTreeSet<Entry<K>>,
+}
+
+impl<K> Default for RankedNodes<K> {
+    fn default() -> RankedNodes<K> {
+        RankedNodes { offering: BTreeSet::new(), not_offering: BTreeSet::new() }
+    }
+}
+
+impl<K: Ord + Copy> RankedNodes<K> {
+    /// Moves a node to its new position.
+    pub(crate) fn rerank(&mut self, id: NodeId, slot: Slot, from: RankKey<K>, to: RankKey<K>) {
+        if from == to {
+            return;
+        }
+        if let Some((has_offer, key)) = from {
+            self.group_mut(has_offer).remove(&(key, id, slot));
+        }
+        if let Some((has_offer, key)) = to {
+            self.group_mut(has_offer).insert((key, id, slot));
+        }
+    }
+
+    /// The selected nodes in ascending order.
+    pub(crate) fn nodes(&self, node_filter: NodeFilter) -> impl Iterator<Item = &Entry<K>> {
+        let offering = self.offering.iter().take(if node_filter == NodeFilter::NotOffering {
+            0
+        } else {
+            usize::MAX
+        });
+        let not_offering = self.not_offering.iter().take(if node_filter == NodeFilter::Offering {
+            0
+        } else {
+            usize::MAX
+        });
+        merged(offering, not_offering, Ordering::Less)
+    }
+
+    /// All nodes with a key below `before`, in descending order.
+    pub(crate) fn descending(&self, before: Option<K>) -> impl Iterator<Item = &Entry<K>> {
+        let offering = below(&self.offering, before);
+        let not_offering = below(&self.not_offering, before);
+        merged(offering.rev(), not_offering.rev(), Ordering::Greater)
+    }
+
+    fn group_mut(&mut self, has_offer: bool) -> &mut BTreeSet<Entry<K>> {
+        if has_offer { &mut self.offering } else { &mut self.not_offering }
+    }
+}
+
+fn below<K: Ord>(set: &BTreeSet<Entry<K>>, before: Option<K>) -> Range<'_, Entry<K>> {
+    match before {
+        Some(key) => set.range(..(key, NodeId::default(), 0)),
+        None => set.range::<Entry<K>, _>(..),
+    }
+}
+
+/// Merges two sorted iterators.
+fn merged<T: Ord>(
+    one: impl Iterator<Item = T>,
+    other: impl Iterator<Item = T>,
+    order: Ordering,
+) -> impl Iterator<Item = T> {
+    let mut one = one.peekable();
+    let mut other = other.peekable();
+    std::iter::from_fn(move || match (one.peek(), other.peek()) {
+        (Some(a), Some(b)) if a.cmp(b) != order => other.next(),
+        (None, _) => other.next(),
+        (Some(_), _) => one.next(),
+    })
+}
