@@ -1,4 +1,4 @@
-//! Ends one attempt: its element is retried or ends, and may end its run.
+//! Applies the end of one attempt to its element, its run, its node and the queue.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use model::{
 
 use super::accounts::{note_run_time, occupancy, release};
 use super::more_memory;
-use super::verdict::{Verdict, verdict};
+use super::verdict::{EndedAttempt, Verdict};
 use crate::attempt_results;
 use crate::context::Context;
 use crate::drain;
@@ -20,79 +20,90 @@ use crate::termination;
 
 /// How an attempt has ended.
 pub(super) struct End {
-    /// Its outcome, with the results that the run has accepted.
+    /// The attempt's outcome, with the results that the run has accepted.
     pub(super) outcome: Outcome,
-    /// The list that it has written.
+    /// The list of items that the attempt has written for a later array task.
     pub(super) list: Option<ItemList>,
-    /// Who or what has ended it.
+    /// The person or mechanism that ended the attempt, if it did not end by itself.
     pub(super) because: Option<Arc<Cause>>,
 }
 
-/// Ends a live attempt. `for_gang` replaces the verdict that its own outcome leads to.
+/// Ends a live attempt. A gang member gets `gang_verdict` instead of a verdict on its own outcome.
 pub(super) fn end(
     state: &mut State,
     context: &mut Context,
     attempt: Attempt,
-    End { outcome, list, mut because }: End,
-    for_gang: Option<Verdict>,
+    end: End,
+    gang_verdict: Option<Verdict>,
 ) {
+    let End { outcome, list, mut because } = end;
     let element = attempt.element;
-    let raised = more_memory::next_limit(state, context.level, attempt, &outcome);
+    let raised_memory = more_memory::next_limit(state, context.level, attempt, &outcome);
+
+    // Remove the attempt from its run.
     let Some(run) = state.runs.get_mut(element.run) else { return };
-    let run_spec = run.spec.clone();
-    let spec = &run_spec.tasks[element.task as usize];
+    let job = run.spec.clone();
+    let spec = &job.tasks[element.task as usize];
     let Some(ordinal) = spec.indices().ordinal(element.index) else { return };
     let Some(live) = run.tasks[element.task as usize].live.remove(&ordinal) else { return };
+    debug_assert_eq!(live.number, attempt.number, "only an element's current attempt can end");
     record_start(run, outcome.started_us);
-    let run_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let task = &mut run.tasks[element.task as usize];
-    let rules = (context.level, raised.is_some());
-    let own = || verdict(spec, task, &live, run_canceled, attempt, &outcome, rules);
-    let verdict = match for_gang.unwrap_or_else(own) {
+    if spec.preemptible && task.live.is_empty() {
+        state.sharing.holdings.preemptible.remove(&(element.run, element.task));
+    }
+
+    // Decide whether the element is retried.
+    let ended = EndedAttempt {
+        attempt,
+        spec,
+        task,
+        live: &live,
+        outcome: &outcome,
+        is_run_canceled: run.canceled.is_some(),
+        gets_more_memory: raised_memory.is_some(),
+    };
+    let verdict = match gang_verdict.unwrap_or_else(|| ended.verdict(context.level)) {
         Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
         retry => retry,
     };
-    let saved_ms = task.progress.get(ordinal).ran_ms;
-    note_progress(spec, task, (ordinal, &live), verdict, &outcome);
+    let final_state = if let Verdict::Final(state) = verdict { Some(state) } else { None };
+
+    // Apply the verdict to the element.
+    let checkpointed_ms = task.progress.get(ordinal).ran_ms;
+    if spec.checkpoint.is_some() {
+        update_checkpoint(task, ordinal, &live, verdict, &outcome);
+    }
     match verdict {
-        Verdict::Final(state) => {
-            task.add_ended(state, 1);
-            if state == TaskState::Canceled && because.is_none() {
-                because = live.stop.as_ref().map(|(_, because)| because.clone());
-            }
-            if state.is_unsuccessful() {
-                task.record_failure(failure(ordinal, state, &outcome), spec.gang.is_some());
-            }
-        }
+        Verdict::Final(state) => finish_element(spec, task, ordinal, state, &outcome),
         Verdict::Retry { failures, losses, delay_ms } => {
             let due_ms = due_ms(context.now_ms, delay_ms);
-            let attempts = live.number;
-            let fence = live.fence;
-            let node = live.node;
-            let raised_memory_bytes = raised.unwrap_or(live.raised_memory_bytes);
-            task.add_retry(
-                ordinal,
-                RetryState { attempts, failures, losses, fence, node, due_ms, raised_memory_bytes },
-            );
+            let retry = RetryState {
+                attempts: live.number,
+                failures,
+                losses,
+                fence: live.fence,
+                node: live.node,
+                due_ms,
+                raised_memory_bytes: raised_memory.unwrap_or(live.raised_memory_bytes),
+            };
+            task.add_retry(ordinal, retry);
             if due_ms > 0 {
                 state.timers.add_retry(due_ms, element.run, element.task, ordinal);
             }
         }
     }
-    if spec.preemptible && task.live.is_empty() {
-        state.sharing.holdings.preemptible.remove(&(element.run, element.task));
-    }
-    let final_state = if let Verdict::Final(state) = verdict { Some(state) } else { None };
-    if let Some(graph) = &mut run.graph {
-        if outcome.is_checkpointed() && context.level >= level::IN_PLACE {
-            graph.children.note_checkpoint(element.task, ordinal);
-        }
-        note_in_graph(run, (element.task, ordinal), live.number, final_state, &outcome, list);
-        context.unsettled.insert(element.run);
-    }
+    update_graph(run, context, attempt, ordinal, final_state, &outcome, list);
+
+    // Release the attempt's resources, and record its usage.
     let occupancy = occupancy(state, context, &live, &outcome);
-    release(state, context, (&run_spec, spec), &live, &outcome);
-    note_run_time(state, context, (&run_spec, element), (&live, saved_ms), &outcome);
+    release(state, context, &job, spec, &live, &outcome);
+    note_run_time(state, context, &job, element, &live, checkpointed_ms, &outcome);
+
+    // Report the attempt's end, and then its consequences for the node, the task and the run.
+    if final_state == Some(TaskState::Canceled) && because.is_none() {
+        because = live.stop.as_ref().map(|(_, because)| because.clone());
+    }
     context.events.push(Event::AttemptEnded(AttemptEnded {
         attempt,
         ordinal,
@@ -109,15 +120,28 @@ pub(super) fn end(
     remove_run_if_ended(state, context, element.run);
 }
 
-fn note_progress(
+fn finish_element(
     spec: &TaskSpec,
     task: &mut TaskRun,
-    (ordinal, live): (u32, &ActiveAttempt),
+    ordinal: u32,
+    state: TaskState,
+    outcome: &Outcome,
+) {
+    task.add_ended(state, 1);
+    if state.is_unsuccessful() {
+        task.record_failure(failure(ordinal, state, outcome), spec.gang.is_some());
+    }
+}
+
+/// Updates the checkpoint from which the element's retry resumes, or drops it if the element has ended.
+fn update_checkpoint(
+    task: &mut TaskRun,
+    ordinal: u32,
+    live: &ActiveAttempt,
     verdict: Verdict,
     outcome: &Outcome,
 ) {
     let progress = match verdict {
-        _ if spec.checkpoint.is_none() => return,
         Verdict::Final(_) => Progress::default(),
         Verdict::Retry { failures, .. } => {
             task.progress.get(ordinal).after(outcome, failures > live.failures)
@@ -126,19 +150,29 @@ fn note_progress(
     task.progress.set(ordinal, progress);
 }
 
-fn note_in_graph(
+/// Passes the attempt's end and results to its children and dependent tasks, if the run has a graph.
+fn update_graph(
     run: &mut Run,
-    at: (model::TaskPosition, u32),
-    number: u32,
+    context: &mut Context,
+    attempt: Attempt,
+    ordinal: u32,
     final_state: Option<TaskState>,
     outcome: &Outcome,
     list: Option<ItemList>,
 ) {
-    run.note_attempt_ended(at, number, final_state == Some(TaskState::Succeeded));
-    if let Some(state) = final_state {
-        attempt_results::keep(run, at, outcome, list);
-        run.note_ended(at.0, &RangeSet::from_iter([at.1]), state);
+    let Some(graph) = &mut run.graph else { return };
+    let task = attempt.element.task;
+    if outcome.is_checkpointed() && context.level >= level::IN_PLACE {
+        graph.children.note_checkpoint(task, ordinal);
     }
+
+    let has_succeeded = final_state == Some(TaskState::Succeeded);
+    run.note_attempt_ended((task, ordinal), attempt.number, has_succeeded);
+    if let Some(state) = final_state {
+        attempt_results::keep(run, (task, ordinal), outcome, list);
+        run.note_ended(task, &RangeSet::from_iter([ordinal]), state);
+    }
+    context.unsettled.insert(attempt.element.run);
 }
 
 /// Updates the queue, and terminates the rest of the task if too many elements have failed.
@@ -154,7 +188,7 @@ fn follow_up(
         // The queue depends on ended elements only through the parallel limit.
         Verdict::Final(TaskState::Succeeded) if !limits_parallel => return,
         Verdict::Final(TaskState::Succeeded | TaskState::Canceled) => {}
-        // Only failures of this run count; those carried over by a rerun do not.
+        // `max_failed` is checked only on a new failure, not for failures that a rerun has inherited.
         Verdict::Final(_) => {
             termination::if_too_many_failed(state, context, element.run, element.task);
         }
@@ -168,19 +202,20 @@ pub(crate) fn remove_run_if_ended(state: &mut State, context: &mut Context, run:
         && let Some(last) = state.remove_run(run)
     {
         if state.has_graphs() {
-            tell_graphs(state, context, run, &last);
+            notify_dependents(state, context, run, &last);
         }
         context.events.push(Event::RunEnded { run, last, ended_ms: context.now_ms });
     }
 }
 
-/// Tells its parent, and the runs that wait for it, that a run has ended.
-fn tell_graphs(state: &mut State, context: &mut Context, id: RunId, last: &Run) {
+/// Records the final state of an ended run in its parent run, and in the runs that wait for it.
+fn notify_dependents(state: &mut State, context: &mut Context, id: RunId, last: &Run) {
     let followers = state.graphs.followers.range((id, RunId(0))..=(id, RunId::MAX));
     let followers: Vec<RunId> = followers.map(|(_, follower)| *follower).collect();
     if followers.is_empty() && last.spec.graph.parent.is_none() {
         return;
     }
+
     let final_state = last.verdict().state;
     let end = ParentEnd::of_run(final_state, last.counts().into_keys());
     for follower in followers {
@@ -189,11 +224,13 @@ fn tell_graphs(state: &mut State, context: &mut Context, id: RunId, last: &Run) 
             context.unsettled.insert(follower);
         }
     }
+
     let child = last.spec.graph.parent.and_then(|parent| {
         let Element { run, task, index } = parent.attempt.element;
-        let of = state.runs.touched(run)?;
-        let key = (task, of.spec.tasks.get(task as usize)?.indices().ordinal(index)?, id);
-        Some((run, key, of.graph.as_ref()?.children.all().get(&key)?.clone()))
+        let parent_run = state.runs.touched(run)?;
+        let ordinal = parent_run.spec.tasks.get(task as usize)?.indices().ordinal(index)?;
+        let key = (task, ordinal, id);
+        Some((run, key, parent_run.graph.as_ref()?.children.all().get(&key)?.clone()))
     });
     if let Some((parent, key, child)) = child {
         state.set_child(parent, key, Child { state: Some(final_state), ..child });
@@ -201,7 +238,7 @@ fn tell_graphs(state: &mut State, context: &mut Context, id: RunId, last: &Run) 
     }
 }
 
-/// Keeps the earliest start of a run.
+/// Sets the run's start time to an attempt's start, unless another attempt started earlier.
 pub(crate) fn record_start(run: &mut Run, started_us: u64) {
     if started_us > 0 && (run.started_us == 0 || started_us < run.started_us) {
         run.started_us = started_us;

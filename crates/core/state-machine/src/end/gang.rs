@@ -1,9 +1,10 @@
-//! Ends the members of a gang as one.
+//! Ends the members of a gang together, so that either all of them are retried or none is.
 //!
-//! The first member that does not succeed decides for all: they are retried with its counts, or end.
-//! The others are stopped, and follow as they end. That needs no state of its own, since the first one
-//! is then among the waiting or the ended elements. The gang is placed again only when all of its
-//! members are queued, and so are known to be gone.
+//! A member that succeeds keeps its resources and waits for the others. The first member that does
+//! not succeed decides the verdict, and the other members are stopped. The verdict is not stored
+//! separately: later members read it from the first member's retry or failure record.
+//!
+//! The gang is placed again only when all members are queued, which proves that none still runs.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use model::{
 };
 
 use super::attempt::{self, End};
-use super::verdict::{Verdict, verdict};
+use super::verdict::{EndedAttempt, Verdict};
 use crate::context::Context;
 use crate::run::{ActiveAttempt, Run, TaskRun};
 use crate::state::State;
@@ -20,7 +21,7 @@ use crate::termination;
 
 const SUCCEEDED: Verdict = Verdict::Final(TaskState::Succeeded);
 
-/// The index of a member is its ordinal.
+/// Handles the end of one gang member. A member's rank is both its index and its ordinal.
 pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attempt, end: End) {
     let outcome = &end.outcome;
     let Element { run: id, task: position, index: rank } = member.element;
@@ -29,22 +30,43 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
     let spec = &job.tasks[position as usize];
     let task = &run.tasks[position as usize];
     let Some(live) = task.live.get(&rank) else { return };
-    let is_canceled = run.canceled.is_some() && !spec.graph.is_finally;
-    let own = verdict(spec, task, live, is_canceled, member, outcome, (context.level, false));
-    let is_first = task.live.len() as u64 == spec.at_once();
-    let is_last = task.live.iter().all(|(other, live)| *other == rank || live.succeeded.is_some());
-    let leads = rank == 0 && spec.gang.is_some_and(|gang| gang.first_only);
-    if is_first && own == SUCCEEDED && !is_last && !leads {
-        return wait_for_others(run, member, end.outcome);
-    }
-    let decided = if is_first { decide(spec, live, own) } else { follow(spec, task, own, outcome) };
-    let what = match decided {
-        SUCCEEDED => "has succeeded".to_owned(),
-        _ => format!("has ended: {}", outcome.describe()),
+
+    let ended = EndedAttempt {
+        attempt: member,
+        spec,
+        task,
+        live,
+        outcome,
+        is_run_canceled: run.canceled.is_some(),
+        gets_more_memory: false,
     };
-    let for_others = Arc::new(Cause::new(Actor::Gang, format!("member {rank} {what}")));
+    let member_verdict = ended.verdict(context.level);
+
+    // A successful member waits for the others, unless its success completes the gang.
+    let is_first = task.live.len() as u64 == spec.at_once();
+    let others_succeeded =
+        task.live.iter().all(|(other, live)| *other == rank || live.succeeded.is_some());
+    let runs_the_only_command = rank == 0 && spec.gang.is_some_and(|gang| gang.first_only);
+    if is_first && member_verdict == SUCCEEDED && !others_succeeded && !runs_the_only_command {
+        wait_for_others(run, member, end.outcome);
+        return;
+    }
+
+    // End this member, and the successful members that were waiting for it.
+    let decided = if is_first {
+        verdict_of_first(spec, live, member_verdict)
+    } else {
+        verdict_of_later(spec, task, member_verdict, outcome)
+    };
+    let reason = match decided {
+        SUCCEEDED => format!("member {rank} has succeeded"),
+        _ => format!("member {rank} has ended: {}", outcome.describe()),
+    };
     attempt::end(state, context, member, end, Some(decided));
     end_succeeded(state, context, member, decided);
+
+    // Stop the members that are still running.
+    let for_others = Arc::new(Cause::new(Actor::Gang, reason));
     let task = (id, position);
     let all = spec.ordinals(None);
     match decided {
@@ -67,41 +89,46 @@ fn wait_for_others(run: &mut Run, member: Attempt, outcome: Outcome) {
     }
 }
 
-/// The verdict of the first member that ends.
-fn decide(spec: &TaskSpec, live: &ActiveAttempt, own: Verdict) -> Verdict {
-    match own {
-        // This member has not run, but the others may have.
+/// Returns the verdict for the whole gang, from the verdict that its first member would get alone.
+fn verdict_of_first(spec: &TaskSpec, live: &ActiveAttempt, alone: Verdict) -> Verdict {
+    match alone {
+        // This member never started, but others may have, so a retry could break `at_most_once`.
         Verdict::Retry { failures, .. } if spec.at_most_once && failures == live.failures => {
             Verdict::Final(TaskState::Lost)
         }
-        own => own,
+        _ => alone,
     }
 }
 
-/// The verdict of a member that ends after the one that has decided.
-fn follow(spec: &TaskSpec, task: &TaskRun, own: Verdict, outcome: &Outcome) -> Verdict {
-    let may_be_lost = !spec.at_most_once && spec.on_lost != OnLost::Fail;
-    match (task.retry_state.get_min(), own) {
-        (Some(_), _) if outcome.ending == Ending::Gone && !may_be_lost => {
-            Verdict::Final(TaskState::Lost)
+/// Returns the verdict for a member that ends after the first member has decided for the gang.
+fn verdict_of_later(spec: &TaskSpec, task: &TaskRun, alone: Verdict, outcome: &Outcome) -> Verdict {
+    if let Some((_, retry)) = task.retry_state.get_min() {
+        let must_not_repeat = spec.at_most_once || spec.on_lost == OnLost::Fail;
+        if outcome.ending == Ending::Gone && must_not_repeat {
+            return Verdict::Final(TaskState::Lost);
         }
-        (Some((_, first)), _) => {
-            Verdict::Retry { failures: first.failures, losses: first.losses, delay_ms: 0 }
-        }
-        // The only member that runs the command has succeeded, and this one has held room for it.
-        (None, _) if task.first_failure.is_none() => SUCCEEDED,
-        (None, Verdict::Final(_)) => own,
-        (None, Verdict::Retry { .. }) => Verdict::Final(TaskState::Canceled),
+        return Verdict::Retry { failures: retry.failures, losses: retry.losses, delay_ms: 0 };
+    }
+
+    // With `first_only`, member 0 has run the command successfully. This member only held resources.
+    if task.first_failure.is_none() {
+        return SUCCEEDED;
+    }
+
+    match alone {
+        Verdict::Final(_) => alone,
+        Verdict::Retry { .. } => Verdict::Final(TaskState::Canceled),
     }
 }
 
-/// Ends the members that have waited for the others.
+/// Ends the members that succeeded earlier and were waiting. If the gang is retried, so are they.
 fn end_succeeded(state: &mut State, context: &mut Context, member: Attempt, decided: Verdict) {
     let Element { run: id, task, .. } = member.element;
     let Some(run) = state.runs.touched(id) else { return };
     let succeeded = run.tasks[task as usize].live.iter().filter_map(|(rank, live)| {
         Some((run.attempt(id, task, *rank, live.number), live.succeeded.clone()?))
     });
+
     let verdict = match decided {
         Verdict::Retry { failures, losses, .. } => Verdict::Retry { failures, losses, delay_ms: 0 },
         Verdict::Final(_) => SUCCEEDED,

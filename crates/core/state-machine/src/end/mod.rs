@@ -1,4 +1,8 @@
-//! Ends attempts, and decides whether the element is retried, ends, or ends its run.
+//! Handles the end of an attempt.
+//!
+//! `verdict` decides whether the element is retried or reaches a final state, and changes nothing.
+//! `attempt` applies that verdict, and `accounts` releases the attempt's resources. The members of a
+//! gang first go through `gang`, which gives them a common verdict.
 
 mod accounts;
 mod attempt;
@@ -18,8 +22,8 @@ use crate::state::State;
 
 /// Ends a live attempt, which must be the current one of its element.
 ///
-/// After a checkpoint its room is not given to prefetched attempts, since the next attempt may want
-/// it. The caller has to do that.
+/// If the attempt ends with a checkpoint, its element may resume on the same node. The freed
+/// resources are then not given to prefetched elements; the caller must do that afterwards.
 pub(crate) fn attempt(
     state: &mut State,
     context: &mut Context,
@@ -32,6 +36,7 @@ pub(crate) fn attempt(
     if context.level < level::LIMITS_AND_FILES {
         outcome.usage = Rare::default();
     }
+
     let list = attempt_results::accept(run, element.task, context.level, &mut outcome);
     let end = attempt::End { outcome, list, because };
     match run.spec.tasks[element.task as usize].gang {

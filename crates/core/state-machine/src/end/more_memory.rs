@@ -1,35 +1,50 @@
-//! Whether an element that has run out of memory gets more.
+//! Implements `on_oom`: decides whether an element that ran out of memory is retried with more.
 
+use model::quota::Limited;
 use model::{Amounts, Attempt, Outcome, level};
 
 use crate::fit::{Demand, Room};
 use crate::state::State;
 
-/// The next limit of memory for a live attempt that has exceeded its own, if `on_oom` allows one that
-/// could ever be had.
+/// Returns the raised memory limit for the retry of an attempt that exceeded its limit. Returns `None`
+/// if `on_oom` allows no higher limit, or if a retry with that limit could never start.
 pub(super) fn next_limit(
     state: &State,
     level: u32,
     attempt: Attempt,
     outcome: &Outcome,
 ) -> Option<u64> {
-    (outcome.exceeded_memory() && outcome.stopped.is_none()).then_some(())?;
+    if !outcome.exceeded_memory() || outcome.stopped.is_some() {
+        return None;
+    }
+
     let element = attempt.element;
-    let run = state.runs.touched(attempt.element.run)?;
+    let run = state.runs.touched(element.run)?;
     let spec = &run.spec.tasks[element.task as usize];
-    let live =
-        run.tasks[element.task as usize].live.get(&spec.indices().ordinal(element.index)?)?;
+    let ordinal = spec.indices().ordinal(element.index)?;
+    let live = run.tasks[element.task as usize].live.get(&ordinal)?;
     let raised =
         spec.limits.raised_memory(live.raised_memory_bytes.max(spec.limits.memory_bytes))?;
+
     let requirements = spec.requirements();
     let demand = Demand::new(&run.spec, spec, requirements.as_deref()).raised(spec, raised);
-    let knows_more = level >= level::MEMORY_OF_POOLS;
-    let machines = state.pools.open().filter(|_| knows_more).map(|pool| &pool.template);
-    let fits =
-        state.nodes.values().chain(machines).any(|node| Room::empty(node).fit(&demand, 1).is_ok());
-    let memory = model::quota::Limited::Memory.amounts(demand.wants.memory_bytes);
-    let quota = state.sharing.quota(&run.spec.owner).filter(|_| knows_more);
-    let is_allowed =
-        quota.is_none_or(|quota| quota.fit_count(&Amounts::default(), &memory).is_ok());
-    (fits && is_allowed).then_some(raised)
+    could_ever_start(state, level, &run.spec.owner, &demand).then_some(raised)
+}
+
+/// Whether the demand fits on an idle node or pool machine, and within the owner's memory quota.
+fn could_ever_start(state: &State, level: u32, owner: &str, demand: &Demand<'_>) -> bool {
+    let fits = |node| Room::empty(node).fit(demand, 1).is_ok();
+    let fits_on_a_node = state.nodes.values().any(|node| fits(node));
+
+    // Older versions ignore pools and quotas here, and their journal entries must replay unchanged.
+    if level < level::MEMORY_OF_POOLS {
+        return fits_on_a_node;
+    }
+    if !fits_on_a_node && !state.pools.open().any(|pool| fits(&pool.template)) {
+        return false;
+    }
+
+    let memory = Limited::Memory.amounts(demand.wants.memory_bytes);
+    let quota = state.sharing.quota(owner);
+    quota.is_none_or(|quota| quota.fit_count(&Amounts::default(), &memory).is_ok())
 }

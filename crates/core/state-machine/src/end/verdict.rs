@@ -1,105 +1,168 @@
-//! Whether the element of an attempt that has ended is retried.
+//! Decides whether an element is retried after its attempt has ended. This module changes no state.
+//!
+//! An element has two separate budgets for retries. *Failures* are the task's own fault, such as a
+//! non-zero exit code. *Losses* are the cluster's fault, such as a lost node. Retries after a
+//! checkpoint or a preemption count as neither.
 
 use model::{
-    Attempt, Ending, NotStarted, OnLost, Outcome, Retries, StopCause, TaskSpec, TaskState,
+    Attempt, Ending, NotStarted, OnLost, Outcome, Retries, StopCause, TaskSpec, TaskState, level,
 };
 
 use crate::run::{ActiveAttempt, TaskRun};
 
-/// Base and maximum delay after a transient failure: the node lacks something that reservations do
-/// not cover.
-const TRANSIENT_BACKOFF_MS: (u64, u64) = (1_000, 60_000);
+/// The first retry delay after a node could not start an attempt for a temporary reason.
+const TRANSIENT_DELAY_MS_BASE: u64 = 1_000;
+/// The longest retry delay after a node could not start an attempt for a temporary reason.
+const TRANSIENT_DELAY_MS_MAX: u64 = 60_000;
+/// The longest retry delay while a node's user directory, such as LDAP, does not answer. The node
+/// caches a late answer for longer than this, so the retry can use that answer.
+const POSTPONED_DELAY_MS_MAX: u64 = 15_000;
 
-/// The longest delay while the directory of users is away. A node remembers a late answer for longer.
-const POSTPONED_MS_MAX: u64 = 15_000;
-
-/// What happens to the element of an attempt that has ended.
+/// The decision about an element whose attempt has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
+    /// The element ends in this state.
     Final(TaskState),
+    /// The element is queued again after the delay, with these totals of failures and losses.
     Retry { failures: u32, losses: u32, delay_ms: u64 },
 }
 
-pub(super) fn verdict(
-    spec: &TaskSpec,
-    task: &TaskRun,
-    live: &ActiveAttempt,
-    run_canceled: bool,
-    attempt: Attempt,
-    outcome: &Outcome,
-    (level, gets_more_memory): (u32, bool),
-) -> Verdict {
-    let drained = matches!(live.stop, Some((StopCause::Drain, _)));
-    let is_overdue = matches!(live.stop, Some((StopCause::Deadline, _)));
-    let is_ended = live.stop.as_ref().is_some_and(|(cause, _)| !cause.is_interruption());
-    let stopped = run_canceled || is_ended;
-    let failures = live.failures;
-    let losses = live.losses;
-    // A task that asks for this itself may exit before the stop reaches it.
-    let is_requeued = matches!(live.stop, Some((StopCause::Requeue, _)));
-    if (gets_more_memory || is_requeued) && !stopped && !task.max_failed_exceeded {
-        return Verdict::Retry { failures, losses, delay_ms: 0 };
-    }
-    if outcome.is_transient() && !stopped {
-        let (base_ms, max_ms) = TRANSIENT_BACKOFF_MS;
-        let is_postponed = matches!(outcome.ending, Ending::NotStarted(NotStarted::Postponed(_)));
-        if is_postponed && level >= model::level::POSTPONED_STARTS {
-            let retries = Retries { base_ms, max_ms: POSTPONED_MS_MAX, ..Retries::default() };
-            return Verdict::Retry {
-                failures,
-                losses,
-                delay_ms: retries.delay_ms(attempt, live.number),
-            };
+/// The facts about an ended attempt that determine its verdict.
+pub(super) struct EndedAttempt<'a> {
+    pub(super) attempt: Attempt,
+    pub(super) spec: &'a TaskSpec,
+    pub(super) task: &'a TaskRun,
+    pub(super) live: &'a ActiveAttempt,
+    pub(super) outcome: &'a Outcome,
+    pub(super) is_run_canceled: bool,
+    /// Whether the attempt ran out of memory, and `on_oom` grants its retry a higher limit.
+    pub(super) gets_more_memory: bool,
+}
+
+impl EndedAttempt<'_> {
+    /// Decides the element's fate, by the rules of the given feature level of the cluster.
+    pub(super) fn verdict(&self, level: u32) -> Verdict {
+        // A task that requeues itself may exit before the stop reaches it, so its outcome is ignored.
+        let is_requeued = self.requested_stop() == Some(StopCause::Requeue);
+        if (self.gets_more_memory || is_requeued) && self.may_continue() {
+            return self.free_retry(0);
         }
-        let retries = Retries { base_ms, max_ms, ..Retries::default() };
-        return if losses < spec.losses_max {
-            let delay_ms = retries.delay_ms(attempt, losses + 1);
-            Verdict::Retry { failures, losses: losses + 1, delay_ms }
-        } else {
-            Verdict::Final(TaskState::Dead)
+
+        let is_transient = self.outcome.is_transient();
+        if is_transient && !self.is_terminated() {
+            return self.after_transient_error(level);
+        }
+        if is_transient || self.is_drain_reported_as_cancel() {
+            return self.after_interruption();
+        }
+
+        match self.outcome.state(&self.spec.success_codes) {
+            Some(state) => self.after_result(state),
+            None => self.after_interruption(),
+        }
+    }
+
+    /// The verdict for an attempt that its node could not start for a temporary reason.
+    fn after_transient_error(&self, level: u32) -> Verdict {
+        let ActiveAttempt { failures, losses, number, .. } = *self.live;
+        let backoff =
+            |max_ms| Retries { base_ms: TRANSIENT_DELAY_MS_BASE, max_ms, ..Retries::default() };
+
+        let is_postponed =
+            matches!(self.outcome.ending, Ending::NotStarted(NotStarted::Postponed(_)));
+        if is_postponed && level >= level::POSTPONED_STARTS {
+            return self.free_retry(backoff(POSTPONED_DELAY_MS_MAX).delay_ms(self.attempt, number));
+        }
+
+        if losses >= self.spec.losses_max {
+            return Verdict::Final(TaskState::Dead);
+        }
+        let delay_ms = backoff(TRANSIENT_DELAY_MS_MAX).delay_ms(self.attempt, losses + 1);
+        Verdict::Retry { failures, losses: losses + 1, delay_ms }
+    }
+
+    /// The verdict for an attempt with a definite result, such as success, failure or a timeout.
+    fn after_result(&self, state: TaskState) -> Verdict {
+        let ActiveAttempt { failures, losses, .. } = *self.live;
+
+        if self.spec.poll_ms > 0 {
+            if self.may_continue() && matches!(state, TaskState::Failed | TaskState::TimedOut) {
+                return self.free_retry(self.spec.poll_ms);
+            }
+            // A polling task's last attempt may exit just before the deadline stops it. Its exit
+            // code only means "not yet", so the task has timed out rather than failed.
+            if self.is_past_deadline() && state == TaskState::Failed {
+                return Verdict::Final(TaskState::TimedOut);
+            }
+        }
+
+        let retries = &self.spec.retries;
+        let is_retried = !matches!(state, TaskState::Succeeded | TaskState::Canceled)
+            && self.may_continue()
+            && failures < retries.attempts
+            && retries.applies_to(self.outcome);
+        if !is_retried {
+            return Verdict::Final(state);
+        }
+        let delay_ms = retries.delay_ms(self.attempt, failures + 1);
+        Verdict::Retry { failures: failures + 1, losses, delay_ms }
+    }
+
+    /// The verdict for an attempt without a result: it wrote a checkpoint, was preempted or withdrawn,
+    /// or its node was lost, drained or shut down.
+    fn after_interruption(&self) -> Verdict {
+        if self.is_terminated() {
+            let state =
+                if self.is_past_deadline() { TaskState::TimedOut } else { TaskState::Canceled };
+            return Verdict::Final(state);
+        }
+
+        let outcome = self.outcome;
+        let gave_way = matches!(outcome.stopped, Some(StopCause::Preemption | StopCause::Gang));
+        let never_started = matches!(outcome.ending, Ending::NotStarted(NotStarted::Withdrawn));
+        if outcome.is_checkpointed() || gave_way || never_started {
+            return self.free_retry(0);
+        }
+
+        let is_loss = match outcome.stopped {
+            // A checkpoint that was not stored is a loss, or the task could repeat its work forever.
+            Some(StopCause::Lease | StopCause::Drain | StopCause::Checkpoint) => true,
+            _ => self.is_drain_reported_as_cancel() || outcome.ending == Ending::Gone,
         };
-    }
-    // A supervisor that does not know about drains reports them as cancels.
-    let reported_as_cancel = drained && outcome.stopped == Some(StopCause::Cancel);
-    let returned = outcome.is_transient() || reported_as_cancel;
-    if let Some(state) = outcome.state(&spec.success_codes).filter(|_| !returned) {
-        let goes_on = !stopped && !task.max_failed_exceeded;
-        if spec.poll_ms > 0 && goes_on && matches!(state, TaskState::Failed | TaskState::TimedOut) {
-            return Verdict::Retry { failures, losses, delay_ms: spec.poll_ms };
+        let losses = self.live.losses + u32::from(is_loss);
+        let must_not_repeat = self.spec.at_most_once || self.spec.on_lost == OnLost::Fail;
+        if must_not_repeat || losses > self.spec.losses_max {
+            return Verdict::Final(TaskState::Lost);
         }
-        // The last look may exit before the stop reaches it, and is no more a failure than the others.
-        if spec.poll_ms > 0 && is_overdue && state == TaskState::Failed {
-            return Verdict::Final(TaskState::TimedOut);
-        }
-        let retry = !matches!(state, TaskState::Succeeded | TaskState::Canceled)
-            && goes_on
-            && failures < spec.retries.attempts
-            && spec.retries.applies_to(outcome);
-        return if retry {
-            let delay_ms = spec.retries.delay_ms(attempt, failures + 1);
-            Verdict::Retry { failures: failures + 1, losses, delay_ms }
-        } else {
-            Verdict::Final(state)
-        };
+        Verdict::Retry { failures: self.live.failures, losses, delay_ms: 0 }
     }
-    // The attempt has written a checkpoint, or was lost: its end was not observed, or its node was shut down or drained.
-    if stopped {
-        return Verdict::Final(if is_overdue { TaskState::TimedOut } else { TaskState::Canceled });
+
+    /// A retry that counts as neither a failure nor a loss.
+    fn free_retry(&self, delay_ms: u64) -> Verdict {
+        Verdict::Retry { failures: self.live.failures, losses: self.live.losses, delay_ms }
     }
-    let gave_way = matches!(outcome.stopped, Some(StopCause::Preemption | StopCause::Gang));
-    if outcome.is_checkpointed() || gave_way {
-        return Verdict::Retry { failures, losses, delay_ms: 0 };
+
+    fn may_continue(&self) -> bool {
+        !self.is_terminated() && !self.task.max_failed_exceeded
     }
-    let unstarted = matches!(outcome.ending, Ending::NotStarted(NotStarted::Withdrawn));
-    let lost = match outcome.stopped {
-        // A checkpoint that cannot be kept counts, or its task could repeat the same work for ever.
-        Some(StopCause::Lease | StopCause::Drain | StopCause::Checkpoint) => true,
-        _ => reported_as_cancel || outcome.ending == Ending::Gone,
-    };
-    let losses = losses + u32::from(lost && !unstarted);
-    let forbidden = spec.at_most_once || spec.on_lost == OnLost::Fail;
-    if !unstarted && (forbidden || losses > spec.losses_max) {
-        return Verdict::Final(TaskState::Lost);
+
+    /// Whether the element was stopped for good. A `finally` task survives the cancel of its run.
+    fn is_terminated(&self) -> bool {
+        (self.is_run_canceled && !self.spec.graph.is_finally)
+            || self.requested_stop().is_some_and(|cause| !cause.is_interruption())
     }
-    Verdict::Retry { failures, losses, delay_ms: 0 }
+
+    fn is_past_deadline(&self) -> bool {
+        self.requested_stop() == Some(StopCause::Deadline)
+    }
+
+    /// Whether a drain stopped the attempt on an older supervisor, which reports drains as cancels.
+    fn is_drain_reported_as_cancel(&self) -> bool {
+        self.requested_stop() == Some(StopCause::Drain)
+            && self.outcome.stopped == Some(StopCause::Cancel)
+    }
+
+    fn requested_stop(&self) -> Option<StopCause> {
+        self.live.stop.as_ref().map(|(cause, _)| *cause)
+    }
 }

@@ -1,47 +1,51 @@
-//! The recent use of an owner, which halves with each half-life.
+//! Tracks an owner's recent usage for fair share. Usage halves with each half-life.
 //!
-//! It is in whole numbers and decays in steps, so that every control node gets the same result.
+//! Usage is an integer and decays in fixed steps, so that every control node computes the same value.
 
 use model::{Counted, Resources, gpus};
 
 use super::run_times::LastTimes;
 
-/// Thousandths of CPUs, MiB and thousandths of GPUs; as a use, each times milliseconds.
+/// The three resources that can be an owner's dominant one: thousandths of CPUs, MiB of memory and
+/// thousandths of GPUs. To express usage, each amount is multiplied by milliseconds.
 pub type Dominant = [u64; 3];
 
-/// The steps of one half-life.
+/// The number of decay steps in one half-life.
 const STEPS: u64 = 16;
-/// What is left after a step, in 65,536ths: the 16th root of a half.
+/// The share of usage that remains after one decay step, in 65,536ths: the 16th root of a half.
 const LEFT_AFTER_STEP: u128 = 62_757;
-/// After this many half-lives, an earlier use no longer counts.
+/// After this many half-lives, earlier usage is forgotten.
 pub(super) const HALF_LIVES_MAX: u64 = 20;
 
-/// The resources that fair share counts.
+/// Extracts the resources that fair share counts: CPUs, memory and GPUs.
 pub fn dominant(resources: Resources, counted: &Counted) -> Dominant {
     [resources.cpu_milli, resources.memory_bytes >> 20, counted.get(gpus::NAME)]
 }
 
-/// What an owner has used.
+/// The recent usage and run times of one owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// The recent use.
+    /// The owner's resources multiplied by the time that it held them, after decay.
     pub used: Dominant,
-    /// The time up to which it is counted, Unix milliseconds.
+    /// The time up to which the usage is counted, in Unix milliseconds.
     pub at_ms: u64,
-    /// About how long its last attempts have run, in milliseconds; 0 until one has ended.
+    /// The moving average of the run times of the owner's attempts; 0 until one has ended.
     pub usual_ms: u64,
-    /// The last of those that have run to their own end.
+    /// The run times of the owner's last two attempts that exited or timed out.
     pub(crate) last: LastTimes,
 }
 
 impl Account {
-    /// Counts the time until `now_ms`, during which the owner's attempts had `running`.
+    /// Adds usage and applies decay up to `now_ms`, given that the owner held `running` throughout.
     pub(super) fn advance(&mut self, now_ms: u64, running: Dominant, half_life_ms: u64) {
         let step_ms = (half_life_ms / STEPS).max(1);
         let forgotten_ms = now_ms.saturating_sub(step_ms.saturating_mul(STEPS * HALF_LIVES_MAX));
         if self.at_ms < forgotten_ms {
-            (self.used, self.at_ms) = (Dominant::default(), forgotten_ms);
+            self.used = Dominant::default();
+            self.at_ms = forgotten_ms;
         }
+
+        // Steps end at fixed times, so the result does not depend on how often this function is called.
         while self.at_ms < now_ms {
             let step_end_ms = (self.at_ms - self.at_ms % step_ms).saturating_add(step_ms);
             let until_ms = step_end_ms.min(now_ms);

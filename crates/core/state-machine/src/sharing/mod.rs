@@ -1,6 +1,8 @@
-//! What owners hold and have used, their weights and quotas, run times, and the reservations.
+//! The replicated data for sharing a cluster: each owner's resources, usage, weight and quota, the
+//! history of run times, and the reservations.
 //!
-//! The state machine counts, and enforces quotas. Who goes next is up to the planner.
+//! The state machine only keeps these records and enforces quotas. The planner decides which task
+//! starts next.
 
 mod account;
 pub(crate) mod admission;
@@ -21,26 +23,26 @@ pub use run_times::LastTimes;
 use crate::cluster_time::Shift;
 use crate::queue::QueuedTask;
 
-/// How long an attempt is taken to run if nothing is known about it or its owner, in milliseconds.
+/// The guessed run time of a task if neither the task nor its owner has any history.
 pub const UNKNOWN_RUN_TIME_MS: u64 = 10_000;
-/// Whenever there are this many more accounts, those that no longer count are dropped.
+/// Expired accounts are removed whenever the number of accounts reaches a multiple of this value.
 const ACCOUNTS_PRUNED_AT: usize = 1024;
 
-/// The settings that hold for all owners.
+/// The cluster-wide settings for fair share, preemption and backfill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Whether owners take turns among equal priorities. Otherwise the older run goes first.
     pub fair_share: bool,
-    /// The time in which a use halves, in milliseconds.
+    /// The time in which an owner's recorded usage halves, in milliseconds.
     pub half_life_ms: u64,
     /// How long an attempt runs before it may be preempted, in milliseconds.
     pub min_run_time_ms: u64,
-    /// Whether a task may pass a reservation by a guess of its run time. Otherwise it takes a timeout.
+    /// Whether a task may overtake a reservation on a guessed run time. Otherwise it needs a timeout.
     pub guesses: bool,
 }
 
 impl Default for Settings {
-    /// Those of a cluster that is older than fair share.
+    /// The settings of a cluster that was created before fair share existed.
     fn default() -> Settings {
         Settings {
             fair_share: false,
@@ -51,17 +53,17 @@ impl Default for Settings {
     }
 }
 
-/// What the placed elements of an owner have.
+/// The resources that one owner's placed elements hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Holding {
     elements: u64,
-    /// What they reserve, also ahead of room, and without CPUs that they have borrowed.
+    /// The resources that count against the quota: with prefetched elements, without borrowed CPUs.
     amounts: Amounts,
-    /// What those have whose start is reported.
+    /// The resources of the elements whose start was reported. The owner's usage grows at this rate.
     running: Dominant,
 }
 
-/// What follows from the placed elements.
+/// Totals over all placed elements. Snapshots omit them, because they can be derived from the runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Holdings {
     by_owner: OrdMap<Arc<str>, Holding>,
@@ -69,18 +71,18 @@ pub(crate) struct Holdings {
     pub(crate) preemptible: OrdSet<QueuedTask>,
 }
 
-/// How the cluster is shared.
+/// The part of the replicated state that fair share, quotas and backfill rely on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sharing {
     pub(crate) settings: Settings,
-    /// Those that differ from 1.
+    /// The fair-share weights of the owners whose weight is not the default of 1.
     pub(crate) weights: OrdMap<Arc<str>, u32>,
-    /// The default quota has the empty name.
+    /// The quotas by owner. The default quota is stored under the empty name.
     pub(crate) quotas: OrdMap<Arc<str>, Arc<Quota>>,
     accounts: OrdMap<Arc<str>, Account>,
     pub(crate) holdings: Holdings,
     pub(crate) reservations: Arc<Vec<Reservation>>,
-    /// The queued tasks that a later task of another owner has passed for a lock.
+    /// The queued tasks that a younger task of another owner has overtaken at a lock.
     pub(crate) passed: OrdSet<QueuedTask>,
     pub(crate) run_times: run_times::RunTimes,
 }
@@ -89,7 +91,7 @@ impl Sharing {
     /// The maximum number of owners with a weight, and of those with a quota.
     pub const OWNERS_MAX: usize = 10_000;
 
-    /// The settings.
+    /// Returns the cluster-wide settings for fair share, preemption and backfill.
     pub fn settings(&self) -> Settings {
         self.settings
     }
@@ -99,17 +101,17 @@ impl Sharing {
         self.weights.get(owner).copied().unwrap_or(1)
     }
 
-    /// The owners with a weight or a recent use. One may come twice.
+    /// Returns the owners that have a weight or recent usage. An owner with both is listed twice.
     pub fn owners(&self) -> impl Iterator<Item = &str> {
         self.weights.keys().chain(self.accounts.keys()).map(|owner| &**owner)
     }
 
-    /// What is set for each owner. The default quota has the empty name.
+    /// Returns each owner's quota as it was set. The default quota has the empty name.
     pub fn quotas(&self) -> impl Iterator<Item = (&str, &Quota)> {
         self.quotas.iter().map(|(owner, quota)| (&**owner, &**quota))
     }
 
-    /// The quota that holds for an owner; `None` if there is none.
+    /// Returns the owner's effective quota: its own limits, with the default quota filling the gaps.
     pub fn quota(&self, owner: &str) -> Option<Arc<Quota>> {
         match (self.quotas.get(owner), self.quotas.get("")) {
             (Some(own), Some(default)) => Some(Arc::new(own.or(default))),
@@ -122,17 +124,17 @@ impl Sharing {
         self.quota(owner).and_then(|quota| quota.may_preempt).unwrap_or(true)
     }
 
-    /// What the placed elements of an owner reserve.
+    /// Returns the resources of the owner's placed elements, which count against its quota.
     pub fn held(&self, owner: &str) -> Amounts {
         self.holdings.by_owner.get(owner).map(|holding| holding.amounts.clone()).unwrap_or_default()
     }
 
-    /// Whether the quota of an owner allows it to reserve this much more.
+    /// Checks that the owner's quota allows `more` in addition to the resources that the owner holds.
     pub fn check_quota(&self, owner: &str, more: &Amounts) -> Result<(), Shortage> {
         self.quota(owner).map_or(Ok(()), |quota| quota.fit_count(&self.held(owner), more).map(drop))
     }
 
-    /// Shifts the accounts and the reservations with the cluster's time.
+    /// Adjusts the times in accounts and reservations after the cluster's clock was corrected.
     pub(crate) fn shift(&mut self, shift: Shift) {
         for (owner, account) in self.accounts.clone() {
             self.accounts.insert(owner, Account { at_ms: shift.past(account.at_ms), ..account });
@@ -143,7 +145,7 @@ impl Sharing {
         }
     }
 
-    /// The use of an owner up to a time, with that of its running attempts.
+    /// Returns the owner's account as of `now_ms`, including the usage of its running attempts.
     pub fn account(&self, owner: &str, now_ms: u64) -> Account {
         let Some(mut account) = self.accounts.get(owner).copied() else {
             return Account::default();
@@ -182,9 +184,10 @@ impl Sharing {
         account
     }
 
-    /// Counts an attempt that has ended. One whose start was reported has been counted since then.
+    /// Charges the owner for an attempt that has ended. `uncounted` is the attempt's resources if its
+    /// start was never reported, and otherwise zero, because running attempts are charged continuously.
     pub(crate) fn charge(&mut self, owner: &str, now_ms: u64, uncounted: Dominant, ran_ms: u64) {
-        // The start of a process costs about that much, and tasks that take no time must take turns too.
+        // Charge at least 1 ms, so that owners of instant tasks also build up usage and take turns.
         let ran_ms = ran_ms.max(1);
         let account = self.open_account(owner, now_ms);
         account.add(uncounted, ran_ms);
@@ -197,16 +200,16 @@ impl Sharing {
 
     fn prune_accounts(&mut self, now_ms: u64) {
         let kept_ms = self.settings.half_life_ms.saturating_mul(account::HALF_LIVES_MAX);
-        let counts = |(owner, account): &(Arc<str>, Account)| {
+        let is_active = |(owner, account): &(Arc<str>, Account)| {
             account.at_ms.saturating_add(kept_ms) > now_ms
                 || self.holdings.by_owner.contains_key(owner)
         };
-        self.accounts = self.accounts.clone().into_iter().filter(counts).collect();
+        self.accounts = self.accounts.clone().into_iter().filter(is_active).collect();
     }
 }
 
 impl Holdings {
-    /// Adds placed elements, which reserve `amounts` together.
+    /// Adds newly placed elements to the owner's totals. `amounts` is the sum over these elements.
     pub(crate) fn place(&mut self, owner: &str, elements: u64, amounts: &Amounts) {
         let holding = match self.by_owner.get_mut(owner) {
             Some(holding) => holding,
@@ -216,14 +219,14 @@ impl Holdings {
         holding.amounts.add(amounts);
     }
 
-    /// Notes that an element has another number of CPUs of its own, since it has borrowed some.
+    /// Updates the owner's CPUs after a loan has changed how many of them an element holds itself.
     pub(crate) fn change_cpus(&mut self, owner: &str, (before, now): (u64, u64)) {
         let Some(holding) = self.by_owner.get_mut(owner) else { return };
         let cpu_milli = &mut holding.amounts.resources.cpu_milli;
         *cpu_milli = cpu_milli.saturating_sub(before).saturating_add(now);
     }
 
-    /// Notes that the start of an element is reported.
+    /// Adds an element's resources to the owner's running total, when the element's start is reported.
     pub(crate) fn start(&mut self, owner: &str, amounts: Dominant) {
         let Some(holding) = self.by_owner.get_mut(owner) else { return };
         for (running, amount) in holding.running.iter_mut().zip(amounts) {
@@ -231,14 +234,17 @@ impl Holdings {
         }
     }
 
-    /// Removes an element, with what was passed to [`Holdings::start`] for it.
+    /// Removes an element from the owner's totals. `started` must be the amounts that were passed to
+    /// [`Holdings::start`] for the element, or zero if its start was never reported.
     pub(crate) fn release(&mut self, owner: &str, amounts: &Amounts, started: Dominant) {
         let Some(holding) = self.by_owner.get_mut(owner) else { return };
+        debug_assert!(holding.elements > 0, "only owners with placed elements have an entry");
         holding.elements -= 1;
         if holding.elements == 0 {
             self.by_owner.remove(owner);
             return;
         }
+
         holding.amounts.resources.sub(amounts.resources);
         holding.amounts.counted.sub(&amounts.counted);
         for (running, amount) in holding.running.iter_mut().zip(started) {

@@ -1,6 +1,7 @@
-//! How long attempts have run lately: those of each task, and of the tasks of jobs with a name.
+//! The history of run times, for the tasks of unfinished runs and for the tasks of named jobs.
 //!
-//! The planner guesses from this. No command may depend on a guess.
+//! The planner guesses future run times from this history. The state machine itself must never accept
+//! or refuse a command because of a guess.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::queue::QueuedTask;
 
 /// The most tasks that are remembered by name. Beyond that, the older half is forgotten.
 const NAMES_MAX: usize = 10_000;
-/// The tasks of a larger job are not remembered by name, since they would push out all others.
+/// Jobs with more tasks than this are not remembered by name, since they would evict all other jobs.
 const TASKS_OF_JOB_MAX: usize = 1_000;
 
 /// The run times of the last two attempts in whole seconds, the latest first; 0 for none.
@@ -19,7 +20,7 @@ const TASKS_OF_JOB_MAX: usize = 1_000;
 pub struct LastTimes([u32; 2]);
 
 impl LastTimes {
-    /// The longer one, in milliseconds. Their mean would be too short half of the time.
+    /// Returns the longer of the two run times. Their mean would underestimate half of all attempts.
     pub fn longest_ms(self) -> Option<u64> {
         Some(u64::from(self.0[0].max(self.0[1])) * 1000).filter(|ms| *ms > 0)
     }
@@ -36,7 +37,8 @@ impl LastTimes {
         LastTimes([0, 1].map(|at| seconds.get(at).copied().unwrap_or(0)))
     }
 
-    /// The longer one, rounded up to four steps for each doubling, so that there are few shapes.
+    /// Returns the longer run time, rounded up to one of four values per doubling. The queue groups
+    /// tasks by this value, so rounding keeps the number of groups (shapes) small.
     pub(crate) fn rounded_ms(self) -> Option<u64> {
         let seconds = self.longest_ms()? / 1000;
         Some(seconds.next_multiple_of(1 << seconds.ilog2().saturating_sub(2)) * 1000)
@@ -45,27 +47,29 @@ impl LastTimes {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RunTimes {
-    /// For the tasks of runs that have not ended.
+    /// The run times of the tasks of unfinished runs.
     pub(crate) of_tasks: OrdMap<QueuedTask, LastTimes>,
-    /// With the time at which the task has last ended.
+    /// The run times of the tasks of named jobs, each with the time of its last update, for eviction.
     pub(super) of_names: OrdMap<Arc<str>, (LastTimes, u64)>,
 }
 
-/// What makes tasks of different runs the same one. Nobody's tasks say anything about those of others.
+/// Returns the key of a task in the run-time history: owner, namespace, job name and task name.
+/// Tasks of unnamed or very large jobs have no key.
 pub(crate) fn name(job: &JobSpec, task: TaskPosition) -> Option<String> {
-    (!job.name.is_empty() && job.tasks.len() <= TASKS_OF_JOB_MAX).then(|| {
-        [&*job.owner, &job.namespace, &job.name, &job.tasks[task as usize].name].join("\0")
-    })
+    if job.name.is_empty() || job.tasks.len() > TASKS_OF_JOB_MAX {
+        return None;
+    }
+    Some([&*job.owner, &job.namespace, &job.name, &job.tasks[task as usize].name].join("\0"))
 }
 
 impl RunTimes {
-    /// Lets the tasks of a new run begin with what is known by their names.
+    /// Gives each task of a new run the run times of the same task in earlier runs of the job.
     pub(crate) fn begin_run(&mut self, id: RunId, job: &JobSpec) {
-        let names =
-            (0..job.tasks.len() as TaskPosition).map_while(|task| Some((task, name(job, task)?)));
-        for (task, name) in names {
-            self.of_tasks
-                .extend(self.of_names.get(name.as_str()).map(|(times, _)| ((id, task), *times)));
+        for task in 0..job.tasks.len() as TaskPosition {
+            let Some(key) = name(job, task) else { return };
+            if let Some((times, _)) = self.of_names.get(key.as_str()) {
+                self.of_tasks.insert((id, task), *times);
+            }
         }
     }
 
@@ -77,7 +81,7 @@ impl RunTimes {
         }
     }
 
-    /// What the shape of a task has of its run times.
+    /// Returns the task's rounded run time, by which the queue groups it with similar tasks.
     pub(crate) fn rounded_ms(&self, task: QueuedTask) -> Option<u64> {
         self.of_tasks.get(&task)?.rounded_ms()
     }

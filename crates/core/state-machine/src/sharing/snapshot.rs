@@ -1,4 +1,4 @@
-//! Shares, quotas, accounts, run times and reservations in snapshots.
+//! Writes and reads the snapshot items for settings, quotas, accounts, reservations and run times.
 
 use std::sync::Arc;
 
@@ -12,44 +12,69 @@ use proto::record::{
 use super::{Account, LastTimes, Reservation, Settings, Sharing};
 use crate::queue::QueuedTask;
 
-/// There are none below the level of sharing, where everything has its default.
+/// Returns the snapshot items of the sharing state. Defaults produce no item, so that versions without
+/// sharing can read the snapshot until the cluster is upgraded.
 pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
+    settings_item(sharing)
+        .into_iter()
+        .chain(quota_items(sharing))
+        .chain(account_items(sharing))
+        .chain(reservation_items(sharing))
+        .chain(run_time_items(sharing))
+        .map(|item| Kind::Sharing(Box::new(SnapshotSharing { kind: Some(item) })))
+}
+
+fn settings_item(sharing: &Sharing) -> Option<Item> {
+    if sharing.settings == Settings::default() && sharing.weights.is_empty() {
+        return None;
+    }
+
     let Settings { fair_share, half_life_ms, min_run_time_ms, guesses } = sharing.settings;
-    let is_set = sharing.settings != Settings::default() || !sharing.weights.is_empty();
-    let shares = is_set.then(|| SetShares {
+    let weights = sharing.weights.iter().map(|(owner, weight)| (owner.to_string(), *weight));
+    Some(Item::Shares(SetShares {
         fair_share: Some(fair_share),
         half_life_ms: Some(half_life_ms),
         min_run_time_ms: Some(min_run_time_ms),
-        guesses: (!guesses).then_some(false),
-        weights: sharing
-            .weights
-            .iter()
-            .map(|(owner, weight)| (owner.to_string(), *weight))
-            .collect(),
+        guesses: if guesses { None } else { Some(false) },
+        weights: weights.collect(),
         ..SetShares::default()
-    });
-    let quotas = sharing.quotas().map(|(owner, quota)| {
-        let owner = owner.to_owned();
-        let quota = Some(quota.clone().into());
-        Item::Quota(SetQuota { owner, quota, ..SetQuota::default() })
-    });
-    let accounts =
-        sharing.accounts.iter().map(|(owner, &Account { used, at_ms, usual_ms, last })| {
-            Item::Account(SnapshotAccount {
-                owner: owner.to_string(),
-                used: used.into(),
-                at_ms,
-                usual_ms,
-                last_s: last.to_message(),
-            })
-        });
-    let passed = sharing.passed.iter().copied().map(Reservation::without_nodes);
-    let reservations = sharing.reservations().iter().cloned().chain(passed).map(|one| {
-        let reserve = Some(one.to_message());
-        let since_ms = one.since_ms;
-        let chosen_ms = one.chosen_ms;
-        Item::Reservation(SnapshotReservation { reserve, since_ms, chosen_ms })
-    });
+    }))
+}
+
+fn quota_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
+    sharing.quotas().map(|(owner, quota)| {
+        Item::Quota(SetQuota {
+            owner: owner.to_owned(),
+            quota: Some(quota.clone().into()),
+            ..SetQuota::default()
+        })
+    })
+}
+
+fn account_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
+    sharing.accounts.iter().map(|(owner, &Account { used, at_ms, usual_ms, last })| {
+        Item::Account(SnapshotAccount {
+            owner: owner.to_string(),
+            used: used.into(),
+            at_ms,
+            usual_ms,
+            last_s: last.to_message(),
+        })
+    })
+}
+
+fn reservation_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
+    let lock_markers = sharing.passed.iter().copied().map(Reservation::without_nodes);
+    sharing.reservations().iter().cloned().chain(lock_markers).map(|reservation| {
+        Item::Reservation(SnapshotReservation {
+            reserve: Some(reservation.to_message()),
+            since_ms: reservation.since_ms,
+            chosen_ms: reservation.chosen_ms,
+        })
+    })
+}
+
+fn run_time_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
     let of_tasks = sharing.run_times.of_tasks.iter().map(|(&(run, task), times)| {
         SnapshotRunTimes { last_s: times.to_message(), run: run.0, task, ..Default::default() }
     });
@@ -60,13 +85,11 @@ pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
             at_ms,
             ..Default::default()
         });
-    let all =
-        shares.map(Item::Shares).into_iter().chain(quotas).chain(accounts).chain(reservations);
-    let all = all.chain(of_tasks.chain(of_names).map(Item::RunTimes));
-    all.map(|item| Kind::Sharing(Box::new(SnapshotSharing { kind: Some(item) })))
+    of_tasks.chain(of_names).map(Item::RunTimes)
 }
 
-/// Returns the run times of a task instead of adding them, since they change its place in the queue.
+/// Restores one snapshot item. The run times of a task are returned instead, because they change the
+/// task's position in the queue, which the caller has to update.
 pub(crate) fn add(
     sharing: &mut Sharing,
     item: SnapshotSharing,
@@ -102,7 +125,7 @@ pub(crate) fn add(
 }
 
 impl Sharing {
-    /// Changes the settings and weights that are present.
+    /// Applies the settings and weights that the command contains, and leaves the others unchanged.
     pub(crate) fn set_shares(&mut self, set: &SetShares) {
         let before = self.settings;
         self.settings = Settings {
@@ -111,6 +134,7 @@ impl Sharing {
             min_run_time_ms: set.min_run_time_ms.unwrap_or(before.min_run_time_ms),
             guesses: set.guesses.unwrap_or(before.guesses),
         };
+
         for (owner, weight) in &set.weights {
             match weight {
                 0 | 1 => self.weights.remove(owner.as_str()),
