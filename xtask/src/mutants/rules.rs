@@ -144,9 +144,9 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "elements rejected despite free nodes",
-        file: "crates/core/reactor/src/placement/place/draft.rs",
-        from: "if !self.candidates.nodes.all_connected()\n            || self\n                .candidates\n                .can_allocate(",
-        to: "if !self.candidates.nodes.all_connected()\n            && self.candidates.can_allocate(",
+        file: "crates/core/reactor/src/placement/place/when_full.rs",
+        from: "|| candidates.can_allocate(",
+        to: "&& candidates.can_allocate(",
     },
     Rule {
         name: "no quota check",

@@ -1,112 +1,111 @@
-//! How long a task is expected to run, and when an attempt is expected to end.
+//! Estimates how long a queued task will run, and when a running attempt will end.
 //!
-//! A guess only decides who may use room that is kept for another task. It never stops anything.
+//! An estimate is either the task's timeout, which is enforced, or a *guess* from earlier run times,
+//! which may be wrong. Estimates only steer reservations and backfill. They never stop a task.
 
-use model::{RunId, TimeBasis};
-use state_machine::queue::{NO_TIMEOUT, QueuedTask};
+use model::{RunId, TaskPosition, TimeBasis};
+use state_machine::queue::{self, NO_TIMEOUT, QueuedTask};
 use state_machine::sharing::UNKNOWN_RUN_TIME_MS;
 use state_machine::{ActiveAttempt, Run, Shape, State, TaskRun};
 
-/// A time, and what it rests on.
+/// An estimated duration or point in time, with the source of the estimate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Guess {
-    /// Milliseconds, or Unix milliseconds.
+pub struct Estimate {
+    /// A duration in milliseconds, or a point in time in Unix milliseconds.
     pub ms: u64,
-    /// What it rests on.
+    /// The source of the estimate, such as a timeout or the task's earlier run times.
     pub basis: TimeBasis,
 }
 
-/// How long an attempt of a queued task takes its room, in milliseconds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Lasts {
-    pub(crate) timeout_ms: u64,
-    /// Never above the timeout, and the same without guesses.
-    pub(crate) guess_ms: u64,
-    /// The run that has submitted it, and may be waiting for it.
-    pub(crate) parent: Option<RunId>,
-    /// It may submit children, which its timeout does not end.
-    pub(crate) may_lend: bool,
-    /// It may be refused where another task of its shape with the same timeout is not.
-    pub(crate) is_exception: bool,
-}
-
-/// When an attempt ends.
+/// The expected and the latest end of a placed attempt, in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
-    /// When that is expected.
-    pub expected: Guess,
-    /// When a timeout or a stop ends it at the latest, Unix milliseconds.
-    pub limit_ms: Option<u64>,
+    /// The expected end time, which is never after the deadline.
+    pub expected: Estimate,
+    /// The time at which a timeout or a stop request ends the attempt, if it has either.
+    pub deadline_ms: Option<u64>,
 }
 
-fn from_history(state: &State, owner: &str, own_ms: Option<u64>) -> Guess {
-    let own = own_ms.map(|ms| Guess { ms, basis: TimeBasis::Task });
-    let of_owner = || state.sharing().times_of_owner(owner).longest_ms();
-    let of_owner = || of_owner().map(|ms| Guess { ms, basis: TimeBasis::Owner });
-    own.or_else(of_owner).unwrap_or(Guess { ms: UNKNOWN_RUN_TIME_MS, basis: TimeBasis::Default })
+/// The run time of a queued task, with the other facts that decide whether the task may backfill.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RunTime {
+    pub(crate) timeout_ms: u64,
+    /// The guessed run time, capped at the timeout. Equals the timeout if guesses are off.
+    pub(crate) estimate_ms: u64,
+    /// The run that submitted the task as a child, and may be waiting for the task to end.
+    pub(crate) parent: Option<RunId>,
+    /// Whether the task may submit children, which can keep its CPUs beyond its timeout.
+    pub(crate) may_have_children: bool,
+    /// Whether backfill may refuse this task, yet accept another with the same shape and timeout.
+    pub(crate) is_atypical: bool,
 }
 
-/// What all tasks of a shape are expected to take unless their timeouts are shorter; `None` without guesses.
-pub(crate) fn of_shape(state: &State, shape: &Shape) -> Option<Guess> {
-    state.has_guesses().then(|| from_history(state, &shape.owner, shape.ran_ms))
-}
-
-/// Until one element of a task has ended, the others take at least half as long as one has been running.
-/// With all of that time, they could never pass a task that waits for an element which hangs.
-fn at_least_ms(task: &TaskRun, now_ms: u64) -> u64 {
-    let started_ms = task.live.get_min().and_then(|(_, live)| live.started_ms(now_ms));
-    started_ms.map_or(0, |started_ms| (now_ms - started_ms) / 2)
-}
-
-impl Lasts {
-    /// What nothing may pass by.
-    pub(crate) const FOR_EVER: Lasts = Lasts {
+impl RunTime {
+    /// An unbounded run time, which never qualifies for backfill.
+    pub(crate) const UNBOUNDED: RunTime = RunTime {
         timeout_ms: NO_TIMEOUT,
-        guess_ms: NO_TIMEOUT,
+        estimate_ms: NO_TIMEOUT,
         parent: None,
-        may_lend: false,
-        is_exception: false,
+        may_have_children: false,
+        is_atypical: false,
     };
 
-    /// That of a queued task. No run is decoded for it.
+    /// Estimates the run time of a queued task without decoding the task's run.
     pub(crate) fn of(
         state: &State,
         now_ms: u64,
         shape: &Shape,
-        (task, timeout_ms): (QueuedTask, u64),
-    ) -> Lasts {
-        let run = state.runs().touched(task.0);
-        let unknown = run.filter(|_| shape.ran_ms.is_none());
-        let least_ms = unknown.map_or(0, |run| at_least_ms(&run.tasks[task.1 as usize], now_ms));
-        let of_shape_ms = of_shape(state, shape).map_or(NO_TIMEOUT, |guess| guess.ms);
-        let guess_ms = of_shape_ms.max(least_ms).min(timeout_ms);
-        let may_lend = run.is_some_and(|run| run.spec.tasks[task.1 as usize].graph.children);
-        let parent = run.and_then(|run| Some(run.spec.graph.parent?.attempt.element.run));
-        Lasts {
+        task: QueuedTask,
+        timeout_ms: u64,
+    ) -> RunTime {
+        let (run_id, position) = task;
+        let run = state.runs().touched(run_id);
+
+        let guess_ms = guess_for_shape(state, shape).map_or(NO_TIMEOUT, |guess| guess.ms);
+        let lower_bound_ms = match run {
+            Some(run) if shape.ran_ms.is_none() => {
+                lower_bound_ms(&run.tasks[position as usize], now_ms)
+            }
+            _ => 0,
+        };
+
+        let may_have_children =
+            run.is_some_and(|run| run.spec.tasks[position as usize].graph.children);
+        RunTime {
             timeout_ms,
-            guess_ms,
-            parent,
-            may_lend,
-            is_exception: may_lend || least_ms > of_shape_ms,
+            estimate_ms: guess_ms.max(lower_bound_ms).min(timeout_ms),
+            parent: run.and_then(|run| Some(run.spec.graph.parent?.attempt.element.run)),
+            may_have_children,
+            is_atypical: may_have_children || lower_bound_ms > guess_ms,
         }
     }
 }
 
-/// How long the next attempt of a queued task is expected to run; `None` without guesses and a timeout.
-pub fn run_time(state: &State, now_ms: u64, run: &Run, task: QueuedTask) -> Option<Guess> {
-    let timeout_ms = state_machine::queue::timeout_ms(&run.spec.tasks[task.1 as usize]);
-    let own_ms = state.sharing().times_of_task(task).longest_ms();
-    let guess = from_history(state, &run.spec.owner, own_ms);
-    let least_ms =
-        if own_ms.is_none() { at_least_ms(&run.tasks[task.1 as usize], now_ms) } else { 0 };
-    let guess =
-        if least_ms > guess.ms { Guess { ms: least_ms, basis: TimeBasis::Task } } else { guess };
-    let timeout =
-        (timeout_ms != NO_TIMEOUT).then_some(Guess { ms: timeout_ms, basis: TimeBasis::Timeout });
-    Some(guess).filter(|guess| state.has_guesses() && guess.ms < timeout_ms).or(timeout)
+/// Estimates the run time of a queued task's next attempt, for display. Returns `None` if guesses
+/// are off and the task has no timeout.
+pub fn run_time(state: &State, now_ms: u64, run: &Run, task: QueuedTask) -> Option<Estimate> {
+    let (_, position) = task;
+    let task_history_ms = state.sharing().times_of_task(task).longest_ms();
+    let mut guess = guess_from_history(state, &run.spec.owner, task_history_ms);
+    if task_history_ms.is_none() {
+        let lower_bound_ms = lower_bound_ms(&run.tasks[position as usize], now_ms);
+        if lower_bound_ms > guess.ms {
+            guess = Estimate { ms: lower_bound_ms, basis: TimeBasis::Task };
+        }
+    }
+
+    let timeout_ms = queue::timeout_ms(&run.spec.tasks[position as usize]);
+    if state.has_guesses() && guess.ms < timeout_ms {
+        Some(guess)
+    } else if timeout_ms != NO_TIMEOUT {
+        Some(Estimate { ms: timeout_ms, basis: TimeBasis::Timeout })
+    } else {
+        None
+    }
 }
 
-/// When a placed attempt ends. One that has run for longer than its guess is expected to run as long again.
+/// Estimates when a placed attempt ends. An attempt that has outlived its guess is expected to run
+/// for twice its current age in total.
 pub fn end(
     state: &State,
     now_ms: u64,
@@ -114,27 +113,81 @@ pub fn end(
     task: QueuedTask,
     (ordinal, live): (u32, &ActiveAttempt),
 ) -> End {
-    let spec = &run.spec.tasks[task.1 as usize];
-    let saved_ms = run.tasks[task.1 as usize].progress.get(ordinal).ran_ms;
-    let started_ms = live.started_ms(now_ms);
-    let left_ms = spec.timeout_ms.saturating_sub(saved_ms);
-    let own = (spec.timeout_ms > 0).then(|| started_ms.unwrap_or(now_ms).saturating_add(left_ms));
-    let ready_ms = run.ready_ms(task.1).filter(|_| spec.total_timeout_ms > 0);
-    let total = ready_ms.map(|ready_ms| ready_ms.saturating_add(spec.total_timeout_ms));
-    let limit_ms =
-        own.into_iter().chain(total).chain(live.is_being_ended().then_some(now_ms)).min();
-    let limit_ms = limit_ms.map(|ms| ms.max(now_ms));
-    // The start of a short task is reported with its end.
-    let ran_ms =
-        now_ms.saturating_sub(started_ms.unwrap_or(live.placed_ms)).saturating_add(saved_ms);
-    let guess =
-        || from_history(state, &run.spec.owner, state.sharing().times_of_task(task).longest_ms());
-    let left = match state.has_guesses().then(guess) {
-        Some(guess) if guess.ms > ran_ms => Some(Guess { ms: guess.ms - ran_ms, ..guess }),
-        None if limit_ms.is_some() => None,
-        _ => Some(Guess { ms: ran_ms, basis: TimeBasis::Age }),
+    let (_, position) = task;
+    let checkpointed_ms = run.tasks[position as usize].progress.get(ordinal).ran_ms;
+    let deadline_ms = deadline_ms(run, position, live, checkpointed_ms, now_ms);
+    let at_deadline = Estimate { ms: deadline_ms.unwrap_or(u64::MAX), basis: TimeBasis::Timeout };
+    if !state.has_guesses() && deadline_ms.is_some() {
+        return End { expected: at_deadline, deadline_ms };
+    }
+
+    // A node reports the start of a short attempt only with its end, so fall back to the placement.
+    let started_ms = live.started_ms(now_ms).unwrap_or(live.placed_ms);
+    let age_ms = now_ms.saturating_sub(started_ms).saturating_add(checkpointed_ms);
+
+    let mut remaining = Estimate { ms: age_ms, basis: TimeBasis::Age };
+    if state.has_guesses() {
+        let task_history_ms = state.sharing().times_of_task(task).longest_ms();
+        let guess = guess_from_history(state, &run.spec.owner, task_history_ms);
+        if guess.ms > age_ms {
+            remaining = Estimate { ms: guess.ms - age_ms, ..guess };
+        }
+    }
+
+    let guessed = Estimate { ms: now_ms.saturating_add(remaining.ms), ..remaining };
+    let expected = if guessed.ms < at_deadline.ms { guessed } else { at_deadline };
+    End { expected, deadline_ms }
+}
+
+/// Returns when a stop request, the timeout or the total timeout ends an attempt, whichever is
+/// first. The result is never in the past.
+fn deadline_ms(
+    run: &Run,
+    position: TaskPosition,
+    live: &ActiveAttempt,
+    checkpointed_ms: u64,
+    now_ms: u64,
+) -> Option<u64> {
+    if live.is_being_ended() {
+        return Some(now_ms);
+    }
+
+    let spec = &run.spec.tasks[position as usize];
+    let by_timeout = if spec.timeout_ms > 0 {
+        let started_ms = live.started_ms(now_ms).unwrap_or(now_ms);
+        Some(started_ms.saturating_add(spec.timeout_ms.saturating_sub(checkpointed_ms)))
+    } else {
+        None
     };
-    let guessed = left.map(|left| Guess { ms: now_ms.saturating_add(left.ms), ..left });
-    let limit = Guess { ms: limit_ms.unwrap_or(u64::MAX), basis: TimeBasis::Timeout };
-    End { expected: guessed.filter(|guessed| guessed.ms < limit.ms).unwrap_or(limit), limit_ms }
+    let by_total_timeout = if spec.total_timeout_ms > 0 {
+        run.ready_ms(position).map(|ready_ms| ready_ms.saturating_add(spec.total_timeout_ms))
+    } else {
+        None
+    };
+
+    let earliest_ms = by_timeout.into_iter().chain(by_total_timeout).min()?;
+    Some(earliest_ms.max(now_ms))
+}
+
+/// Guesses the run time of the tasks of a shape, ignoring timeouts. `None` if guesses are off.
+pub(crate) fn guess_for_shape(state: &State, shape: &Shape) -> Option<Estimate> {
+    state.has_guesses().then(|| guess_from_history(state, &shape.owner, shape.ran_ms))
+}
+
+/// Guesses a run time from the task's own history, else from its owner's, else uses a default.
+fn guess_from_history(state: &State, owner: &str, task_history_ms: Option<u64>) -> Estimate {
+    if let Some(ms) = task_history_ms {
+        return Estimate { ms, basis: TimeBasis::Task };
+    }
+    if let Some(ms) = state.sharing().times_of_owner(owner).longest_ms() {
+        return Estimate { ms, basis: TimeBasis::Owner };
+    }
+    Estimate { ms: UNKNOWN_RUN_TIME_MS, basis: TimeBasis::Default }
+}
+
+/// Returns the minimum guess for an array without history: half the age of its first running
+/// element. With the full age, one hanging element would keep all the others from backfilling.
+fn lower_bound_ms(task: &TaskRun, now_ms: u64) -> u64 {
+    let started_ms = task.live.get_min().and_then(|(_, live)| live.started_ms(now_ms));
+    started_ms.map_or(0, |started_ms| (now_ms - started_ms) / 2)
 }

@@ -1,86 +1,108 @@
-//! Plans which element runs on which node, for one view of the state.
+//! The planner: decides which queued elements start on which nodes.
 //!
-//! Tasks of the same shape are interchangeable. When the first one does not fit, the plan skips the
-//! whole shape, so its cost depends on the number of shapes and of placed elements, not on how many
-//! tasks wait.
+//! Start reading at `PlanBuilder::run_phases` in `phases.rs`. `docs/planner.md` defines the terms
+//! and follows an example through the code.
 //!
 //! ```text
-//!  builder ──> turns     who goes next: priority, then owners by their standing, then age
-//!     ├──────> picks     `limits`: locks and quotas; then a policy, each in a file of its own, or `gang`
-//!     ├──────> loans     children on the CPUs of their parents
-//!     └──────> waiting   for a task that cannot start: preemption, machines, a reservation. It leaves
-//!                        `holds` on nodes and claims on `limits`, each with a `gate` that says who may pass
+//!  phases ──> order          which task has the next turn?
+//!     ├─────> place          start its elements, on the nodes that `policies` choose
+//!     └─────> waiting        if the task cannot start:
+//!               ├─> make_room    preempt other attempts, or ask pools for machines
+//!               ├─> forecast     when and where could the task start?
+//!               ├─> reserve      keep capacity, quota and locks for the task
+//!               └─> explain      describe these decisions for `windlass why`
 //! ```
 //!
-//! The planner keeps an index of the nodes between plans. A plan therefore costs what it places and
-//! what has changed since the last one, not the number of nodes.
+//! Queued tasks with the same priority, owner and requirements have the same *shape*. If one task
+//! does not fit, the plan skips its whole shape. The cost of a plan therefore depends on the number
+//! of shapes and of placed elements, not on the length of the queue.
 //!
-//! This is the only answer to "may it start, and if not, why": pools, `why` and `plan` ask it too.
-//!
-//! A plan is only a proposal: the state machine checks every pick again when it is committed. Planning
-//! runs outside the control task, on a view of the state, and looks at a bounded number of tasks.
+//! A plan is only a proposal: the planner never changes the state, and the state machine checks
+//! every placement again. Pools, `windlass why` and `windlass plan` call the planner too, so that
+//! the scheduling rules exist only once.
 
-mod capacity;
-pub mod estimate;
+// The interface.
+mod input;
+mod output;
+
+// The control flow of a plan.
+mod phases;
+mod waiting;
+
+// The steps that the phases call for each task.
 mod explain;
 mod forecast;
-mod input;
 mod make_room;
-mod nodes;
 mod order;
-mod parked;
-mod phases;
 mod place;
 mod policies;
-mod request;
 mod reserve;
-mod waiting;
+
+// The data that the steps share.
+mod capacity;
+pub mod estimate;
+mod nodes;
+mod request;
+
+// A check that the leader runs between plans.
+mod parked;
 
 use state_machine::State;
 
-use capacity::candidates::Candidates;
 pub use estimate as guess;
-pub use input::{Backfill, Expected, NodeAvailability, Obstacle, PlacementInput, Plan};
-use nodes::index::Nodes;
+pub use explain::limits_in_the_way;
+pub use input::{Backfill, NodeAvailability, PlacementInput};
+pub use make_room::{Needs, Supply};
 pub use order::standing;
+pub use output::{Expected, Obstacle, Plan};
 pub use parked::parked;
-use phases::PlanBuilder;
-use place::draft::Picks;
-use waiting::Growth;
-pub use waiting::{Needs, RESERVATIONS_MAX, Supply, limits_in_the_way};
+pub use reserve::RESERVATIONS_MAX;
 
-/// Makes plans. The index it keeps between them only saves work: the result is always that of
-/// [`plan`].
+use capacity::Candidates;
+use make_room::ScaleUp;
+use nodes::NodeIndex;
+use phases::PlanBuilder;
+use place::Draft;
+
+/// Makes plans, and caches an index of the nodes between them. The cache only saves time: the
+/// result always equals that of [`plan`].
 #[derive(Debug, Default)]
 pub struct Planner {
-    nodes: Nodes,
+    nodes: NodeIndex,
 }
 
 impl Planner {
-    /// Plans for `state` on the nodes of `input`.
+    /// Plans the queued tasks of `state` on the nodes of `input`.
     pub fn plan(&mut self, state: &State, input: &PlacementInput) -> Plan {
-        PlanBuilder::new(self.picks(state, input), None).plan()
+        let mut builder = PlanBuilder::new(self.empty_draft(state, input), None);
+        builder.run_phases();
+        builder.into_plan()
     }
 
-    fn picks<'a>(&'a mut self, state: &'a State, input: &'a PlacementInput) -> Picks<'a> {
+    fn empty_draft<'a>(&'a mut self, state: &'a State, input: &'a PlacementInput) -> Draft<'a> {
         self.nodes.sync(state, input);
-        Picks::new(Candidates::new(&mut self.nodes, state, input), input)
+        Draft::new(Candidates::new(&mut self.nodes, state, input), input)
     }
 }
 
-/// Plans for `state` on the nodes of `input`, without an index from earlier plans.
+/// Plans the queued tasks of `state` on the nodes of `input`, without a cached index of the nodes.
 pub fn plan(state: &State, input: &PlacementInput) -> Plan {
     Planner::default().plan(state, input)
 }
 
-/// The machines that would get work if pools started them. The first of `supplies` that suits a task is used first.
+/// Returns the machines that would get work if pools started them. Pools are tried in the order of
+/// `supplies`.
 pub fn needs(state: &State, input: &PlacementInput, supplies: Vec<Supply>) -> Needs {
     if state.queue().is_empty() || supplies.is_empty() {
         return Needs::default();
     }
+
     let mut planner = Planner::default();
-    let mut picks = planner.picks(state, input);
-    // No command has to hold all these elements.
-    picks.left = u64::MAX;
-    PlanBuilder::new(picks, Some(Growth::new(supplies))).needs()
+    let mut draft = planner.empty_draft(state, input);
+    // This plan is never committed, so it may place any number of elements.
+    draft.element_budget = u64::MAX;
+
+    let mut builder = PlanBuilder::new(draft, Some(ScaleUp::new(supplies)));
+    builder.run_phases();
+    builder.into_needs()
 }

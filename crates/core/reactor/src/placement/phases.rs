@@ -1,294 +1,358 @@
-//! Goes through the queue: by priority, and in each the reserved tasks, the children that can borrow, and
-//! then all tasks turn by turn.
+//! The main loop of the planner: the phases of a plan, and the turn of a single task.
 //!
-//! Room that another task waits for goes to the shortest, in a second round. All other room goes by the
-//! order of the queue.
+//! Unreserved capacity is handed out in queue order. Capacity that is reserved for a waiting task is
+//! handed out afterwards, to the shortest tasks that do not delay the waiting task (backfill).
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
 use model::{WhenFull, level};
 use state_machine::queue::{QueuedTask, QueuedTasks};
 use state_machine::sharing::Reservation;
 use state_machine::{Shape, State};
 
-use crate::placement::estimate;
-use crate::placement::input::{Backfill, Plan};
-use crate::placement::order::standing::Standing;
-use crate::placement::order::turns::{Then, Turns};
-use crate::placement::place::draft::{Picks, Placed, Queued};
-use crate::placement::place::loans::Loans;
-use crate::placement::request::{KeptRoom, Request};
-use crate::placement::waiting::{Growth, Needs, Waiting};
+use super::estimate;
+use super::input::Backfill;
+use super::make_room::{Needs, ScaleUp};
+use super::order::standing::Standing;
+use super::order::{NextTurn, Turns};
+use super::output::Plan;
+use super::place::{self, Draft, Loans, PlaceOutcome, when_full};
+use super::request::{QueueEntry, Request, ReservationMode};
+use super::waiting::WaitingTasks;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Round {
-    Reserved,
-    First,
-    Second,
+/// Builds one plan by walking through the queue.
+pub(super) struct PlanBuilder<'a> {
+    state: &'a State,
+    draft: Draft<'a>,
+    loans: Loans<'a>,
+    waiting: WaitingTasks<'a>,
+    /// Tasks that fit only into reserved capacity, and so were put off until the backfill phase.
+    deferred: Vec<QueueEntry<'a>>,
+    /// Tasks that need a lock which this plan gave to a younger task of another owner.
+    overtaken_at_lock: BTreeSet<QueuedTask>,
 }
 
-/// A plan in the making.
-pub(crate) struct PlanBuilder<'a> {
-    state: &'a State,
-    picks: Picks<'a>,
-    loans: Loans<'a>,
-    waiting: Waiting<'a>,
-    /// The tasks that could have passed a reservation in the first round.
-    deferred: Vec<Queued<'a>>,
-    /// The tasks that a later task of another owner has passed for a lock.
-    passed: BTreeSet<QueuedTask>,
+/// The phases in which a task can get a turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Reserved,
+    QueueOrder,
+    Backfill,
 }
 
 impl<'a> PlanBuilder<'a> {
-    /// Goes through the whole queue.
-    pub(crate) fn new(picks: Picks<'a>, growth: Option<Growth>) -> PlanBuilder<'a> {
-        let state = picks.state;
-        let loans = Loans::new(&picks);
-        let waiting = Waiting::new(growth);
-        let (deferred, passed) = Default::default();
-        let mut builder = PlanBuilder { state, picks, loans, waiting, deferred, passed };
-        let reserved = reserved(state);
-        let lowest = state.queue().shapes().next_back().map(|(shape, _)| shape.priority);
-        let mut shapes = state.queue().shapes().peekable();
-        while let Some((Shape { priority, .. }, _)) = shapes.peek() {
-            let priority = *priority;
-            builder.picks.candidates.begin_priority(Some(priority) != lowest);
-            reserved
-                .iter()
-                .filter(|one| one.shape.priority == priority)
-                .for_each(|one| builder.place_reserved(*one));
-            builder.lend(priority.0);
-            let of_priority =
-                std::iter::from_fn(|| shapes.next_if(|(shape, _)| shape.priority == priority));
-            if !builder.take_turns(of_priority.collect()) {
-                break;
+    pub(super) fn new(draft: Draft<'a>, scale_up: Option<ScaleUp>) -> PlanBuilder<'a> {
+        PlanBuilder {
+            state: draft.state,
+            loans: Loans::new(&draft),
+            draft,
+            waiting: WaitingTasks::new(scale_up),
+            deferred: Vec::new(),
+            overtaken_at_lock: BTreeSet::new(),
+        }
+    }
+
+    /// Runs the five phases for each priority, from the highest to the lowest. A priority is
+    /// finished before the next begins, so a reservation never holds back a higher priority.
+    pub(super) fn run_phases(&mut self) {
+        let reserved_tasks = tasks_with_stored_reservation(self.state);
+        let lowest = self.state.queue().shapes().next_back().map(|(shape, _)| shape.priority.0);
+
+        for (priority, shapes) in shapes_by_priority(self.state) {
+            let is_urgent = Some(priority) != lowest;
+            self.draft.candidates.begin_priority(is_urgent);
+
+            // 1. Tasks with a reservation from an earlier plan start, or renew the reservation.
+            self.place_reserved_tasks(&reserved_tasks, priority);
+
+            // 2. Child tasks start on CPUs that they borrow from their parents.
+            self.place_borrowing_children(priority);
+
+            // 3. Tasks start in queue order. A task that does not fit may preempt or reserve.
+            let mut turns = self.queue_order(shapes);
+            if self.take_turns(&mut turns, Phase::QueueOrder).is_break() {
+                return;
             }
-        }
-        builder
-    }
 
-    fn place_reserved(&mut self, queued: Queued<'a>) {
-        if self.loans.prospect(self.state, queued).is_some() {
-            self.waiting.settle(&mut self.picks, &self.loans);
-            self.loans.lend(&mut self.picks, queued);
-        }
-        while self.picks.placed(queued.task) == 0
-            && self.take_turn(queued, 1, Round::Reserved) == Then::Again
-        {}
-    }
-
-    fn lend(&mut self, priority: u32) {
-        while let Some(queued) = self.loans.next(priority) {
-            self.waiting.settle(&mut self.picks, &self.loans);
-            self.loans.lend(&mut self.picks, queued);
-        }
-    }
-
-    /// Returns whether the plan may go on.
-    fn take_turns(&mut self, shapes: Vec<(&'a Shape, &'a QueuedTasks)>) -> bool {
-        let state = self.state;
-        let backfill = self.picks.input.backfill;
-        let capacity = self.picks.candidates.nodes.capacity();
-        let now_ms = self.picks.candidates.now_ms;
-        let is_fair = state.sharing().settings().fair_share;
-        let mut turns = Turns::new(shapes, |owner| {
-            is_fair.then(|| Standing::new(state, owner, capacity, now_ms))
-        });
-        let mut left = 0;
-        for round in [Round::First, Round::Second] {
-            if round == Round::Second {
-                left = self.picks.left;
-                let guess_ms = |shape: &Shape| {
-                    estimate::of_shape(state, shape).map_or(u64::MAX, |guess| guess.ms)
-                };
-                turns.begin_second_round((backfill == Backfill::Shortest).then_some(guess_ms));
+            // 4. Short tasks start in reserved capacity, if they delay no reservation.
+            let budget_before = self.draft.element_budget;
+            if self.backfill(&mut turns).is_break() {
+                return;
             }
-            while let Some(turn) =
-                turns.next(|task| round == Round::First && self.is_owed_a_turn(task))
-            {
-                if self.picks.is_full()
-                    || backfill == Backfill::Off && self.waiting.has_reservation()
-                {
-                    return false;
+
+            // 5. Tasks that waited for backfill and still did not start may reserve, too.
+            let has_backfilled = self.draft.element_budget < budget_before;
+            self.reserve_for_deferred(has_backfilled);
+        }
+    }
+
+    /// Gives the first turns to tasks with a stored reservation, regardless of fair share. A
+    /// reservation covers one element or one gang, so further elements wait for their normal turn.
+    fn place_reserved_tasks(&mut self, reserved_tasks: &[QueueEntry<'a>], priority: u32) {
+        for &entry in reserved_tasks.iter().filter(|entry| entry.shape.priority.0 == priority) {
+            if self.loans.possible_loan(self.state, entry).is_some() {
+                self.try_borrow(entry);
+            }
+
+            while self.draft.placed_count(entry.task) == 0 {
+                if self.take_turn(entry, 1, Phase::Reserved) != NextTurn::SameTask {
+                    break;
                 }
-                let before = self.picks.placed(turn.queued.task);
-                let then = self.take_turn(turn.queued, turn.most, round);
-                let count = self.picks.placed(turn.queued.task) - before;
-                if count > 0 && round == Round::First && state.level() >= level::GUESSES {
-                    self.passed.extend(turns.passed_by(turn));
-                }
-                turns.end(turn, count, then);
-            }
-        }
-        self.note_deferred(self.picks.left < left);
-        true
-    }
-
-    fn is_owed_a_turn(&self, task: QueuedTask) -> bool {
-        self.state.sharing().was_passed(task) && self.picks.placed(task) == 0
-    }
-
-    /// Those that shorter tasks have passed may need a reservation, or that could go on for ever.
-    fn note_deferred(&mut self, are_passed: bool) {
-        for queued in std::mem::take(&mut self.deferred) {
-            match (self.picks.is_done(queued), are_passed) {
-                (true, _) => {}
-                (false, true) => self.waiting.add_passed(&mut self.picks, &self.loans, queued),
-                (false, false) => self.waiting.add(&mut self.picks, &self.loans, queued, None),
             }
         }
     }
 
-    /// The same for those whose room a later task has taken without waiting for the second round.
-    fn note_displaced(&mut self) {
-        for queued in std::mem::take(&mut self.deferred) {
-            let request = self.picks.next_request(queued);
-            if self.picks.has_room(&request) {
-                self.deferred.push(queued)
+    fn place_borrowing_children(&mut self, priority: u32) {
+        while let Some(entry) = self.loans.next_borrower(priority) {
+            self.try_borrow(entry);
+        }
+    }
+
+    fn try_borrow(&mut self, entry: QueueEntry<'a>) {
+        self.waiting.reserve_pending(&mut self.draft, &self.loans);
+        self.loans.try_place(&mut self.draft, entry);
+    }
+
+    fn queue_order(&self, shapes: Vec<(&'a Shape, &'a QueuedTasks)>) -> Turns<'a> {
+        let capacity = self.draft.candidates.nodes.total_capacity();
+        let now_ms = self.draft.candidates.now_ms;
+        let fair_share = self.state.sharing().settings().fair_share;
+        Turns::new(shapes, fair_share, |owner| Standing::new(self.state, owner, capacity, now_ms))
+    }
+
+    fn backfill(&mut self, turns: &mut Turns<'a>) -> ControlFlow<()> {
+        if self.draft.input.backfill == Backfill::Shortest {
+            turns.order_by_run_time(|shape| {
+                estimate::guess_for_shape(self.state, shape).map_or(u64::MAX, |guess| guess.ms)
+            });
+        }
+        turns.begin_backfill();
+        self.take_turns(turns, Phase::Backfill)
+    }
+
+    /// Treats the deferred tasks that did not start as waiting tasks. Without a reservation, a
+    /// stream of shorter tasks could overtake them in every plan.
+    fn reserve_for_deferred(&mut self, has_backfilled: bool) {
+        for entry in std::mem::take(&mut self.deferred) {
+            if self.draft.has_nothing_to_place(entry) {
+                continue;
+            }
+            if has_backfilled {
+                self.waiting.add_overtaken(&mut self.draft, &self.loans, entry);
             } else {
-                self.waiting.add_passed(&mut self.picks, &self.loans, queued)
+                self.waiting.add(&mut self.draft, &self.loans, entry, None);
             }
         }
     }
 
-    fn take_turn(&mut self, queued: Queued<'a>, most: u64, round: Round) -> Then {
-        if self.picks.is_done(queued) {
-            return self.next(queued);
+    /// Takes all turns of one phase. Returns `Break` if the whole plan has to end early.
+    fn take_turns(&mut self, turns: &mut Turns<'a>, phase: Phase) -> ControlFlow<()> {
+        let in_queue_order = phase == Phase::QueueOrder;
+        let is_backfill_off = self.draft.input.backfill == Backfill::Off;
+
+        while let Some(turn) = turns.next(|task| in_queue_order && self.is_owed_a_lock(task)) {
+            if self.draft.is_full() || (is_backfill_off && self.waiting.has_reservation()) {
+                return ControlFlow::Break(());
+            }
+
+            let placed_before = self.draft.placed_count(turn.entry.task);
+            let next = self.take_turn(turn.entry, turn.elements_max, phase);
+            let placed = self.draft.placed_count(turn.entry.task) - placed_before;
+
+            if placed > 0 && in_queue_order && self.state.level() >= level::GUESSES {
+                self.overtaken_at_lock.extend(turns.overtaken_at_lock(turn));
+            }
+            turns.finish(turn, placed, next);
         }
-        // What holds for the whole shape, whatever is kept for others.
-        let any = Request::one(queued.shape);
-        if self.picks.limits.held(&any).is_some_and(|held| held.fit_count(&any) == 0) {
-            return self.refused(queued, Placed::Limited, round, None);
-        }
-        if !self.picks.has_room(&any)
-            && !self.waiting.growth.as_ref().is_some_and(|growth| growth.suits(&any))
-        {
-            return self.refused(queued, Placed::NoRoom, round, None);
-        }
-        self.waiting.settle(&mut self.picks, &self.loans);
-        let defers = round == Round::First && self.may_defer(queued);
-        let left = self.picks.left;
-        let placed = self.picks.place(
-            queued,
-            most,
-            if defers { KeptRoom::Avoided } else { KeptRoom::Passed },
-        );
-        if round == Round::First && !defers && self.picks.left < left {
-            self.note_displaced();
-        }
-        if let Placed::All | Placed::Turn = placed {
-            return if placed == Placed::Turn { Then::Again } else { self.next(queued) };
-        }
-        let request = self.picks.next_request(queued);
-        if defers && placed == Placed::NoRoom && self.picks.has_room(&request) {
-            self.deferred.push(queued);
-            return Then::Later;
-        }
-        self.refused(queued, placed, round, Some(request))
+        ControlFlow::Continue(())
     }
 
-    fn next(&self, queued: Queued<'_>) -> Then {
-        if self.picks.is_run_full(queued.task.0) { Then::NextRun } else { Then::Next }
+    /// Whether the task was overtaken at a lock in an earlier plan, and so must get that lock next.
+    fn is_owed_a_lock(&self, task: QueuedTask) -> bool {
+        self.state.sharing().was_passed(task) && self.draft.placed_count(task) == 0
     }
 
-    /// Whether a task leaves kept room to shorter ones. Meanwhile others would take its locks or its quota.
-    fn may_defer(&mut self, queued: Queued<'a>) -> bool {
-        if self.picks.candidates.holds.iter().next().is_none() || self.waiting.growth.is_some() {
+    /// Tries to place up to `elements_max` elements of a task, and returns which task of the same
+    /// shape should be tried next.
+    fn take_turn(&mut self, entry: QueueEntry<'a>, elements_max: u64, phase: Phase) -> NextTurn {
+        if self.draft.has_nothing_to_place(entry) {
+            return self.next_task_or_run(entry);
+        }
+        if let Some(outcome) = self.refusal_of_shape(entry.shape) {
+            return self.handle_refusal(entry, outcome, phase, None);
+        }
+
+        // This task may fit, so the waiting tasks ahead of it need their reservations now.
+        self.waiting.reserve_pending(&mut self.draft, &self.loans);
+
+        let may_defer = phase == Phase::QueueOrder && self.may_defer_to_backfill(entry);
+        let mode = if may_defer { ReservationMode::Avoid } else { ReservationMode::Backfill };
+        let budget_before = self.draft.element_budget;
+        let outcome = place::task(&mut self.draft, entry, elements_max, mode);
+
+        let has_placed = self.draft.element_budget < budget_before;
+        if phase == Phase::QueueOrder && !may_defer && has_placed {
+            self.reserve_for_displaced();
+        }
+
+        match outcome {
+            PlaceOutcome::Complete => self.next_task_or_run(entry),
+            PlaceOutcome::TurnUsedUp => NextTurn::SameTask,
+            PlaceOutcome::NoCapacity | PlaceOutcome::NoAllowance => {
+                let request = self.draft.next_request(entry);
+                let lacks_capacity = outcome == PlaceOutcome::NoCapacity;
+                if may_defer && lacks_capacity && self.draft.has_capacity(&request) {
+                    self.deferred.push(entry);
+                    return NextTurn::InBackfill;
+                }
+                self.handle_refusal(entry, outcome, phase, Some(request))
+            }
+        }
+    }
+
+    /// Returns why no task of the shape can start even if reservations are ignored, or `None` if a
+    /// task might start. In a full cluster, most turns end with this cheap check.
+    fn refusal_of_shape(&mut self, shape: &'a Shape) -> Option<PlaceOutcome> {
+        let request = Request::for_shape(shape);
+
+        let allowance = self.draft.allowances.ignoring_claims(&request);
+        if allowance.is_some_and(|allowance| allowance.fit_count(&request) == 0) {
+            return Some(PlaceOutcome::NoAllowance);
+        }
+        if !self.draft.has_capacity(&request) && !self.waiting.can_add_machine_for(&request) {
+            return Some(PlaceOutcome::NoCapacity);
+        }
+        None
+    }
+
+    fn next_task_or_run(&self, entry: QueueEntry<'_>) -> NextTurn {
+        let (run_id, _) = entry.task;
+        if self.draft.is_at_parallel_limit(run_id) { NextTurn::NextRun } else { NextTurn::NextTask }
+    }
+
+    /// Whether the task should stay out of reserved capacity until the backfill phase, so that
+    /// shorter tasks get that capacity first.
+    fn may_defer_to_backfill(&self, entry: QueueEntry<'a>) -> bool {
+        if self.draft.candidates.reserved.is_empty() || self.waiting.is_scaling_up() {
             return false;
         }
-        let request = self.picks.next_request(queued);
-        let is_overdue = || {
-            let ready_ms =
-                self.state.run(queued.task.0).and_then(|run| run.ready_ms(queued.task.1));
-            ready_ms.is_some_and(|ms| {
-                ms.saturating_add(request.lasts.guess_ms) < self.picks.candidates.now_ms
-            })
-        };
-        queued.shape.placement.when_full == WhenFull::Wait
-            && request.locks().is_empty()
-            && !(self.state.sharing().quota(&queued.shape.owner).is_some() && is_overdue())
-    }
 
-    /// Follows up on a task that cannot start. `request` is `None` if no task of its shape could.
-    fn refused(
-        &mut self,
-        queued: Queued<'a>,
-        why: Placed,
-        round: Round,
-        request: Option<Request<'a>>,
-    ) -> Then {
-        if why == Placed::NoRoom
-            && queued.shape.placement.when_full == WhenFull::Fail
-            && self.picks.reject(queued)
-        {
-            // An element that has had an attempt does wait.
-            let run = self.state.runs().touched(queued.task.0);
-            if run.is_some_and(|run| !run.tasks[queued.task.1 as usize].retry_state.is_empty()) {
-                self.waiting.add(&mut self.picks, &self.loans, queued, request);
-            }
-            return self.next(queued);
+        // A deferred task could lose its locks to younger tasks, or be rejected as unplaceable.
+        let request = self.draft.next_request(entry);
+        if !request.locks().is_empty() || entry.shape.placement.when_full != WhenFull::Wait {
+            return false;
         }
-        if self.waiting.make_room(&mut self.picks, &self.loans, queued) {
-            return Then::Again;
+        if self.state.sharing().quota(&entry.shape.owner).is_none() {
+            return true;
         }
-        if round != Round::Second {
-            self.waiting.add(&mut self.picks, &self.loans, queued, request);
-        }
-        match request {
-            None => Then::Done,
-            Some(request) if request.is_raised() && self.picks.skip_raised(queued.task) => {
-                Then::Again
-            }
-            Some(_) if round != Round::Second => Then::Later,
-            // The next one takes at least as long, unless it is in another order or this one is an exception.
-            Some(request)
-                if self.picks.input.backfill == Backfill::Arrival || request.lasts.is_exception =>
-            {
-                Then::Next
-            }
-            Some(_) => Then::Done,
-        }
-    }
 
-    pub(crate) fn plan(self) -> Plan {
-        let is_news = |task: &QueuedTask| {
-            !self.state.sharing().was_passed(*task) && self.picks.placed(*task) == 0
-        };
-        let passed = self.passed.iter().copied().filter(is_news);
-        let reserve = passed.map(|task| Reservation::without_nodes(task).to_message()).collect();
-        let Picks { mut candidates, gangs, rejected, .. } = self.picks;
-        let again_ms = candidates.holds.again_ms();
-        let turn = candidates.turn;
-        let places_before_gangs = gangs.iter().map(|one| one.before.len()).collect();
-        let (before, gangs): (Vec<_>, _) =
-            gangs.into_iter().map(|one| (one.before, one.gang)).unzip();
-        self.waiting.finish(Plan {
-            gangs,
-            places_before_gangs,
-            rejected,
-            reserve,
-            again_ms,
-            turn,
-            places: before.into_iter().flatten().chain(candidates.places()).collect(),
-            ..Plan::default()
+        // A deferred task could also lose its owner's quota to younger tasks. That is accepted
+        // only until the task has waited for as long as it is expected to run.
+        let ready_ms = self.state.run(request.run).and_then(|run| run.ready_ms(request.position));
+        ready_ms.is_none_or(|ready_ms| {
+            ready_ms.saturating_add(request.run_time.estimate_ms) >= self.draft.candidates.now_ms
         })
     }
 
-    pub(crate) fn needs(self) -> Needs {
-        self.waiting.needs(&self.picks)
+    /// Treats the deferred tasks that no longer fit as waiting tasks. A younger task that could not
+    /// be deferred has just taken the capacity that they wanted to backfill.
+    fn reserve_for_displaced(&mut self) {
+        for entry in std::mem::take(&mut self.deferred) {
+            let request = self.draft.next_request(entry);
+            if self.draft.has_capacity(&request) {
+                self.deferred.push(entry);
+            } else {
+                self.waiting.add_overtaken(&mut self.draft, &self.loans, entry);
+            }
+        }
+    }
+
+    /// Handles a task that cannot start: rejects it, makes room for it, or lets it wait. `request`
+    /// is the refused request, or `None` if the task's whole shape was refused.
+    fn handle_refusal(
+        &mut self,
+        entry: QueueEntry<'a>,
+        outcome: PlaceOutcome,
+        phase: Phase,
+        request: Option<Request<'a>>,
+    ) -> NextTurn {
+        let must_not_wait = outcome == PlaceOutcome::NoCapacity
+            && entry.shape.placement.when_full == WhenFull::Fail;
+        if must_not_wait && when_full::try_reject(&mut self.draft, entry) {
+            // Retries are never rejected, so they wait like the elements of any other task.
+            if self.draft.has_retries(entry.task) {
+                self.waiting.add(&mut self.draft, &self.loans, entry, request);
+            }
+            return self.next_task_or_run(entry);
+        }
+
+        if self.waiting.try_make_room(&mut self.draft, &self.loans, entry) {
+            return NextTurn::SameTask;
+        }
+
+        // Reservations are granted in queue order, which the backfill phase does not follow.
+        if phase != Phase::Backfill {
+            self.waiting.add(&mut self.draft, &self.loans, entry, request);
+        }
+
+        match request {
+            Some(request) => self.next_turn_after_refusal(&request, phase),
+            None => NextTurn::SkipShape,
+        }
+    }
+
+    /// Decides whether other elements or tasks of the refused request's shape are worth trying.
+    fn next_turn_after_refusal(&mut self, request: &Request<'a>, phase: Phase) -> NextTurn {
+        if request.has_raised_memory() && self.draft.start_skipping_raised(request.task()) {
+            return NextTurn::SameTask;
+        }
+        if phase != Phase::Backfill {
+            return NextTurn::InBackfill;
+        }
+        if self.draft.input.backfill == Backfill::Arrival || request.run_time.is_atypical {
+            return NextTurn::NextTask;
+        }
+
+        // The shape's remaining tasks run at least as long as the refused task, so none can backfill.
+        NextTurn::SkipShape
+    }
+
+    pub(super) fn into_plan(mut self) -> Plan {
+        self.overtaken_at_lock.retain(|task| {
+            !self.state.sharing().was_passed(*task) && self.draft.placed_count(*task) == 0
+        });
+
+        let mut plan = self.draft.into_plan();
+        self.waiting.add_to_plan(&mut plan);
+
+        // A reservation without nodes tells later plans that the task must get its lock next.
+        for task in self.overtaken_at_lock {
+            plan.reserve.push(Reservation::without_nodes(task).to_message());
+        }
+        plan
+    }
+
+    pub(super) fn into_needs(self) -> Needs {
+        self.waiting.into_needs(&self.draft)
     }
 }
 
-/// The tasks with a stored reservation, the oldest first.
-fn reserved(state: &State) -> Vec<Queued<'_>> {
-    let queued = |task: QueuedTask| {
-        let (shape, tasks) = state.queue().get(&state.shape(&*state.run(task.0)?, task))?;
-        Some(Queued { task, timeout_ms: *tasks.by_age().get(&task)?, shape })
-    };
-    state
-        .sharing()
-        .reservations()
-        .iter()
-        .filter_map(|reservation| queued(reservation.task))
-        .collect()
+/// Groups the shapes in the queue by priority, the highest priority first.
+fn shapes_by_priority(state: &State) -> impl Iterator<Item = (u32, Vec<(&Shape, &QueuedTasks)>)> {
+    let mut shapes = state.queue().shapes().peekable();
+    std::iter::from_fn(move || {
+        let (first, _) = shapes.peek()?;
+        let Reverse(priority) = first.priority;
+        let group =
+            std::iter::from_fn(|| shapes.next_if(|(shape, _)| shape.priority.0 == priority));
+        Some((priority, group.collect()))
+    })
+}
+
+/// Returns the tasks that have a reservation in the state, the oldest reservation first.
+fn tasks_with_stored_reservation(state: &State) -> Vec<QueueEntry<'_>> {
+    let reservations = state.sharing().reservations().iter();
+    reservations.filter_map(|reservation| QueueEntry::find(state, reservation.task)).collect()
 }

@@ -1,120 +1,156 @@
-//! What a plan asks the nodes for.
+//! A queued task, and the request for capacity that the planner derives from it.
 
 use model::{Counted, NodeId, Policy, RunId, TaskPosition};
+use proto::record::{Pick, Range};
 use state_machine::queue::QueuedTask;
-use state_machine::{Demand, Shape};
+use state_machine::{Demand, Shape, State};
 
-use crate::placement::estimate::Lasts;
-use crate::placement::nodes::candidate::{Candidate, NodeKind};
+use super::estimate::RunTime;
+use super::nodes::{Candidate, NodeKind};
 
-/// What a request makes of room that is kept for other tasks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum KeptRoom {
-    /// It takes nothing that another task waits for, since the shortest get that first.
-    Avoided,
-    /// It takes what it may by its run time, and what is spare.
-    Passed,
-    /// It only asks what is there.
-    Ignored,
+/// A task in the queue, with the facts that are known without decoding the task's run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QueueEntry<'a> {
+    pub(crate) task: QueuedTask,
+    pub(crate) timeout_ms: u64,
+    pub(crate) shape: &'a Shape,
 }
 
-/// Elements of one task that can be placed interchangeably.
+/// A request to place interchangeable elements of one task.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Request<'a> {
     pub(crate) run: RunId,
-    pub(crate) task: TaskPosition,
-    /// The ordinal of the first element.
-    pub(crate) first: u32,
+    /// The position of the task in its job.
+    pub(crate) position: TaskPosition,
+    pub(crate) first_ordinal: u32,
     pub(crate) count: u64,
-    /// What each element asks of its node.
+    /// The resources and node properties that each element needs.
     pub(crate) demand: Demand<'a>,
     pub(crate) shape: &'a Shape,
-    pub(crate) lasts: Lasts,
-    pub(crate) kept_room: KeptRoom,
-    /// Only nodes of this kind come into question.
-    pub(crate) kind: Option<NodeKind>,
-    /// The node of the previous attempt. Another one is preferred.
+    pub(crate) run_time: RunTime,
+    pub(crate) mode: ReservationMode,
+    /// Restricts the search to nodes of one kind.
+    pub(crate) node_kind: Option<NodeKind>,
+    /// Excludes one node from the search. A retry first excludes the node of its previous attempt.
     pub(crate) avoid: Option<NodeId>,
-    /// Only nodes that the task prefers come into question.
+    /// Restricts the search to nodes that match the task's `--prefer` conditions.
     pub(crate) preferred_only: bool,
-    /// Whether their run lets them wait on a node.
+    /// Whether the elements may be sent to a busy node, to wait there for free resources.
     pub(crate) may_prefetch: bool,
-    /// Nodes for overflow come into question, although the task does not ask for them.
-    pub(crate) overflows: bool,
+    /// Includes overflow nodes in the search: cloud nodes that take work when all others are full.
+    pub(crate) may_overflow: bool,
+}
+
+/// How a request treats capacity that is reserved for other tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReservationMode {
+    /// The request takes none of the resources that a reservation waits for. This leaves them to
+    /// the shortest tasks in the backfill phase.
+    Avoid,
+    /// The request may use reserved capacity if it does not delay the reservation's task.
+    Backfill,
+    /// The request sees reserved capacity as free. Only for checks, never for placing elements.
+    Ignore,
+}
+
+impl<'a> QueueEntry<'a> {
+    /// Looks a task up in the queue.
+    pub(crate) fn find(state: &'a State, task: QueuedTask) -> Option<QueueEntry<'a>> {
+        let (run_id, _) = task;
+        let run = state.run(run_id)?;
+        let (shape, tasks) = state.queue().get(&state.shape(&run, task))?;
+        Some(QueueEntry { task, timeout_ms: *tasks.by_age().get(&task)?, shape })
+    }
 }
 
 impl<'a> Request<'a> {
-    /// Asks whether there is room for one element of any task of a shape.
-    pub(crate) fn one(shape: &'a Shape) -> Request<'a> {
-        let run = RunId(0);
-        let avoid = None;
-        let preferred_only = false;
+    /// Returns the most permissive request for one element of the shape. If this request does not
+    /// fit, no task of the shape fits.
+    pub(crate) fn for_shape(shape: &'a Shape) -> Request<'a> {
         Request {
-            run,
-            task: 0,
-            first: 0,
+            run: RunId(0),
+            position: 0,
+            first_ordinal: 0,
             count: 1,
             demand: Demand::of(shape),
             shape,
-            lasts: Lasts::FOR_EVER,
-            kept_room: KeptRoom::Ignored,
-            kind: None,
-            avoid,
-            preferred_only,
+            run_time: RunTime::UNBOUNDED,
+            mode: ReservationMode::Ignore,
+            node_kind: None,
+            avoid: None,
+            preferred_only: false,
             may_prefetch: true,
-            overflows: true,
+            may_overflow: true,
         }
     }
 
-    pub(crate) fn queued(&self) -> QueuedTask {
-        (self.run, self.task)
+    pub(crate) fn task(&self) -> QueuedTask {
+        (self.run, self.position)
     }
 
-    /// Whether it needs more memory than the others of its shape, after `on_oom`.
-    pub(crate) fn is_raised(&self) -> bool {
+    pub(crate) fn priority(&self) -> u32 {
+        self.shape.priority.0
+    }
+
+    /// Whether the element is a retry that got more memory after running out of it (`on_oom`).
+    pub(crate) fn has_raised_memory(&self) -> bool {
         self.demand.wants.memory_bytes != self.shape.wants.memory_bytes
     }
 
-    /// The locks that each element takes.
+    /// The locks that each element acquires.
     pub(crate) fn locks(&self) -> &'a Counted {
         static NONE: Counted = Counted::NONE;
         self.demand.requirements.map_or(&NONE, |requirements| &requirements.locks)
     }
 
-    /// The same for an element that borrows this much of its CPUs.
+    /// How many of the elements that must start together may share a node: 1, except in a gang.
+    pub(crate) fn per_node_max(&self) -> u64 {
+        self.shape.gang.map_or(1, |gang| gang.per_node_max())
+    }
+
+    /// Whether the task has the `pull` policy, which places only on nodes that have asked for work.
+    pub(crate) fn is_pull(&self) -> bool {
+        self.demand.placement.policy == Policy::Pull
+    }
+
+    /// Reduces the request by the CPUs that the element borrows from its parent.
     pub(crate) fn borrowing(mut self, cpu_milli: u64) -> Request<'a> {
         self.demand.wants.cpu_milli = self.demand.wants.cpu_milli.saturating_sub(cpu_milli);
         self
     }
 
-    /// Whether the request may be placed on this node, if it fits.
+    /// Whether the request's search includes this node. Free capacity is not checked.
     pub(crate) fn may_use(&self, candidate: &Candidate) -> bool {
-        let is_preferred = || {
-            let requirements = self.demand.requirements;
-            requirements.is_none_or(|requirements| candidate.node.is_preferred(requirements))
-        };
         let node = &candidate.node;
-        Some(candidate.id) != self.avoid
-            && self.kind.is_none_or(|kind| kind == candidate.kind())
-            && (!self.preferred_only || is_preferred())
-            && (self.overflows
-                || !node.is_overflow()
-                || node.is_asked_for(self.demand.requirements))
+        let requirements = self.demand.requirements;
+
+        if self.avoid == Some(candidate.id) {
+            return false;
+        }
+        if self.node_kind.is_some_and(|kind| kind != candidate.kind()) {
+            return false;
+        }
+        if self.preferred_only && requirements.is_some_and(|wanted| !node.is_preferred(wanted)) {
+            return false;
+        }
+        self.may_overflow || !node.is_overflow() || node.is_asked_for(requirements)
     }
 
-    /// The same request, first for the nodes that suit it best, then for all others.
+    /// Returns variants of the request to try in order, from the best nodes to all nodes. Avoiding
+    /// the node of the previous attempt matters more than the task's `--prefer` conditions.
     pub(crate) fn by_preference(self) -> impl Iterator<Item = Request<'a>> {
-        let nodes = self.demand.requirements.map(|requirements| &requirements.nodes);
-        let prefers = nodes.is_some_and(|nodes| !nodes.prefer.is_empty());
-        let avoids = self.avoid.into_iter().map(Some).chain([None]);
-        let requests = avoids.flat_map(move |avoid| {
+        let requirements = self.demand.requirements;
+        let has_preference = requirements.is_some_and(|wanted| !wanted.nodes.prefer.is_empty());
+
+        let avoided_nodes = self.avoid.into_iter().map(Some).chain([None]);
+        let variants = avoided_nodes.flat_map(move |avoid| {
             [true, false].map(|preferred_only| Request { avoid, preferred_only, ..self })
         });
-        requests.filter(move |request| prefers || !request.preferred_only)
+        variants.filter(move |variant| has_preference || !variant.preferred_only)
     }
 
-    /// Whether the policy places only on nodes that have made an offer.
-    pub(crate) fn is_pull(&self) -> bool {
-        self.demand.placement.policy == Policy::Pull
+    /// Returns the entry of a `Place` command that starts the given elements of the request's task.
+    pub(crate) fn to_pick(self, ordinals: Range) -> Pick {
+        Pick { run: self.run.0, task: self.position, ordinals: vec![ordinals], ..Pick::default() }
     }
 }

@@ -1,260 +1,299 @@
-//! What a plan does for a task that cannot start: it makes room for it, or keeps room, quota and locks.
+//! Handles the tasks that cannot start: makes room for them, or reserves capacity and claims quota
+//! and locks for them.
 //!
-//! Working that out looks at everything that runs, so it is put off until another task could pass.
+//! A reservation needs a forecast of every suitable node, which is expensive. Waiting tasks are
+//! therefore collected in a list, and most get their reservation only when a later task could
+//! overtake them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use model::{Gang, NodeId};
+use model::Gang;
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Shape};
 
-use crate::placement::capacity::window::Gate;
-use crate::placement::explain::obstacles;
-pub use crate::placement::explain::obstacles::limits_in_the_way;
-use crate::placement::forecast::openings::Waiter;
-use crate::placement::input::{Backfill, Obstacle, Plan};
-use crate::placement::make_room::preemption::Preemption;
-pub(crate) use crate::placement::make_room::scale_up::Growth;
-pub use crate::placement::make_room::scale_up::{Needs, Supply};
-use crate::placement::place::draft::{Picks, Queued};
-use crate::placement::place::loans::Loans;
-use crate::placement::request::Request;
-use crate::placement::reserve::claims;
-pub use crate::placement::reserve::reservations::RESERVATIONS_MAX;
-use crate::placement::reserve::reservations::Reservations;
+use super::capacity::BackfillWindow;
+use super::explain::Explanations;
+use super::forecast::{AllowanceWait, WaitingTask};
+use super::input::Backfill;
+use super::make_room::{Needs, Preemption, ScaleUp};
+use super::output::Plan;
+use super::place::{Draft, Loans};
+use super::request::{QueueEntry, Request};
+use super::reserve::{Reservations, claims};
 
-/// The most tasks that one plan reserves for although no other task could pass them.
-const EARLY_MAX: usize = 8;
+/// The maximum number of tasks per plan that may reserve before another task tries to overtake them.
+const EAGER_RESERVATIONS_MAX: usize = 8;
 
+/// Identifies tasks that ask the nodes for the same resources, regardless of owner and priority.
+type DemandKey<'a> = (Demand<'a>, Option<Gang>);
+
+/// The tasks that cannot start in this plan, and everything that the plan does for them.
 #[derive(Default)]
-pub(crate) struct Waiting<'a> {
-    /// The tasks that nothing is kept for yet, each with its request if that is not the one for its next element.
-    pending: Vec<(Queued<'a>, Option<Box<Request<'a>>>)>,
-    seen: BTreeSet<QueuedTask>,
-    /// One shape for each kind of nodes and of counted resources that tasks wait for.
-    kinds: Vec<&'a Shape>,
-    /// Of tasks that ask for the same, only the first can get a reservation.
-    tried: BTreeSet<(Demand<'a>, Option<Gang>)>,
-    /// What the tasks ask for that others have passed in this plan.
-    passed: BTreeSet<(Demand<'a>, Option<Gang>)>,
-    reservations: Reservations<'a>,
+pub(super) struct WaitingTasks<'a> {
+    /// All tasks that were added, so that no task reserves twice.
+    added: BTreeSet<QueuedTask>,
+    /// The added tasks whose reservations and claims have not been computed yet, in queue order.
+    pending: Vec<PendingTask<'a>>,
+    /// The shapes that were considered for an eager reservation: one for each combination of node
+    /// constraints and counted resources.
+    eager_shapes: Vec<&'a Shape>,
+    /// The demands for which a reservation was tried. Among tasks with equal demands, only the
+    /// first may reserve.
+    tried_demands: BTreeSet<DemandKey<'a>>,
+    /// The demands of the deferred tasks that were overtaken in this plan.
+    overtaken_demands: BTreeSet<DemandKey<'a>>,
     preemption: Preemption<'a>,
-    /// The nodes on which room is made for a child that borrows.
-    lending: BTreeSet<NodeId>,
-    pub(crate) growth: Option<Growth>,
-    obstacles: BTreeMap<Shape, Vec<Obstacle>>,
+    /// The machines that pools could add. Set only in the trial plans that are made for pools.
+    scale_up: Option<ScaleUp>,
+    reservations: Reservations<'a>,
+    explanations: Explanations<'a>,
 }
 
-impl<'a> Waiting<'a> {
-    pub(crate) fn new(growth: Option<Growth>) -> Waiting<'a> {
-        Waiting { growth, ..Waiting::default() }
+struct PendingTask<'a> {
+    entry: QueueEntry<'a>,
+    /// The request that was refused. `None` stands for the request of the task's next element.
+    request: Option<Box<Request<'a>>>,
+}
+
+impl<'a> WaitingTasks<'a> {
+    pub(super) fn new(scale_up: Option<ScaleUp>) -> WaitingTasks<'a> {
+        WaitingTasks { scale_up, ..WaitingTasks::default() }
     }
 
-    pub(crate) fn has_reservation(&self) -> bool {
-        self.reservations.is_any()
-    }
-
-    /// Preempts for a task, or adds machines for it. Returns whether it has, so that the task is worth another turn.
-    pub(crate) fn make_room(
+    /// Records a task that cannot start. The task gets its reservation, if any, by the next call of
+    /// [`Self::reserve_pending`] at the latest.
+    pub(super) fn add(
         &mut self,
-        picks: &mut Picks<'a>,
+        draft: &mut Draft<'a>,
         loans: &Loans<'a>,
-        queued: Queued<'a>,
-    ) -> bool {
-        let may_preempt = self.preemption.applies(picks.state, queued.shape);
-        if !may_preempt && self.growth.is_none() || self.seen.contains(&queued.task) {
-            return false;
-        }
-        // The room would go to a task that is further ahead.
-        self.settle(picks, loans);
-        let request = picks.next_request(queued);
-        let is_allowed = picks.allowed(&request) > 0;
-        if is_allowed && is_served(picks, &request) {
-            return false;
-        }
-        let lacking = match may_preempt.then(|| self.preemption.make_room(picks, &request)) {
-            Some(Ok(())) => return true,
-            Some(Err(_)) if self.preempt_beside_parent(picks, loans, queued) => return true,
-            Some(Err(lacking)) => lacking,
-            None => request.shape.at_once(),
-        };
-        let Some(growth) = &mut self.growth else { return false };
-        // A task that will preempt for its quota or its locks needs its machine first.
-        let waiter = Waiter::new(picks.state, request, None);
-        let wait = (may_preempt && !picks.has_room(&request))
-            .then(|| claims::wait(picks, &waiter))
-            .flatten();
-        let is_wanted = is_allowed || wait.is_some_and(|wait| wait.needs_only_preemption);
-        let gangs = &self.reservations.on_machines;
-        is_wanted && growth.grow(picks, &request, lacking, gangs) && is_allowed
-    }
-
-    /// Preempts for what a child needs beyond the CPUs that it borrows. Returns whether it has.
-    fn preempt_beside_parent(
-        &mut self,
-        picks: &mut Picks<'a>,
-        loans: &Loans<'a>,
-        queued: Queued<'a>,
-    ) -> bool {
-        let Some(loan) = loans.prospect(picks.state, queued) else { return false };
-        let waiter = Waiter::new(picks.state, picks.next_request(queued), Some(loan));
-        let Some((node, request)) = waiter.beside_parent() else { return false };
-        // The parent lends to one element, and what fits already needs no victim.
-        let is_done = !self.lending.contains(&node)
-            && (!picks.candidates.can_allocate(&request) || picks.allowed(&request) == 0)
-            && self.preemption.make_room(picks, &request).is_ok();
-        is_done && self.lending.insert(node)
-    }
-
-    /// Notes a task that cannot start.
-    pub(crate) fn add(
-        &mut self,
-        picks: &mut Picks<'a>,
-        loans: &Loans<'a>,
-        queued: Queued<'a>,
+        entry: QueueEntry<'a>,
         request: Option<Request<'a>>,
     ) {
-        if !self.seen.insert(queued.task) {
+        if !self.added.insert(entry.task) {
             return;
         }
-        self.pending.push((queued, request.map(Box::new)));
-        if picks.input.explains
-            || picks.input.backfill == Backfill::Off
-            || self.reserves_early(picks, queued)
+        self.pending.push(PendingTask { entry, request: request.map(Box::new) });
+
+        if draft.input.explains
+            || draft.input.backfill == Backfill::Off
+            || self.should_reserve_eagerly(draft, entry)
         {
-            self.settle(picks, loans);
+            self.reserve_pending(draft, loans);
         }
     }
 
-    /// Notes a task that left its turn to others, and now cannot start. It is still ahead of those that
-    /// ask for the same and were noted meanwhile.
-    pub(crate) fn add_passed(
+    /// Records a task that was deferred to the backfill phase, and lost the capacity to other tasks.
+    pub(super) fn add_overtaken(
         &mut self,
-        picks: &mut Picks<'a>,
+        draft: &mut Draft<'a>,
         loans: &Loans<'a>,
-        queued: Queued<'a>,
+        entry: QueueEntry<'a>,
     ) {
-        self.settle(picks, loans);
-        let wanted = (Demand::of(queued.shape), queued.shape.gang);
-        if self.passed.insert(wanted) {
-            self.tried.remove(&wanted);
+        self.reserve_pending(draft, loans);
+
+        // A younger task with the same demand may have tried to reserve while this task was
+        // deferred. The first overtaken task is ahead of it in the queue, and so gets its own try.
+        let demand = (Demand::of(entry.shape), entry.shape.gang);
+        if self.overtaken_demands.insert(demand) {
+            self.tried_demands.remove(&demand);
         }
-        self.add(picks, loans, queued, None);
-        self.settle(picks, loans);
+
+        self.add(draft, loans, entry, None);
+        self.reserve_pending(draft, loans);
     }
 
-    /// Whether a task is to have its reservation before any other could pass it, so that users see it and
-    /// moves respect it. One that starts as soon as anything ends is not worth a command.
-    fn reserves_early(
-        &mut self,
-        picks: &Picks<'a>,
-        Queued { task, shape, .. }: Queued<'a>,
-    ) -> bool {
-        let kind = |shape: &'a Shape| {
-            shape.requirements.as_ref().map(|wanted| (&wanted.nodes, &wanted.counted))
+    /// Whether the task should reserve although no task has tried to overtake it yet. Users can
+    /// then see the reservation, and `windlass move` respects it.
+    fn should_reserve_eagerly(&mut self, draft: &Draft<'a>, entry: QueueEntry<'a>) -> bool {
+        let QueueEntry { task, shape, .. } = entry;
+        let constraints = |shape: &'a Shape| {
+            shape.requirements.as_ref().map(|required| (&required.nodes, &required.counted))
         };
-        if self.kinds.len() == EARLY_MAX
-            || self.kinds.iter().any(|other| kind(other) == kind(shape))
+        if self.eager_shapes.len() == EAGER_RESERVATIONS_MAX
+            || self.eager_shapes.iter().any(|other| constraints(other) == constraints(shape))
         {
             return false;
         }
-        self.kinds.push(shape);
-        let is_narrow = || {
-            shape.gang.is_none()
-                && (picks.has_begun(task)
-                    || picks.candidates.fits_after_any_end(&Demand::of(shape)))
-        };
-        picks.state.sharing().reservation(task).is_none() && !is_narrow()
+        self.eager_shapes.push(shape);
+
+        if draft.state.sharing().reservation(task).is_some() {
+            return false;
+        }
+        if shape.gang.is_some() {
+            return true;
+        }
+
+        // A reservation costs a journal entry. That is wasted on a task that fits as soon as one of
+        // its own elements ends, or as soon as any attempt ends.
+        !draft.has_placed_elements(task) && !draft.candidates.fits_after_any_end(&Demand::of(shape))
     }
 
-    /// Keeps what the tasks so far need. Nothing may be placed before this.
-    pub(crate) fn settle(&mut self, picks: &mut Picks<'a>, loans: &Loans<'a>) {
+    /// Makes the reservations and claims of all pending tasks. Call this before placing any
+    /// element, or the element could take resources that a task ahead of it is waiting for.
+    pub(super) fn reserve_pending(&mut self, draft: &mut Draft<'a>, loans: &Loans<'a>) {
         let mut pending = std::mem::take(&mut self.pending);
-        for (queued, request) in pending.drain(..) {
-            let shape = queued.shape;
-            let is_plain = request.is_none() && !picks.input.explains;
-            let is_like_another = || self.tried.contains(&(Demand::of(shape), shape.gang));
-            if is_plain && is_like_another() && picks.limits.held(&Request::one(shape)).is_none() {
-                continue;
+        for PendingTask { entry, request } in pending.drain(..) {
+            let request = match request {
+                Some(request) => *request,
+                None if self.can_skip(draft, entry.shape) => continue,
+                None => draft.next_request(entry),
+            };
+            let loan = loans.possible_loan(draft.state, entry);
+            let task = WaitingTask::new(draft.state, request, loan);
+
+            if draft.input.explains {
+                self.explanations.record_obstacles(draft, &task);
             }
-            let request = request.map_or_else(|| picks.next_request(queued), |request| *request);
-            self.keep_for(
-                picks,
-                Waiter::new(picks.state, request, loans.prospect(picks.state, queued)),
-            );
+            self.reserve_and_claim(draft, &task);
         }
+
+        // Keep the emptied vector, to reuse its memory.
         self.pending = pending;
     }
 
-    fn keep_for(&mut self, picks: &mut Picks<'a>, waiter: Waiter<'a>) {
-        let request = waiter.request;
-        let least = waiter.least();
-        let now_ms = picks.candidates.now_ms;
-        if picks.input.explains && !self.obstacles.contains_key(request.shape) {
-            self.obstacles.insert(request.shape.clone(), obstacles::of(picks, &waiter));
-        }
-        let held = picks.limits.held(&least);
-        if held.as_ref().is_some_and(|held| held.emptied(picks.state).fit_count(&least) == 0) {
+    /// Whether a waiting task of this shape has nothing to explain, to reserve or to claim.
+    fn can_skip(&self, draft: &mut Draft<'a>, shape: &'a Shape) -> bool {
+        !draft.input.explains
+            && self.tried_demands.contains(&(Demand::of(shape), shape.gang))
+            && draft.allowances.ignoring_claims(&Request::for_shape(shape)).is_none()
+    }
+
+    /// Protects a waiting task from the tasks behind it in the queue: reserves capacity on nodes,
+    /// and claims the task's quota and locks.
+    fn reserve_and_claim(&mut self, draft: &mut Draft<'a>, task: &WaitingTask<'a>) {
+        let request = task.request_with_loan();
+        let allowance = draft.allowances.ignoring_claims(&request);
+        let has_quota_or_locks = allowance.is_some();
+        if allowance.is_some_and(|allowance| !allowance.could_ever_fit(draft.state, &request)) {
             return;
         }
-        let limited = claims::wait(picks, &waiter);
-        let needs_loan = waiter.needs_loan(picks);
-        let gate = if limited.is_none() && !needs_loan && is_served(picks, &request) {
-            Some(Rc::new(Gate::closed(now_ms)))
-        } else {
-            // No node is kept idle for a quota or a lock, unless they were free when the reservation was made.
-            let is_due = limited.as_ref().is_none_or(|wait| wait.needs_only_preemption)
-                || waiter.stored(picks).is_some();
-            let is_first = is_due && self.tried.insert((request.demand, request.shape.gang));
-            let reserved = is_first
-                .then(|| self.reservations.make(picks, &waiter, limited.as_ref()))
-                .flatten();
-            // With new machines it starts when its limits allow, however long the reserved room takes.
-            let has_machines = || {
-                !needs_loan && waiter.room_in_pools(picks.state, true) >= request.shape.at_once()
-            };
-            reserved.filter(|_| held.is_some() && !has_machines()).or_else(|| {
-                // Room elsewhere is of no use to it, so it would keep the quota for ever.
-                held.as_ref()
-                    .filter(|_| !needs_loan || limited.is_some())
-                    .and_then(|_| claims::gate_without_reservation(picks, &waiter, limited))
-            })
-        };
-        if held.is_none() {
+
+        let allowance_wait = AllowanceWait::of(draft, task);
+        let needs_loan = task.needs_loan(draft);
+        if allowance_wait.is_none() && !needs_loan && will_be_placed_soon(draft, &task.request) {
+            if has_quota_or_locks {
+                claims::claim_exclusively(draft, task);
+            }
             return;
         }
-        // Nodes connect one by one to a new leader. That is no reason to lose a turn.
-        let until_they_are_back =
-            || waiter.needs_absent_nodes(&picks.candidates).then(|| Rc::new(Gate::closed(now_ms)));
-        if let Some(gate) = gate.or_else(until_they_are_back) {
-            picks.limits.claim(least, claims::for_locks(picks, &waiter, gate));
+
+        let reservation_window = self.reserve_if_eligible(draft, task, allowance_wait.as_ref());
+        if has_quota_or_locks {
+            claims::claim_until_start(draft, task, reservation_window, allowance_wait, needs_loan);
         }
     }
 
-    /// Adds what was done for waiting tasks to a plan.
-    pub(crate) fn finish(self, plan: Plan) -> Plan {
-        let (mut reserve, expected) = self.reservations.finish();
-        reserve.extend(plan.reserve);
-        Plan {
-            preempted: self.preemption.commands,
-            reserve,
-            expected,
-            obstacles: self.obstacles,
-            ..plan
+    /// Tries to reserve capacity for the task, and returns the reservation's backfill window.
+    fn reserve_if_eligible(
+        &mut self,
+        draft: &mut Draft<'a>,
+        task: &WaitingTask<'a>,
+        allowance_wait: Option<&AllowanceWait>,
+    ) -> Option<Rc<BackfillWindow>> {
+        // No node should idle for a task that waits for a quota or a lock, so such a task gets no
+        // new reservation. It keeps a reservation that it already has.
+        let is_stored = task.stored_reservation(draft).is_some();
+        if !is_stored && allowance_wait.is_some_and(|wait| !wait.needs_only_preemption) {
+            return None;
         }
+
+        let demand = task.request.demand;
+        let is_first_with_demand = self.tried_demands.insert((demand, task.request.shape.gang));
+        if !is_first_with_demand {
+            return None;
+        }
+
+        let window =
+            self.reservations.try_reserve(draft, task, allowance_wait, &mut self.explanations);
+        if is_stored || window.is_some() {
+            self.explanations.record_task_ahead(demand);
+        }
+        window
     }
 
-    /// What the pools have to do for this plan.
-    pub(crate) fn needs(self, picks: &Picks<'_>) -> Needs {
-        let promised = self.preemption.promised_nodes();
-        self.growth.map(|growth| growth.needs(picks, &promised)).unwrap_or_default()
+    /// Preempts attempts or adds pool machines for a task that cannot start. Returns whether the
+    /// task should get another turn.
+    pub(super) fn try_make_room(
+        &mut self,
+        draft: &mut Draft<'a>,
+        loans: &Loans<'a>,
+        entry: QueueEntry<'a>,
+    ) -> bool {
+        let may_preempt = self.preemption.is_possible_for(draft.state, entry.shape);
+        if !(may_preempt || self.is_scaling_up()) || self.added.contains(&entry.task) {
+            return false;
+        }
+
+        // Tasks ahead in the queue reserve first, because freed capacity would go to them.
+        self.reserve_pending(draft, loans);
+
+        let request = draft.next_request(entry);
+        let is_allowed = draft.allowed_count(&request) > 0;
+        if is_allowed && will_be_placed_soon(draft, &request) {
+            return false;
+        }
+
+        let mut unplaced = request.shape.at_once();
+        if may_preempt {
+            match self.preemption.try_preempt(draft, &request) {
+                Ok(()) => return true,
+                Err(shortfall) => unplaced = shortfall.elements,
+            }
+            if self.preemption.try_preempt_on_parent_node(draft, loans, entry) {
+                return true;
+            }
+        }
+
+        let Some(scale_up) = &mut self.scale_up else { return false };
+
+        // A task that lacks quota or locks gets a machine only if it can preempt to obtain them.
+        // The machine has to come first, because a task preempts only when it has a node to run on.
+        let task = WaitingTask::new(draft.state, request, None);
+        let will_preempt = may_preempt
+            && !draft.has_capacity(&request)
+            && AllowanceWait::of(draft, &task).is_some_and(|wait| wait.needs_only_preemption);
+        if !is_allowed && !will_preempt {
+            return false;
+        }
+
+        let gangs_ahead = &self.reservations.gangs_awaiting_machines;
+        let has_added = scale_up.try_add_machines(draft, &request, unplaced, gangs_ahead);
+        has_added && is_allowed
+    }
+
+    pub(super) fn has_reservation(&self) -> bool {
+        !self.reservations.is_empty()
+    }
+
+    /// Whether this is a trial plan that determines which machines the pools should start.
+    pub(super) fn is_scaling_up(&self) -> bool {
+        self.scale_up.is_some()
+    }
+
+    pub(super) fn can_add_machine_for(&self, request: &Request<'_>) -> bool {
+        self.scale_up.as_ref().is_some_and(|scale_up| scale_up.has_machine_for(request))
+    }
+
+    /// Moves the preemptions, reservations and explanations into the finished plan.
+    pub(super) fn add_to_plan(self, plan: &mut Plan) {
+        plan.preempted = self.preemption.commands;
+        plan.reserve = self.reservations.commands;
+        plan.expected = self.explanations.expected_starts;
+        plan.obstacles = self.explanations.obstacles;
+    }
+
+    /// Returns the machines that the pools should start or keep, according to this trial plan.
+    pub(super) fn into_needs(self, draft: &Draft<'_>) -> Needs {
+        let Some(scale_up) = self.scale_up else { return Needs::default() };
+        scale_up.into_needs(draft, &self.preemption.promised_nodes())
     }
 }
 
-/// Whether a node with room has yet to ask for work, or the short tasks on one have yet to end.
-fn is_served(picks: &Picks<'_>, request: &Request<'_>) -> bool {
-    let candidates = &picks.candidates;
+/// Whether the request will be placed shortly without help: a node with enough capacity is about to
+/// ask for work, or a node that runs short tasks is about to accept more prefetched elements.
+fn will_be_placed_soon(draft: &Draft<'_>, request: &Request<'_>) -> bool {
+    let candidates = &draft.candidates;
     request.shape.gang.is_none()
-        && (candidates.can_allocate(request) || candidates.prefetches_soon(request))
+        && (candidates.can_allocate(request) || candidates.can_prefetch_soon(request))
 }

@@ -1,127 +1,209 @@
-//! What each attempt gives back when it ends, and when that is expected.
+//! The resources that each attempt holds, and when it is expected to release them.
 
 use model::{Amounts, Attempt, Counted, GpuSet, Resources, RunId, TimeBasis};
-use state_machine::{Assigned, Node, State};
+use state_machine::{ActiveAttempt, Assigned, Children, Node, Run, State};
 
-use crate::placement::estimate::{self, Guess};
-use crate::placement::nodes::candidate::allocated;
+use crate::placement::estimate::{self, Estimate};
+use crate::placement::nodes::allocated_assignments;
+use crate::placement::request::Request;
 
-/// What an attempt gives back, and when.
+/// The resources that one attempt holds, and until when. All times are Unix milliseconds.
 #[derive(Clone, Debug)]
-pub(crate) struct Leaving<'a> {
-    /// When it is expected to end, Unix milliseconds.
-    pub(crate) at: Guess,
-    /// When it ends at the latest; `u64::MAX` if nothing ends it.
-    pub(crate) limit_ms: u64,
-    /// When its element got its room, without the pauses between checkpoints.
-    pub(crate) begun_ms: u64,
+pub(crate) struct Allocation<'a> {
+    pub(crate) expected_end: Estimate,
+    /// The latest end of the attempt, or `u64::MAX` if no timeout or stop request ends it.
+    pub(crate) deadline_ms: u64,
+    /// When the attempt was placed, moved back by the time that its element ran before a checkpoint.
+    pub(crate) since_ms: u64,
     pub(crate) run: RunId,
     pub(crate) owner: &'a str,
     pub(crate) priority: u32,
-    /// Without the CPUs that it has lent, which its children give back.
+    /// The resources that the attempt releases. CPUs that it has lent count for its children instead.
     pub(crate) amounts: Amounts,
     pub(crate) gpus: GpuSet,
     pub(crate) locks: &'a Counted,
-    /// It is being stopped.
     pub(crate) is_stopping: bool,
-    /// It may submit children, which could keep its CPUs after its end.
-    pub(crate) may_lend: bool,
+    /// Whether the attempt may submit children, which could keep its CPUs after it ends.
+    pub(crate) may_have_children: bool,
     pub(crate) preemptible: Option<Preemptible>,
 }
 
-/// An attempt that gives way to a higher priority.
+/// An attempt that may be stopped for a task with a higher priority.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Preemptible {
     pub(crate) attempt: Attempt,
-    /// From when on, Unix milliseconds.
+    /// When the attempt has run long enough to be preempted, in Unix milliseconds.
     pub(crate) from_ms: u64,
     pub(crate) started_ms: u64,
-    /// How many attempts end with it: more than one in a gang.
-    pub(crate) attempts: u64,
+    /// The number of attempts that preempting this attempt stops: its gang's size, or else 1.
+    pub(crate) gang_size: u64,
 }
 
-/// The attempts that have their room on a node.
-pub(crate) fn on_node<'a>(state: &'a State, now_ms: u64, node: &Node) -> Vec<Leaving<'a>> {
-    let leaving = |at: &Assigned| {
-        let mut own = Leaving::of(state, now_ms, node, at)?;
-        // Borrowed CPUs go back to their lender, and are free only once that has ended too.
-        let lender = |at: &Assigned| node.assigned.get(&at.loan?.lender);
-        for lender in std::iter::successors(lender(at), |at| lender(at))
-            .take(state_machine::Children::DEPTH_MAX as usize)
-        {
-            let lender = Leaving::of(state, now_ms, node, lender)?;
-            (own.limit_ms, own.is_stopping) =
-                (own.limit_ms.max(lender.limit_ms), own.is_stopping && lender.is_stopping);
-            (own.begun_ms, own.preemptible) = (own.begun_ms.min(lender.begun_ms), None);
-            if lender.at.ms >= own.at.ms {
-                (own.at, own.run) = (lender.at, lender.run);
+impl<'a> Allocation<'a> {
+    /// Returns the allocations of all attempts that hold resources on the node in the state.
+    pub(super) fn all_on(state: &'a State, now_ms: u64, node: &Node) -> Vec<Allocation<'a>> {
+        let lender_of = |assigned: &Assigned| node.assigned.get(&assigned.loan?.lender);
+        let allocations = allocated_assignments(node).filter_map(|assigned| {
+            let mut allocation = Allocation::of(state, now_ms, node, assigned)?;
+            let lenders = std::iter::successors(lender_of(assigned), |lender| lender_of(lender));
+            for lender in lenders.take(Children::DEPTH_MAX as usize) {
+                allocation.extend_to_lender(&Allocation::of(state, now_ms, node, lender)?);
             }
-        }
-        Some(own)
-    };
-    allocated(node).filter_map(leaving).collect()
-}
+            Some(allocation)
+        });
+        allocations.collect()
+    }
 
-impl<'a> Leaving<'a> {
-    fn of(state: &'a State, now_ms: u64, node: &Node, at: &Assigned) -> Option<Leaving<'a>> {
-        let run = state.runs().touched(at.run)?;
-        let task = &run.tasks[at.task as usize];
-        let spec = &run.spec.tasks[at.task as usize];
-        let live = task.live.get(&at.ordinal)?;
-        let end = estimate::end(state, now_ms, run, (at.run, at.task), (at.ordinal, live));
+    fn of(
+        state: &'a State,
+        now_ms: u64,
+        node: &Node,
+        assigned: &Assigned,
+    ) -> Option<Allocation<'a>> {
+        let run = state.runs().touched(assigned.run)?;
+        let task = &run.tasks[assigned.task as usize];
+        let spec = &run.spec.tasks[assigned.task as usize];
+        let live = task.live.get(&assigned.ordinal)?;
+
+        let end = estimate::end(
+            state,
+            now_ms,
+            run,
+            (assigned.run, assigned.task),
+            (assigned.ordinal, live),
+        );
+        debug_assert!(end.expected.ms >= now_ms, "no attempt is expected to end in the past");
+
         let cpu_milli = if node.borrowers.is_empty() {
-            at.wants.cpu_milli
+            assigned.wants.cpu_milli
         } else {
             node.lendable_cpu_milli(live.seq)
         };
-        // The children of a task keep the CPUs that they have borrowed from it.
-        let has_children = || {
-            run.graph.as_ref().is_some_and(|graph| {
-                graph.children.live_of(at.task, at.ordinal..=at.ordinal).next().is_some()
-            })
-        };
-        let preemptible =
-            (spec.preemptible && !live.is_being_ended() && !has_children()).then(|| Preemptible {
-                attempt: run.attempt(at.run, at.task, at.ordinal, live.number),
-                // The state machine takes none that is not known to have started.
-                from_ms: state
-                    .preemptible_from_ms(spec, live)
-                    .unwrap_or(now_ms + state.sharing().settings().min_run_time_ms + 1),
-                started_ms: live.started_ms(now_ms).unwrap_or(now_ms),
-                attempts: spec.at_once(),
-            });
-        Some(Leaving {
-            at: end.expected,
-            limit_ms: end.limit_ms.unwrap_or(u64::MAX),
-            begun_ms: live.placed_ms.saturating_sub(task.progress.get(at.ordinal).ran_ms),
-            run: at.run,
+        Some(Allocation {
+            expected_end: end.expected,
+            deadline_ms: end.deadline_ms.unwrap_or(u64::MAX),
+            since_ms: live.placed_ms.saturating_sub(task.progress.get(assigned.ordinal).ran_ms),
+            run: assigned.run,
             owner: &run.spec.owner,
             priority: spec.priority,
             amounts: Amounts {
-                resources: Resources { cpu_milli, ..at.wants },
-                counted: at.counted.clone(),
+                resources: Resources { cpu_milli, ..assigned.wants },
+                counted: assigned.counted.clone(),
             },
-            gpus: at.gpus,
+            gpus: assigned.gpus,
             locks: &spec.locks,
             is_stopping: live.is_being_ended(),
-            may_lend: spec.graph.children,
-            preemptible,
+            may_have_children: spec.graph.children,
+            preemptible: Preemptible::of(state, now_ms, run, assigned, live),
         })
     }
 
-    /// How it leaves for a task that may preempt what is below this priority.
-    pub(crate) fn for_task(&self, preempts_below: u32, now_ms: u64) -> Leaving<'a> {
-        let from_ms = self
-            .preemptible
-            .filter(|_| self.priority < preempts_below)
-            .map(|own| own.from_ms.max(now_ms));
-        match from_ms.filter(|from_ms| *from_ms < self.limit_ms) {
-            None => Leaving { preemptible: None, ..self.clone() },
-            Some(ms) => Leaving {
-                at: Guess { ms, basis: TimeBasis::Preemption },
-                limit_ms: ms,
-                ..self.clone()
-            },
+    /// Makes a child's allocation last at least as long as its lender's. Borrowed CPUs return to the
+    /// lender, so other tasks get them only when both attempts have ended.
+    fn extend_to_lender(&mut self, lender: &Allocation<'_>) {
+        self.since_ms = self.since_ms.min(lender.since_ms);
+        self.deadline_ms = self.deadline_ms.max(lender.deadline_ms);
+        self.is_stopping = self.is_stopping && lender.is_stopping;
+        self.preemptible = None;
+
+        if lender.expected_end.ms >= self.expected_end.ms {
+            self.expected_end = lender.expected_end;
+            self.run = lender.run;
         }
+    }
+
+    /// Returns the allocation of an element that the current plan starts.
+    pub(super) fn starting(state: &State, now_ms: u64, request: &Request<'a>) -> Allocation<'a> {
+        let run_time = request.run_time;
+        let end_ms = now_ms.saturating_add(run_time.estimate_ms);
+        let expected_end = if run_time.estimate_ms == u64::MAX {
+            // Without a guess or a timeout, the remaining time is the attempt's age, which is zero.
+            Estimate { ms: now_ms, basis: TimeBasis::Age }
+        } else if run_time.estimate_ms == run_time.timeout_ms {
+            Estimate { ms: end_ms, basis: TimeBasis::Timeout }
+        } else {
+            let guess = estimate::guess_for_shape(state, request.shape);
+            Estimate { ms: end_ms, basis: guess.map_or(TimeBasis::Task, |guess| guess.basis) }
+        };
+
+        Allocation {
+            expected_end,
+            deadline_ms: now_ms.saturating_add(run_time.timeout_ms),
+            since_ms: now_ms,
+            run: request.run,
+            owner: &request.shape.owner,
+            priority: request.priority(),
+            amounts: request.demand.amounts(),
+            gpus: GpuSet::default(),
+            locks: request.locks(),
+            is_stopping: false,
+            may_have_children: run_time.may_have_children,
+            preemptible: None,
+        }
+    }
+
+    /// Returns the allocation as seen by a task that may preempt priorities below `preempts_below`.
+    /// If that task can preempt the attempt, the attempt ends as soon as preemption is allowed.
+    pub(crate) fn assuming_preemption(&self, preempts_below: u32, now_ms: u64) -> Allocation<'a> {
+        if let Some(preemptible) = self.preemptible
+            && self.priority < preempts_below
+        {
+            let preempted_ms = preemptible.from_ms.max(now_ms);
+            if preempted_ms < self.deadline_ms {
+                let expected_end = Estimate { ms: preempted_ms, basis: TimeBasis::Preemption };
+                return Allocation { expected_end, deadline_ms: preempted_ms, ..self.clone() };
+            }
+        }
+        Allocation { preemptible: None, ..self.clone() }
+    }
+
+    /// Returns the basis to show for a start time that depends on this attempt's end. A guaranteed
+    /// start relies on the attempt's timeout, even if the attempt is expected to end earlier.
+    pub(crate) fn end_basis(&self, is_guaranteed: bool) -> TimeBasis {
+        if is_guaranteed && self.preemptible.is_none() {
+            TimeBasis::Timeout
+        } else {
+            self.expected_end.basis
+        }
+    }
+}
+
+impl Preemptible {
+    fn of(
+        state: &State,
+        now_ms: u64,
+        run: &Run,
+        assigned: &Assigned,
+        live: &ActiveAttempt,
+    ) -> Option<Preemptible> {
+        let Assigned { task, ordinal, .. } = *assigned;
+        let spec = &run.spec.tasks[task as usize];
+        if !spec.preemptible || live.is_being_ended() {
+            return None;
+        }
+
+        // Preempting a parent would not free the CPUs that its children have borrowed.
+        if let Some(graph) = &run.graph
+            && graph.children.live_of(task, ordinal..=ordinal).next().is_some()
+        {
+            return None;
+        }
+
+        // The state machine preempts only attempts whose start was reported. For any other attempt,
+        // assume that its whole minimum run time is still ahead.
+        let if_unstarted_ms = now_ms + state.sharing().settings().min_run_time_ms + 1;
+        Some(Preemptible {
+            attempt: run.attempt(assigned.run, task, ordinal, live.number),
+            from_ms: state.preemptible_from_ms(spec, live).unwrap_or(if_unstarted_ms),
+            started_ms: live.started_ms(now_ms).unwrap_or(now_ms),
+            gang_size: spec.at_once(),
+        })
+    }
+
+    /// Whether preempting `other` stops this attempt: they are the same, or members of one gang.
+    pub(crate) fn ends_with(&self, other: &Preemptible) -> bool {
+        let task_of = |attempt: Attempt| (attempt.element.run, attempt.element.task);
+        self.attempt == other.attempt
+            || (other.gang_size > 1 && task_of(self.attempt) == task_of(other.attempt))
     }
 }

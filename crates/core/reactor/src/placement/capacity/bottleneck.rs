@@ -1,54 +1,59 @@
-//! The resources that a task lacks on a node. Only for these does it compete with others there.
+//! Determines which resources a waiting task lacks on a node.
+//!
+//! The task competes with other tasks only for these resources. For example, a task that waits for
+//! a GPU does not compete with a task that waits for memory.
 
 use model::Amounts;
 use state_machine::{Demand, Misfit, Room};
 
+/// The kinds of resources of which a node has too little free for a task. The default is none.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Scarce<'a> {
-    /// It lacks nothing in particular, or something that every task takes.
+pub(crate) struct Bottleneck<'a> {
+    /// Set if no single resource is short, as when the node is at its task limit. The waiting task
+    /// then competes with every other task.
     is_everything: bool,
     cpus: bool,
     memory: bool,
     counted: Vec<&'a str>,
 }
 
-impl<'a> Scarce<'a> {
-    /// What `count` elements lack.
-    pub(crate) fn of(room: Room<'_>, demand: &Demand<'a>, count: u64) -> Scarce<'a> {
-        let limit = demand.placement.limit(room.node.capacity);
-        let mut all = demand.wants.times(count);
-        all.add(room.allocated);
-        // Enough of the GPUs may be free, but in shares of several.
-        let split = if let Err(Misfit::InUse(name)) = room.fit(demand, count) {
-            name
-        } else {
-            String::new()
-        };
-        let lacks = |(name, wanted): &(&str, u64)| {
-            *name == split
-                || room.counted.get(name).saturating_add(wanted.saturating_mul(count))
-                    > room.node.counted.get(name)
-        };
-        let counted: Vec<&str> =
-            demand.counted().iter().filter(lacks).map(|(name, _)| name).collect();
-        let cpus = all.cpu_milli > limit.cpu_milli;
-        let memory = all.memory_bytes > limit.memory_bytes;
-        Scarce { is_everything: !cpus && !memory && counted.is_empty(), cpus, memory, counted }
+impl<'a> Bottleneck<'a> {
+    /// Finds the resources that are too scarce for `count` elements with this demand.
+    pub(crate) fn of(room: Room<'_>, demand: &Demand<'a>, count: u64) -> Bottleneck<'a> {
+        let usable = demand.placement.limit(room.node.capacity);
+        let mut needed = demand.wants.times(count);
+        needed.add(room.allocated);
+        let cpus = needed.cpu_milli > usable.cpu_milli;
+        let memory = needed.memory_bytes > usable.memory_bytes;
+
+        // Totals miss fragmentation: enough GPU capacity may be free, but spread over several GPUs.
+        let fit = room.fit(demand, count);
+        let mut counted = Vec::new();
+        for (name, wanted) in demand.counted().iter() {
+            let is_refused = matches!(&fit, Err(Misfit::InUse(in_use)) if in_use == name);
+            let needed = room.counted.get(name).saturating_add(wanted.saturating_mul(count));
+            if is_refused || needed > room.node.counted.get(name) {
+                counted.push(name);
+            }
+        }
+
+        Bottleneck { is_everything: !cpus && !memory && counted.is_empty(), cpus, memory, counted }
     }
 
-    /// Whether these amounts have any of it.
-    pub(crate) fn is_in(&self, amounts: &Amounts) -> bool {
+    /// Whether `amounts` include any of the scarce resources.
+    pub(crate) fn is_used_by(&self, amounts: &Amounts) -> bool {
         self.is_everything
-            || self.cpus && amounts.resources.cpu_milli > 0
-            || self.memory && amounts.resources.memory_bytes > 0
+            || (self.cpus && amounts.resources.cpu_milli > 0)
+            || (self.memory && amounts.resources.memory_bytes > 0)
             || self.counted.iter().any(|name| amounts.counted.get(name) > 0)
     }
 
-    pub(crate) fn overlaps(&self, other: &Scarce<'_>) -> bool {
+    /// Whether the two bottlenecks have a resource in common.
+    pub(crate) fn overlaps(&self, other: &Bottleneck<'_>) -> bool {
         self.is_everything
             || other.is_everything
-            || self.cpus && other.cpus
-            || self.memory && other.memory
+            || (self.cpus && other.cpus)
+            || (self.memory && other.memory)
             || self.counted.iter().any(|name| other.counted.contains(name))
     }
 }

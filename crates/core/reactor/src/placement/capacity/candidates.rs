@@ -1,313 +1,359 @@
-//! The candidate nodes of one plan, and the resources that the plan has left on them.
+//! Finds free capacity on the nodes during one plan, and allocates it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::rc::Rc;
 
-use model::{Amounts, GpuSet, NodeId, TimeBasis};
-use proto::record::{Pick, Place};
+use model::{Amounts, NodeId};
+use proto::record::Pick;
 use state_machine::{Demand, Node, Shape, State};
 
-use crate::placement::capacity::allocation::{self, Leaving};
-use crate::placement::capacity::reserved::Holds;
-use crate::placement::estimate::Guess;
+use super::allocation::Allocation;
+use super::replan::ReplanTimer;
+use super::reserved::{ReservedCapacity, ReservedNodes};
 use crate::placement::input::PlacementInput;
-use crate::placement::nodes::candidate::{Candidate, Free, allocated};
-use crate::placement::nodes::index::Nodes;
-use crate::placement::nodes::ranked::{NodeFilter, Slot};
-use crate::placement::request::Request;
+use crate::placement::nodes::{
+    Candidate, FreeKey, NodeFilter, NodeIndex, Slot, allocated_assignments,
+};
+use crate::placement::request::{Request, ReservationMode};
 
+/// The nodes that can receive work, with the capacity that this plan has allocated and reserved.
 pub(crate) struct Candidates<'a> {
-    pub(crate) nodes: &'a mut Nodes,
+    pub(crate) nodes: &'a mut NodeIndex,
     pub(crate) state: &'a State,
-    /// The time of the plan, Unix milliseconds.
+    /// The time of the plan, in Unix milliseconds.
     pub(crate) now_ms: u64,
-    /// The room that is kept for tasks further ahead.
-    pub(crate) holds: Holds<'a>,
-    /// What the plan has allocated, with how many elements are alike.
-    planned: BTreeMap<NodeId, Vec<(Leaving<'a>, u64)>>,
-    /// What ran before the plan, on the nodes that were asked about.
-    running: RefCell<BTreeMap<NodeId, Rc<[Leaving<'a>]>>>,
-    /// Number of waiting elements, of all tasks.
-    pub(crate) waiting: u64,
-    /// The most elements that `pull` prefetches on one node: an equal part of all that wait.
-    part: u64,
-    /// How many elements with this demand fit on nodes without an offer. These nodes will ask for
-    /// work soon.
-    others_capacity: BTreeMap<Demand<'a>, u64>,
-    /// The last node chosen by `round_robin`.
-    pub(crate) turn: Option<NodeId>,
-    /// The index of the last applied entry, which is unique to this plan.
-    pub(crate) after: u64,
+    /// The capacity that is kept for waiting tasks which have already had their turn.
+    pub(crate) reserved: ReservedNodes<'a>,
+    pub(crate) replan: ReplanTimer,
+    /// The allocations that this plan has made, each with its number of identical elements.
+    planned: BTreeMap<NodeId, Vec<(Allocation<'a>, u64)>>,
+    /// Caches the allocations that existed before this plan, for the nodes examined so far.
+    running: RefCell<BTreeMap<NodeId, Rc<[Allocation<'a>]>>>,
+    /// The number of waiting elements in the cluster that this plan has not placed yet.
+    pub(crate) waiting_elements: u64,
+    /// The most elements that `pull` prefetches on one node: an equal share of the waiting elements.
+    prefetch_share: u64,
+    /// For each demand, how many elements fit on nodes that have not asked for work yet. Those nodes
+    /// will ask soon, so that many elements should not be prefetched on busy nodes.
+    unoffered_capacity: BTreeMap<Demand<'a>, u64>,
+    /// The last node chosen by the `round_robin` policy.
+    pub(crate) round_robin_last: Option<NodeId>,
+    /// Whether the priority being planned is higher than the lowest priority in the queue.
     is_urgent: bool,
 }
 
-/// A node with free resources for some of the requested elements.
+/// A node with free capacity for at least one of the requested elements.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fit {
-    pub(crate) free: Free,
+    pub(crate) free: FreeKey,
     pub(crate) slot: Slot,
-    /// How many elements fit.
+    /// The number of requested elements that fit on the node.
     pub(crate) allocatable: u64,
 }
 
 impl<'a> Candidates<'a> {
-    /// `nodes` must be in sync with `state`.
+    /// Begins the bookkeeping for a plan. The caller must have synced `nodes` with `state`.
     pub(crate) fn new(
-        nodes: &'a mut Nodes,
+        nodes: &'a mut NodeIndex,
         state: &'a State,
         input: &PlacementInput,
     ) -> Candidates<'a> {
         let now_ms = input.now_ms.max(state.time_ms());
+        let node_count = (nodes.ids.len() as u64).max(1);
         Candidates {
-            now_ms,
-            holds: Holds::new(now_ms),
-            planned: BTreeMap::new(),
-            running: RefCell::default(),
-            waiting: state.waiting(),
-            part: state.waiting().div_ceil((nodes.ids.len() as u64).max(1)),
-            others_capacity: BTreeMap::new(),
-            turn: input.turn,
-            after: state.applied(),
-            is_urgent: false,
             nodes,
             state,
+            now_ms,
+            reserved: ReservedNodes::default(),
+            replan: ReplanTimer::new(now_ms),
+            planned: BTreeMap::new(),
+            running: RefCell::default(),
+            waiting_elements: state.waiting(),
+            prefetch_share: state.waiting().div_ceil(node_count),
+            unoffered_capacity: BTreeMap::new(),
+            round_robin_last: input.turn,
+            is_urgent: false,
         }
     }
 
-    /// Begins with the next priority. Urgent elements may be prefetched beyond the usual limit.
+    /// Prepares for the tasks of the next priority. A priority is urgent if lower ones are queued,
+    /// and its elements may then be prefetched beyond the normal limit.
     pub(crate) fn begin_priority(&mut self, is_urgent: bool) {
         self.is_urgent = is_urgent;
-        self.others_capacity.clear();
+        self.unoffered_capacity.clear();
     }
 
-    /// Counts how many elements fit on nodes that have not made an offer yet. Only needed where
-    /// elements may be prefetched.
-    pub(crate) fn count_others_capacity(&mut self, shape: &'a Shape) {
-        let request = Request { count: self.waiting, overflows: false, ..Request::one(shape) };
-        let demand = request.demand;
-        if !request.is_pull()
-            || self.others_capacity.contains_key(&demand)
-            || self.ranked(&request).next().is_none()
-        {
-            return;
-        }
-        let mut allocatable = 0;
-        // A single node counts as having made an offer.
-        let node_filter =
-            if self.nodes.ids.len() == 1 { None } else { Some(NodeFilter::NotOffering) };
-        for fits in node_filter.into_iter().flat_map(|node_filter| self.fits(&request, node_filter))
-        {
-            allocatable += fits.allocatable;
-            if allocatable >= self.waiting {
-                break;
-            }
-        }
-        self.others_capacity.insert(demand, allocatable);
+    pub(crate) fn get(&self, slot: Slot) -> &Candidate {
+        &self.nodes.candidates[slot]
     }
 
-    /// Whether any node has free resources for one element, with or without an offer.
+    /// Returns all candidate nodes, ordered by id.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (Slot, &Candidate)> {
+        self.nodes.ids.iter().map(|(_, slot)| (*slot, self.get(*slot)))
+    }
+
+    /// Returns whether the request may go to all nodes, or only to nodes that have asked for work.
+    pub(crate) fn node_filter(&self, request: &Request<'_>) -> NodeFilter {
+        // Offers only balance work between nodes, so a single node need not ask.
+        let is_single = self.nodes.ids.len() == 1;
+        if request.is_pull() && !is_single { NodeFilter::Offering } else { NodeFilter::All }
+    }
+
+    /// Whether one element can start on any node, even on one that has not asked for work.
     pub(crate) fn can_allocate(&self, request: &Request<'_>) -> bool {
         self.fits(request, NodeFilter::All).next().is_some()
     }
 
-    /// All nodes, ordered by id.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (Slot, &Candidate)> {
-        self.nodes.ids.iter().map(|(_, slot)| (*slot, &self.nodes.candidates[*slot]))
-    }
-
-    /// Whether one of these elements is prefetched as soon as its turn comes on a node.
-    pub(crate) fn prefetches_soon(&self, request: &Request<'_>) -> bool {
-        let is_soon = |(_, candidate): (Slot, &Candidate)| {
-            candidate.is_prefetching() && self.may_wait_on(candidate, request)
-        };
-        request.may_prefetch && request.demand.allows_prefetch() && self.all().any(is_soon)
-    }
-
-    /// Whether the end of any attempt on the emptiest suitable node makes room for this demand, without
-    /// the CPUs that are idle now. No room has to be kept for it then.
-    pub(crate) fn fits_after_any_end(&self, demand: &Demand<'_>) -> bool {
-        let nodes = self.nodes.by_free.nodes(NodeFilter::All);
-        let mut nodes = nodes.map(|(.., slot)| &self.nodes.candidates[*slot]);
-        let able = nodes.find(|candidate| candidate.empty_room().fit(demand, 1).is_ok());
-        able.is_some_and(|candidate| {
-            allocated(&candidate.node).all(|at| {
-                let mut taken = candidate.taken.clone();
-                taken
-                    .remove(&Amounts { resources: at.own(), counted: at.counted.clone() }, at.gpus);
-                at.own().cpu_milli >= demand.wants.cpu_milli
-                    && candidate.room_with(&taken).fit(demand, 1).is_ok()
-            })
-        })
-    }
-
-    /// The attempts that had their room on a node before this plan.
-    pub(crate) fn running(&self, node: &Node) -> Rc<[Leaving<'a>]> {
-        let mut running = self.running.borrow_mut();
-        running
-            .entry(node.id)
-            .or_insert_with(|| allocation::on_node(self.state, self.now_ms, node).into())
-            .clone()
-    }
-
-    /// What the plan has allocated on a node, or on all.
-    pub(crate) fn planned(&self, slot: Option<Slot>) -> impl Iterator<Item = &Leaving<'a>> {
-        let only =
-            slot.map_or(Bound::Unbounded, |slot| Bound::Included(self.nodes.candidates[slot].id));
-        let of_nodes = self.planned.range((only, only));
-        let alike = of_nodes.flat_map(|(_, alike)| alike);
-        alike.flat_map(|(leaving, count)| std::iter::repeat_n(leaving, *count as usize))
-    }
-
-    /// The nodes with free resources for the request, the most free first.
+    /// Returns the nodes on which at least one requested element can start, the emptiest first.
     pub(crate) fn fits(
         &self,
         request: &Request<'_>,
         node_filter: NodeFilter,
     ) -> impl Iterator<Item = Fit> {
-        // The ranking starts with the most free CPUs, so the first node with too few ends the
-        // search.
-        let enough = move |((free, ..), ..): &&(Free, NodeId, Slot)| {
-            free.0 >= request.demand.wants.cpu_milli
-        };
-        let ranked = self.nodes.by_free.nodes(node_filter).take_while(enough);
-        let fits = |(free, _, slot): &(Free, NodeId, Slot)| {
-            let allocatable = self.allocatable(*slot, request);
-            (allocatable > 0).then_some(Fit { free: *free, slot: *slot, allocatable })
-        };
-        ranked.filter_map(fits)
+        // Nodes are sorted by free CPUs, so the first node with too few CPUs ends the search.
+        let emptiest_first = self.nodes.by_free.nodes(node_filter);
+        emptiest_first
+            .take_while(|(free, ..)| free.cpu_milli.0 >= request.demand.wants.cpu_milli)
+            .map(|&(free, _, slot)| Fit {
+                free,
+                slot,
+                allocatable: self.allocatable(slot, request),
+            })
+            .filter(|fit| fit.allocatable > 0)
     }
 
-    /// The nodes where more may be prefetched, the one with the smallest load first.
-    pub(crate) fn ranked(&self, request: &Request<'_>) -> impl Iterator<Item = Slot> {
-        let ranked = if self.is_urgent {
-            &self.nodes.by_urgent_prefetched
-        } else {
-            &self.nodes.by_prefetched
-        };
-        // `pull` prefetches nothing while other nodes have free resources for everything that
-        // waits.
-        let none = request.is_pull() && self.beyond_others_capacity(&request.demand) == 0;
-        let most = if none { 0 } else { usize::MAX };
-        ranked.nodes(self.node_filter(request)).take(most).map(|(.., slot)| *slot)
-    }
-
-    /// The nodes that the request may be placed on.
-    pub(crate) fn node_filter(&self, request: &Request<'_>) -> NodeFilter {
-        // With a single node there is no other to leave the work to.
-        let is_single = self.nodes.ids.len() == 1;
-        if request.is_pull() && !is_single { NodeFilter::Offering } else { NodeFilter::All }
-    }
-
-    /// How many of the requested elements fit on the node.
+    /// Returns how many requested elements can start on the node without delaying a reservation.
     pub(crate) fn allocatable(&self, slot: Slot, request: &Request<'_>) -> u64 {
-        let candidate = &self.nodes.candidates[slot];
-        if request.may_use(candidate) {
-            match candidate.room().fit(&request.demand, request.count) {
-                Ok(count) => self.holds.allow(slot, candidate, request, count),
-                Err(_) => 0,
-            }
-        } else {
-            0
+        let candidate = self.get(slot);
+        if !request.may_use(candidate) {
+            return 0;
         }
+
+        let Ok(mut count) = candidate.room().fit(&request.demand, request.count) else { return 0 };
+        for reserved in self.reserved.on(slot) {
+            count = self.count_allowed_by(reserved, slot, request, count);
+        }
+        count
     }
 
-    /// How many of the requested elements may be prefetched on the node.
-    pub(crate) fn prefetchable(&self, slot: Slot, request: &Request<'_>) -> u64 {
-        let candidate = &self.nodes.candidates[slot];
-        let part =
-            if request.is_pull() { self.part_left(candidate, &request.demand) } else { u64::MAX };
-        let left = candidate.prefetched_max(self.is_urgent).saturating_sub(candidate.prefetched);
-        let count = left.min(part).min(request.count);
-        let may =
-            count > 0 && self.holds.on(slot).is_empty() && self.may_wait_on(candidate, request);
-        if may { count } else { 0 }
+    /// Returns how many of `count` elements one reservation allows on its node. If the elements are
+    /// refused for running too long, this also requests a new plan for when that might change.
+    pub(crate) fn count_allowed_by(
+        &self,
+        reserved: &ReservedCapacity<'_>,
+        slot: Slot,
+        request: &Request<'_>,
+        count: u64,
+    ) -> u64 {
+        if count == 0 || request.mode == ReservationMode::Ignore {
+            return count;
+        }
+        if request.mode == ReservationMode::Avoid
+            && reserved.bottleneck.is_used_by(&request.demand.amounts())
+        {
+            return 0;
+        }
+        if reserved.window.admits(self.now_ms, request.run_time) {
+            return count;
+        }
+
+        let spare_count = reserved.spare_count(self.get(slot), &request.demand, count);
+        if spare_count == 0 {
+            self.replan.request_after_refusal(&reserved.window, request.run_time);
+        }
+        spare_count
     }
 
-    fn may_wait_on(&self, candidate: &Candidate, request: &Request<'_>) -> bool {
-        // A new leader asks for all that is placed on a node with a driver, whatever its slots are.
-        request.may_use(candidate)
-            && candidate.node.cloud().is_none()
-            && candidate.can_start_more()
-            && candidate.empty_room().fit(&request.demand, 1).is_ok()
-            && candidate.has_room_soon(self.state, request.demand.wants, self.nodes.plan)
-    }
+    /// Whether the demand fits on the emptiest suitable node as soon as any single attempt there
+    /// ends, using only that attempt's CPUs. Such a task does not need CPUs to be saved up for it.
+    pub(crate) fn fits_after_any_end(&self, demand: &Demand<'_>) -> bool {
+        let mut emptiest_first =
+            self.nodes.by_free.nodes(NodeFilter::All).map(|(.., slot)| self.get(*slot));
+        let Some(candidate) = emptiest_first.find(|node| node.fits_when_idle(demand)) else {
+            return false;
+        };
 
-    /// How many more elements `pull` may prefetch on a node: at most its part, and only
-    /// elements that do not fit on other nodes.
-    fn part_left(&self, candidate: &Candidate, demand: &Demand<'_>) -> u64 {
-        self.part
-            .saturating_sub(candidate.prefetched_by_plan())
-            .min(self.beyond_others_capacity(demand))
-    }
-
-    /// How many waiting elements do not fit on nodes without an offer.
-    fn beyond_others_capacity(&self, demand: &Demand<'_>) -> u64 {
-        self.waiting.saturating_sub(self.others_capacity.get(demand).copied().unwrap_or(0))
+        allocated_assignments(&candidate.node).all(|assigned| {
+            let released = Amounts { resources: assigned.own(), counted: assigned.counted.clone() };
+            let mut taken = candidate.taken.clone();
+            taken.remove(&released, assigned.gpus);
+            released.resources.cpu_milli >= demand.wants.cpu_milli
+                && candidate.room_with(&taken).fit(demand, 1).is_ok()
+        })
     }
 
     /// Allocates resources on the node for `count` of the requested elements.
     pub(crate) fn allocate(&mut self, slot: Slot, request: &Request<'a>, count: u64) {
-        self.waiting = self.waiting.saturating_sub(count);
-        let demand = &request.demand;
-        let mut gpus = Vec::new();
-        self.nodes
-            .assign(slot, |candidate| gpus = candidate.taken.add(&candidate.node, demand, count));
-        self.holds.allocate(slot, &self.nodes.candidates[slot], request, count);
-        let leaving = self.starting(request);
-        let planned = self.planned.entry(self.nodes.candidates[slot].id).or_default();
-        if gpus.is_empty() {
-            planned.push((leaving, count))
+        debug_assert!(
+            self.get(slot).room().fit(&request.demand, count) == Ok(count),
+            "a plan never exceeds the capacity of a node"
+        );
+        debug_assert!(
+            self.respects_reservations(slot, request, count),
+            "an element on a reserved node either backfills or uses spare capacity"
+        );
+
+        let mut gpus_by_element = Vec::new();
+        self.nodes.assign(slot, |candidate| {
+            gpus_by_element = candidate.taken.add(&candidate.node, &request.demand, count);
+        });
+        self.waiting_elements = self.waiting_elements.saturating_sub(count);
+
+        let candidate = &self.nodes.candidates[slot];
+        self.reserved.record_allocation(slot, candidate, request, count, self.now_ms);
+
+        // Forecasts later in this plan must know when the new elements will end.
+        let allocation = Allocation::starting(self.state, self.now_ms, request);
+        let planned = self.planned.entry(candidate.id).or_default();
+        if gpus_by_element.is_empty() {
+            planned.push((allocation, count));
         } else {
-            planned.extend(gpus.into_iter().map(|gpus| (Leaving { gpus, ..leaving.clone() }, 1)))
+            let with_gpus = |gpus| (Allocation { gpus, ..allocation.clone() }, 1);
+            planned.extend(gpus_by_element.into_iter().map(with_gpus));
         }
     }
 
-    /// An attempt that starts now.
-    fn starting(&self, request: &Request<'a>) -> Leaving<'a> {
-        let lasts = request.lasts;
-        let now_ms = self.now_ms;
-        let at = match lasts.guess_ms {
-            // Without guesses and a timeout, it is expected to run as long again as it has.
-            u64::MAX => Guess { ms: now_ms, basis: TimeBasis::Age },
-            ms if ms == lasts.timeout_ms => {
-                Guess { ms: now_ms.saturating_add(ms), basis: TimeBasis::Timeout }
-            }
-            ms => {
-                let basis = crate::placement::estimate::of_shape(self.state, request.shape)
-                    .map_or(TimeBasis::Task, |guess| guess.basis);
-                Guess { ms: now_ms.saturating_add(ms), basis }
-            }
+    fn respects_reservations(&self, slot: Slot, request: &Request<'_>, count: u64) -> bool {
+        self.reserved.on(slot).iter().all(|reserved| {
+            reserved.window.admits(self.now_ms, request.run_time)
+                || reserved.spare_count(self.get(slot), &request.demand, count) == count
+        })
+    }
+
+    /// Adds elements that were allocated or prefetched on the node to its `Place` command.
+    pub(crate) fn push_pick(&mut self, slot: Slot, pick: Pick) {
+        debug_assert!(
+            self.get(slot).changed_in_plan == self.nodes.plan_number,
+            "elements are allocated or prefetched before they are added to a command"
+        );
+        self.nodes.candidates[slot].push_pick(pick);
+    }
+}
+
+/// Lists of allocations, which forecasts and preemption examine.
+impl<'a> Candidates<'a> {
+    /// Returns the allocations that existed on the node before this plan.
+    pub(crate) fn running_on(&self, node: &Node) -> Rc<[Allocation<'a>]> {
+        let load = || Allocation::all_on(self.state, self.now_ms, node).into();
+        self.running.borrow_mut().entry(node.id).or_insert_with(load).clone()
+    }
+
+    /// Returns all allocations from before this plan, by node. Draining and disconnected nodes are
+    /// included, because their attempts still hold quota and locks.
+    pub(crate) fn running_anywhere(&self) -> Vec<Rc<[Allocation<'a>]>> {
+        let busy_nodes = self.state.nodes().values().filter(|node| node.running() > 0);
+        busy_nodes.map(|node| self.running_on(node)).collect()
+    }
+
+    /// Returns one allocation for each element that this plan starts on the node.
+    pub(crate) fn planned_on(&self, slot: Slot) -> impl Iterator<Item = &Allocation<'a>> {
+        let groups = self.planned.get(&self.get(slot).id).into_iter().flatten();
+        groups.flat_map(|(allocation, count)| std::iter::repeat_n(allocation, *count as usize))
+    }
+
+    /// Returns one allocation for each element that this plan starts on any node.
+    pub(crate) fn planned_anywhere(&self) -> impl Iterator<Item = &Allocation<'a>> {
+        let groups = self.planned.values().flatten();
+        groups.flat_map(|(allocation, count)| std::iter::repeat_n(allocation, *count as usize))
+    }
+}
+
+/// Prefetching: sending elements to a busy node, where they wait for short tasks to end.
+impl<'a> Candidates<'a> {
+    /// Counts how many elements of the shape fit on nodes that have not asked for work yet. The
+    /// count only limits prefetching, so it is skipped if no node accepts prefetched elements.
+    pub(crate) fn count_unoffered_capacity(&mut self, shape: &'a Shape) {
+        let request = Request {
+            count: self.waiting_elements,
+            may_overflow: false,
+            ..Request::for_shape(shape)
         };
-        Leaving {
-            at,
-            limit_ms: now_ms.saturating_add(lasts.timeout_ms),
-            begun_ms: now_ms,
-            run: request.run,
-            owner: &request.shape.owner,
-            priority: request.shape.priority.0,
-            amounts: request.demand.amounts(),
-            gpus: GpuSet::default(),
-            locks: request.locks(),
-            is_stopping: false,
-            may_lend: lasts.may_lend,
-            preemptible: None,
+        if !request.is_pull()
+            || self.unoffered_capacity.contains_key(&request.demand)
+            || self.prefetch_targets(&request).next().is_none()
+        {
+            return;
         }
+
+        let mut allocatable = 0;
+        if self.node_filter(&request) == NodeFilter::Offering {
+            for fit in self.fits(&request, NodeFilter::NotOffering) {
+                allocatable += fit.allocatable;
+                if allocatable >= self.waiting_elements {
+                    break;
+                }
+            }
+        }
+        self.unoffered_capacity.insert(request.demand, allocatable);
     }
 
-    /// Prefetches `count` elements on the node.
+    /// Returns the nodes that accept more prefetched elements, the shortest backlog first.
+    pub(crate) fn prefetch_targets(&self, request: &Request<'_>) -> impl Iterator<Item = Slot> {
+        let ranking = if self.is_urgent {
+            &self.nodes.by_urgent_prefetched
+        } else {
+            &self.nodes.by_prefetched
+        };
+
+        // `pull` prefetches nothing while all waiting elements fit on nodes that will ask soon.
+        let all_fit_elsewhere = request.is_pull() && self.excess_elements(&request.demand) == 0;
+        let nodes_max = if all_fit_elsewhere { 0 } else { usize::MAX };
+        ranking.nodes(self.node_filter(request)).take(nodes_max).map(|(.., slot)| *slot)
+    }
+
+    /// Returns how many of the requested elements may be prefetched on the node.
+    pub(crate) fn prefetchable(&self, slot: Slot, request: &Request<'_>) -> u64 {
+        let candidate = self.get(slot);
+        let limit = candidate.prefetched_max(self.is_urgent);
+        let mut count = limit.saturating_sub(candidate.prefetched).min(request.count);
+        if request.is_pull() {
+            let share_left = self.prefetch_share.saturating_sub(candidate.prefetched_by_plan());
+            count = count.min(share_left).min(self.excess_elements(&request.demand));
+        }
+
+        // A node starts prefetched elements on its own, so they would ignore a reservation there.
+        if count == 0 || !self.reserved.on(slot).is_empty() {
+            return 0;
+        }
+        if self.may_wait_on(candidate, request) { count } else { 0 }
+    }
+
+    /// Whether some node will accept a requested element for prefetching once its backlog shrinks.
+    pub(crate) fn can_prefetch_soon(&self, request: &Request<'_>) -> bool {
+        request.may_prefetch
+            && request.demand.allows_prefetch()
+            && self.all().any(|(_, node)| node.is_prefetching() && self.may_wait_on(node, request))
+    }
+
+    /// Counts `count` more elements as prefetched on the node.
     pub(crate) fn prefetch(&mut self, slot: Slot, count: u64) {
-        self.waiting = self.waiting.saturating_sub(count);
-        self.nodes.assign(slot, |candidate| candidate.prefetch(count, self.part));
+        debug_assert!(
+            self.reserved.on(slot).is_empty(),
+            "nothing is prefetched on a reserved node"
+        );
+        self.waiting_elements = self.waiting_elements.saturating_sub(count);
+        self.nodes.assign(slot, |candidate| candidate.prefetch(count, self.prefetch_share));
     }
 
-    /// Records a pick for the node.
-    pub(crate) fn push(&mut self, slot: Slot, pick: Pick) {
-        self.nodes.candidates[slot].push(pick);
+    fn may_wait_on(&self, candidate: &Candidate, request: &Request<'_>) -> bool {
+        // Elements must not wait on a cloud node: a new leader would launch all of them at once,
+        // regardless of the node's task limit.
+        request.may_use(candidate)
+            && candidate.node.cloud().is_none()
+            && candidate.can_start_more()
+            && candidate.fits_when_idle(&request.demand)
+            && candidate.fits_after_short_attempts(
+                self.state,
+                request.demand.wants,
+                self.nodes.plan_number,
+            )
     }
 
-    pub(crate) fn places(&mut self) -> Vec<Place> {
-        self.nodes.places()
+    /// Returns how many waiting elements would remain after filling the nodes that have not asked
+    /// for work yet.
+    fn excess_elements(&self, demand: &Demand<'_>) -> u64 {
+        let unoffered = self.unoffered_capacity.get(demand).copied().unwrap_or(0);
+        self.waiting_elements.saturating_sub(unoffered)
     }
 }

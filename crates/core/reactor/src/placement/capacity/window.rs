@@ -1,82 +1,132 @@
-//! Which tasks may use what is kept for one that waits.
+//! The backfill rule: which tasks may use resources that are kept for a waiting task.
 
 use model::RunId;
 use state_machine::State;
 
-use crate::placement::capacity::allocation::Leaving;
-use crate::placement::estimate::Lasts;
+use super::allocation::Allocation;
+use crate::placement::estimate::RunTime;
 
-/// If timeouts make room within this time, in milliseconds, no guess is worth the promise that it would break.
-pub(crate) const PROMISE_MS_MAX: u64 = 10 * 60_000;
+/// If timeouts let a waiting task start within this time, the planner guarantees that start, and
+/// lets no task overtake on a guessed run time.
+const GUARANTEE_MS_MAX: u64 = 10 * 60_000;
 
-/// When a task needs what is kept for it, and who may use that until then. Times are Unix milliseconds.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Gate {
-    /// When the task is expected to start.
-    pub(crate) until_ms: u64,
-    /// When timeouts let it start at the latest; 0 if they do not.
-    pub(crate) latest_ms: u64,
-    /// From when on a guess is enough to pass. Before that it takes a timeout.
+/// The period until a waiting task starts, during which shorter tasks may use the resources that
+/// are kept for it. All times are Unix milliseconds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BackfillWindow {
+    /// The expected start of the waiting task, at which the window closes.
+    pub(crate) closes_ms: u64,
+    /// The latest start of the waiting task, if timeouts end enough of the attempts that block it.
+    pub(crate) deadline_ms: Option<u64>,
+    /// The time from which tasks may overtake on a guessed run time. Until then they need a timeout.
     pub(crate) guesses_from_ms: u64,
-    /// Its time follows from timeouts alone, and only timeouts pass it.
-    pub(crate) is_firm: bool,
-    /// The runs that have to give something back first, and those of their descendants that have children.
-    pub(crate) waits_for: Vec<RunId>,
+    /// Whether the waiting task's start is guaranteed, so that no task may overtake on a guess.
+    pub(crate) is_guaranteed: bool,
+    /// The runs that block the waiting task, and those of their descendants that have children.
+    pub(crate) blocking_runs: Vec<RunId>,
 }
 
-/// The run that has submitted this one.
-fn parent_of(state: &State, run: RunId) -> Option<RunId> {
-    Some(state.runs().touched(run)?.spec.graph.parent?.attempt.element.run)
+impl BackfillWindow {
+    /// Returns a window that admits no task, for a waiting task that may start at any moment.
+    pub(crate) fn closed(now_ms: u64) -> BackfillWindow {
+        BackfillWindow {
+            closes_ms: now_ms,
+            deadline_ms: None,
+            guesses_from_ms: u64::MAX,
+            is_guaranteed: true,
+            blocking_runs: Vec::new(),
+        }
+    }
+
+    /// Whether a task with this run time, started at `start_ms`, may overtake the waiting task.
+    pub(crate) fn admits(&self, start_ms: u64, run_time: RunTime) -> bool {
+        debug_assert!(run_time.estimate_ms <= run_time.timeout_ms, "the timeout caps an estimate");
+
+        let latest_end_ms = start_ms.saturating_add(run_time.timeout_ms);
+        let surely_ends_in_time = latest_end_ms <= self.closes_ms;
+        if self.is_guaranteed {
+            return surely_ends_in_time && !run_time.may_have_children;
+        }
+        if surely_ends_in_time {
+            return true;
+        }
+
+        if self.accepts_guesses(start_ms) {
+            let expected_end_ms = start_ms.saturating_add(run_time.estimate_ms);
+            let keeps_deadline = self.deadline_ms.is_some_and(|deadline| latest_end_ms < deadline);
+            if expected_end_ms < self.closes_ms || keeps_deadline {
+                return true;
+            }
+        }
+
+        // A blocking run may be waiting for its own child. Holding the child back would deadlock.
+        run_time.parent.is_some_and(|parent| self.blocking_runs.contains(&parent))
+    }
+
+    /// Whether a task that starts at `at_ms` may overtake on a guessed run time.
+    pub(crate) fn accepts_guesses(&self, at_ms: u64) -> bool {
+        !self.is_guaranteed && at_ms >= self.guesses_from_ms
+    }
+
+    /// Returns when a task that the window refuses now might be admitted, just because time passes.
+    pub(super) fn next_chance_ms(&self, now_ms: u64, run_time: RunTime) -> Option<u64> {
+        if self.is_guaranteed {
+            return None;
+        }
+
+        let accepts_guesses_later =
+            now_ms < self.guesses_from_ms && self.guesses_from_ms < u64::MAX;
+        let by_guesses = accepts_guesses_later.then_some(self.guesses_from_ms);
+        let by_growth = self.may_be_long_enough_at_ms(now_ms, run_time);
+        by_growth.into_iter().chain(by_guesses).min()
+    }
+
+    /// Returns when the window may have grown long enough for a task. A window grows while the
+    /// blocking attempts outlive their estimates, because their expected ends move further out.
+    fn may_be_long_enough_at_ms(&self, now_ms: u64, run_time: RunTime) -> Option<u64> {
+        let needed_ms =
+            if self.accepts_guesses(now_ms) { run_time.estimate_ms } else { run_time.timeout_ms };
+        if needed_ms == u64::MAX {
+            return None;
+        }
+
+        let missing_ms = now_ms.saturating_add(needed_ms).saturating_sub(self.closes_ms);
+        let grown_at_ms = now_ms.saturating_add(missing_ms);
+        Some(if self.closes_ms > now_ms { grown_at_ms.min(self.closes_ms) } else { grown_at_ms })
+    }
 }
 
-/// The runs of these attempts, for [`Gate::waits_for`].
-pub(crate) fn with_descendants(state: &State, attempts: &[&Leaving<'_>]) -> Vec<RunId> {
-    let mut runs: Vec<RunId> = attempts.iter().map(|one| one.run).collect();
-    if attempts.iter().any(|one| one.may_lend) {
-        // A child is younger than its parent.
-        for id in state.parents() {
-            runs.extend(parent_of(state, *id).filter(|parent| runs.contains(parent)).map(|_| *id));
+/// Whether the planner should guarantee a start at `deadline_ms`, which timeouts enforce, instead of
+/// aiming for the possibly earlier estimate `expected_ms`.
+pub(crate) fn is_start_guaranteed(
+    has_guesses: bool,
+    now_ms: u64,
+    expected_ms: u64,
+    deadline_ms: u64,
+) -> bool {
+    if has_guesses {
+        deadline_ms <= now_ms.saturating_add(GUARANTEE_MS_MAX)
+    } else {
+        deadline_ms == expected_ms
+    }
+}
+
+/// Returns the runs of the blocking attempts, and those of their descendants that have children.
+pub(crate) fn blocking_runs(state: &State, blockers: &[&Allocation<'_>]) -> Vec<RunId> {
+    let mut runs: Vec<RunId> = blockers.iter().map(|blocker| blocker.run).collect();
+    if !blockers.iter().any(|blocker| blocker.may_have_children) {
+        return runs;
+    }
+
+    // A child has a higher id than its parent, so one pass in id order finds all generations.
+    for &run in state.parents() {
+        if parent_of(state, run).is_some_and(|parent| runs.contains(&parent)) {
+            runs.push(run);
         }
     }
     runs
 }
 
-impl Gate {
-    /// For a task that starts as soon as it can.
-    pub(crate) fn closed(now_ms: u64) -> Gate {
-        Gate { until_ms: now_ms, guesses_from_ms: u64::MAX, is_firm: true, ..Gate::default() }
-    }
-
-    pub(crate) fn takes_guesses(&self, at_ms: u64) -> bool {
-        !self.is_firm && at_ms >= self.guesses_from_ms
-    }
-
-    /// Whether a task that starts at this time may use what is kept.
-    pub(crate) fn lets_pass(&self, at_ms: u64, lasts: Lasts) -> bool {
-        let ends_by_ms = at_ms.saturating_add(lasts.timeout_ms);
-        let is_guessed_in_time =
-            || ends_by_ms < self.latest_ms || at_ms.saturating_add(lasts.guess_ms) < self.until_ms;
-        // The parent may be waiting for it, and would then never give its own room back.
-        let is_awaited = || lasts.parent.is_some_and(|parent| self.waits_for.contains(&parent));
-        if self.is_firm {
-            ends_by_ms <= self.until_ms && !lasts.may_lend
-        } else {
-            ends_by_ms <= self.until_ms
-                || self.takes_guesses(at_ms) && is_guessed_in_time()
-                || is_awaited()
-        }
-    }
-
-    /// When a task that may not pass now should be looked at again, if nothing else changes. The start
-    /// moves away as long as what it waits for outlasts its guess.
-    pub(crate) fn next_chance_ms(&self, now_ms: u64, lasts: Lasts) -> Option<u64> {
-        let lasts_ms = if self.takes_guesses(now_ms) { lasts.guess_ms } else { lasts.timeout_ms };
-        let recedes = (lasts_ms != u64::MAX).then(|| {
-            let lacks_ms = now_ms.saturating_add(lasts_ms).saturating_sub(self.until_ms);
-            let outlasts_ms = if self.until_ms > now_ms { self.until_ms } else { u64::MAX };
-            now_ms.saturating_add(lacks_ms).min(outlasts_ms)
-        });
-        let opens = Some(self.guesses_from_ms).filter(|ms| (now_ms + 1..u64::MAX).contains(ms));
-        recedes.into_iter().chain(opens).min().filter(|_| !self.is_firm)
-    }
+fn parent_of(state: &State, run: RunId) -> Option<RunId> {
+    Some(state.runs().touched(run)?.spec.graph.parent?.attempt.element.run)
 }

@@ -1,3 +1,129 @@
-//! Explains why tasks wait.
+//! Describes the planner's decisions for `windlass why`, `windlass status` and the dashboard.
+//!
+//! The planner reports to this module while it decides, because an explanation depends on what the
+//! tasks ahead in the queue have taken. No decision may depend on what is recorded here.
 
-pub(crate) mod obstacles;
+mod obstacles;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{RunId, TimeBasis};
+use state_machine::{Demand, Shape};
+
+pub use obstacles::limits_in_the_way;
+
+use super::capacity::{BackfillWindow, Candidates};
+use super::forecast::{AllowanceWait, Start, WaitingTask};
+use super::output::{Expected, Obstacle};
+use super::place::Draft;
+
+/// The explanations that one plan has collected about its waiting tasks.
+#[derive(Default)]
+pub(crate) struct Explanations<'a> {
+    pub(super) expected_starts: Vec<Expected>,
+    pub(super) obstacles: BTreeMap<Shape, Vec<Obstacle>>,
+    /// The demands of the tasks seen so far that have a reservation, and so go first in later plans.
+    demands_ahead: Vec<Demand<'a>>,
+}
+
+impl<'a> Explanations<'a> {
+    /// Records why the task cannot start, unless an earlier task of its shape is already explained.
+    pub(super) fn record_obstacles(&mut self, draft: &mut Draft<'a>, task: &WaitingTask<'a>) {
+        let shape = task.request.shape;
+        if !self.obstacles.contains_key(shape) {
+            self.obstacles.insert(shape.clone(), obstacles::of_task(draft, task));
+        }
+    }
+
+    /// Records the demand of a task with a reservation. That task could take any node that suits
+    /// it, so later tasks that could use the same nodes are promised no start time.
+    pub(super) fn record_task_ahead(&mut self, demand: Demand<'a>) {
+        self.demands_ahead.push(demand);
+    }
+
+    /// Records the expected start of a task for which the plan has just reserved capacity.
+    pub(super) fn record_start(
+        &mut self,
+        draft: &Draft<'a>,
+        task: &WaitingTask<'a>,
+        start: &Start<'_, '_>,
+        window: &BackfillWindow,
+        allowance_wait: Option<&AllowanceWait>,
+    ) {
+        let preempts = runs_to_preempt(start, allowance_wait);
+        let is_next = preempts.is_empty()
+            && is_enforced_by_timeouts(start, allowance_wait)
+            && !depends_on_pools(task, start)
+            && !self.shares_a_node_with_task_ahead(&draft.candidates, task);
+
+        // A plan that answers a query is never committed, so only its stored reservations are real.
+        let is_kept = !draft.input.explains || task.stored_reservation(draft).is_some();
+
+        self.expected_starts.push(Expected {
+            task: task.request.task(),
+            nodes: start.node_ids(),
+            at_ms: window.closes_ms,
+            is_next,
+            // Without a reservation, another owner's task or an older run's retry may start first.
+            is_certain: is_next && is_kept,
+            is_kept,
+            waits_for: last_blocker(start, allowance_wait),
+            preempts,
+            takes_guesses: window.accepts_guesses(draft.candidates.now_ms),
+        });
+    }
+
+    fn shares_a_node_with_task_ahead(
+        &self,
+        candidates: &Candidates<'_>,
+        task: &WaitingTask<'_>,
+    ) -> bool {
+        self.demands_ahead.iter().any(|ahead| {
+            candidates.all().any(|(_, node)| task.could_use(node) && node.fits_when_idle(ahead))
+        })
+    }
+}
+
+/// Whether timeouts free the task's capacity, quota and locks by the predicted start.
+fn is_enforced_by_timeouts(start: &Start<'_, '_>, allowance_wait: Option<&AllowanceWait>) -> bool {
+    start.time.is_guaranteed
+        && !start.blockers.iter().any(|blocker| blocker.may_have_children)
+        && allowance_wait
+            .is_none_or(|wait| wait.window.is_guaranteed && wait.last_blocker.is_some())
+}
+
+/// Whether a gang relies on pool machines. A new machine may fail to start, and an idle machine may
+/// be shut down before the gang's other nodes are free.
+fn depends_on_pools(task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
+    let mut labels = start.nodes.iter().map(|node| &node.forecast.candidate.node.labels);
+    start.needs_new_machines(task)
+        || (start.nodes.len() > 1 && labels.any(|labels| labels.contains_key(model::pool::LABEL)))
+}
+
+/// Returns the last run that must end before the task starts, and the basis of that run's end time.
+fn last_blocker(
+    start: &Start<'_, '_>,
+    allowance_wait: Option<&AllowanceWait>,
+) -> Option<(TimeBasis, RunId)> {
+    if let Some(wait) = allowance_wait
+        && wait.lasts_until(start.time.at_ms)
+    {
+        return wait.last_blocker;
+    }
+
+    let is_guaranteed = start.time.is_guaranteed;
+    let last = start.blockers.iter().max_by_key(|blocker| {
+        if is_guaranteed { blocker.deadline_ms } else { blocker.expected_end.ms }
+    })?;
+    Some((last.end_basis(is_guaranteed), last.run))
+}
+
+/// Returns the runs that the task is going to preempt, for capacity or for quota and locks.
+fn runs_to_preempt(start: &Start<'_, '_>, allowance_wait: Option<&AllowanceWait>) -> Vec<RunId> {
+    let victims = start.blockers.iter().filter(|blocker| blocker.preemptible.is_some());
+    let mut runs: BTreeSet<RunId> = victims.map(|victim| victim.run).collect();
+    if let Some((TimeBasis::Preemption, run)) = allowance_wait.and_then(|wait| wait.last_blocker) {
+        runs.insert(run);
+    }
+    runs.into_iter().collect()
+}

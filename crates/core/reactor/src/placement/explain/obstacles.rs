@@ -1,4 +1,4 @@
-//! What keeps a task from starting beyond the room on each node, for those who ask why.
+//! Lists the reasons why a task cannot start: quotas, locks, reservations and the size of a gang.
 
 use std::collections::BTreeMap;
 
@@ -6,63 +6,109 @@ use model::NodeId;
 use state_machine::queue::QueuedTask;
 use state_machine::{Shape, State};
 
-use crate::placement::capacity::allowance::Limits;
-use crate::placement::forecast::openings::Waiter;
-use crate::placement::input::Obstacle;
-use crate::placement::place::draft::Picks;
-use crate::placement::place::gang;
-use crate::placement::request::{KeptRoom, Request};
+use crate::placement::capacity::{Allowance, Allowances, Candidates};
+use crate::placement::forecast::WaitingTask;
+use crate::placement::output::Obstacle;
+use crate::placement::place::{Draft, gang};
+use crate::placement::request::{Request, ReservationMode};
 
-/// All of them, at the turn of the task in a plan.
-pub(crate) fn of<'a>(picks: &mut Picks<'a>, waiter: &Waiter<'a>) -> Vec<Obstacle> {
-    let request = &waiter.request;
-    let candidates = &picks.candidates;
-    let mut obstacles = of_limits(&mut picks.limits, request, candidates.now_ms);
-    let mut kept: BTreeMap<QueuedTask, Vec<NodeId>> = BTreeMap::new();
-    for (slot, hold) in candidates.holds.iter() {
-        let node = &candidates.nodes.candidates[slot];
-        let request = Request { demand: waiter.demand_on(node.id), ..*request };
-        let count = node.room().fit(&request.demand, waiter.per_node_max()).unwrap_or(0);
-        if candidates.holds.allows(hold, node, &request, count) < count {
-            kept.entry(hold.task).or_default().push(node.id);
-        }
-    }
-    kept.values_mut().for_each(|nodes| nodes.sort_unstable());
-    obstacles.extend(kept.into_iter().map(|(task, nodes)| Obstacle::Kept { task, nodes }));
-    if let Some(members) = request.shape.gang {
-        let size = request.shape.at_once();
-        let now = size
-            - gang::lacking(
-                candidates,
-                &Request { kept_room: KeptRoom::Ignored, overflows: true, ..*request },
-                members,
-            );
-        let ever =
-            waiter.room_on_nodes(candidates, size) + waiter.room_in_pools(picks.state, false);
-        obstacles.extend((now < size).then_some(Obstacle::Gang { now, ever: ever.min(size) }));
-    }
+/// Returns the quota and locks that would block a task of this shape even at the head of the queue.
+pub fn limits_in_the_way(state: &State, shape: &Shape) -> Vec<Obstacle> {
+    of_allowance(&mut Allowances::new(state), &Request::for_shape(shape), state.time_ms())
+}
+
+/// Returns all obstacles that the task faces at its turn in the plan.
+pub(super) fn of_task<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>) -> Vec<Obstacle> {
+    let candidates = &draft.candidates;
+    let mut obstacles = of_allowance(&mut draft.allowances, &task.request, candidates.now_ms);
+    obstacles.extend(of_reservations(candidates, task));
+    obstacles.extend(of_gang(candidates, task));
     obstacles
 }
 
-/// The quota and the locks that would keep a task of this shape waiting even if it were first in the queue.
-pub fn limits_in_the_way(state: &State, shape: &Shape) -> Vec<Obstacle> {
-    of_limits(&mut Limits::new(state), &Request::one(shape), state.time_ms())
-}
-
-fn of_limits<'a>(limits: &mut Limits<'a>, request: &Request<'a>, now_ms: u64) -> Vec<Obstacle> {
-    let Some(claimed) = limits.held_or_claimed(request, now_ms) else { return Vec::new() };
+/// Returns one obstacle if the request exceeds its quota, and one for each lock that it cannot get.
+fn of_allowance<'a>(
+    allowances: &mut Allowances<'a>,
+    request: &Request<'a>,
+    now_ms: u64,
+) -> Vec<Obstacle> {
+    let Some(after_claims) = allowances.after_claims(request, now_ms) else { return Vec::new() };
     let mut obstacles = Vec::new();
-    if let Some(shortage) = claimed.shortage(request) {
-        let kept_for = limits.claimed_by(request, now_ms, |held| held.shortage(request).is_some());
-        let really = limits.held(request).and_then(|held| held.shortage(request));
-        obstacles.push(Obstacle::Quota { shortage: really.unwrap_or(shortage), kept_for });
-    }
-    for name in claimed.taken_locks(request) {
-        let kept_for = limits.claimed_by(request, now_ms, |held| {
-            held.taken_locks(request).any(|other| other == name)
+
+    if let Some(shortage) = after_claims.quota_shortage(request) {
+        let kept_for = decisive_claim(allowances, request, now_ms, |allowance| {
+            allowance.quota_shortage(request).is_some()
         });
-        let kept_for = kept_for.or_else(|| limits.promised_to(request, name));
+        // If the quota is exceeded even without claims, show the amounts that are really in use.
+        let unclaimed = allowances.ignoring_claims(request);
+        let real_shortage = unclaimed.and_then(|allowance| allowance.quota_shortage(request));
+        obstacles.push(Obstacle::Quota { shortage: real_shortage.unwrap_or(shortage), kept_for });
+    }
+
+    for name in after_claims.unavailable_locks(request) {
+        let claimant = decisive_claim(allowances, request, now_ms, |allowance| {
+            allowance.unavailable_locks(request).any(|other| other == name)
+        });
+        let kept_for = claimant.or_else(|| allowances.promised_to(request, name));
         obstacles.push(Obstacle::Lock { name: name.to_owned(), kept_for });
     }
     obstacles
+}
+
+/// Deducts the claims against a request in queue order, and returns the task whose claim makes the
+/// allowance too small. Returns `None` if the allowance is too small even without claims.
+fn decisive_claim<'a>(
+    allowances: &mut Allowances<'a>,
+    request: &Request<'a>,
+    now_ms: u64,
+    is_too_small: impl Fn(&Allowance<'a>) -> bool,
+) -> Option<QueuedTask> {
+    let mut allowance = allowances.ignoring_claims(request)?;
+    if is_too_small(&allowance) {
+        return None;
+    }
+
+    for claim in allowances.claims_against(request, now_ms) {
+        allowance.deduct(claim);
+        if is_too_small(&allowance) {
+            return Some(claim.request.task());
+        }
+    }
+    None
+}
+
+/// Returns one obstacle for each reservation that keeps the task off nodes on which it would fit.
+fn of_reservations(
+    candidates: &Candidates<'_>,
+    task: &WaitingTask<'_>,
+) -> impl Iterator<Item = Obstacle> {
+    let mut nodes_by_task: BTreeMap<QueuedTask, Vec<NodeId>> = BTreeMap::new();
+    for (slot, reserved) in candidates.reserved.iter() {
+        let candidate = candidates.get(slot);
+        let request = Request { demand: task.demand_on(candidate.id), ..task.request };
+        let fitting = candidate.room().fit(&request.demand, request.per_node_max()).unwrap_or(0);
+        if candidates.count_allowed_by(reserved, slot, &request, fitting) < fitting {
+            nodes_by_task.entry(reserved.task).or_default().push(candidate.id);
+        }
+    }
+
+    nodes_by_task.into_iter().map(|(task, mut nodes)| {
+        nodes.sort_unstable();
+        Obstacle::Kept { task, nodes }
+    })
+}
+
+/// Returns an obstacle if the task is a gang whose members do not all fit, even ignoring reservations.
+fn of_gang(candidates: &Candidates<'_>, task: &WaitingTask<'_>) -> Option<Obstacle> {
+    let gang = task.request.shape.gang?;
+    let anywhere = Request { mode: ReservationMode::Ignore, may_overflow: true, ..task.request };
+    let unplaceable = gang::unplaceable_members(candidates, &anywhere, gang);
+    if unplaceable == 0 {
+        return None;
+    }
+
+    let size = task.request.shape.at_once();
+    let ever =
+        task.count_on_idle_nodes(candidates) + task.count_on_possible_machines(candidates.state);
+    Some(Obstacle::Gang { now: size - unplaceable, ever: ever.min(size) })
 }

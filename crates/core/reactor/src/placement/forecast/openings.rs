@@ -1,222 +1,173 @@
-//! When and where a task that waits could start: on the nodes, and with machines that pools could add.
+//! Collects a waiting task's openings on all nodes, and predicts its start in a selection of them.
+//!
+//! An ordinary task needs one opening. A gang needs one for each member, and starts at the last.
 
 use std::collections::BTreeMap;
 
 use model::NodeId;
-use state_machine::sharing::Reservation;
-use state_machine::{Demand, Room, State};
 
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::forecast::node::Forecast;
-use crate::placement::nodes::candidate::Candidate;
-use crate::placement::nodes::ranked::Slot;
-use crate::placement::place::draft::Picks;
-use crate::placement::request::Request;
+use super::node::{NodeAtStart, NodeForecast, Opening};
+use super::waiting_task::WaitingTask;
+use crate::placement::capacity::{Allocation, Candidates};
+use crate::placement::nodes::Slot;
 
-/// The next element of a task that cannot start, or its whole gang.
+/// All times and nodes at which an element of a waiting task is expected to fit.
+pub(crate) struct Openings<'c, 'a> {
+    forecasts: BTreeMap<Slot, NodeForecast<'c, 'a>>,
+    earliest_first: Vec<Opening>,
+}
+
+/// The predicted start of a waiting task on specific nodes.
+pub(crate) struct Start<'f, 'a> {
+    pub(crate) time: StartTime,
+    /// The nodes on which the task starts, ordered by id.
+    pub(crate) nodes: Vec<NodeAtStart<'f, 'a>>,
+    /// The attempts on all of the task's nodes that must end before the task fits.
+    pub(crate) blockers: Vec<&'f Allocation<'a>>,
+}
+
+/// The time at which a waiting task can start, in Unix milliseconds, and how certain that time is.
 #[derive(Clone, Copy)]
-pub(crate) struct Waiter<'a> {
-    pub(crate) request: Request<'a>,
-    /// The node of its parent, and the CPUs that it could borrow there.
-    loan: Option<(NodeId, u64)>,
-    /// It may preempt what is below this priority.
-    pub(crate) preempts_below: u32,
-}
-
-/// Room for one element.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Opening {
+pub(crate) struct StartTime {
     pub(crate) at_ms: u64,
-    pub(crate) is_guess: bool,
-    pub(crate) node: NodeId,
-    pub(crate) slot: Slot,
-    pub(crate) latest_ms: Option<u64>,
+    /// Whether timeouts guarantee the start time. Otherwise the time is an estimate.
+    pub(crate) is_guaranteed: bool,
+    /// The latest start, if timeouts free enough capacity on all of the task's nodes.
+    pub(crate) deadline_ms: Option<u64>,
 }
 
-/// The nodes that could take a task.
-pub(crate) struct Openings<'p, 'a> {
-    pub(crate) forecasts: BTreeMap<Slot, Forecast<'p, 'a>>,
-    /// The earliest first.
-    pub(crate) all: Vec<Opening>,
-}
-
-impl<'a> Waiter<'a> {
-    pub(crate) fn new(
-        state: &State,
-        request: Request<'a>,
-        loan: Option<(NodeId, u64)>,
-    ) -> Waiter<'a> {
-        let may_preempt = !state.sharing().preemptible().is_empty()
-            && state.sharing().may_preempt(&request.shape.owner);
-        // What it could borrow on a node that is too small for it is of no use.
-        let fits = |node| Room::empty(node).fit(&request.demand, 1).is_ok();
-        Waiter {
-            request,
-            loan: loan.filter(|(lender, _)| state.node(*lender).is_some_and(fits)),
-            preempts_below: if may_preempt { request.shape.priority.0 } else { 0 },
-        }
-    }
-
-    /// The least that it needs of its quota.
-    pub(crate) fn least(&self) -> Request<'a> {
-        self.request.borrowing(self.loan.map_or(0, |(_, cpu_milli)| cpu_milli))
-    }
-
-    /// The node of its parent, and what it needs there if it borrows.
-    pub(crate) fn beside_parent(&self) -> Option<(NodeId, Request<'a>)> {
-        let least = self.least();
-        let (node, _) = self.loan?;
-        Some((node, Request { demand: least.demand.on(node), ..least }))
-    }
-
-    /// Whether its quota allows it only with the CPUs of its parent, and so only on that one's node.
-    pub(crate) fn needs_loan(&self, picks: &mut Picks<'a>) -> bool {
-        self.least().demand != self.request.demand && picks.allowed(&self.request) == 0
-    }
-
-    pub(crate) fn demand_on(&self, node: NodeId) -> Demand<'a> {
-        let borrows = self.loan.is_some_and(|(lender, _)| lender == node);
-        if borrows { self.least().demand } else { self.request.demand }
-    }
-
-    pub(crate) fn per_node_max(&self) -> u64 {
-        self.request.shape.gang.map_or(1, |gang| gang.per_node_max())
-    }
-
-    /// Whether it would fit on a node that runs nothing.
-    pub(crate) fn could_use(&self, node: &Candidate) -> bool {
-        node.empty_room().fit(&self.request.demand, 1).is_ok()
-    }
-
-    /// Its reservation, unless that ends with an element which the plan has placed.
-    pub(crate) fn stored(&self, picks: &Picks<'a>) -> Option<&'a Reservation> {
-        let task = self.request.queued();
-        picks
-            .state
-            .sharing()
-            .reservation(task)
-            .filter(|_| picks.placed(task) == 0 || self.request.is_raised())
-    }
-
-    /// For how long its task has been ready to run, in milliseconds.
-    pub(crate) fn waited_ms(&self, candidates: &Candidates<'_>) -> u64 {
-        let ready_ms =
-            candidates.state.run(self.request.run).and_then(|run| run.ready_ms(self.request.task));
-        ready_ms.map_or(0, |ready_ms| candidates.now_ms.saturating_sub(ready_ms))
-    }
-
-    /// How many of its elements would fit at once on the nodes if they ran nothing.
-    pub(crate) fn room_on_nodes(&self, candidates: &Candidates<'_>, enough: u64) -> u64 {
-        let none = state_machine::Taken::default();
-        let mut count = 0;
-        for (_, node) in candidates.all() {
-            count +=
-                node.room_with(&none).fit(&self.request.demand, self.per_node_max()).unwrap_or(0);
-            if count >= enough {
-                break;
+impl<'c, 'a> Openings<'c, 'a> {
+    /// Forecasts every node that could run the task, or only the node `only_on` if it is given.
+    pub(crate) fn find(
+        candidates: &'c Candidates<'a>,
+        task: &WaitingTask<'a>,
+        only_on: Option<NodeId>,
+    ) -> Openings<'c, 'a> {
+        let mut forecasts = BTreeMap::new();
+        let mut earliest_first = Vec::new();
+        for (slot, candidate) in candidates.all() {
+            if only_on.is_some_and(|id| id != candidate.id) || !task.could_use(candidate) {
+                continue;
             }
+            let forecast = NodeForecast::new(candidates, slot, task);
+            earliest_first.extend(forecast.openings(task.request.per_node_max()));
+            forecasts.insert(slot, forecast);
         }
-        count
+
+        earliest_first.sort_unstable();
+        Openings { forecasts, earliest_first }
     }
 
-    /// Whether it cannot start without nodes that are neither connected nor lost, and could with them.
-    pub(crate) fn needs_absent_nodes(&self, candidates: &Candidates<'_>) -> bool {
-        if candidates.nodes.all_connected() {
-            return false;
-        }
-        let count = self.request.shape.at_once();
-        // A node without a lease is never lost, so the wait for it might not end.
-        let nodes = candidates.state.nodes().values().filter(|node| node.lease_ms > 0);
-        let absent =
-            nodes.filter(|node| node.takes_work() && candidates.nodes.slot(node.id).is_none());
-        let room = absent.filter_map(|node| {
-            Room::empty(node).fit(&self.request.demand, self.per_node_max()).ok()
-        });
-        let lacking = count.saturating_sub(self.room_on_nodes(candidates, count));
-        lacking > 0 && room.sum::<u64>() >= lacking
+    /// Returns the number of nodes and attempts that were examined to find the openings.
+    pub(crate) fn cost(&self) -> usize {
+        self.forecasts.values().map(|forecast| 1 + forecast.allocations.len()).sum()
     }
 
-    /// How many would fit on the machines that have not joined, or that pools could still start. With `is_soon`,
-    /// only pools count whose last start has not failed.
-    pub(crate) fn room_in_pools(&self, state: &State, is_soon: bool) -> u64 {
-        let pools = state
-            .pools()
-            .open()
-            .filter(|pool| !is_soon || pool.problem.is_empty() && pool.failures.count == 0);
-        let room = |pool: &state_machine::Pool| {
-            let each =
-                Room::empty(&pool.template).fit(&self.request.demand, self.per_node_max()).ok()?;
-            let nodes = pool.machines.values().filter_map(|machine| state.node(machine.node?));
-            let joined = nodes.filter(|node| is_soon || node.takes_work()).count() as u64;
-            Some(each * u64::from(pool.spec.max).saturating_sub(joined))
-        };
-        pools.filter_map(room).sum()
+    pub(crate) fn retain(&mut self, keep: impl Fn(&Opening, &NodeForecast<'c, 'a>) -> bool) {
+        self.earliest_first.retain(|opening| keep(opening, &self.forecasts[&opening.slot]));
+    }
+
+    /// Returns the number of openings at or before `time_ms`.
+    pub(crate) fn count_until(&self, time_ms: u64) -> u64 {
+        self.earliest_first.partition_point(|opening| opening.at_ms <= time_ms) as u64
+    }
+
+    /// Selects `count` openings that give the earliest start. `None` if there are too few openings,
+    /// or if `count` is zero.
+    pub(crate) fn select_earliest(&self, count: usize) -> Option<Vec<Opening>> {
+        let time_of = |opening: &Opening| (opening.at_ms, opening.is_guess);
+        let start = time_of(self.earliest_first.get(count.checked_sub(1)?)?);
+
+        // If more openings than needed exist by the start, take the latest ones. Capacity that is
+        // free earlier would idle for longer, and is better left to other tasks.
+        let available = self.earliest_first.partition_point(|opening| time_of(opening) <= start);
+        Some(self.earliest_first[available - count..available].to_vec())
+    }
+
+    /// Selects `count` openings, in this order of preference: openings up to `take_any_until_ms`,
+    /// one opening for each entry of `nodes`, and the earliest of the remaining openings.
+    pub(crate) fn select_on(
+        &self,
+        nodes: &[NodeId],
+        count: usize,
+        take_any_until_ms: u64,
+    ) -> Vec<Opening> {
+        let mut wanted_by_node: BTreeMap<NodeId, usize> = BTreeMap::new();
+        for node in nodes {
+            *wanted_by_node.entry(*node).or_default() += 1;
+        }
+
+        let mut ranked = Vec::with_capacity(self.earliest_first.len());
+        for opening in &self.earliest_first {
+            let is_later = opening.at_ms > take_any_until_ms;
+            let mut is_elsewhere = true;
+            if let Some(wanted) = wanted_by_node.get_mut(&opening.node)
+                && *wanted > 0
+            {
+                *wanted -= 1;
+                is_elsewhere = false;
+            }
+            ranked.push((is_later, is_elsewhere, *opening));
+        }
+
+        ranked.sort_unstable();
+        ranked.into_iter().take(count).map(|(.., opening)| opening).collect()
+    }
+
+    /// Predicts the task's start in the selected openings.
+    pub(crate) fn start_in(&self, selected: &[Opening]) -> Start<'_, 'a> {
+        let time = StartTime::of(selected);
+
+        let mut count_by_node = BTreeMap::new();
+        for opening in selected {
+            *count_by_node.entry((opening.node, opening.slot)).or_default() += 1;
+        }
+
+        let mut nodes = Vec::with_capacity(count_by_node.len());
+        let mut blockers = Vec::new();
+        for ((_, slot), count) in count_by_node {
+            let node = self.forecasts[&slot].at_start(time.at_ms, time.is_guaranteed, count);
+            blockers.extend_from_slice(&node.blockers);
+            nodes.push(node);
+        }
+        Start { time, nodes, blockers }
     }
 }
 
-impl<'p, 'a> Openings<'p, 'a> {
-    pub(crate) fn of(
-        candidates: &'p Candidates<'a>,
-        waiter: &Waiter<'a>,
-        only_parent: bool,
-    ) -> Openings<'p, 'a> {
-        let mut found = Openings { forecasts: BTreeMap::new(), all: Vec::new() };
-        let may_use = |node: &Candidate| {
-            !only_parent || waiter.loan.is_some_and(|(lender, _)| lender == node.id)
-        };
-        for (slot, node) in
-            candidates.all().filter(|(_, node)| may_use(node) && waiter.could_use(node))
-        {
-            let forecast =
-                Forecast::new(candidates, slot, waiter.demand_on(node.id), waiter.preempts_below);
-            found.all.extend(forecast.openings(waiter.per_node_max()).into_iter().map(|one| {
-                Opening {
-                    at_ms: one.at_ms,
-                    is_guess: !one.is_firm,
-                    node: node.id,
-                    slot,
-                    latest_ms: one.latest_ms,
-                }
-            }));
-            found.forecasts.insert(slot, forecast);
-        }
-        found.all.sort_unstable();
-        found
+impl Start<'_, '_> {
+    /// Returns the node of each starting element, ordered by id. A gang may list a node repeatedly.
+    pub(crate) fn node_ids(&self) -> Vec<NodeId> {
+        self.nodes
+            .iter()
+            .flat_map(|node| std::iter::repeat_n(node.forecast.candidate.id, node.count as usize))
+            .collect()
     }
 
-    /// Of the openings up to the time when there are enough, those that come last: the others are idle
-    /// for longer, and so are of more use to other tasks.
-    pub(crate) fn earliest(&self, count: usize) -> Option<Vec<Opening>> {
-        let last = self.all.get(count.checked_sub(1)?)?;
-        let end = self
-            .all
-            .partition_point(|other| (other.at_ms, other.is_guess) <= (last.at_ms, last.is_guess));
-        Some(self.all[end - count..end].to_vec())
+    /// Whether the task is a gang of which some members are left to machines that pools must start.
+    pub(crate) fn needs_new_machines(&self, task: &WaitingTask<'_>) -> bool {
+        self.nodes.iter().map(|node| node.count).sum::<u64>() < task.request.shape.at_once()
     }
 
-    /// The first openings on these nodes, and as many others as it takes. Those up to `first_ms` go before all.
-    pub(crate) fn on(&self, nodes: &[NodeId], count: usize, first_ms: u64) -> Vec<Opening> {
-        let mut wanted: BTreeMap<NodeId, usize> = BTreeMap::new();
-        nodes.iter().for_each(|node| *wanted.entry(*node).or_default() += 1);
-        let mut takes = |opening: &Opening| {
-            wanted.get_mut(&opening.node).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
-        };
-        let mut all: Vec<_> =
-            self.all.iter().map(|one| (one.at_ms > first_ms, !takes(one), *one)).collect();
-        all.sort_unstable();
-        all.into_iter().take(count).map(|(.., opening)| opening).collect()
+    /// Whether the task could start now without the attempts that were placed after `time_ms`.
+    pub(crate) fn is_blocked_only_since(&self, time_ms: u64) -> bool {
+        self.nodes.iter().all(|node| node.forecast.is_blocked_only_since(time_ms, node.count))
     }
 }
 
-/// When all of them are there, and whether only timeouts are to pass.
-pub(crate) fn start(openings: &[Opening]) -> (u64, bool) {
-    let at_ms = openings.iter().map(|opening| opening.at_ms).max().unwrap_or(0);
-    (at_ms, openings.iter().all(|opening| !opening.is_guess))
-}
+impl StartTime {
+    /// Returns the earliest time at which all of the openings are available.
+    pub(crate) fn of(openings: &[Opening]) -> StartTime {
+        debug_assert!(!openings.is_empty(), "a task starts on at least one node");
+        let at_ms = openings.iter().map(|opening| opening.at_ms).max().unwrap_or(0);
+        let is_guaranteed = openings.iter().all(|opening| !opening.is_guess);
+        let deadline_ms = openings
+            .iter()
+            .try_fold(0, |latest_ms, opening| Some(opening.deadline_ms?.max(latest_ms)));
 
-/// How many are on each node, in the order of the ids.
-pub(crate) fn by_node(openings: &[Opening]) -> Vec<(Slot, u64)> {
-    let mut counts = BTreeMap::new();
-    openings.iter().for_each(|one| *counts.entry((one.node, one.slot)).or_default() += 1);
-    counts.into_iter().map(|((_, slot), count)| (slot, count)).collect()
+        debug_assert!(
+            !is_guaranteed || deadline_ms == Some(at_ms),
+            "a guaranteed start follows from deadlines alone"
+        );
+        StartTime { at_ms, is_guaranteed, deadline_ms }
+    }
 }

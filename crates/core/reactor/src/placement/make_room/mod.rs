@@ -1,5 +1,10 @@
-//! Makes room for waiting tasks.
+//! Obtains capacity for a task that does not fit: by preempting attempts with a lower priority, or
+//! by finding out which machines the pools should start.
 
-pub(crate) mod preemption;
-pub(crate) mod scale_up;
-pub(crate) mod victims;
+mod preemption;
+mod scale_up;
+mod victims;
+
+pub(super) use preemption::Preemption;
+pub(super) use scale_up::{GangAwaitingMachines, ScaleUp};
+pub use scale_up::{Needs, Supply};

@@ -1,275 +1,393 @@
-//! Stops attempts for a task of a higher priority: for its quota and its locks first, and then for room.
+//! Stops attempts so that a task with a higher priority gets its quota, its locks and capacity.
 //!
-//! What is being freed counts first, so no plan stops more for the same element. The plan keeps
-//! that until the element has it, or its victims would take it back one by one.
+//! Victims take time to exit, so a later plan places the task. Until then, each plan counts the
+//! resources of stopping attempts as free, and so stops no further attempts for the same element.
+//! Each plan also *promises* these resources to the task, or requeued victims would take them back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use model::Counted;
+use model::{Counted, NodeId, Resources};
 use proto::record::Preempt;
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Shape, State, Taken};
 
-use crate::placement::capacity::allocation::{Leaving, Preemptible};
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::capacity::reserved::Hold;
-use crate::placement::capacity::window::Gate;
-use crate::placement::make_room::victims::{self, Choice, Victim};
-use crate::placement::nodes::candidate::Candidate;
-use crate::placement::nodes::ranked::Slot;
-use crate::placement::place::draft::Picks;
-use crate::placement::request::Request;
-use crate::placement::reserve::claims::all_running;
+use super::victims::{self, Victim, VictimSet};
+use crate::placement::capacity::{
+    Allocation, BackfillWindow, Bottleneck, Candidates, Preemptible, ReservedCapacity,
+};
+use crate::placement::forecast::WaitingTask;
+use crate::placement::nodes::Slot;
+use crate::placement::place::{Draft, Loans};
+use crate::placement::request::{QueueEntry, Request};
 
-/// The most elements that room is made for at once. The next ones follow as these are placed.
+/// The maximum number of elements for which one plan preempts. Later plans preempt for the others.
 const ELEMENTS_MAX: u64 = 256;
-/// An element that preempts for a quota or a lock looks at all that runs, and counts as this many.
-const LIMITED_ELEMENTS: u64 = 16;
+/// Preempting for quota or locks examines all running attempts, so it counts as this many elements.
+const ALLOWANCE_SEARCH_COST: u64 = 16;
 
-/// A node as it will be once the attempts that are being stopped have ended.
-#[derive(Clone, Debug)]
-struct Site<'a> {
-    then: Taken,
-    victims: Vec<Victim<'a>>,
-}
-
-type Sites<'a> = BTreeMap<Slot, Site<'a>>;
-
-/// What one plan preempts.
+/// The preemptions of one plan.
 #[derive(Debug, Default)]
 pub(crate) struct Preemption<'a> {
-    /// The lowest priority of what may be preempted, once it is needed.
-    lowest: Option<u32>,
-    /// With how many more elements the plan could place when they were made.
-    sites: Option<(u64, Sites<'a>)>,
+    /// Caches the lowest priority of all preemptible tasks that have placed elements.
+    lowest_priority: Option<u32>,
+    /// Caches the projected nodes, with the draft's element budget at that time. A different budget
+    /// means that the plan has placed more elements, so that the cache is stale.
+    cached_nodes: Option<(u64, ProjectedNodes<'a>)>,
+    /// The attempts that this plan preempts.
     stopped: Vec<Preemptible>,
-    /// The elements that room is made for, by node.
+    /// For each node, the elements that will start there once their victims have exited.
     promised: BTreeMap<Slot, Vec<(QueuedTask, Demand<'a>)>>,
-    elements: u64,
+    /// The nodes on which this plan has preempted for a child that borrows its parent's CPUs.
+    lender_nodes: BTreeSet<NodeId>,
+    /// The number of elements for which this plan has preempted, counted against `ELEMENTS_MAX`.
+    element_count: u64,
     pub(crate) commands: Vec<Preempt>,
 }
 
+/// The result of a preemption that would not free enough for the task to start.
+pub(crate) struct Shortfall {
+    /// The number of elements or gang members that still could not start.
+    pub(crate) elements: u64,
+}
+
+/// A node as it will be when its stopping attempts have exited and its promised elements have started.
+#[derive(Clone, Debug)]
+struct ProjectedNode<'a> {
+    taken: Taken,
+    /// The attempts on the node that could still be preempted.
+    victims: Vec<Victim<'a>>,
+}
+
+type ProjectedNodes<'a> = BTreeMap<Slot, ProjectedNode<'a>>;
+
+/// The cheapest way to fit one more element on a node. Cheaper options sort first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct NodeOption {
+    victims: VictimSet,
+    node: NodeId,
+    slot: Slot,
+}
+
 impl<'a> Preemption<'a> {
-    /// Whether tasks of this shape may preempt anything that is placed.
-    pub(crate) fn applies(&mut self, state: &State, shape: &Shape) -> bool {
-        let priority =
-            |(run, task): &QueuedTask| Some(state.run(*run)?.spec.tasks[*task as usize].priority);
-        let lowest =
-            || state.sharing().preemptible().iter().filter_map(priority).min().unwrap_or(u32::MAX);
-        self.elements < ELEMENTS_MAX
-            && *self.lowest.get_or_insert_with(lowest) < shape.priority.0
-            && state.sharing().may_preempt(&shape.owner)
+    /// Whether tasks of the shape may preempt, and a preemptible task with a lower priority is placed.
+    pub(crate) fn is_possible_for(&mut self, state: &State, shape: &Shape) -> bool {
+        if self.element_count >= ELEMENTS_MAX {
+            return false;
+        }
+
+        let lowest_priority = *self.lowest_priority.get_or_insert_with(|| {
+            let priorities = state.sharing().preemptible().iter().filter_map(|&(run, position)| {
+                Some(state.run(run)?.spec.tasks[position as usize].priority)
+            });
+            priorities.min().unwrap_or(u32::MAX)
+        });
+        lowest_priority < shape.priority.0 && state.sharing().may_preempt(&shape.owner)
     }
 
     pub(crate) fn promised_nodes(&self) -> BTreeSet<Slot> {
         self.promised.keys().copied().collect()
     }
 
-    /// Makes room for elements of a task, or for all members of a gang. If that is not possible,
-    /// it stops nothing and returns how many members would still lack room.
-    pub(crate) fn make_room(
+    /// Preempts for as many of a task's elements as possible. Stops no attempt unless at least one
+    /// element, or the whole gang, can start afterwards.
+    pub(crate) fn try_preempt(
         &mut self,
-        picks: &mut Picks<'a>,
+        draft: &mut Draft<'a>,
         request: &Request<'a>,
-    ) -> Result<(), u64> {
-        let at_once = request.shape.at_once();
-        let allowed = picks.allowed(request);
-        let for_limits = if allowed > 0 {
+    ) -> Result<(), Shortfall> {
+        let required = request.shape.at_once();
+        let allowed = draft.allowed_count(request);
+
+        // Choose victims for the quota and the locks first, because they free capacity as well.
+        let mut victims = if allowed == 0 {
+            self.victims_for_allowance(draft, request).ok_or(Shortfall { elements: required })?
+        } else {
             Vec::new()
-        } else {
-            self.for_limits(picks, request).ok_or(at_once)?
         };
-        let waiting =
-            picks.state.run(request.run).map_or(0, |run| picks.waiting(&run, request.queued()));
-        // Only this element has more memory, or borrows.
-        let most = if request.demand.wants != request.shape.wants {
-            1
-        } else {
-            waiting.min(allowed).min(ELEMENTS_MAX - self.elements).max(at_once)
+        let mut nodes = match self.cached_nodes.take() {
+            Some((budget, nodes)) if budget == draft.element_budget => nodes,
+            _ => self.project_nodes(&draft.candidates),
         };
-        let known = self.sites.take().filter(|(left, _)| *left == picks.left);
-        let mut sites = known.map_or_else(|| self.sites(&picks.candidates), |(_, sites)| sites);
-        let mut stopped = for_limits;
-        let may_fail_halfway = at_once > 1 || !stopped.is_empty();
-        stop(&mut sites, None, &stopped);
-        let rooms = self.find_rooms(&picks.candidates, &mut sites, request, most, &mut stopped);
-        if (rooms.len() as u64) < at_once {
-            self.sites = (!may_fail_halfway).then_some((picks.left, sites));
-            return Err(at_once - rooms.len() as u64);
+        remove_from_all(&mut nodes, &victims);
+
+        // Choose a node for each element, with further victims where capacity is short.
+        let wanted = self.wanted_count(draft, request, allowed);
+        let slots = self.choose_nodes(&draft.candidates, &mut nodes, request, wanted, &mut victims);
+        let found = slots.len() as u64;
+        if found < required {
+            // The projected nodes can be reused only if the failed search cannot have changed them.
+            if required == 1 && victims.is_empty() {
+                self.cached_nodes = Some((draft.element_budget, nodes));
+            }
+            return Err(Shortfall { elements: required - found });
         }
-        let task = request.queued();
-        let gate = Rc::new(Gate::closed(picks.candidates.now_ms));
-        rooms
-            .iter()
-            .for_each(|slot| self.promised.entry(*slot).or_default().push((task, request.demand)));
-        for slot in BTreeSet::from_iter(rooms.iter().copied()) {
-            let then = sites[&slot].then.clone();
-            let gate = gate.clone();
-            let margin = picks.candidates.nodes.candidates[slot].room().margin(&request.demand);
-            let (beyond, scarce) = Default::default();
-            picks.candidates.holds.add(slot, Hold { task, gate, then, margin, beyond, scarce });
-        }
-        if !stopped.is_empty() {
-            let victims = stopped.iter().map(|one| one.attempt.into()).collect();
-            self.commands.push(Preempt { run: task.0.0, task: task.1, victims });
-        }
-        self.stopped.extend(stopped);
-        self.elements += (rooms.len() as u64).max(if allowed > 0 { 0 } else { LIMITED_ELEMENTS });
-        self.sites = Some((picks.left, sites));
-        picks.serve(request, rooms.len() as u64);
+
+        self.promise_capacity(draft, request, &nodes, &slots);
+        self.stop(request, victims);
+        self.element_count += if allowed == 0 { found.max(ALLOWANCE_SEARCH_COST) } else { found };
+        self.cached_nodes = Some((draft.element_budget, nodes));
         Ok(())
     }
 
-    /// The nodes for up to `most` elements. Their victims are added to `stopped`.
-    fn find_rooms(
+    /// Preempts on the node of a child task's parent, for the resources that the child needs beyond
+    /// the CPUs that it can borrow. Returns whether that succeeded.
+    pub(crate) fn try_preempt_on_parent_node(
+        &mut self,
+        draft: &mut Draft<'a>,
+        loans: &Loans<'a>,
+        entry: QueueEntry<'a>,
+    ) -> bool {
+        let Some(loan) = loans.possible_loan(draft.state, entry) else { return false };
+        let task = WaitingTask::new(draft.state, draft.next_request(entry), Some(loan));
+        let Some(node) = task.lender_node() else { return false };
+
+        // A parent lends to only one element per plan, so a second child could not count on the loan.
+        if self.lender_nodes.contains(&node) {
+            return false;
+        }
+
+        let request = Request { demand: task.demand_on(node).on(node), ..task.request };
+        let fits_already =
+            draft.candidates.can_allocate(&request) && draft.allowed_count(&request) > 0;
+        if fits_already || self.try_preempt(draft, &request).is_err() {
+            return false;
+        }
+        self.lender_nodes.insert(node);
+        true
+    }
+
+    /// Returns for how many elements to preempt, given that the quota and locks allow `allowed`.
+    fn wanted_count(&self, draft: &mut Draft<'a>, request: &Request<'a>, allowed: u64) -> u64 {
+        let run = draft.state.run(request.run);
+        let placeable = run.map_or(0, |run| draft.placeable_count(&run, request.task()));
+
+        // A demand with raised memory or borrowed CPUs applies to only one of the task's elements.
+        if request.demand.wants != request.shape.wants {
+            return 1;
+        }
+        placeable.min(allowed).min(ELEMENTS_MAX - self.element_count).max(request.shape.at_once())
+    }
+
+    /// Chooses the attempts to stop so that the quota and locks allow one more element, or the gang.
+    fn victims_for_allowance(
+        &self,
+        draft: &mut Draft<'a>,
+        request: &Request<'a>,
+    ) -> Option<Vec<Preemptible>> {
+        let mut allowance = draft.allowances.after_claims(request, draft.candidates.now_ms)?;
+        let running = draft.candidates.running_anywhere();
+        let holders: Vec<&Allocation> = running
+            .iter()
+            .flat_map(|on_node| on_node.iter())
+            .filter(|allocation| allowance.is_blocked_by(request, allocation))
+            .collect();
+
+        let mut possible = Vec::new();
+        for holder in holders {
+            if self.is_stopping(holder) {
+                allowance.release(holder);
+            } else if let Some(victim) = Victim::of(&draft.candidates, holder) {
+                possible.push(victim);
+            }
+        }
+
+        let chosen = victims::choose(&possible, request, request.locks(), |indices| {
+            // Preempting one member of a gang releases the quota and locks of all its members.
+            let (in_gangs, single): (Vec<&Victim>, Vec<&Victim>) = indices
+                .map(|index| &possible[*index])
+                .partition(|victim| victim.preemptible.gang_size > 1);
+            let gang_members = possible.iter().filter(|member| {
+                in_gangs.iter().any(|victim| member.preemptible.ends_with(&victim.preemptible))
+            });
+
+            let mut allowance = allowance.clone();
+            for victim in gang_members.chain(single) {
+                allowance.release(&victim.allocation);
+            }
+            allowance.fit_count(request) > 0
+        })?;
+        Some(chosen.indices.into_iter().map(|index| possible[index].preemptible).collect())
+    }
+
+    /// Returns a node for each of up to `wanted` elements, always taking the node with the cheapest
+    /// victims. Appends these victims to `all_victims`, and applies the changes to `nodes`.
+    fn choose_nodes(
         &self,
         candidates: &Candidates<'a>,
-        sites: &mut Sites<'a>,
+        nodes: &mut ProjectedNodes<'a>,
         request: &Request<'a>,
-        most: u64,
-        stopped: &mut Vec<Preemptible>,
+        wanted: u64,
+        all_victims: &mut Vec<Preemptible>,
     ) -> Vec<Slot> {
-        let choose = |slot: Slot, site: &Site<'_>, rooms: &[Slot]| {
-            let node = &candidates.nodes.candidates[slot];
-            // Room that is reserved for a task further ahead would go to that one.
-            let is_promise = |hold: &&Hold<'_>| {
-                self.promised
-                    .get(&slot)
-                    .is_some_and(|all| all.iter().any(|(task, _)| *task == hold.task))
-            };
-            let count = 1 + rooms.iter().filter(|room| **room == slot).count() as u64;
-            let mut holds = candidates.holds.on(slot).iter().filter(|hold| !is_promise(hold));
-            let is_within = request.shape.gang.is_none_or(|gang| count <= gang.per_node_max());
-            (is_within
-                && holds.all(|hold| candidates.holds.allows(hold, node, request, count) == count))
-            .then_some(())?;
-            Some((site.choose(node, request)?, node.id, slot))
+        let all_options = |nodes: &ProjectedNodes<'_>, chosen: &[Slot]| -> BTreeSet<NodeOption> {
+            nodes
+                .iter()
+                .filter_map(|(slot, node)| self.option_on(candidates, *slot, node, request, chosen))
+                .collect()
         };
-        let all = |sites: &Sites<'_>, rooms: &[Slot]| -> BTreeSet<_> {
-            sites.iter().filter_map(|(slot, site)| choose(*slot, site, rooms)).collect()
-        };
-        let mut choices = all(sites, &[]);
-        let mut rooms = Vec::new();
-        while (rooms.len() as u64) < most
-            && let Some((choice, _, slot)) = choices.pop_first()
+
+        let mut chosen = Vec::new();
+        let mut options = all_options(nodes, &chosen);
+        while (chosen.len() as u64) < wanted
+            && let Some(NodeOption { victims: set, slot, .. }) = options.pop_first()
+            && let Some(node) = nodes.get_mut(&slot)
         {
             let victims: Vec<Preemptible> =
-                choice.victims.iter().map(|at| sites[&slot].victims[*at].own).collect();
-            let has_gangs = choice.attempts > victims.len() as u64;
-            stop(sites, (!has_gangs).then_some(slot), &victims);
-            let node = &candidates.nodes.candidates[slot].node;
-            sites.entry(slot).and_modify(|site| _ = site.then.add(node, &request.demand, 1));
-            rooms.push(slot);
-            if has_gangs {
-                choices = all(sites, &rooms);
+                set.indices.iter().map(|index| node.victims[*index].preemptible).collect();
+            node.remove(&victims);
+            node.taken.add(&candidates.get(slot).node, &request.demand, 1);
+            chosen.push(slot);
+
+            // Preempting a gang also frees capacity on other nodes, which changes their options.
+            let stops_a_gang = set.attempt_count > victims.len() as u64;
+            if stops_a_gang {
+                remove_from_all(nodes, &victims);
+                options = all_options(nodes, &chosen);
             } else {
-                choices.extend(choose(slot, &sites[&slot], &rooms))
+                options.extend(self.option_on(candidates, slot, node, request, &chosen));
             }
-            stopped.extend(victims);
+            all_victims.extend(victims);
         }
-        rooms
+        chosen
     }
 
-    /// The attempts to stop so that the quota and the locks allow one more element, or the gang.
-    fn for_limits(&self, picks: &mut Picks<'a>, request: &Request<'a>) -> Option<Vec<Preemptible>> {
-        let mut held = picks.limits.held_or_claimed(request, picks.candidates.now_ms)?;
-        let running = all_running(&picks.candidates);
-        let mut victims = Vec::new();
-        let helping: Vec<&Leaving> = running
-            .iter()
-            .flat_map(|node| node.iter())
-            .filter(|one| held.is_eased_by(request, one))
-            .collect();
-        for one in helping {
-            if self.is_ending(one) {
-                held.remove(one)
-            } else {
-                victims.extend(victim(&picks.candidates, one))
+    /// Finds the cheapest victims that let one more element start on a node. `chosen` lists the nodes
+    /// of the request's previous elements.
+    fn option_on(
+        &self,
+        candidates: &Candidates<'a>,
+        slot: Slot,
+        node: &ProjectedNode<'_>,
+        request: &Request<'a>,
+        chosen: &[Slot],
+    ) -> Option<NodeOption> {
+        let count = 1 + chosen.iter().filter(|other| **other == slot).count() as u64;
+        if request.shape.gang.is_some_and(|gang| count > gang.per_node_max()) {
+            return None;
+        }
+
+        // Preempting is pointless if the freed capacity would go to another task's reservation.
+        // Capacity that is promised to preempting tasks is already part of the projected node.
+        for reserved in candidates.reserved.on(slot) {
+            let is_promise = self.promised_on(slot).iter().any(|(task, _)| *task == reserved.task);
+            if !is_promise && candidates.count_allowed_by(reserved, slot, request, count) != count {
+                return None;
             }
         }
-        let fits = |chosen: &mut dyn Iterator<Item = &usize>| {
-            let mut held = held.clone();
-            let chosen = Vec::from_iter(chosen.map(|at| &victims[*at]));
-            let (gangs, single): (Vec<&Victim>, Vec<&Victim>) =
-                chosen.into_iter().partition(|one| one.own.attempts > 1);
-            let members = victims
-                .iter()
-                .filter(|one| gangs.iter().any(|other| one.own.ends_with(&other.own)));
-            members.chain(single).for_each(|one| held.remove(&one.leaving));
-            held.fit_count(request) > 0
-        };
-        let choice = victims::choose(
-            &victims,
-            (&request.demand, request.locks(), request.shape.priority.0),
-            fits,
-        )?;
-        Some(choice.victims.into_iter().map(|at| victims[at].own).collect())
-    }
 
-    fn is_ending(&self, one: &Leaving<'_>) -> bool {
-        one.is_stopping
-            || one
-                .preemptible
-                .is_some_and(|own| self.stopped.iter().any(|other| own.ends_with(other)))
-    }
-
-    /// The nodes on which nothing waits: prefetched elements would get the room first.
-    fn sites(&self, candidates: &Candidates<'a>) -> Sites<'a> {
-        let site = |slot: Slot, node: &Candidate| {
-            let mut site = Site { then: node.taken.clone(), victims: Vec::new() };
-            for one in candidates.running(&node.node).iter() {
-                if self.is_ending(one) {
-                    site.then.remove(&one.amounts, one.gpus)
-                } else {
-                    site.victims.extend(victim(candidates, one))
-                }
+        let candidate = candidates.get(slot);
+        let victims = victims::choose(&node.victims, request, &Counted::NONE, |indices| {
+            let mut taken = node.taken.clone();
+            for index in indices {
+                let allocation = &node.victims[*index].allocation;
+                taken.remove(&allocation.amounts, allocation.gpus);
             }
-            let promised = self.promised.get(&slot).into_iter().flatten();
-            promised.for_each(|(_, demand)| _ = site.then.add(&node.node, demand, 1));
-            site
-        };
-        let nodes = candidates.all().filter(|(_, node)| node.prefetched == 0);
-        nodes.map(|(slot, node)| (slot, site(slot, node))).collect()
+            candidate.room_with(&taken).fit(&request.demand, 1).is_ok()
+        })?;
+        Some(NodeOption { victims, node: candidate.id, slot })
+    }
+
+    /// Keeps capacity, quota and locks for one element on each of `slots`, and allows no backfill.
+    fn promise_capacity(
+        &mut self,
+        draft: &mut Draft<'a>,
+        request: &Request<'a>,
+        nodes: &ProjectedNodes<'a>,
+        slots: &[Slot],
+    ) {
+        let task = request.task();
+        for slot in slots {
+            self.promised.entry(*slot).or_default().push((task, request.demand));
+        }
+        draft.record_promised(request, slots.len() as u64);
+
+        let window = Rc::new(BackfillWindow::closed(draft.candidates.now_ms));
+        for &slot in BTreeSet::from_iter(slots) {
+            let reserved = ReservedCapacity {
+                task,
+                window: window.clone(),
+                taken_at_start: nodes[&slot].taken.clone(),
+                margin: draft.candidates.get(slot).room().margin(&request.demand),
+                needed_beyond_blockers: Resources::default(),
+                bottleneck: Bottleneck::default(),
+            };
+            draft.candidates.reserved.add(slot, reserved);
+        }
+    }
+
+    /// Adds the command that stops the victims. There are no victims if attempts that are already
+    /// stopping will free enough.
+    fn stop(&mut self, request: &Request<'_>, victims: Vec<Preemptible>) {
+        if victims.is_empty() {
+            return;
+        }
+        debug_assert!(
+            victims.iter().all(|new| self.stopped.iter().all(|old| old.attempt != new.attempt)),
+            "no attempt is preempted for two requests"
+        );
+
+        self.commands.push(Preempt {
+            run: request.run.0,
+            task: request.position,
+            victims: victims.iter().map(|victim| victim.attempt.into()).collect(),
+        });
+        self.stopped.extend(victims);
+    }
+
+    /// Projects each node past the stops and promises made so far. Nodes with prefetched elements are
+    /// left out, because those elements would take the freed capacity.
+    fn project_nodes(&self, candidates: &Candidates<'a>) -> ProjectedNodes<'a> {
+        let usable = candidates.all().filter(|(_, candidate)| candidate.prefetched == 0);
+        usable.map(|(slot, _)| (slot, self.project_node(candidates, slot))).collect()
+    }
+
+    fn project_node(&self, candidates: &Candidates<'a>, slot: Slot) -> ProjectedNode<'a> {
+        let candidate = candidates.get(slot);
+        let mut node = ProjectedNode { taken: candidate.taken.clone(), victims: Vec::new() };
+
+        for allocation in candidates.running_on(&candidate.node).iter() {
+            if self.is_stopping(allocation) {
+                node.taken.remove(&allocation.amounts, allocation.gpus);
+            } else if let Some(victim) = Victim::of(candidates, allocation) {
+                node.victims.push(victim);
+            }
+        }
+        for (_, demand) in self.promised_on(slot) {
+            node.taken.add(&candidate.node, demand, 1);
+        }
+        node
+    }
+
+    fn promised_on(&self, slot: Slot) -> &[(QueuedTask, Demand<'a>)] {
+        self.promised.get(&slot).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether the attempt is already being stopped, or is stopped by this plan.
+    fn is_stopping(&self, allocation: &Allocation<'_>) -> bool {
+        let is_preempted =
+            |attempt: Preemptible| self.stopped.iter().any(|victim| attempt.ends_with(victim));
+        allocation.is_stopping || allocation.preemptible.is_some_and(is_preempted)
     }
 }
 
-fn victim<'a>(candidates: &Candidates<'_>, one: &Leaving<'a>) -> Option<Victim<'a>> {
-    let own = one.preemptible?;
-    // The state machine checks it by the time of the state.
-    if own.from_ms > candidates.state.time_ms() {
-        candidates.holds.plan_again(own.from_ms);
-        return None;
-    }
-    Some(Victim { leaving: one.clone(), own })
-}
-
-/// Removes victims and the other members of their gangs, from one node or from all.
-fn stop(sites: &mut Sites<'_>, slot: Option<Slot>, chosen: &[Preemptible]) {
-    for (_, site) in sites
-        .range_mut(slot.map_or(0..=Slot::MAX, |slot| slot..=slot))
-        .filter(|_| !chosen.is_empty())
-    {
-        let stopped =
-            site.victims.extract_if(.., |one| chosen.iter().any(|other| one.own.ends_with(other)));
-        stopped.for_each(|gone| site.then.remove(&gone.leaving.amounts, gone.leaving.gpus));
+impl ProjectedNode<'_> {
+    /// Frees the resources that the stopped attempts, and other members of their gangs, hold here.
+    fn remove(&mut self, stopped: &[Preemptible]) {
+        let ending = self.victims.extract_if(.., |victim| {
+            stopped.iter().any(|attempt| victim.preemptible.ends_with(attempt))
+        });
+        for victim in ending {
+            self.taken.remove(&victim.allocation.amounts, victim.allocation.gpus);
+        }
     }
 }
 
-impl Site<'_> {
-    /// The best victims of a lower priority that make room for one element, if any do.
-    fn choose(&self, node: &Candidate, request: &Request<'_>) -> Option<Choice> {
-        let fits = |chosen: &mut dyn Iterator<Item = &usize>| {
-            let mut taken = self.then.clone();
-            chosen
-                .map(|at| &self.victims[*at].leaving)
-                .for_each(|one| taken.remove(&one.amounts, one.gpus));
-            node.room_with(&taken).fit(&request.demand, 1).is_ok()
-        };
-        victims::choose(
-            &self.victims,
-            (&request.demand, &Counted::NONE, request.shape.priority.0),
-            fits,
-        )
+fn remove_from_all(nodes: &mut ProjectedNodes<'_>, stopped: &[Preemptible]) {
+    if stopped.is_empty() {
+        return;
+    }
+    for node in nodes.values_mut() {
+        node.remove(stopped);
     }
 }

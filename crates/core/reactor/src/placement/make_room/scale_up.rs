@@ -1,6 +1,7 @@
-//! Adds the machines of pools to a plan that is never committed, to learn which of them would get work.
+//! Finds out which machines the pools should start, by adding hypothetical machines to a trial plan.
 //!
-//! So a pool obeys whatever the planner does, without knowing any of its rules.
+//! The trial plan is never committed. Pools start the machines that receive work in it, and so obey
+//! priorities, quotas and reservations without knowing these rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -10,135 +11,155 @@ use model::{NodeId, WhenFull};
 use state_machine::queue::QueuedTask;
 use state_machine::{Node, NodeLimits, Room};
 
-use crate::placement::capacity::window::Gate;
-use crate::placement::nodes::ranked::Slot;
-use crate::placement::place::draft::Picks;
-use crate::placement::place::gang;
+use crate::placement::capacity::BackfillWindow;
+use crate::placement::nodes::Slot;
+use crate::placement::place::{Draft, gang};
 use crate::placement::request::Request;
 
-/// What a pool could add to the nodes.
+/// The machines that one pool could add to the cluster.
 #[derive(Clone, Debug)]
 pub struct Supply {
     /// The name of the pool.
     pub pool: String,
-    /// The node that each of its machines becomes.
+    /// The capacity and labels that each machine of the pool will have as a node.
     pub template: Arc<Node>,
-    /// Its machines that have not joined yet.
+    /// The number of machines that the pool has started, but that have not joined yet.
     pub starting: u64,
-    /// How many more it may start now.
+    /// The number of additional machines that the pool may start now.
     pub allowed: u64,
-    /// Those of its nodes that are empty, with what they have reported.
+    /// The pool's idle nodes with their reported limits, which show what a real machine can run.
     pub empty: Vec<(Arc<Node>, NodeLimits)>,
 }
 
-/// What the queued work needs.
+/// The result of a trial plan: the machines that the queued tasks need.
 #[derive(Debug, Default)]
 pub struct Needs {
-    /// The number of new machines, by pool.
+    /// The number of machines to start, by pool.
     pub new: BTreeMap<String, u64>,
-    /// The nodes that would get some of it.
+    /// The nodes that receive work in the trial plan, and so should not be shut down.
     pub nodes: BTreeSet<NodeId>,
-    /// How many elements of each task would then be placed.
+    /// The number of elements of each task that the trial plan places.
     pub placed: BTreeMap<QueuedTask, u64>,
-    /// The tasks that get machines, also if they have to preempt before they can be placed.
+    /// The tasks for which machines were added, including tasks that must also preempt to start.
     pub served: BTreeSet<QueuedTask>,
 }
 
-pub(crate) struct Growth {
-    /// The first that suits a task is used first.
+/// A gang that has reserved nodes for some members, and relies on new pool machines for the others.
+pub(crate) struct GangAwaitingMachines<'a> {
+    pub(crate) request: Request<'a>,
+    pub(crate) window: Rc<BackfillWindow>,
+}
+
+/// Adds hypothetical pool machines to a trial plan, and counts them.
+pub(crate) struct ScaleUp {
+    /// The machines that each pool can still add, with the preferred pool first.
     supplies: Vec<Supply>,
     needs: Needs,
-    /// The task that has last got machines, with the number of its elements that were placed then.
-    last: Option<(QueuedTask, u64)>,
+    /// The last task that got machines, and how many of its elements were placed at that point.
+    last_progress: Option<(QueuedTask, u64)>,
 }
 
-impl Supply {
-    /// How many of the requested elements one of its machines would take.
-    fn room(&self, request: &Request<'_>) -> u64 {
-        let demand = &request.demand;
-        let most = request.shape.gang.map_or(1, |gang| gang.per_node_max());
-        // What a real machine of the pool cannot take, such as a limit that it cannot enforce, more
-        // of them could not take either.
-        let mut real =
-            self.empty.iter().map(|(node, limits)| Room::now(node, *limits).fit(demand, 1));
-        let suits = demand.placement.when_full == WhenFull::Wait
-            && (self.empty.is_empty() || real.any(|fit| fit.is_ok()));
-        Room::empty(&self.template).fit(demand, most).ok().filter(|_| suits).unwrap_or(0)
-    }
-}
-
-impl Growth {
-    pub(crate) fn new(supplies: Vec<Supply>) -> Growth {
-        Growth { supplies, needs: Needs::default(), last: None }
+impl ScaleUp {
+    pub(crate) fn new(supplies: Vec<Supply>) -> ScaleUp {
+        ScaleUp { supplies, needs: Needs::default(), last_progress: None }
     }
 
-    /// Whether a machine could be added for a request.
-    pub(crate) fn suits(&self, request: &Request<'_>) -> bool {
-        self.supplies
-            .iter()
-            .any(|supply| supply.starting + supply.allowed > 0 && supply.room(request) > 0)
+    /// Whether any pool can still add a machine that suits the request.
+    pub(crate) fn has_machine_for(&self, request: &Request<'_>) -> bool {
+        let mut supplies = self.supplies.iter();
+        supplies.any(|supply| supply.machines_left() > 0 && supply.count_per_machine(request) > 0)
     }
 
-    /// Adds a machine for one element, or all that a gang lacks. Returns whether it has.
-    ///
-    /// `after_preemption` is how many members still lack room once the gang has preempted what it may.
-    /// A machine that one of the `gangs` further ahead counts on would only be kept for that.
-    pub(crate) fn grow(
+    /// Adds a machine for one element, or enough machines to complete a gang. Returns false if the
+    /// pools cannot help. `unplaced_after_preemption` is the number of elements that would still lack
+    /// capacity if the task preempted all attempts that it may.
+    pub(crate) fn try_add_machines(
         &mut self,
-        picks: &mut Picks<'_>,
+        draft: &mut Draft<'_>,
         request: &Request<'_>,
-        after_preemption: u64,
-        gangs: &[(Request<'_>, Rc<Gate>)],
+        unplaced_after_preemption: u64,
+        gangs_ahead: &[GangAwaitingMachines<'_>],
     ) -> bool {
-        let now_ms = picks.candidates.now_ms;
-        let room_on = |supply: &Supply| {
-            let is_kept = |(gang, gate): &(Request<'_>, Rc<Gate>)| {
-                supply.room(gang) > 0 && !gate.lets_pass(now_ms, request.lasts)
-            };
-            if gangs.iter().any(is_kept) { 0 } else { supply.room(request) }
+        let unplaced = match request.shape.gang {
+            Some(gang) => gang::unplaceable_members(&draft.candidates, request, gang),
+            None => 1,
         };
-        let mut lacking = request
-            .shape
-            .gang
-            .map_or(1, |members| gang::lacking(&picks.candidates, request, members))
-            .min(after_preemption);
-        let room: u64 = self
-            .supplies
-            .iter()
-            .map(|supply| (supply.starting + supply.allowed) * room_on(supply))
-            .sum();
-        let progress = Some((request.queued(), picks.placed(request.queued())));
-        // Machines for a part of a gang would idle.
-        if room < lacking || std::mem::replace(&mut self.last, progress) == progress {
+        let mut missing = unplaced.min(unplaced_after_preemption);
+
+        // A machine does not help this task if a gang ahead in the queue would reserve it on arrival.
+        let now_ms = draft.candidates.now_ms;
+        let usable_per_machine = |supply: &Supply| {
+            let goes_to_gang = gangs_ahead.iter().any(|gang| {
+                supply.count_per_machine(&gang.request) > 0
+                    && !gang.window.admits(now_ms, request.run_time)
+            });
+            if goes_to_gang { 0 } else { supply.count_per_machine(request) }
+        };
+
+        // Machines for only a part of a gang would stay idle, so add either enough or none.
+        let supplies = self.supplies.iter();
+        let available: u64 =
+            supplies.map(|supply| supply.machines_left() * usable_per_machine(supply)).sum();
+        if available < missing {
             return false;
         }
-        self.needs.served.insert(request.queued());
+
+        // If the task has placed nothing on the machines that it just got, more will not help.
+        let progress = Some((request.task(), draft.placed_count(request.task())));
+        if self.last_progress == progress {
+            return false;
+        }
+        self.last_progress = progress;
+        self.needs.served.insert(request.task());
+
+        // Use machines that are already starting, in any pool, before asking for new ones.
         for is_new in [false, true] {
             for supply in &mut self.supplies {
-                let each = room_on(supply);
-                let left = if is_new { &mut supply.allowed } else { &mut supply.starting };
-                let count = if each == 0 { 0 } else { lacking.div_ceil(each).min(*left) };
-                (*left, lacking) = (*left - count, lacking.saturating_sub(count * each));
-                for _ in 0..count {
-                    picks.candidates.nodes.imagine(&supply.template);
+                let per_machine = usable_per_machine(supply);
+                let machines_left = if is_new { &mut supply.allowed } else { &mut supply.starting };
+                while missing > 0 && per_machine > 0 && *machines_left > 0 {
+                    *machines_left -= 1;
+                    missing = missing.saturating_sub(per_machine);
+                    draft.candidates.nodes.add_hypothetical_machine(&supply.template);
                     *self.needs.new.entry(supply.pool.clone()).or_default() += u64::from(is_new);
                 }
             }
         }
+        debug_assert_eq!(missing, 0, "machines are added for a whole gang or not at all");
         true
     }
 
-    /// `promised` are the nodes whose room is being freed for a task.
-    pub(crate) fn needs(self, picks: &Picks<'_>, promised: &BTreeSet<Slot>) -> Needs {
-        let nodes = &picks.candidates.nodes;
-        let used = picks
-            .candidates
-            .all()
-            .filter(|(slot, node)| node.changed_in == nodes.plan || promised.contains(slot));
-        Needs {
-            nodes: used.map(|(_, node)| node.id).collect(),
-            placed: picks.all_placed(),
-            ..self.needs
+    /// Returns the result of the trial plan. `promised` lists the nodes that tasks will use after
+    /// preempting, which are needed although the plan places nothing on them.
+    pub(crate) fn into_needs(self, draft: &Draft<'_>, promised: &BTreeSet<Slot>) -> Needs {
+        let plan_number = draft.candidates.nodes.plan_number;
+        let used = draft.candidates.all().filter(|(slot, candidate)| {
+            candidate.changed_in_plan == plan_number || promised.contains(slot)
+        });
+        let nodes = used.map(|(_, candidate)| candidate.id).collect();
+        Needs { nodes, placed: draft.placed_counts(), ..self.needs }
+    }
+}
+
+impl Supply {
+    fn machines_left(&self) -> u64 {
+        self.starting + self.allowed
+    }
+
+    /// Returns how many gang members fit on one machine of the pool; at most 1 for other tasks.
+    fn count_per_machine(&self, request: &Request<'_>) -> u64 {
+        let demand = &request.demand;
+        if demand.placement.when_full != WhenFull::Wait {
+            return 0;
         }
+
+        // If the pool's idle machines cannot run the task, for example because they cannot enforce
+        // its limits, new machines could not run it either.
+        let mut idle = self.empty.iter().map(|(node, limits)| Room::now(node, *limits));
+        if !self.empty.is_empty() && idle.all(|room| room.fit(demand, 1).is_err()) {
+            return 0;
+        }
+
+        Room::empty(&self.template).fit(demand, request.per_node_max()).unwrap_or(0)
     }
 }

@@ -1,80 +1,113 @@
-//! Chooses among attempts that may be preempted: the fewest that are enough, and of those the youngest.
+//! Chooses which attempts to preempt: as few as possible, and preferably the youngest, which lose the
+//! least work. The search is greedy, so it does not always find the smallest set.
 
 use std::cmp::Reverse;
 
 use model::Counted;
 use state_machine::Demand;
 
-use crate::placement::capacity::allocation::{Leaving, Preemptible};
+use crate::placement::capacity::{Allocation, Candidates, Preemptible};
+use crate::placement::request::Request;
 
 /// An attempt that may be preempted now.
 #[derive(Clone, Debug)]
-pub(crate) struct Victim<'a> {
-    pub(crate) leaving: Leaving<'a>,
-    pub(crate) own: Preemptible,
+pub(super) struct Victim<'a> {
+    pub(super) allocation: Allocation<'a>,
+    pub(super) preemptible: Preemptible,
 }
 
-/// Victims that are enough for one element; the lowest is the best.
+/// A set of victims whose preemption lets one element start. Cheaper sets sort first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Choice {
-    /// With the other members of their gangs.
-    pub(crate) attempts: u64,
-    /// The start of the oldest of them.
-    oldest: Reverse<u64>,
-    /// Their positions.
-    pub(crate) victims: Vec<usize>,
+pub(super) struct VictimSet {
+    /// The number of attempts that are stopped, including the other members of the victims' gangs.
+    pub(super) attempt_count: u64,
+    /// The start time of the oldest victim, reversed so that younger sets sort first.
+    oldest_start_ms: Reverse<u64>,
+    /// The positions of the chosen victims in the list of possible victims.
+    pub(super) indices: Vec<usize>,
 }
 
-/// The best victims below a priority with which `fits` holds, if there are any.
-pub(crate) fn choose(
+/// Chooses victims with a lower priority than the request's, or returns `None` if even all of them are
+/// not enough. `is_enough` tells whether stopping the victims at the given indices lets the request
+/// start. `locks` are the locks that the victims should free.
+pub(super) fn choose(
     victims: &[Victim<'_>],
-    (demand, locks, priority): (&Demand<'_>, &Counted, u32),
-    fits: impl Fn(&mut dyn Iterator<Item = &usize>) -> bool,
-) -> Option<Choice> {
-    let mut rest: Vec<usize> =
-        (0..victims.len()).filter(|at| victims[*at].leaving.priority < priority).collect();
-    fits(&mut rest.iter()).then_some(())?;
-    rest.sort_by_key(|at| (victims[*at].own.attempts, Reverse(victims[*at].own.started_ms)));
-    let mut chosen: Vec<usize> = Vec::new();
-    while !fits(&mut chosen.iter()) {
-        // The youngest that is enough, or else the one that frees the most of what is needed.
-        let enough = rest.iter().position(|at| fits(&mut chosen.iter().chain([at])));
-        let largest =
-            || (0..rest.len()).min_by_key(|at| Reverse(victims[rest[*at]].frees(demand, locks)));
-        chosen.push(rest.remove(enough.or_else(largest)?));
+    request: &Request<'_>,
+    locks: &Counted,
+    is_enough: impl Fn(&mut dyn Iterator<Item = &usize>) -> bool,
+) -> Option<VictimSet> {
+    let has_lower_priority =
+        |index: &usize| victims[*index].allocation.priority < request.priority();
+    let mut remaining: Vec<usize> = (0..victims.len()).filter(has_lower_priority).collect();
+    if !is_enough(&mut remaining.iter()) {
+        return None;
     }
-    for at in (0..chosen.len()).rev() {
-        if fits(&mut chosen[..at].iter().chain(&chosen[at + 1..])) {
-            chosen.remove(at);
+    remaining.sort_by_key(|index| {
+        let Preemptible { gang_size, started_ms, .. } = victims[*index].preemptible;
+        (gang_size, Reverse(started_ms))
+    });
+
+    // Add the youngest victim that completes the set. If none does, add the one that frees the most.
+    let mut chosen: Vec<usize> = Vec::new();
+    while !is_enough(&mut chosen.iter()) {
+        let completing =
+            remaining.iter().position(|index| is_enough(&mut chosen.iter().chain([index])));
+        let position = completing.or_else(|| {
+            (0..remaining.len()).min_by_key(|position| {
+                Reverse(victims[remaining[*position]].usefulness(&request.demand, locks))
+            })
+        })?;
+        chosen.push(remaining.remove(position));
+    }
+
+    // Spare each victim that the other chosen victims have made unnecessary.
+    for position in (0..chosen.len()).rev() {
+        if is_enough(&mut chosen[..position].iter().chain(&chosen[position + 1..])) {
+            chosen.remove(position);
         }
     }
-    let all = || chosen.iter().map(|at| victims[*at].own);
-    let oldest = Reverse(all().map(|own| own.started_ms).min().unwrap_or(u64::MAX));
-    Some(Choice { attempts: all().map(|own| own.attempts).sum(), oldest, victims: chosen })
+    debug_assert!(chosen.iter().all(has_lower_priority), "only lower priorities are preempted");
+    debug_assert!(is_enough(&mut chosen.iter()), "attempts are stopped only if the task then fits");
+
+    let attempts = chosen.iter().map(|index| victims[*index].preemptible);
+    let attempt_count = attempts.clone().map(|attempt| attempt.gang_size).sum();
+    let oldest_start_ms = attempts.map(|attempt| attempt.started_ms).min().unwrap_or(u64::MAX);
+    Some(VictimSet { attempt_count, oldest_start_ms: Reverse(oldest_start_ms), indices: chosen })
 }
 
-impl Victim<'_> {
-    /// The sum of the parts of each wanted resource that it frees, in thousandths.
-    fn frees(&self, demand: &Demand<'_>, locks: &Counted) -> u128 {
-        let has = &self.leaving.amounts;
-        let wants = demand.wants;
-        let counted = demand.counted().iter().map(|(name, wanted)| (has.counted.get(name), wanted));
-        let locks = locks.iter().map(|(name, wanted)| (self.leaving.locks.get(name), wanted));
-        let own = [
-            (has.resources.cpu_milli, wants.cpu_milli),
-            (has.resources.memory_bytes, wants.memory_bytes),
-        ];
-        let part = |(has, wanted): (u64, u64)| {
-            (u128::from(has.min(wanted)) * 1000).checked_div(wanted.into())
-        };
-        own.into_iter().chain(counted).chain(locks).filter_map(part).sum()
+impl<'a> Victim<'a> {
+    /// Returns the attempt as a victim if it may be preempted now. If the attempt has not run long
+    /// enough yet, requests a new plan for the time when it has.
+    pub(super) fn of(
+        candidates: &Candidates<'_>,
+        allocation: &Allocation<'a>,
+    ) -> Option<Victim<'a>> {
+        let preemptible = allocation.preemptible?;
+
+        // The state machine checks the minimum run time against its own clock, not the plan's.
+        if preemptible.from_ms > candidates.state.time_ms() {
+            candidates.replan.request_at(preemptible.from_ms);
+            return None;
+        }
+        Some(Victim { allocation: allocation.clone(), preemptible })
     }
-}
 
-impl Preemptible {
-    /// Whether this attempt ends if the other is preempted: it is the same, or in the same gang.
-    pub(crate) fn ends_with(&self, other: &Preemptible) -> bool {
-        let task = |one: &Preemptible| (one.attempt.element.run, one.attempt.element.task);
-        self.attempt == other.attempt || other.attempts > 1 && task(self) == task(other)
+    /// Scores how much of a demand the victim frees. Each wanted resource or lock adds up to 1,000
+    /// points, in proportion to the share of the wanted amount that the victim holds.
+    fn usefulness(&self, demand: &Demand<'_>, locks: &Counted) -> u128 {
+        let points = |held: u64, wanted: u64| {
+            (u128::from(held.min(wanted)) * 1000).checked_div(wanted.into()).unwrap_or(0)
+        };
+
+        let held = &self.allocation.amounts;
+        let mut score = points(held.resources.cpu_milli, demand.wants.cpu_milli)
+            + points(held.resources.memory_bytes, demand.wants.memory_bytes);
+        for (name, wanted) in demand.counted().iter() {
+            score += points(held.counted.get(name), wanted);
+        }
+        for (name, wanted) in locks.iter() {
+            score += points(self.allocation.locks.get(name), wanted);
+        }
+        score
     }
 }

@@ -1,4 +1,4 @@
-//! One candidate node: what it has, and what the current plan has placed on it.
+//! One node that can receive work, including the elements that the current plan has placed on it.
 
 use std::cell::Cell;
 use std::cmp::Reverse;
@@ -6,208 +6,253 @@ use std::sync::Arc;
 
 use model::{NodeId, Resources};
 use proto::record::{Pick, Place};
-use state_machine::{Assigned, Node, NodeLimits, Room, State, Taken};
+use state_machine::{Assigned, Demand, Node, NodeLimits, Room, State, Taken};
 
+use super::ranked::RankKey;
 use crate::placement::input::NodeAvailability;
-use crate::placement::nodes::ranked::RankKey;
 
-/// How many elements may be prefetched on a busy node if they are more urgent than others that wait.
-/// This keeps an urgent task from waiting for the backlog.
-const URGENT_PREFETCHED: u64 = 16;
-/// An attempt that has run this long is not expected to end soon, in milliseconds.
-const LONG_MS: u64 = 1_000;
+/// Urgent elements may be prefetched up to twice a node's normal limit plus this number, so that a
+/// backlog of low-priority elements does not keep them off the node.
+const URGENT_PREFETCH_EXTRA: u64 = 16;
+/// An attempt that has run this long is not expected to end soon.
+const LONG_RUNNING_MS: u64 = 1_000;
 
-/// Sort key: most free CPUs first, then most free memory, then fewest allocated elements.
-pub(crate) type Free = (Reverse<u64>, Reverse<u64>, u64);
+/// A connected node that accepts work, as the current plan sees it.
+#[derive(Debug, Default)]
+pub(crate) struct Candidate {
+    pub(crate) id: NodeId,
+    /// False if this value only fills a vacant slot of the node index.
+    is_connected: bool,
+    /// The node as it is in the state, without the current plan's changes.
+    pub(crate) node: Arc<Node>,
+    pub(super) is_pool_machine: bool,
+    pub(crate) has_offer: bool,
+    /// The resources in use on the node, including those that the current plan has allocated.
+    pub(crate) taken: Taken,
+    limits: NodeLimits,
+    /// The number of elements that wait on the node, including those added by the current plan.
+    pub(crate) prefetched: u64,
+    prefetch_limit: u64,
+    /// Whether the node has received its equal share of prefetched elements in the current plan.
+    has_prefetch_share: bool,
+    /// Caches the resources of the node's long-running attempts, with the number of the plan that
+    /// computed them.
+    long_running: Cell<(u64, Resources)>,
+    /// The number of the last plan that placed an element on the node.
+    pub(crate) changed_in_plan: u64,
+    /// The entries of the node's `Place` command in the current plan.
+    picks: Vec<Pick>,
+}
 
-/// The nodes in the order in which they get work, so that machines which cost money can end.
+/// The kinds of nodes, in the order in which the `pull` policy fills them. Pool machines cost money,
+/// so idle ones come last and can be shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeKind {
-    Own,
+    Permanent,
     BusyMachine,
     IdleMachine,
 }
 
+/// Sorts the emptiest node first: by most free CPUs, then most free memory, then fewest elements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FreeKey {
+    pub(crate) cpu_milli: Reverse<u64>,
+    pub(crate) memory_bytes: Reverse<u64>,
+    pub(crate) running: u64,
+}
+
+/// A node's sort key in each of the three rankings of the node index.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RankKeys {
+    pub(super) free: RankKey<FreeKey>,
+    pub(super) prefetched: RankKey<u64>,
+    pub(super) urgent_prefetched: RankKey<u64>,
+}
+
 impl NodeKind {
     pub(crate) const ALL: [NodeKind; 3] =
-        [NodeKind::Own, NodeKind::BusyMachine, NodeKind::IdleMachine];
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Candidate {
-    pub(crate) id: NodeId,
-    /// False for a vacant slot.
-    is_connected: bool,
-    pub(crate) node: Arc<Node>,
-    /// It belongs to a pool.
-    pub(crate) is_machine: bool,
-    pub(crate) has_offer: bool,
-    pub(crate) taken: Taken,
-    limits: NodeLimits,
-    pub(crate) prefetched: u64,
-    prefetch_limit: u64,
-    /// The plan has prefetched its part here, so for `pull` its offer no longer covers
-    /// prefetching.
-    has_its_part: bool,
-    /// The number of a plan, and what the attempts had then that are not expected to end soon.
-    lasting: Cell<(u64, Resources)>,
-    /// The last plan that placed something here.
-    pub(crate) changed_in: u64,
-    pub(crate) picks: Vec<Pick>,
-}
-
-/// The position of a node in each ranking.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct RankKeys {
-    pub(crate) free: RankKey<Free>,
-    /// `None` if no more may be prefetched here.
-    pub(crate) prefetched: RankKey<u64>,
-    pub(crate) urgent_prefetched: RankKey<u64>,
+        [NodeKind::Permanent, NodeKind::BusyMachine, NodeKind::IdleMachine];
 }
 
 impl Candidate {
-    /// Resets to what the state and the placement input say, before a plan places anything.
-    pub(crate) fn reset(&mut self, id: NodeId, node: &Arc<Node>, availability: NodeAvailability) {
-        (self.id, self.is_connected) = (id, true);
+    /// Reloads the node from the state and the input, discarding the changes of the previous plan.
+    pub(super) fn reset(&mut self, id: NodeId, node: &Arc<Node>, availability: NodeAvailability) {
+        self.id = id;
         self.node = node.clone();
-        (self.has_offer, self.prefetch_limit, self.limits) =
-            (availability.has_offer, availability.prefetched, availability.limits);
-        (self.taken, self.prefetched) = (Taken::of(node), node.prefetched);
-        self.has_its_part = false;
+        self.taken = Taken::of(node);
+        self.prefetched = node.prefetched;
+
+        self.is_connected = true;
+        self.has_offer = availability.has_offer;
+        self.prefetch_limit = availability.prefetched;
+        self.limits = availability.limits;
+
+        self.has_prefetch_share = false;
         self.picks.clear();
     }
 
     pub(crate) fn kind(&self) -> NodeKind {
-        match (self.is_machine, self.taken.running) {
-            (false, _) => NodeKind::Own,
-            (true, 0) => NodeKind::IdleMachine,
-            (true, _) => NodeKind::BusyMachine,
+        if !self.is_pool_machine {
+            NodeKind::Permanent
+        } else if self.taken.running > 0 {
+            NodeKind::BusyMachine
+        } else {
+            NodeKind::IdleMachine
         }
     }
 
-    /// The node with what the plan has placed there.
+    /// Returns the node's free capacity after the current plan's placements.
     pub(crate) fn room(&self) -> Room<'_> {
         self.room_with(&self.taken)
     }
 
-    /// The node as it would be if this much were taken.
+    /// Returns the free capacity that the node would have if exactly `taken` were in use.
     pub(crate) fn room_with<'a>(&'a self, taken: &'a Taken) -> Room<'a> {
         taken.room(&self.node, self.limits)
     }
 
-    /// Whether the node can start another task, whatever it reserves.
+    /// Whether one element with this demand fits on the node now, ignoring reservations.
+    pub(crate) fn fits_now(&self, demand: &Demand<'_>) -> bool {
+        self.room().fit(demand, 1).is_ok()
+    }
+
+    /// Whether one element with this demand would fit if the node's machine were completely idle.
+    pub(crate) fn fits_when_idle(&self, demand: &Demand<'_>) -> bool {
+        let limits = NodeLimits { foreign: Resources::default(), ..self.limits };
+        Room { limits, ..Room::empty(&self.node) }.fit(demand, 1).is_ok()
+    }
+
+    /// Whether the node runs fewer tasks than its system limits allow.
     pub(crate) fn can_start_more(&self) -> bool {
         self.taken.running < self.limits.tasks_max
     }
 
-    /// The node as it would be if it were empty.
-    pub(crate) fn empty_room(&self) -> Room<'_> {
-        let limits = NodeLimits { foreign: Resources::default(), ..self.limits };
-        Room { limits, ..Room::empty(&self.node) }
-    }
-
-    /// Adds prefetched elements. `part` is the most that `pull` prefetches on one node in a
-    /// plan.
-    pub(crate) fn prefetch(&mut self, count: u64, part: u64) {
+    /// Adds prefetched elements. `share` is the most that `pull` prefetches per node in this plan.
+    pub(crate) fn prefetch(&mut self, count: u64, share: u64) {
         self.prefetched += count;
-        self.has_its_part = self.prefetched_by_plan() >= part;
+        self.has_prefetch_share = self.prefetched_by_plan() >= share;
     }
 
-    /// Number of elements that the current plan has prefetched here.
+    /// The number of elements that the current plan has prefetched on the node.
     pub(crate) fn prefetched_by_plan(&self) -> u64 {
         self.prefetched - self.node.prefetched
     }
 
-    pub(crate) fn rank_keys(&self) -> RankKeys {
-        if !self.is_connected {
-            return RankKeys::default();
-        }
-        let wants_prefetch = self.has_offer && !self.has_its_part;
-        RankKeys {
-            free: Some((self.has_offer, self.free())),
-            prefetched: self
-                .prefetch_load(false)
-                .map(|prefetch_load| (wants_prefetch, prefetch_load)),
-            urgent_prefetched: self
-                .prefetch_load(true)
-                .map(|prefetch_load| (wants_prefetch, prefetch_load)),
-        }
-    }
-
-    fn free(&self) -> Free {
-        let all = self.node.capacity;
-        let used = self.taken.allocated;
-        let cpu_milli = all.cpu_milli.saturating_sub(used.cpu_milli);
-        let memory_bytes = all.memory_bytes.saturating_sub(used.memory_bytes);
-        (Reverse(cpu_milli), Reverse(memory_bytes), self.taken.running)
-    }
-
-    pub(crate) fn prefetched_max(&self, is_urgent: bool) -> u64 {
-        // Ends are reported in batches, so the limit may have halved since the backlog was placed.
-        let has_backlog = self.is_prefetching() || self.node.prefetched > 0;
-        let more =
-            if is_urgent && has_backlog { self.prefetch_limit + URGENT_PREFETCHED } else { 0 };
-        (self.prefetch_limit + more).min(Node::PREFETCHED_MAX)
-    }
-
-    /// Prefetched elements in thousandths of the most allowed, which approximates how long they
-    /// will take to run. `None` if no more may be prefetched.
-    fn prefetch_load(&self, is_urgent: bool) -> Option<u64> {
-        let most = self.prefetched_max(is_urgent);
-        (self.prefetched < most).then(|| self.prefetched * 1000 / most)
-    }
-
-    /// Whether short tasks have ended here lately, so that the next ones are prefetched.
+    /// Whether the node accepts prefetched elements, which it does while it completes short tasks.
     pub(crate) fn is_prefetching(&self) -> bool {
         self.prefetch_limit > 0
     }
 
-    /// Whether a prefetched element would get its room from short tasks alone. One that has to wait
-    /// for a long task stays in the queue, where it can get a reservation.
-    pub(crate) fn has_room_soon(&self, state: &State, wants: Resources, plan: u64) -> bool {
-        if self.lasting.get().0 != plan {
-            let mut lasting = Resources::default();
-            allocated(&self.node)
-                .filter(|at| is_long(state, at))
-                .for_each(|at| lasting.add(at.own()));
-            self.lasting.set((plan, lasting));
-        }
-        self.node.capacity.has_room(self.lasting.get().1, wants)
+    /// The maximum number of elements that may wait on the node.
+    pub(crate) fn prefetched_max(&self, is_urgent: bool) -> u64 {
+        let has_backlog = self.is_prefetching() || self.node.prefetched > 0;
+        let limit = if is_urgent && has_backlog {
+            // Nodes report ends in batches, so the limit may have halved since the backlog was placed.
+            2 * self.prefetch_limit + URGENT_PREFETCH_EXTRA
+        } else {
+            self.prefetch_limit
+        };
+        limit.min(Node::PREFETCHED_MAX)
     }
 
-    /// Takes out the picks so far, to be committed before a gang. Prefetched ones stay, as they would take its room.
-    pub(crate) fn take_allocated_picks(&mut self) -> Option<Place> {
-        let picks = Vec::from_iter(self.picks.extract_if(.., |pick| !pick.prefetched));
-        let node_id = self.id.to_bytes();
-        let epoch = self.node.epoch;
-        (!picks.is_empty()).then_some(Place { node_id, epoch, picks })
-    }
-
-    /// Adds a pick, merging it with the last one if both are of the same task.
-    pub(crate) fn push(&mut self, pick: Pick) {
-        match self.picks.last_mut() {
-            Some(last)
-                if (last.run, last.task, last.prefetched, last.borrows || pick.borrows)
-                    == (pick.run, pick.task, pick.prefetched, false) =>
-            {
-                last.ordinals.extend(pick.ordinals);
+    /// Whether `wants` fits on the node once its short attempts have ended. An element that would
+    /// have to wait for a long attempt should stay in the queue, where it can get a reservation.
+    pub(crate) fn fits_after_short_attempts(
+        &self,
+        state: &State,
+        wants: Resources,
+        plan_number: u64,
+    ) -> bool {
+        let (cached_in_plan, mut long_running) = self.long_running.get();
+        if cached_in_plan != plan_number {
+            long_running = Resources::default();
+            for assigned in allocated_assignments(&self.node) {
+                if is_long_running(state, assigned) {
+                    long_running.add(assigned.own());
+                }
             }
-            _ => self.picks.push(pick),
+            self.long_running.set((plan_number, long_running));
         }
+
+        self.node.capacity.has_room(long_running, wants)
+    }
+
+    /// Adds elements to the node's `Place` command, merging consecutive entries of the same task.
+    pub(crate) fn push_pick(&mut self, pick: Pick) {
+        if let Some(last) = self.picks.last_mut()
+            && last.run == pick.run
+            && last.task == pick.task
+            && last.prefetched == pick.prefetched
+            && !last.borrows
+            && !pick.borrows
+        {
+            last.ordinals.extend(pick.ordinals);
+        } else {
+            self.picks.push(pick);
+        }
+    }
+
+    /// Removes and returns the node's `Place` command, or `None` if the command would be empty.
+    pub(super) fn take_command(&mut self) -> Option<Place> {
+        let picks = std::mem::take(&mut self.picks);
+        self.command_with(picks)
+    }
+
+    /// Splits the elements allocated so far into a command that is committed before a gang.
+    /// Prefetched elements are left for after the gang, because they could take its capacity.
+    pub(crate) fn take_command_before_gang(&mut self) -> Option<Place> {
+        let picks = self.picks.extract_if(.., |pick| !pick.prefetched).collect();
+        self.command_with(picks)
+    }
+
+    fn command_with(&self, picks: Vec<Pick>) -> Option<Place> {
+        if picks.is_empty() {
+            return None;
+        }
+        Some(Place { node_id: self.id.to_bytes(), epoch: self.node.epoch, picks })
+    }
+
+    pub(super) fn rank_keys(&self) -> RankKeys {
+        if !self.is_connected {
+            return RankKeys::default();
+        }
+
+        let wants_prefetch = self.has_offer && !self.has_prefetch_share;
+        let prefetch_key = |is_urgent| Some((wants_prefetch, self.prefetch_load(is_urgent)?));
+        RankKeys {
+            free: Some((self.has_offer, self.free_key())),
+            prefetched: prefetch_key(false),
+            urgent_prefetched: prefetch_key(true),
+        }
+    }
+
+    fn free_key(&self) -> FreeKey {
+        let capacity = self.node.capacity;
+        let used = self.taken.allocated;
+        FreeKey {
+            cpu_milli: Reverse(capacity.cpu_milli.saturating_sub(used.cpu_milli)),
+            memory_bytes: Reverse(capacity.memory_bytes.saturating_sub(used.memory_bytes)),
+            running: self.taken.running,
+        }
+    }
+
+    /// Returns how full the node's prefetch backlog is, in thousandths, or `None` if it is full.
+    /// Faster nodes have higher limits, so this approximates the time to work off the backlog.
+    fn prefetch_load(&self, is_urgent: bool) -> Option<u64> {
+        let limit = self.prefetched_max(is_urgent);
+        (self.prefetched < limit).then(|| self.prefetched * 1000 / limit)
     }
 }
 
-/// The assignments of a node that have their resources.
-pub(crate) fn allocated(node: &Node) -> impl Iterator<Item = &Assigned> {
-    node.assigned.values().filter(|at| !at.prefetched).take(node.running() as usize)
+/// Returns the node's assignments that hold resources, which excludes the prefetched ones.
+pub(crate) fn allocated_assignments(node: &Node) -> impl Iterator<Item = &Assigned> {
+    node.assigned.values().filter(|assigned| !assigned.prefetched).take(node.running() as usize)
 }
 
-fn is_long(state: &State, at: &Assigned) -> bool {
+fn is_long_running(state: &State, assigned: &Assigned) -> bool {
     let now_ms = state.time_ms();
-    let live = state
-        .runs()
-        .touched(at.run)
-        .and_then(|run| run.tasks[at.task as usize].live.get(&at.ordinal));
-    live.and_then(|live| live.started_ms(now_ms))
-        .is_some_and(|started_ms| now_ms - started_ms >= LONG_MS)
+    let run = state.runs().touched(assigned.run);
+    let live = run.and_then(|run| run.tasks[assigned.task as usize].live.get(&assigned.ordinal));
+    let started_ms = live.and_then(|live| live.started_ms(now_ms));
+    started_ms.is_some_and(|started_ms| now_ms - started_ms >= LONG_RUNNING_MS)
 }

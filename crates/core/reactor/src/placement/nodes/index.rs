@@ -11,155 +11,191 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use model::NodeId;
 use proto::record::Place;
-use state_machine::sharing::Dominant;
+use state_machine::sharing::{Dominant, dominant};
 use state_machine::{Node, State};
 
+use super::candidate::{Candidate, FreeKey, RankKeys};
+use super::ranked::{RankedNodes, Slot};
 use crate::placement::input::{NodeAvailability, PlacementInput};
-use crate::placement::nodes::candidate::{Candidate, Free, RankKeys};
-use crate::placement::nodes::ranked::{RankedNodes, Slot};
-use crate::placement::order::standing::capacity;
 
+/// The connected nodes that accept work, ranked by free capacity and by prefetch backlog.
 #[derive(Debug, Default)]
-pub(crate) struct Nodes {
-    /// The nodes of the state and of the input at the last sync.
+pub(crate) struct NodeIndex {
+    /// The state's nodes at the last sync, kept to find out which nodes have changed.
     state_nodes: OrdMap<NodeId, Arc<Node>>,
+    /// The input's nodes at the last sync, kept to find out which nodes have changed.
     input_nodes: OrdMap<NodeId, NodeAvailability>,
-    /// Number of nodes in the state that take work, connected or not.
-    eligible: usize,
-    /// Number of nodes in the state that are there for overflow.
-    overflow: usize,
+    /// The number of nodes in the state that accept work, connected or not.
+    eligible_count: usize,
+    /// The number of overflow nodes: cloud nodes that take work when all others are full.
+    overflow_count: usize,
     /// The names of the pools at the last sync.
     pools: Vec<String>,
-    /// What the nodes that take work have together.
-    capacity: [u128; 3],
-    /// The connected nodes that take work. Vacant slots are in no ranking.
+    /// The total CPUs, memory and GPUs of the nodes that accept work.
+    total_capacity: [u128; 3],
+    /// The connected nodes that accept work, indexed by slot. Vacant slots are in no ranking.
     pub(crate) candidates: Vec<Candidate>,
     vacant: Vec<Slot>,
     slots: BTreeMap<NodeId, Slot>,
-    /// The same nodes ordered by id, for policies that start anywhere.
+    /// The candidates ordered by id, in a vector so that a policy can start at any position.
     pub(crate) ids: Vec<(NodeId, Slot)>,
-    /// The nodes ordered by free resources, the most free first.
-    pub(crate) by_free: RankedNodes<Free>,
-    /// The nodes where more may be prefetched, ordered by load. A node with its part no
-    /// longer counts as having an offer.
+    /// The candidates ordered by free resources, the emptiest first.
+    pub(crate) by_free: RankedNodes<FreeKey>,
+    /// The candidates that accept more prefetched elements, the shortest backlog first. A node that
+    /// has received its share in the current plan is ranked as having no offer.
     pub(crate) by_prefetched: RankedNodes<u64>,
-    /// The same for urgent elements, which have a higher limit.
+    /// The prefetch ranking for urgent elements, for which each node has a higher limit.
     pub(crate) by_urgent_prefetched: RankedNodes<u64>,
-    /// The number of the current plan.
-    pub(crate) plan: u64,
-    /// The nodes that the current plan has changed.
-    planned: Vec<NodeId>,
+    /// The sequence number of the current plan.
+    pub(crate) plan_number: u64,
+    /// The nodes that the current plan has changed, and that the next sync must reload.
+    changed_by_plan: Vec<NodeId>,
 }
 
-impl Nodes {
-    /// Applies all changes since the last plan. Returns the number of nodes it looked at.
+/// Returns the CPUs, memory and GPUs that a node adds to the cluster: none if it accepts no work.
+pub fn capacity(node: &Node) -> Dominant {
+    if node.takes_work() { dominant(node.capacity, &node.counted) } else { Dominant::default() }
+}
+
+impl NodeIndex {
+    /// Brings the index up to date for a new plan. Returns the number of nodes that were reloaded.
     pub(crate) fn sync(&mut self, state: &State, input: &PlacementInput) -> usize {
+        // Adding or removing a pool can change the kind of any node, so the index is rebuilt.
         if !state.pools().iter().map(|pool| &pool.spec.name).eq(&self.pools) {
             let pools = state.pools().iter().map(|pool| pool.spec.name.clone()).collect();
-            *self = Nodes { pools, ..Nodes::default() };
+            *self = NodeIndex { pools, ..NodeIndex::default() };
         }
-        self.plan += 1;
-        let mut changed = std::mem::take(&mut self.planned);
-        for item in self.state_nodes.diff(state.nodes()) {
-            let (id, before, after) = diff_parts(item);
-            self.eligible -= usize::from(before.is_some_and(|node| node.takes_work()));
-            self.eligible += usize::from(after.is_some_and(|node| node.takes_work()));
-            self.overflow -= usize::from(before.is_some_and(|node| node.is_overflow()));
-            self.overflow += usize::from(after.is_some_and(|node| node.is_overflow()));
-            let [had, has] =
-                [before, after].map(|node| node.map(|node| capacity(node)).unwrap_or_default());
-            for (at, sum) in self.capacity.iter_mut().enumerate() {
-                *sum = *sum + u128::from(has[at]) - u128::from(had[at]);
-            }
-            changed.push(id);
+        self.plan_number += 1;
+
+        let changed = self.collect_changes(state, input);
+        let mut has_membership_changed = false;
+        for id in &changed {
+            has_membership_changed |= self.refresh(*id);
         }
-        changed.extend(self.input_nodes.diff(&input.nodes).map(|item| diff_parts(item).0));
-        changed.sort_unstable();
-        changed.dedup();
-        (self.state_nodes, self.input_nodes) = (state.nodes().clone(), input.nodes.clone());
-        let moved: usize = changed.iter().map(|id| usize::from(self.refresh(*id))).sum();
-        if moved > 0 {
+        if has_membership_changed {
             self.ids = self.slots.iter().map(|(id, slot)| (*id, *slot)).collect();
         }
+
+        debug_assert!(self.ids.len() <= self.eligible_count, "every candidate accepts work");
+        debug_assert_eq!(
+            self.ids.len() + self.vacant.len(),
+            self.candidates.len(),
+            "every slot is either in use or vacant"
+        );
         changed.len()
     }
 
-    /// What the nodes that take work have together.
-    pub(crate) fn capacity(&self) -> Dominant {
-        self.capacity.map(|sum| sum.try_into().unwrap_or(u64::MAX))
+    /// Adopts the nodes of the new state and input, and returns the ids of the nodes to reload.
+    fn collect_changes(&mut self, state: &State, input: &PlacementInput) -> Vec<NodeId> {
+        let mut changed = std::mem::take(&mut self.changed_by_plan);
+
+        let previous = std::mem::replace(&mut self.state_nodes, state.nodes().clone());
+        for (id, before, after) in previous.diff(state.nodes()).map(diff_parts) {
+            if let Some(node) = before {
+                self.subtract_from_totals(node);
+            }
+            if let Some(node) = after {
+                self.add_to_totals(node);
+            }
+            changed.push(id);
+        }
+
+        let previous = std::mem::replace(&mut self.input_nodes, input.nodes.clone());
+        changed.extend(previous.diff(&input.nodes).map(diff_parts).map(|(id, ..)| id));
+
+        changed.sort_unstable();
+        changed.dedup();
+        changed
     }
 
-    /// The slot of a node that is connected and takes work.
+    fn add_to_totals(&mut self, node: &Node) {
+        self.eligible_count += usize::from(node.takes_work());
+        self.overflow_count += usize::from(node.is_overflow());
+        for (total, amount) in self.total_capacity.iter_mut().zip(capacity(node)) {
+            *total += u128::from(amount);
+        }
+    }
+
+    fn subtract_from_totals(&mut self, node: &Node) {
+        self.eligible_count -= usize::from(node.takes_work());
+        self.overflow_count -= usize::from(node.is_overflow());
+        for (total, amount) in self.total_capacity.iter_mut().zip(capacity(node)) {
+            *total -= u128::from(amount);
+        }
+    }
+
+    /// The total CPUs, memory and GPUs of the nodes that accept work.
+    pub(crate) fn total_capacity(&self) -> Dominant {
+        self.total_capacity.map(|total| total.try_into().unwrap_or(u64::MAX))
+    }
+
+    /// Returns the slot of a node, or `None` if the node is disconnected or accepts no work.
     pub(crate) fn slot(&self, id: NodeId) -> Option<Slot> {
         self.slots.get(&id).copied()
     }
 
-    /// Whether any node may be a machine of a pool.
     pub(crate) fn has_pools(&self) -> bool {
         !self.pools.is_empty()
     }
 
-    /// Adds an idle machine that does not exist yet. No later plan may use this index.
-    pub(crate) fn imagine(&mut self, template: &Arc<Node>) -> Slot {
-        // It comes after all real nodes.
+    /// Adds an idle pool machine that does not exist yet. No sync removes such a machine, so the
+    /// index must be discarded after the current plan.
+    pub(crate) fn add_hypothetical_machine(&mut self, template: &Arc<Node>) {
+        // The made-up id sorts after the ids of all real nodes.
         let number = (u128::MAX << 32) + self.candidates.len() as u128;
         let id = NodeId::from_bytes(&number.to_be_bytes()).expect("16 bytes are an id");
+
         let slot = self.insert(id);
         let availability = NodeAvailability { has_offer: true, ..Default::default() };
         self.change(slot, |candidate| {
             candidate.reset(id, template, availability);
-            candidate.is_machine = true;
+            candidate.is_pool_machine = true;
         });
         self.ids.push((id, slot));
-        self.eligible += 1;
-        slot
+        self.eligible_count += 1;
     }
 
-    /// Whether every node that takes work is connected.
+    /// Whether every node that accepts work is connected.
     pub(crate) fn all_connected(&self) -> bool {
-        self.eligible == self.slots.len()
+        self.eligible_count == self.slots.len()
     }
 
-    /// Whether what has no room may overflow. A node that is not connected, as after a change of
-    /// the leader, may have room, so it is waited for until it is lost.
+    /// Whether overflow nodes may take work that fits nowhere else. They may not while a node is
+    /// disconnected, as after a change of leader, because that node may have free capacity.
     pub(crate) fn may_overflow(&self) -> bool {
-        self.overflow > 0 && self.all_connected()
+        self.overflow_count > 0 && self.all_connected()
     }
 
-    /// Changes a node on behalf of the current plan.
+    /// Changes a node for the current plan, and marks the node so that the next sync undoes the change.
     pub(crate) fn assign(&mut self, slot: Slot, change: impl FnOnce(&mut Candidate)) {
         let candidate = &mut self.candidates[slot];
-        if candidate.changed_in != self.plan {
-            candidate.changed_in = self.plan;
-            self.planned.push(candidate.id);
+        if candidate.changed_in_plan != self.plan_number {
+            candidate.changed_in_plan = self.plan_number;
+            self.changed_by_plan.push(candidate.id);
         }
         self.change(slot, change);
     }
 
-    /// Takes what the plan has placed, ordered by node id.
-    pub(crate) fn places(&mut self) -> Vec<Place> {
-        self.planned.sort_unstable();
-        let place = |id: &NodeId| {
-            let candidate = &mut self.candidates[*self.slots.get(id)?];
-            let node_id = id.to_bytes();
-            let epoch = candidate.node.epoch;
-            let picks = std::mem::take(&mut candidate.picks);
-            (!picks.is_empty()).then_some(Place { node_id, epoch, picks })
-        };
-        self.planned.iter().filter_map(place).collect()
+    /// Removes and returns the `Place` commands of the current plan, ordered by node id.
+    pub(crate) fn take_commands(&mut self) -> impl Iterator<Item = Place> {
+        self.changed_by_plan.sort_unstable();
+        let slots = self.changed_by_plan.iter().filter_map(|id| self.slots.get(id));
+        slots.filter_map(|slot| self.candidates[*slot].take_command())
     }
 
     /// Updates a node from the state and the input. Returns whether it was added or removed.
     fn refresh(&mut self, id: NodeId) -> bool {
         let node = self.state_nodes.get(&id).filter(|node| node.takes_work()).cloned();
-        let slot = self.slots.get(&id).copied();
-        match (node.zip(self.input_nodes.get(&id).copied()), slot) {
-            (Some((node, availability)), slot) => {
-                let at = slot.unwrap_or_else(|| self.insert(id));
-                self.change(at, |candidate| candidate.reset(id, &node, availability));
+        let availability = self.input_nodes.get(&id).copied();
+
+        match (node.zip(availability), self.slot(id)) {
+            (Some((node, availability)), known_slot) => {
+                let slot = known_slot.unwrap_or_else(|| self.insert(id));
+                self.change(slot, |candidate| candidate.reset(id, &node, availability));
                 let pool = node.labels.get(model::pool::LABEL);
-                self.candidates[at].is_machine = pool.is_some_and(|pool| self.pools.contains(pool));
-                slot.is_none()
+                self.candidates[slot].is_pool_machine =
+                    pool.is_some_and(|pool| self.pools.contains(pool));
+                known_slot.is_none()
             }
             (None, Some(slot)) => {
                 let from = self.candidates[slot].rank_keys();
@@ -199,7 +235,7 @@ impl Nodes {
     }
 }
 
-/// The node that a difference is about, and its values before and after.
+/// Splits a difference between two maps into the node's id, its old value and its new value.
 fn diff_parts<'a, V>(item: DiffItem<'a, 'a, NodeId, V>) -> (NodeId, Option<&'a V>, Option<&'a V>) {
     match item {
         DiffItem::Add(id, after) => (*id, None, Some(after)),
@@ -235,7 +271,8 @@ mod tests {
 
     #[test]
     fn sync_looks_only_at_changed_nodes() {
-        let (mut state, mut nodes) = (State::new(), Nodes::default());
+        let mut state = State::new();
+        let mut nodes = NodeIndex::default();
         apply(
             &mut state,
             Kind::CreateCluster(CreateCluster { cluster_id: vec![1; 16], incarnation: 1 }),

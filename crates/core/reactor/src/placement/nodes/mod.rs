@@ -1,5 +1,13 @@
-//! The index of the nodes.
+//! The nodes that can receive work, sorted for the placement policies.
+//!
+//! This index is the only data that the planner keeps between plans. It knows nothing about queued
+//! tasks or reservations.
 
-pub(crate) mod candidate;
-pub(crate) mod index;
-pub(crate) mod ranked;
+mod candidate;
+mod index;
+mod ranked;
+
+pub(super) use candidate::{Candidate, FreeKey, NodeKind, allocated_assignments};
+pub(super) use index::NodeIndex;
+pub use index::capacity;
+pub(super) use ranked::{NodeFilter, Slot};

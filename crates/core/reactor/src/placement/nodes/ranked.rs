@@ -1,14 +1,16 @@
-//! Nodes ordered by a key that changes while a plan places elements. Nodes with and without an
-//! offer are kept apart.
+//! A sorted set of nodes whose sort keys change while a plan places elements.
+//!
+//! Nodes that have made an offer (asked for work) are stored separately from the other nodes, so
+//! that the `pull` policy can iterate over them alone.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
-use std::collections::btree_set::Range;
+use std::collections::btree_set::{Iter, Range};
 
 use model::NodeId;
 
-/// The position of a node in the list of candidates. It depends on when the node was first seen, so
-/// the order of slots must decide nothing.
+/// The position of a node in the list of candidates. Slots depend on the order in which nodes were
+/// first seen, so no decision may depend on the order of slots.
 pub(crate) type Slot = usize;
 
 /// The sort key of a node, its id as a tie-breaker, and its slot.
@@ -44,7 +46,8 @@ impl<K: Ord + Copy> RankedNodes<K> {
             return;
         }
         if let Some((has_offer, key)) = from {
-            self.group_mut(has_offer).remove(&(key, id, slot));
+            let was_ranked = self.group_mut(has_offer).remove(&(key, id, slot));
+            debug_assert!(was_ranked, "a node's sort key changes only through the index");
         }
         if let Some((has_offer, key)) = to {
             self.group_mut(has_offer).insert((key, id, slot));
@@ -53,16 +56,11 @@ impl<K: Ord + Copy> RankedNodes<K> {
 
     /// The selected nodes in ascending order.
     pub(crate) fn nodes(&self, node_filter: NodeFilter) -> impl Iterator<Item = &Entry<K>> {
-        let offering = self.offering.iter().take(if node_filter == NodeFilter::NotOffering {
-            0
-        } else {
-            usize::MAX
-        });
-        let not_offering = self.not_offering.iter().take(if node_filter == NodeFilter::Offering {
-            0
-        } else {
-            usize::MAX
-        });
+        let (offering, not_offering) = match node_filter {
+            NodeFilter::All => (self.offering.iter(), self.not_offering.iter()),
+            NodeFilter::Offering => (self.offering.iter(), Iter::default()),
+            NodeFilter::NotOffering => (Iter::default(), self.not_offering.iter()),
+        };
         merged(offering, not_offering, Ordering::Less)
     }
 

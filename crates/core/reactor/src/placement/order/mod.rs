@@ -1,4 +1,7 @@
-//! Decides which task has the next turn.
+//! Decides which task has the next turn among the tasks of one priority: by fair share between
+//! owners, and by age within an owner. This module never looks at free capacity.
 
 pub mod standing;
-pub(crate) mod turns;
+mod turns;
+
+pub(super) use turns::{NextTurn, Turns};

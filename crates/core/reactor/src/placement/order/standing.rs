@@ -1,36 +1,33 @@
-//! Where an owner stands in fair share: the one with the lowest load goes next.
+//! Computes each owner's *load* for fair share. The owner with the lowest load has the next turn.
 //!
-//! The load is the owner's recent use of its dominant resource, as a part of what the cluster has of
-//! that, divided by the owner's weight. Placed elements count as if they had already run for as long as
-//! the owner's attempts usually do. Otherwise one plan would give all room to one owner.
+//! The load is the owner's recent usage of its dominant resource, divided by the cluster's capacity
+//! of that resource and by the owner's weight. Placed elements count as if they had already run for
+//! the owner's usual run time. Otherwise one plan would give all free capacity to one owner.
 
+use state_machine::State;
 use state_machine::sharing::{Dominant, dominant};
-use state_machine::{Node, State};
 
-/// How long the attempts of an owner are taken to run until one has ended, in milliseconds.
-const UNKNOWN_MS: u64 = 10_000;
+pub use crate::placement::nodes::capacity;
 
-/// What a node adds to the cluster.
-pub fn capacity(node: &Node) -> Dominant {
-    if node.takes_work() { dominant(node.capacity, &node.counted) } else { Dominant::default() }
-}
+/// The run time that is assumed for an owner's attempts until the first of them has ended.
+const USUAL_MS_DEFAULT: u64 = 10_000;
 
-/// The standing of an owner.
+/// The figures that determine an owner's position in fair share.
 #[derive(Clone, Copy, Debug)]
 pub struct Standing {
-    /// Its recent use.
+    /// The owner's recent usage: CPUs, memory and GPUs, each multiplied by milliseconds.
     pub used: Dominant,
-    /// Its weight.
+    /// The owner's weight. Twice the weight entitles an owner to twice the usage.
     pub weight: u32,
-    /// About how long its attempts run, in milliseconds.
-    pub(crate) usual_ms: u64,
-    /// What its placed elements have.
+    /// The average run time of the owner's recent attempts. Never zero.
+    pub(super) usual_ms: u64,
+    /// The resources of the owner's placed elements, including those of the current plan.
     held: Dominant,
-    capacity: Dominant,
+    cluster_capacity: Dominant,
 }
 
 impl Standing {
-    /// The standing of an owner in a cluster with this capacity.
+    /// Reads an owner's standing from the state, for a cluster with the given total capacity.
     pub fn new(state: &State, owner: &str, capacity: Dominant, now_ms: u64) -> Standing {
         let sharing = state.sharing();
         let account = sharing.account(owner, now_ms);
@@ -38,41 +35,54 @@ impl Standing {
         Standing {
             used: account.used,
             weight: sharing.weight(owner),
-            usual_ms: if account.usual_ms == 0 { UNKNOWN_MS } else { account.usual_ms },
+            usual_ms: if account.usual_ms == 0 { USUAL_MS_DEFAULT } else { account.usual_ms },
             held: dominant(held.resources, &held.counted),
-            capacity,
+            cluster_capacity: capacity,
         }
     }
 
-    /// The load, which is never negative.
+    /// Returns the owner's load: its weighted share of the cluster. The load is never negative.
     pub fn load(&self) -> f64 {
-        let expected =
-            |at: usize| self.used[at] as f64 + self.held[at] as f64 * self.usual_ms as f64;
-        self.largest_part([0, 1, 2].map(expected)).1 / f64::from(self.weight)
+        let expected_usage = std::array::from_fn(|resource| {
+            self.used[resource] as f64 + self.held[resource] as f64 * self.usual_ms as f64
+        });
+        let (_, share) = self.dominant_share(expected_usage);
+        share / f64::from(self.weight)
     }
 
-    /// The position of the resource of which it has used the largest part, and for how many
-    /// milliseconds that is all that the cluster has.
+    /// Returns the index of the owner's dominant resource, and the owner's usage of that resource,
+    /// expressed as milliseconds of using the whole cluster.
     pub fn dominant_use(&self) -> (usize, f64) {
-        self.largest_part(self.used.map(|used| used as f64))
+        self.dominant_share(self.used.map(|used| used as f64))
     }
 
-    /// About how many more elements of this size bring it to a load.
-    pub(crate) fn elements_until(&self, load: f64, each: Dominant) -> u64 {
-        let step = self.largest_part(each.map(|amount| amount as f64)).1 * self.usual_ms as f64;
-        ((load - self.load()) * f64::from(self.weight) / step).ceil() as u64
+    /// Estimates how many more elements of the given size raise the owner's load to `target_load`.
+    pub(super) fn elements_until(&self, target_load: f64, element_size: Dominant) -> u64 {
+        let (_, share) = self.dominant_share(element_size.map(|amount| amount as f64));
+        let usage_per_element = share * self.usual_ms as f64;
+        ((target_load - self.load()) * f64::from(self.weight) / usage_per_element).ceil() as u64
     }
 
-    pub(crate) fn place(&mut self, each: Dominant, count: u64) {
-        for (held, amount) in self.held.iter_mut().zip(each) {
+    pub(super) fn add_placed(&mut self, element_size: Dominant, count: u64) {
+        for (held, amount) in self.held.iter_mut().zip(element_size) {
             *held = held.saturating_add(amount.saturating_mul(count));
         }
     }
 
-    fn largest_part(&self, amounts: [f64; 3]) -> (usize, f64) {
-        let parts = (0..3)
-            .filter(|at| self.capacity[*at] > 0)
-            .map(|at| (at, amounts[at] / self.capacity[at] as f64));
-        parts.fold((0, 0.0), |most, next| if next.1 > most.1 { next } else { most })
+    /// Divides each amount by the cluster's capacity, and returns the largest share with its index.
+    fn dominant_share(&self, amounts: [f64; 3]) -> (usize, f64) {
+        let mut dominant_resource = 0;
+        let mut largest_share = 0.0;
+        for (resource, &capacity) in self.cluster_capacity.iter().enumerate() {
+            if capacity == 0 {
+                continue;
+            }
+            let share = amounts[resource] / capacity as f64;
+            if share > largest_share {
+                dominant_resource = resource;
+                largest_share = share;
+            }
+        }
+        (dominant_resource, largest_share)
     }
 }

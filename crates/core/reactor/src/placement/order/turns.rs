@@ -1,11 +1,11 @@
-//! The order in which a plan looks at the tasks of one priority.
+//! Hands out turns to the tasks of one priority.
 //!
-//! Each owner has a line of tasks, the older runs first, and the owner with the lowest load has the
-//! next turn. Without fair share there is one line for all. Shapes that could only use room which is
-//! kept for another task have a second round, in which each line goes on with its shortest tasks.
+//! Each owner has a queue with the oldest run first, and the owner with the lowest load has the next
+//! turn. Without fair share, all owners share one queue. For the backfill phase, the queues are
+//! refilled with the deferred shapes, normally with the shortest task first.
 //!
-//! Locks are no part of the load, so an owner with a low load could keep one from the others for ever.
-//! A task that has been passed for a lock once therefore goes before the next task that would pass it.
+//! Locks do not count as load, so an owner with a low load could keep a lock from the others forever.
+//! A task that was overtaken at a lock once therefore goes before the next task that needs that lock.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -14,191 +14,256 @@ use state_machine::queue::{QueuedTask, QueuedTasks};
 use state_machine::sharing::{Dominant, dominant};
 use state_machine::{Demand, Shape};
 
-use crate::placement::order::standing::Standing;
-use crate::placement::place::draft::Queued;
-use crate::placement::request::Request;
+use super::standing::Standing;
+use crate::placement::request::{QueueEntry, Request};
 
-/// A turn places at least this much work, in milliseconds. Short tasks that alternated one by one
-/// would each need a pick and an assignment of their own.
+/// The minimum total run time of the elements that one turn may place. If owners of very short tasks
+/// alternated after every element, each element would need its own entry in a command.
 const TURN_MS_MIN: u64 = 20;
 
-/// The next task of a shape.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Next {
-    /// Its guess and its timeout, if the shortest go first.
-    rank: (u64, u64),
-    task: QueuedTask,
-    timeout_ms: u64,
-    /// The position of its shape.
-    at: usize,
-}
-
-struct Line {
-    standing: Option<Standing>,
-    next: BinaryHeap<Reverse<Next>>,
-    /// The positions of the shapes for the second round.
-    later: Vec<usize>,
-}
-
+/// The order in which the tasks of one priority get their turns.
 pub(crate) struct Turns<'a> {
     shapes: Vec<(&'a Shape, &'a QueuedTasks)>,
-    lines: Vec<Line>,
-    /// The lines with tasks, by the bits of their load and by their next task.
-    order: BTreeSet<(u64, Next, usize)>,
-    /// While the shortest go first, the guess for each shape.
+    queues: Vec<OwnerQueue>,
+    /// The next task of each non-empty queue. The first entry normally has the next turn.
+    heads: BTreeSet<QueueHead>,
+    /// The guessed run time of each deferred shape. Set only while the shortest tasks go first.
     guesses_ms: Option<Vec<u64>>,
 }
 
-/// One task's turn.
+/// One task's chance to place elements.
 #[derive(Clone, Copy)]
 pub(crate) struct Turn<'a> {
-    pub(crate) queued: Queued<'a>,
-    /// How many elements it may place before it is another owner's turn.
-    pub(crate) most: u64,
-    position: (usize, usize),
+    pub(crate) entry: QueueEntry<'a>,
+    /// How many elements the task may place before another owner has a turn.
+    pub(crate) elements_max: u64,
+    queue_index: usize,
+    shape_index: usize,
 }
 
-/// How a shape goes on after a turn.
+/// Which task of a shape gets the shape's next turn.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Then {
-    /// With the same task.
-    Again,
-    /// With the next task.
-    Next,
-    /// With the first task of the next run.
+pub(crate) enum NextTurn {
+    /// The same task has more elements to try.
+    SameTask,
+    /// The next task of the shape is tried.
+    NextTask,
+    /// The remaining tasks of the current run are skipped, because the run is at its parallel limit.
     NextRun,
-    /// In the second round.
-    Later,
-    /// Not at all.
-    Done,
+    /// The shape gets no more turns until the backfill phase.
+    InBackfill,
+    /// The shape gets no more turns in this plan.
+    SkipShape,
+}
+
+/// The tasks of one owner, or of all owners if fair share is off.
+struct OwnerQueue {
+    /// The owner's position in fair share, or `None` if this is the only queue.
+    standing: Option<Standing>,
+    /// The next task of each of the owner's shapes.
+    shape_heads: BinaryHeap<Reverse<ShapeHead>>,
+    /// The indices of the shapes that wait for the backfill phase.
+    deferred_shapes: Vec<usize>,
+}
+
+/// The next task of an owner's queue. The order of the fields is the sort order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueHead {
+    /// The bits of the owner's load. Non-negative floats sort in the same order as their bits.
+    load_bits: u64,
+    next: ShapeHead,
+    queue_index: usize,
+}
+
+/// The next task of a shape. The order of the fields is the sort order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ShapeHead {
+    /// The task's estimated run time and timeout while the shortest tasks go first, otherwise zeros.
+    run_time_rank: (u64, u64),
+    task: QueuedTask,
+    timeout_ms: u64,
+    shape_index: usize,
 }
 
 impl<'a> Turns<'a> {
-    /// `shapes` are ordered by owner. `standing` is `None` if owners do not take turns.
+    /// Puts the shapes, which must be sorted by owner, into queue order.
     pub(crate) fn new(
         shapes: Vec<(&'a Shape, &'a QueuedTasks)>,
-        standing: impl Fn(&str) -> Option<Standing>,
+        fair_share: bool,
+        standing_of: impl Fn(&str) -> Standing,
     ) -> Turns<'a> {
-        let is_shared =
-            shapes.first().map(|first| &first.0.owner) != shapes.last().map(|last| &last.0.owner);
-        let mut lines: Vec<Line> = Vec::new();
-        for (at, (shape, tasks)) in shapes.iter().enumerate() {
-            if at == 0 || lines[0].standing.is_some() && shapes[at - 1].0.owner != shape.owner {
-                let standing = is_shared.then(|| standing(&shape.owner)).flatten();
-                lines.push(Line { standing, next: BinaryHeap::new(), later: Vec::new() });
+        debug_assert!(shapes.is_sorted_by_key(|(shape, _)| &shape.owner), "shapes sort by owner");
+        let first_owner = shapes.first().map(|(shape, _)| &shape.owner);
+        let last_owner = shapes.last().map(|(shape, _)| &shape.owner);
+        let has_queue_per_owner = fair_share && first_owner != last_owner;
+
+        let mut turns =
+            Turns { shapes, queues: Vec::new(), heads: BTreeSet::new(), guesses_ms: None };
+        for index in 0..turns.shapes.len() {
+            let owner = &turns.shape(index).owner;
+            if index == 0 || (has_queue_per_owner && *owner != turns.shape(index - 1).owner) {
+                turns.queues.push(OwnerQueue {
+                    standing: has_queue_per_owner.then(|| standing_of(owner)),
+                    shape_heads: BinaryHeap::new(),
+                    deferred_shapes: Vec::new(),
+                });
             }
-            let first = tasks.next_by_age(None).map(|(task, timeout_ms)| Next {
-                rank: (0, 0),
-                task,
-                timeout_ms,
-                at,
-            });
-            let line = lines.len() - 1;
-            lines[line].next.extend(first.map(Reverse));
+            turns.push_next_task(turns.queues.len() - 1, index, None);
         }
-        let mut turns = Turns { shapes, lines, order: BTreeSet::new(), guesses_ms: None };
-        (0..turns.lines.len()).for_each(|line| turns.enter(line));
+
+        for queue_index in 0..turns.queues.len() {
+            turns.update_head(queue_index);
+        }
         turns
     }
 
-    /// Takes the next turn of this round, which has to be given back with [`Turns::end`].
-    pub(crate) fn next(&mut self, was_passed: impl Fn(QueuedTask) -> bool) -> Option<Turn<'a>> {
-        let first = *self.order.first()?;
-        let passed = self
-            .older_with_lock(first.1.task, self.shapes[first.1.at].0)
-            .filter(|(_, next, _)| was_passed(next.task))
-            .min_by_key(|(_, next, _)| next.task);
-        let (_, Next { task, timeout_ms, at, .. }, line) =
-            self.order.take(&passed.unwrap_or(first))?;
-        self.lines[line].next.pop();
-        let shape = self.shapes[at].0;
-        let most = match (&self.lines[line].standing, self.order.first()) {
-            _ if passed.is_some() => 1,
-            (Some(own), Some((other, ..))) => {
-                let until_other = own.elements_until(f64::from_bits(*other), size(shape));
-                until_other.max(TURN_MS_MIN / own.usual_ms).max(1)
+    /// Returns the next turn of the current phase. The caller must pass the turn to
+    /// [`Turns::finish`] before asking for another.
+    pub(crate) fn next(&mut self, is_owed_a_lock: impl Fn(QueuedTask) -> bool) -> Option<Turn<'a>> {
+        let by_load = *self.heads.first()?;
+        let owed_a_lock = self
+            .older_heads_sharing_a_lock(by_load.next.task, self.shape(by_load.next.shape_index))
+            .filter(|head| is_owed_a_lock(head.next.task))
+            .min_by_key(|head| head.next.task);
+
+        let QueueHead { next, queue_index, .. } =
+            self.heads.take(&owed_a_lock.unwrap_or(by_load))?;
+        let popped = self.queues[queue_index].shape_heads.pop();
+        debug_assert!(popped == Some(Reverse(next)), "the head of a queue is its first task");
+
+        let ShapeHead { task, timeout_ms, shape_index, .. } = next;
+        let shape = self.shape(shape_index);
+        let elements_max =
+            if owed_a_lock.is_some() { 1 } else { self.fair_turn_size(queue_index, shape) };
+        let entry = QueueEntry { task, timeout_ms, shape };
+        Some(Turn { entry, elements_max, queue_index, shape_index })
+    }
+
+    /// Returns how many elements an owner may place before its load reaches that of the next owner.
+    fn fair_turn_size(&self, queue_index: usize, shape: &Shape) -> u64 {
+        let Some(standing) = &self.queues[queue_index].standing else { return u64::MAX };
+        let Some(next_owner) = self.heads.first() else { return u64::MAX };
+
+        let next_load = f64::from_bits(next_owner.load_bits);
+        let until_equal = standing.elements_until(next_load, element_size(shape));
+        until_equal.max(TURN_MS_MIN / standing.usual_ms).max(1)
+    }
+
+    /// Ends a turn: adds the placed elements to the owner's load, and queues the shape's next task.
+    pub(crate) fn finish(&mut self, turn: Turn<'a>, placed: u64, next: NextTurn) {
+        let Turn { entry, queue_index, shape_index, .. } = turn;
+        match next {
+            NextTurn::SameTask => {
+                self.push_task(queue_index, shape_index, entry.task, entry.timeout_ms)
             }
-            _ => u64::MAX,
-        };
-        Some(Turn { queued: Queued { task, timeout_ms, shape }, most, position: (line, at) })
+            NextTurn::NextTask => self.push_next_task(queue_index, shape_index, Some(entry)),
+            NextTurn::NextRun => {
+                let (run_id, _) = entry.task;
+                let end_of_run = QueueEntry { task: (run_id, u32::MAX), ..entry };
+                self.push_next_task(queue_index, shape_index, Some(end_of_run));
+            }
+            NextTurn::InBackfill => self.queues[queue_index].deferred_shapes.push(shape_index),
+            NextTurn::SkipShape => {}
+        }
+
+        if let Some(standing) = &mut self.queues[queue_index].standing {
+            standing.add_placed(element_size(entry.shape), placed);
+        }
+        self.update_head(queue_index);
     }
 
-    /// The tasks that this turn passes for a lock, if it places anything.
-    pub(crate) fn passed_by(&self, turn: Turn<'a>) -> impl Iterator<Item = QueuedTask> {
-        self.older_with_lock(turn.queued.task, turn.queued.shape).map(|(_, next, _)| next.task)
+    /// Makes each owner's shortest task go first in the backfill phase, instead of the oldest.
+    pub(crate) fn order_by_run_time(&mut self, guess_ms: impl Fn(&Shape) -> u64) {
+        let mut guesses_ms = vec![0; self.shapes.len()];
+        for &index in self.queues.iter().flat_map(|queue| &queue.deferred_shapes) {
+            guesses_ms[index] = guess_ms(self.shape(index));
+        }
+        self.guesses_ms = Some(guesses_ms);
     }
 
-    /// The lines whose next task is older than this one, and needs one of its locks.
-    fn older_with_lock(
-        &self,
-        task: QueuedTask,
-        shape: &'a Shape,
-    ) -> impl Iterator<Item = (u64, Next, usize)> {
-        let locks = Request::one(shape).locks();
-        let lines = (!locks.is_empty()).then_some(&self.order).into_iter().flatten();
-        lines.copied().filter(move |(_, next, _)| {
-            let other = Request::one(self.shapes[next.at].0).locks();
-            next.task < task && locks.iter().any(|(name, _)| other.get(name) > 0)
-        })
-    }
-
-    /// Ends a turn that has placed `count` elements.
-    pub(crate) fn end(&mut self, turn: Turn<'a>, count: u64, then: Then) {
-        let (line, at) = turn.position;
-        let Queued { task, timeout_ms, shape } = turn.queued;
-        let last = if then == Then::NextRun { (task.0, u32::MAX) } else { task };
-        let next = match then {
-            Then::Again => Some(self.ranked(at, (task, timeout_ms))),
-            Then::Next | Then::NextRun => self.after(at, Some((last, timeout_ms))),
-            Then::Later | Then::Done => None,
-        };
-        let own = &mut self.lines[line];
-        own.next.extend(next.map(Reverse));
-        own.later.extend((then == Then::Later).then_some(at));
-        own.standing.iter_mut().for_each(|own| own.place(size(shape), count));
-        self.enter(line);
-    }
-
-    /// Begins the second round. With a guess for each shape, the shortest tasks go first.
-    pub(crate) fn begin_second_round(&mut self, guess_ms: Option<impl Fn(&Shape) -> u64>) {
-        self.guesses_ms = guess_ms.map(|guess_ms| {
-            let mut all = vec![0; self.shapes.len()];
-            self.lines
-                .iter()
-                .flat_map(|line| &line.later)
-                .for_each(|at| all[*at] = guess_ms(self.shapes[*at].0));
-            all
-        });
-        for line in 0..self.lines.len() {
-            let later = std::mem::take(&mut self.lines[line].later);
-            self.lines[line].next =
-                later.into_iter().filter_map(|at| self.after(at, None)).map(Reverse).collect();
-            self.enter(line);
+    /// Refills the queues with the shapes that were deferred to the backfill phase.
+    pub(crate) fn begin_backfill(&mut self) {
+        debug_assert!(self.heads.is_empty(), "backfill begins after all turns in queue order");
+        for queue_index in 0..self.queues.len() {
+            for shape_index in std::mem::take(&mut self.queues[queue_index].deferred_shapes) {
+                self.push_next_task(queue_index, shape_index, None);
+            }
+            self.update_head(queue_index);
         }
     }
 
-    fn after(&self, at: usize, last: Option<(QueuedTask, u64)>) -> Option<Next> {
-        let tasks = self.shapes[at].1;
-        let next = match self.guesses_ms {
-            Some(_) => tasks.next_by_timeout(last),
-            None => tasks.next_by_age(last.map(|(task, _)| task)),
+    /// Returns the older tasks of other owners that lose a lock if this turn places an element.
+    pub(crate) fn overtaken_at_lock(&self, turn: Turn<'a>) -> impl Iterator<Item = QueuedTask> {
+        self.older_heads_sharing_a_lock(turn.entry.task, turn.entry.shape)
+            .map(|head| head.next.task)
+    }
+
+    /// Returns the heads of the queues whose next task is older than `task` and needs one of its locks.
+    fn older_heads_sharing_a_lock(
+        &self,
+        task: QueuedTask,
+        shape: &'a Shape,
+    ) -> impl Iterator<Item = QueueHead> {
+        let locks = Request::for_shape(shape).locks();
+        // Most tasks need no locks, and their turns should not scan all owners.
+        let heads = if locks.is_empty() { Default::default() } else { self.heads.iter() };
+
+        heads.copied().filter(move |head| {
+            let other_locks = Request::for_shape(self.shape(head.next.shape_index)).locks();
+            head.next.task < task && locks.iter().any(|(name, _)| other_locks.get(name) > 0)
+        })
+    }
+
+    /// Queues the shape's task that follows `previous`, or its first task if `previous` is `None`.
+    fn push_next_task(
+        &mut self,
+        queue_index: usize,
+        shape_index: usize,
+        previous: Option<QueueEntry<'_>>,
+    ) {
+        let (_, tasks) = self.shapes[shape_index];
+        let next = if self.guesses_ms.is_some() {
+            tasks.next_by_timeout(previous.map(|entry| (entry.task, entry.timeout_ms)))
+        } else {
+            tasks.next_by_age(previous.map(|entry| entry.task))
         };
-        Some(self.ranked(at, next?))
+
+        if let Some((task, timeout_ms)) = next {
+            self.push_task(queue_index, shape_index, task, timeout_ms);
+        }
     }
 
-    fn ranked(&self, at: usize, (task, timeout_ms): (QueuedTask, u64)) -> Next {
-        let rank =
-            self.guesses_ms.as_ref().map_or((0, 0), |all| (all[at].min(timeout_ms), timeout_ms));
-        Next { rank, task, timeout_ms, at }
+    fn push_task(
+        &mut self,
+        queue_index: usize,
+        shape_index: usize,
+        task: QueuedTask,
+        timeout_ms: u64,
+    ) {
+        let run_time_rank = match &self.guesses_ms {
+            Some(guesses_ms) => (guesses_ms[shape_index].min(timeout_ms), timeout_ms),
+            None => (0, 0),
+        };
+        let head = ShapeHead { run_time_rank, task, timeout_ms, shape_index };
+        self.queues[queue_index].shape_heads.push(Reverse(head));
     }
 
-    fn enter(&mut self, at: usize) {
-        let line = &self.lines[at];
-        let load = line.standing.map_or(0.0, |standing| standing.load());
-        self.order.extend(line.next.peek().map(|next| (load.to_bits(), next.0, at)));
+    /// Lets the first task of a queue compete for the next turn, at its owner's current load.
+    fn update_head(&mut self, queue_index: usize) {
+        let queue = &self.queues[queue_index];
+        let Some(&Reverse(next)) = queue.shape_heads.peek() else { return };
+
+        let load = queue.standing.map_or(0.0, |standing| standing.load());
+        debug_assert!(load >= 0.0, "only non-negative loads sort like their bits");
+        self.heads.insert(QueueHead { load_bits: load.to_bits(), next, queue_index });
+    }
+
+    fn shape(&self, index: usize) -> &'a Shape {
+        self.shapes[index].0
     }
 }
 
-fn size(shape: &Shape) -> Dominant {
+/// Returns the CPUs, memory and GPUs of one element of the shape.
+fn element_size(shape: &Shape) -> Dominant {
     dominant(shape.wants, Demand::of(shape).counted())
 }

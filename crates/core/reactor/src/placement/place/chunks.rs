@@ -1,62 +1,70 @@
-//! Splits the queued elements of a task into chunks that may be placed on one node. An element that
-//! has been tried before is a chunk of its own, because it prefers another node than its last.
+//! Splits the queued elements of a task into *chunks* of consecutive, interchangeable elements.
+//!
+//! Each retry is a separate chunk, because it avoids the node of its previous attempt and may need
+//! more memory.
 
 use model::NodeId;
 use proto::record::Range;
 use state_machine::TaskRun;
 
-pub(crate) struct Chunks<'a> {
+pub(super) struct Chunks<'a> {
     task: &'a TaskRun,
     /// The next ordinal to look at. `None` after the largest possible ordinal.
     from: Option<u32>,
 }
 
-/// Consecutive ordinals.
-pub(crate) struct Chunk {
+/// A range of queued elements that one request can place.
+pub(super) struct Chunk {
     first: u32,
-    /// One past the last ordinal.
+    /// The ordinal after the chunk's last element.
     end: u64,
-    /// The node of the previous attempt, for a chunk of one element.
-    pub(crate) last_node: Option<NodeId>,
+    /// The node of the previous attempt, if the chunk is a retry.
+    pub(super) last_node: Option<NodeId>,
 }
 
 impl<'a> Chunks<'a> {
-    /// The chunks from this ordinal on.
-    pub(crate) fn new(task: &'a TaskRun, from: u32) -> Chunks<'a> {
+    /// Iterates over the task's queued elements, starting at ordinal `from`.
+    pub(super) fn new(task: &'a TaskRun, from: u32) -> Chunks<'a> {
         Chunks { task, from: Some(from) }
     }
 
-    /// Returns the next chunk, with at most `most` elements. `None` at the end, or if `most` is 0.
-    pub(crate) fn next(&mut self, most: u64) -> Option<Chunk> {
-        let from = self.from.filter(|_| most > 0)?;
+    /// Returns the next chunk of up to `len_max` elements, or `None` if the chunk would be empty.
+    pub(super) fn next(&mut self, len_max: u64) -> Option<Chunk> {
+        if len_max == 0 {
+            return None;
+        }
+        let from = self.from?;
         let range = self.task.queued.ranges_from(from).next()?;
         let first = (*range.start()).max(from);
-        let tried = self.task.retry_state.range(first..=*range.end()).next();
-        let (last, last_node) = match tried {
+
+        let next_retry = self.task.retry_state.range(first..=*range.end()).next();
+        let (last, last_node) = match next_retry {
             Some((ordinal, retry_state)) if *ordinal == first => (first, Some(retry_state.node)),
             Some((ordinal, _)) => (ordinal - 1, None),
             None => (*range.end(), None),
         };
-        let end = (u64::from(last) + 1).min(u64::from(first) + most);
+
+        let end = (u64::from(last) + 1).min(u64::from(first) + len_max);
         self.from = u32::try_from(end).ok();
         Some(Chunk { first, end, last_node })
     }
 }
 
 impl Chunk {
-    pub(crate) fn first(&self) -> u32 {
+    pub(super) fn first(&self) -> u32 {
         self.first
     }
 
-    pub(crate) fn len(&self) -> u64 {
+    pub(super) fn len(&self) -> u64 {
         self.end - u64::from(self.first)
     }
 
     /// Removes `count` elements from the front and returns them.
-    pub(crate) fn split(&mut self, count: u64) -> Range {
+    pub(super) fn split(&mut self, count: u64) -> Range {
+        debug_assert!((1..=self.len()).contains(&count), "only the chunk's elements are placed");
         let end = u64::from(self.first) + count;
         let range = Range { first: self.first, last: (end - 1) as u32 };
-        // This overflows only after the largest possible ordinal, when the chunk is empty.
+        // The conversion fails only after the largest possible ordinal, when the chunk is empty.
         self.first = u32::try_from(end).unwrap_or(u32::MAX);
         range
     }

@@ -1,106 +1,103 @@
 //! Distributes interchangeable elements among the nodes.
 //!
-//! The policy chooses a node and how many elements go there, and is asked again until all are
-//! placed or no node fits. Then the remaining elements are prefetched, if their job allows that.
-//! Nodes for overflow come last.
+//! The task's policy chooses a node and a number of elements, and is asked again until all elements
+//! are placed or no node has capacity. The remaining elements are prefetched on busy nodes if their
+//! job allows that, or else go to overflow nodes.
 
 use model::{NodeId, Policy};
 
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::nodes::ranked::{NodeFilter, Slot};
-use crate::placement::place::prefetch;
-use crate::placement::policies::pack;
-use crate::placement::policies::pull;
-use crate::placement::policies::random;
-use crate::placement::policies::round_robin;
-use crate::placement::policies::spread;
+use super::prefetch;
+use crate::placement::capacity::Candidates;
+use crate::placement::nodes::Slot;
+use crate::placement::policies::{self, NodeChoice};
 use crate::placement::request::Request;
 
-/// Consecutive elements that go to one node.
+/// A number of consecutive elements that go to one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Portion {
-    pub(crate) slot: Slot,
+pub(super) struct Portion {
+    pub(super) slot: Slot,
     node: NodeId,
-    pub(crate) count: u64,
-    pub(crate) prefetched: bool,
+    pub(super) count: u64,
+    pub(super) prefetched: bool,
 }
 
-/// Whether one of these elements can be placed or prefetched anywhere.
-pub(crate) fn has_room(candidates: &Candidates<'_>, request: &Request<'_>) -> bool {
+/// Whether one of the requested elements can start or be prefetched on some node.
+pub(super) fn can_place_one(candidates: &Candidates<'_>, request: &Request<'_>) -> bool {
     let can_allocate = candidates.fits(request, candidates.node_filter(request)).next().is_some();
-    can_allocate || prefetch::next(candidates, request).is_some()
+    can_allocate || prefetch::choose(candidates, request).is_some()
 }
 
-/// Places as many elements as possible, in order.
-pub(crate) fn distribute<'a>(
+/// Allocates or prefetches as many of the requested elements as possible, and returns their nodes.
+pub(super) fn distribute<'a>(
     candidates: &mut Candidates<'a>,
     mut request: Request<'a>,
 ) -> Vec<Portion> {
     let policy = request.demand.placement.policy;
     let mut portions = Vec::new();
+
     while request.count > 0 {
-        let Some(portion) = next(candidates, &request) else { break };
-        let Portion { slot, node, count, prefetched } = portion;
-        if prefetched {
-            candidates.prefetch(slot, count);
+        let Some(portion) = next_portion(candidates, &request) else { break };
+        debug_assert!(
+            (1..=request.count).contains(&portion.count),
+            "a policy chooses at least one element, and no more than were requested"
+        );
+
+        if portion.prefetched {
+            candidates.prefetch(portion.slot, portion.count);
         } else {
-            candidates.allocate(slot, &request, count);
-            candidates.turn =
-                if policy == Policy::RoundRobin { Some(node) } else { candidates.turn };
+            candidates.allocate(portion.slot, &request, portion.count);
+            if policy == Policy::RoundRobin {
+                candidates.round_robin_last = Some(portion.node);
+            }
         }
-        // Saturates only after the largest possible ordinal, when nothing is left.
-        request.first = request.first.saturating_add(count as u32);
-        request.count -= count;
+
+        // The sum saturates only after the largest possible ordinal, when no element is left.
+        request.first_ordinal = request.first_ordinal.saturating_add(portion.count as u32);
+        request.count -= portion.count;
         portions.push(portion);
     }
+
     match policy {
         Policy::RoundRobin | Policy::Random => portions,
-        // These policies do not care which element goes where, so neighbours can stay together.
-        Policy::Pull | Policy::Spread | Policy::Pack => merge_neighbours(portions),
+        // These policies decide only how many elements a node gets. Giving each node one range of
+        // elements keeps the commands small.
+        Policy::Pull | Policy::Spread | Policy::Pack => merge_by_node(portions),
     }
 }
 
-/// Chooses the next portion: another node than that of the previous attempt if there is one, and a
-/// node that the task prefers.
-fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<Portion> {
-    let portion = |(slot, count): (Slot, u64), prefetched| {
-        let node = candidates.nodes.candidates[slot].id;
-        Portion { slot, node, count, prefetched }
+/// Chooses the next node: one with free capacity, else one to prefetch on, else an overflow node.
+fn next_portion(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<Portion> {
+    let portion = |NodeChoice { slot, count }, prefetched| {
+        Some(Portion { slot, node: candidates.get(slot).id, count, prefetched })
     };
-    if let Some(found) = request.by_preference().find_map(|one| choose(candidates, &one)) {
-        return Some(portion(found, false));
+    let by_policy = |variant| policies::choose(candidates, &variant);
+    let by_backlog = |variant| prefetch::choose(candidates, &variant);
+
+    if let Some(choice) = request.by_preference().find_map(by_policy) {
+        return portion(choice, false);
     }
-    if let Some(found) = request.by_preference().find_map(|one| prefetch::next(candidates, &one)) {
-        return Some(portion(found, true));
+    if let Some(choice) = request.by_preference().find_map(by_backlog) {
+        return portion(choice, true);
     }
-    overflow(candidates, request).map(|found| portion(found, false))
+
+    // Overflow nodes cost money, so wait if a normal node has capacity and will soon ask for work.
+    let on_any_node = Request { avoid: None, ..*request };
+    if !candidates.nodes.may_overflow() || candidates.can_allocate(&on_any_node) {
+        return None;
+    }
+    let overflowing = Request { may_overflow: true, ..*request };
+    portion(overflowing.by_preference().find_map(by_policy)?, false)
 }
 
-/// A node for overflow, unless another has room and will soon ask for work.
-fn overflow(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    let anywhere = Request { avoid: None, ..*request };
-    let is_full = || candidates.fits(&anywhere, NodeFilter::All).next().is_none();
-    (candidates.nodes.may_overflow() && is_full()).then_some(())?;
-    Request { overflows: true, ..*request }.by_preference().find_map(|one| choose(candidates, &one))
-}
-
-fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    match request.demand.placement.policy {
-        Policy::Pull => pull::next(candidates, request),
-        Policy::Spread => spread::next(candidates, request),
-        Policy::Pack => pack::fullest(candidates, request),
-        Policy::RoundRobin => round_robin::next(candidates, request),
-        Policy::Random => random::next(candidates, request),
-    }
-}
-
-/// Merges the portions of each node, separately for placed and prefetched elements.
-fn merge_neighbours(mut portions: Vec<Portion>) -> Vec<Portion> {
+/// Merges the portions of each node, separately for allocated and prefetched elements.
+fn merge_by_node(mut portions: Vec<Portion>) -> Vec<Portion> {
     portions.sort_unstable_by_key(|portion| (portion.prefetched, portion.node));
-    portions.dedup_by(|next, portion| {
-        let same = (next.prefetched, next.slot) == (portion.prefetched, portion.slot);
-        portion.count += if same { next.count } else { 0 };
-        same
+    portions.dedup_by(|next, merged| {
+        let is_same = next.prefetched == merged.prefetched && next.slot == merged.slot;
+        if is_same {
+            merged.count += next.count;
+        }
+        is_same
     });
     portions
 }

@@ -1,431 +1,381 @@
-//! Places elements of one task, as far as its run, its locks and its owner's quota allow.
+//! The unfinished plan: the placements so far, and the progress of each task that has had a turn.
+//!
+//! The state does not change while a plan is made. Code that needs to know what is still queued or
+//! still free must therefore ask the draft, not the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{NodeId, RunId};
-use proto::record::{Pick, Range, RejectUnplaceable};
+use model::RunId;
+use proto::record::RejectUnplaceable;
 use state_machine::queue::QueuedTask;
-use state_machine::{Demand, Run, Shape, State};
+use state_machine::{Demand, Run, State, TaskRun};
 
-use crate::placement::capacity::allowance::Limits;
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::estimate::Lasts;
+use super::chunks::Chunks;
+use super::distribute;
+use super::gang::{self, PlacedGang};
+use crate::placement::capacity::{Allowances, Candidates};
+use crate::placement::estimate::RunTime;
 use crate::placement::input::PlacementInput;
-use crate::placement::nodes::candidate::Candidate;
-use crate::placement::nodes::ranked::Slot;
-use crate::placement::place::chunks::Chunks;
-use crate::placement::place::distribute;
-use crate::placement::place::gang;
-use crate::placement::place::when_full;
-use crate::placement::request::{KeptRoom, Request};
+use crate::placement::nodes::Slot;
+use crate::placement::output::Plan;
+use crate::placement::request::{QueueEntry, Request, ReservationMode};
 
-/// The most elements placed by one plan, or `ELEMENTS_MAX_PER_NODE` times the number of nodes if
-/// that is more. The second limit spreads the fixed cost of a placement over several elements, also
-/// in large clusters.
+/// The maximum number of elements that one plan places, except in very large clusters.
 const ELEMENTS_MAX: u64 = 4096;
+/// In very large clusters, a plan may place this many elements per node instead, so that several
+/// elements still share the fixed cost of each node's command.
 const ELEMENTS_MAX_PER_NODE: u64 = 4;
-/// The most tasks that one plan examines in full.
+/// The maximum number of tasks that one plan tries to place.
 const TASKS_MAX: usize = 4096;
-/// The most tasks of which one plan rejects elements.
-const REJECTED_MAX: usize = 1024;
-/// The most chunks of one task that a turn places.
-const CHUNKS_MAX: usize = 1024;
 
-/// A task in the queue.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Queued<'a> {
-    pub(crate) task: QueuedTask,
-    pub(crate) timeout_ms: u64,
-    pub(crate) shape: &'a Shape,
-}
-
-/// Why a task has no more elements placed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Placed {
-    /// Everything that may be placed now is placed.
-    All,
-    /// It has placed as many as it was allowed to.
-    Turn,
-    /// The next element gets no room.
-    NoRoom,
-    /// It would exceed the quota of its owner, or cannot get its locks.
-    Limited,
-}
-
-/// How far a plan has got with a task that has had a turn.
-#[derive(Clone, Copy, Default)]
-struct Cursor {
-    from: u32,
-    placed: u64,
-    /// The elements that attempts are being stopped for.
-    served: u64,
-    /// Elements that need more memory than the others are left out if they cannot start.
-    skips_raised: bool,
-}
-
-/// What a plan has placed so far.
-pub(crate) struct Picks<'a> {
+/// The placements that a plan has made so far, and the resources that remain.
+pub(crate) struct Draft<'a> {
     pub(crate) state: &'a State,
     pub(crate) input: &'a PlacementInput,
     pub(crate) candidates: Candidates<'a>,
-    pub(crate) gangs: Vec<gang::PlacedGang>,
-    pub(crate) rejected: Vec<RejectUnplaceable>,
-    pub(crate) limits: Limits<'a>,
-    /// How many more elements may be placed of the runs that have a limit, as far as examined.
-    room_in_runs: BTreeMap<RunId, u64>,
+    pub(crate) allowances: Allowances<'a>,
+    pub(super) gangs: Vec<PlacedGang>,
+    pub(super) rejected: Vec<RejectUnplaceable>,
+    /// For each examined run with a parallel limit, how many more elements the limit allows.
+    parallel_left: BTreeMap<RunId, u64>,
     cursors: BTreeMap<QueuedTask, Cursor>,
-    /// The placed elements of tasks that run on each node, which do not follow a cursor.
-    on_their_nodes: BTreeSet<(QueuedTask, u32)>,
-    /// How many more elements may be placed.
-    pub(crate) left: u64,
-    /// How many more tasks may be examined.
-    tasks_left: usize,
+    /// The placed elements of tasks that run on each node. These elements can be placed in any
+    /// order, so a cursor cannot track them.
+    placed_pinned: BTreeSet<(QueuedTask, u32)>,
+    /// How many more elements this plan may place.
+    pub(crate) element_budget: u64,
+    /// How many more tasks this plan may try to place.
+    task_budget: usize,
 }
 
-impl<'a> Picks<'a> {
-    pub(crate) fn new(candidates: Candidates<'a>, input: &'a PlacementInput) -> Picks<'a> {
+/// The plan's progress through the elements of one task.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Cursor {
+    pub(super) next_ordinal: u32,
+    pub(super) placed: u64,
+    /// The number of elements for which other attempts are being preempted.
+    promised: u64,
+    /// Whether to skip retries with raised memory that cannot start, so that they do not hold up
+    /// the task's smaller elements.
+    pub(super) skips_raised: bool,
+}
+
+impl<'a> Draft<'a> {
+    pub(crate) fn new(candidates: Candidates<'a>, input: &'a PlacementInput) -> Draft<'a> {
         let state = candidates.state;
-        Picks {
+        let node_count = candidates.nodes.ids.len() as u64;
+        Draft {
             state,
             input,
+            candidates,
+            allowances: Allowances::new(state),
             gangs: Vec::new(),
             rejected: Vec::new(),
-            limits: Limits::new(state),
-            room_in_runs: BTreeMap::new(),
+            parallel_left: BTreeMap::new(),
             cursors: BTreeMap::new(),
-            on_their_nodes: BTreeSet::new(),
-            left: ELEMENTS_MAX.max(ELEMENTS_MAX_PER_NODE * candidates.nodes.ids.len() as u64),
-            tasks_left: TASKS_MAX,
-            candidates,
+            placed_pinned: BTreeSet::new(),
+            element_budget: ELEMENTS_MAX.max(ELEMENTS_MAX_PER_NODE * node_count),
+            task_budget: TASKS_MAX,
         }
     }
 
-    /// Whether the plan is as large as it may be.
+    /// Turns the placements and rejections into a plan.
+    pub(crate) fn into_plan(self) -> Plan {
+        let mut plan = Plan {
+            rejected: self.rejected,
+            again_ms: self.candidates.replan.due_ms(),
+            turn: self.candidates.round_robin_last,
+            ..Plan::default()
+        };
+
+        for gang in self.gangs {
+            plan.places_before_gangs.push(gang.earlier_places.len());
+            plan.places.extend(gang.earlier_places);
+            plan.gangs.push(gang.command);
+        }
+        plan.places.extend(self.candidates.nodes.take_commands());
+        plan
+    }
+
+    /// Whether the plan has reached its maximum number of elements or of tasks.
     pub(crate) fn is_full(&self) -> bool {
-        self.left == 0 || self.tasks_left == 0
+        self.element_budget == 0 || self.task_budget == 0
     }
 
-    /// Whether any element of a task is on a node, or placed by the plan.
-    pub(crate) fn has_begun(&self, task: QueuedTask) -> bool {
-        let run = self.state.runs().touched(task.0);
-        self.placed(task) > 0 || run.is_some_and(|run| !run.tasks[task.1 as usize].live.is_empty())
-    }
+    /// Whether the nodes can take one element of the request, or the whole gang. Quotas and locks
+    /// are not checked.
+    pub(crate) fn has_capacity(&mut self, request: &Request<'a>) -> bool {
+        self.candidates.count_unoffered_capacity(request.shape);
+        let request = Request { may_overflow: true, ..*request };
 
-    /// How many elements of a task the plan has placed.
-    pub(crate) fn placed(&self, task: QueuedTask) -> u64 {
-        self.cursor(task).placed
-    }
-
-    /// The same for all tasks that have any.
-    pub(crate) fn all_placed(&self) -> BTreeMap<QueuedTask, u64> {
-        self.cursors
-            .iter()
-            .map(|(task, cursor)| (*task, cursor.placed))
-            .filter(|(_, placed)| *placed > 0)
-            .collect()
-    }
-
-    fn cursor(&self, task: QueuedTask) -> Cursor {
-        self.cursors.get(&task).copied().unwrap_or_default()
-    }
-
-    /// Whether no more of a task may be placed, whatever room there is.
-    pub(crate) fn is_done(&mut self, Queued { task, shape, .. }: Queued<'_>) -> bool {
-        // A task can come up more than once.
-        let Cursor { placed, served, .. } = self.cursor(task);
-        let seen = (placed + served > 0).then(|| self.state.run(task.0)).flatten();
-        let is_placed = seen.is_some_and(|run| self.waiting(&run, task) == 0);
-        is_placed || self.room_in_run(task.0) < shape.at_once() || self.awaits_list(task)
-    }
-
-    /// Whether a run has as many elements placed as it may.
-    pub(crate) fn is_run_full(&self, id: RunId) -> bool {
-        self.room_in_runs.get(&id) == Some(&0)
-    }
-
-    /// Whether a request could be placed anywhere, as far as room goes.
-    pub(crate) fn has_room(&mut self, request: &Request<'a>) -> bool {
-        self.candidates.count_others_capacity(request.shape);
-        let request = Request { overflows: true, ..*request };
-        match request.shape.gang {
-            // A gang that may use kept room goes there first, so it has its turn with the others that do.
-            Some(_)
-                if request.kept_room == KeptRoom::Avoided && self.is_any_kept_from(&request) =>
-            {
-                false
+        if let Some(gang) = request.shape.gang {
+            // Gangs prefer reserved nodes, so a gang that could use one waits for the backfill phase.
+            if request.mode == ReservationMode::Avoid && self.fits_in_reserved_capacity(&request) {
+                return false;
             }
-            Some(members) => gang::lacking(&self.candidates, &request, members) == 0,
-            None if request.shape.each_node.is_some() => self.candidates.can_allocate(&request),
-            None => distribute::has_room(&self.candidates, &request),
+            return gang::unplaceable_members(&self.candidates, &request, gang) == 0;
         }
+        if request.shape.each_node.is_some() {
+            return self.candidates.can_allocate(&request);
+        }
+        distribute::can_place_one(&self.candidates, &request)
     }
 
-    fn is_any_kept_from(&self, request: &Request<'_>) -> bool {
+    /// Whether an element fits on a reserved node by using a resource that the reservation waits for.
+    fn fits_in_reserved_capacity(&self, request: &Request<'_>) -> bool {
         let amounts = request.demand.amounts();
-        let nodes = &self.candidates.nodes.candidates;
-        let mut holds = self.candidates.holds.iter();
-        holds.any(|(slot, hold)| {
-            hold.scarce.is_in(&amounts) && nodes[slot].room().fit(&request.demand, 1).is_ok()
+        self.candidates.reserved.iter().any(|(slot, reserved)| {
+            reserved.bottleneck.is_used_by(&amounts)
+                && self.candidates.get(slot).fits_now(&request.demand)
         })
     }
 
-    /// How many of the requested elements their quota and their locks allow.
-    pub(crate) fn allowed(&mut self, request: &Request<'a>) -> u64 {
-        self.limits.fit_count(request, &self.candidates.holds, self.candidates.now_ms)
-    }
+    /// Returns how many elements the request's quota and locks allow. If they allow none, this also
+    /// requests a new plan for when the request might overtake the claims in its way.
+    pub(crate) fn allowed_count(&mut self, request: &Request<'a>) -> u64 {
+        let now_ms = self.candidates.now_ms;
+        let Some(allowance) = self.allowances.after_claims(request, now_ms) else {
+            return u64::MAX;
+        };
 
-    /// The request for the next element of a task, which may need more than its shape.
-    pub(crate) fn next_request(&self, queued: Queued<'a>) -> Request<'a> {
-        if let Some((ordinal, _, node)) = self.unplaced_with_nodes(queued).into_iter().next() {
-            return self.request_on(queued, ordinal, node);
-        }
-        let from = self.cursor(queued.task).from;
-        let run = self.state.runs().touched(queued.task.0);
-        let first =
-            run.and_then(|run| Chunks::new(&run.tasks[queued.task.1 as usize], from).next(1));
-        self.request(queued, first.map_or(from, |chunk| chunk.first()))
-    }
-
-    /// Lets a task go on without the elements that need more memory and cannot start. Returns whether
-    /// that is news.
-    pub(crate) fn skip_raised(&mut self, task: QueuedTask) -> bool {
-        !std::mem::replace(&mut self.cursors.entry(task).or_default().skips_raised, true)
-    }
-
-    /// Places up to `most` elements of a task that is not done, or a whole gang.
-    pub(crate) fn place(&mut self, queued: Queued<'a>, most: u64, kept_room: KeptRoom) -> Placed {
-        let Queued { task, shape, .. } = queued;
-        self.tasks_left -= usize::from(!self.cursors.contains_key(&task) && self.tasks_left > 0);
-        if shape.each_node.is_some() {
-            return self.place_on_each_node(queued, most, kept_room);
-        }
-        let request = Request { kept_room, ..self.next_request(queued) };
-        // Most tasks that cannot start are turned away before their run is decoded.
-        if !self.cursors.entry(task).or_default().skips_raised {
-            match (self.allowed(&request), self.has_room(&request)) {
-                (0, _) => return Placed::Limited,
-                (_, false) => return Placed::NoRoom,
-                _ => {}
+        let count = allowance.fit_count(request);
+        if count == 0 {
+            for claim in self.allowances.claims_against(request, now_ms) {
+                self.candidates.replan.request_after_refusal(&claim.window, request.run_time);
             }
         }
-        let Some(run) = self.state.run(task.0) else { return Placed::All };
-        if let Some(members) = shape.gang {
-            let Some(placed) = gang::place(&mut self.candidates, &request, members) else {
-                return Placed::NoRoom;
-            };
-            self.gangs.push(placed);
-            self.count(&request, shape.at_once());
-            return Placed::All;
+        count
+    }
+}
+
+/// Builds the requests for the elements of a task.
+impl<'a> Draft<'a> {
+    /// Returns the request for the task's first element that this plan has not placed yet.
+    pub(crate) fn next_request(&self, entry: QueueEntry<'a>) -> Request<'a> {
+        if let Some(&(ordinal, slot)) = self.unplaced_pinned_elements(entry).first() {
+            return self.pinned_request(entry, ordinal, slot);
         }
-        let waiting = self.waiting(&run, task);
-        let before = self.placed(task);
-        let result = self.place_chunks(&run, queued, kept_room, waiting.min(most).min(self.left));
-        let has_more = self.placed(task) - before == most && most < waiting;
-        result.unwrap_or(if has_more { Placed::Turn } else { Placed::All })
+
+        let from = self.cursor(entry.task).next_ordinal;
+        let chunk = self.decoded_task(entry.task).and_then(|task| Chunks::new(task, from).next(1));
+        self.request_for(entry, chunk.map_or(from, |chunk| chunk.first()))
     }
 
-    /// The elements of a task that runs on each node, with their nodes, if those take work and could ever run them.
-    fn unplaced_with_nodes(
-        &self,
-        Queued { task, shape, .. }: Queued<'a>,
-    ) -> Vec<(u32, Slot, NodeId)> {
-        let Some(run) = shape.each_node.and_then(|_| self.state.run(task.0)) else {
-            return Vec::new();
+    /// Returns the request for one element, which may need more memory than its shape if it is a retry.
+    pub(super) fn request_for(&self, entry: QueueEntry<'a>, ordinal: u32) -> Request<'a> {
+        let QueueEntry { task, timeout_ms, shape } = entry;
+        let (run_id, position) = task;
+        let mut request = Request {
+            run: run_id,
+            position,
+            first_ordinal: ordinal,
+            run_time: RunTime::of(self.state, self.candidates.now_ms, shape, task, timeout_ms),
+            mode: ReservationMode::Backfill,
+            // Prefetching counts as placing, so it would end the task's reservation.
+            may_prefetch: shape.each_node.is_none()
+                && self.state.sharing().reservation(task).is_none(),
+            may_overflow: false,
+            ..Request::for_shape(shape)
         };
-        let suits =
-            |(_, one): &(Slot, &Candidate)| one.empty_room().fit(&Demand::of(shape), 1).is_ok();
-        let nodes = self
-            .candidates
-            .all()
-            .filter(suits)
-            .map(|(slot, one)| (one.node.name.as_str(), (slot, one.id)));
-        let nodes = BTreeMap::from_iter(nodes);
-        let spec = &run.spec.tasks[task.1 as usize];
-        let with_node =
-            |ordinal| nodes.get(spec.node_of(ordinal)?).map(|(slot, id)| (ordinal, *slot, *id));
-        let queued = run.tasks[task.1 as usize].queued.iter();
+
+        // A run that is still encoded has had no attempts, so its shape describes it fully.
+        let Some(run) = self.state.runs().touched(run_id) else { return request };
+        if let Some(retry) = run.tasks[position as usize].retry_state.get(&ordinal) {
+            let spec = &run.spec.tasks[position as usize];
+            request.demand = request.demand.raised(spec, retry.raised_memory_bytes);
+
+            // A retry without a failure may have been taken back from a node where it waited too
+            // long, and should not wait on a node again.
+            if retry.failures == 0 {
+                request.may_prefetch = false;
+            }
+        }
+        request.may_prefetch = request.may_prefetch && run.allows_prefetch(position);
+        request
+    }
+
+    /// Returns the request for an element that may run only on the node in `slot`.
+    pub(super) fn pinned_request(
+        &self,
+        entry: QueueEntry<'a>,
+        ordinal: u32,
+        slot: Slot,
+    ) -> Request<'a> {
+        let request = self.request_for(entry, ordinal);
+        let demand = request.demand.on(self.candidates.get(slot).id);
+        Request { demand, may_prefetch: false, may_overflow: true, ..request }
+    }
+
+    /// For a task that runs on each node, returns the ordinal and node of each unplaced element.
+    /// Elements whose node is unavailable or unsuitable are left out. Empty for all other tasks.
+    pub(super) fn unplaced_pinned_elements(&self, entry: QueueEntry<'a>) -> Vec<(u32, Slot)> {
+        if entry.shape.each_node.is_none() {
+            return Vec::new();
+        }
+        let (run_id, position) = entry.task;
+        let Some(run) = self.state.run(run_id) else { return Vec::new() };
+
+        let demand = Demand::of(entry.shape);
+        let suitable = self.candidates.all().filter(|(_, node)| node.fits_when_idle(&demand));
+        let slots_by_name: BTreeMap<&str, Slot> =
+            suitable.map(|(slot, candidate)| (candidate.node.name.as_str(), slot)).collect();
+
+        let spec = &run.spec.tasks[position as usize];
+        let queued = run.tasks[position as usize].queued.iter();
         queued
-            .filter(|ordinal| !self.on_their_nodes.contains(&(task, *ordinal)))
-            .filter_map(with_node)
+            .filter(|ordinal| !self.placed_pinned.contains(&(entry.task, *ordinal)))
+            .filter_map(|ordinal| Some((ordinal, *slots_by_name.get(spec.node_of(ordinal)?)?)))
             .collect()
     }
+}
 
-    fn request_on(&self, queued: Queued<'a>, ordinal: u32, node: NodeId) -> Request<'a> {
-        let request = self.request(queued, ordinal);
-        Request { demand: request.demand.on(node), may_prefetch: false, overflows: true, ..request }
+/// Tracks how many elements of each task are placed, and how many remain.
+impl<'a> Draft<'a> {
+    /// Returns how many elements of the task this plan has placed.
+    pub(crate) fn placed_count(&self, task: QueuedTask) -> u64 {
+        self.cursor(task).placed
     }
 
-    /// A node without room does not hold up the others.
-    fn place_on_each_node(&mut self, queued: Queued<'a>, most: u64, kept_room: KeptRoom) -> Placed {
-        let task = queued.task;
-        let mut placed = 0;
-        let mut end = Placed::All;
-        let Some(run) = self.state.run(task.0) else { return end };
-        self.cursors.entry(task).or_default();
-        let waiting = self.waiting(&run, task).min(self.left);
-        for (ordinal, slot, node) in self.unplaced_with_nodes(queued) {
-            let request = Request { kept_room, ..self.request_on(queued, ordinal, node) };
-            if placed == waiting.min(most) {
-                return if placed < waiting { Placed::Turn } else { Placed::All };
-            } else if self.allowed(&request) == 0 {
-                return Placed::Limited;
-            } else if self.candidates.allocatable(slot, &request) == 0 {
-                end = Placed::NoRoom;
-                continue;
-            }
-            self.candidates.allocate(slot, &request, 1);
-            let ordinals = vec![Range { first: ordinal, last: ordinal }];
-            self.candidates
-                .push(slot, Pick { run: task.0.0, task: task.1, ordinals, ..Pick::default() });
-            self.on_their_nodes.insert((task, ordinal));
-            self.count(&request, 1);
-            placed += 1;
-        }
-        end
+    /// Returns the number of placed elements for each task of which this plan has placed any.
+    pub(crate) fn placed_counts(&self) -> BTreeMap<QueuedTask, u64> {
+        let counts = self.cursors.iter().map(|(task, cursor)| (*task, cursor.placed));
+        counts.filter(|(_, placed)| *placed > 0).collect()
     }
 
-    /// Rejects elements that fit on no node and must not wait. Returns whether the next task of the
-    /// shape should be examined.
-    pub(crate) fn reject(&mut self, queued: Queued<'a>) -> bool {
-        // A node without an offer, or one that is not connected right now, may still take them.
-        if !self.candidates.nodes.all_connected()
-            || self
-                .candidates
-                .can_allocate(&Request { overflows: true, ..self.next_request(queued) })
-            || self.rejected.len() >= REJECTED_MAX
+    /// Whether any element of the task is on a node, either in the state or through this plan.
+    pub(crate) fn has_placed_elements(&self, task: QueuedTask) -> bool {
+        self.placed_count(task) > 0
+            || self.decoded_task(task).is_some_and(|task| !task.live.is_empty())
+    }
+
+    /// Whether any waiting element of the task has had an earlier attempt.
+    pub(crate) fn has_retries(&self, task: QueuedTask) -> bool {
+        self.decoded_task(task).is_some_and(|task| !task.retry_state.is_empty())
+    }
+
+    /// Whether the task could place no further element even with unlimited capacity.
+    pub(crate) fn has_nothing_to_place(&mut self, entry: QueueEntry<'_>) -> bool {
+        let (run_id, _) = entry.task;
+
+        // An earlier turn in this plan may have dealt with all of the task's elements.
+        let cursor = self.cursor(entry.task);
+        if cursor.placed + cursor.promised > 0
+            && let Some(run) = self.state.run(run_id)
+            && self.placeable_count(&run, entry.task) == 0
         {
+            return true;
+        }
+
+        self.parallel_left(run_id) < entry.shape.at_once() || self.awaits_list(entry.task)
+    }
+
+    /// Returns how many more of the task's queued elements may be placed within the parallel limits
+    /// of its array and its run.
+    pub(crate) fn placeable_count(&mut self, run: &Run, task: QueuedTask) -> u64 {
+        let (run_id, position) = task;
+        let elements = &run.tasks[position as usize];
+        let parallel_max = run.spec.tasks[position as usize].indices().parallel_max();
+        let before_plan = elements.queued.len().min(elements.parallel_left(parallel_max));
+
+        let cursor = self.cursor(task);
+        let handled = cursor.placed + cursor.promised;
+        debug_assert!(handled <= before_plan, "a plan places only queued elements, each once");
+        (before_plan - handled).min(self.parallel_left(run_id))
+    }
+
+    /// Whether the plan has found that the run's parallel limit allows no more elements.
+    pub(crate) fn is_at_parallel_limit(&self, run_id: RunId) -> bool {
+        self.parallel_left.get(&run_id) == Some(&0)
+    }
+
+    /// Lets the task's later turns skip retries with raised memory that cannot start. Returns false
+    /// if the task skips them already.
+    pub(crate) fn start_skipping_raised(&mut self, task: QueuedTask) -> bool {
+        let cursor = self.cursors.entry(task).or_default();
+        !std::mem::replace(&mut cursor.skips_raised, true)
+    }
+
+    pub(super) fn cursor(&self, task: QueuedTask) -> Cursor {
+        self.cursors.get(&task).copied().unwrap_or_default()
+    }
+
+    /// Returns the task's cursor. A task that has no cursor yet counts against the task budget.
+    pub(super) fn begin_turn(&mut self, task: QueuedTask) -> Cursor {
+        *self.cursors.entry(task).or_insert_with(|| {
+            self.task_budget = self.task_budget.saturating_sub(1);
+            Cursor::default()
+        })
+    }
+
+    pub(super) fn advance_cursor(&mut self, task: QueuedTask, next_ordinal: u32) {
+        self.cursors.entry(task).or_default().next_ordinal = next_ordinal;
+    }
+
+    /// Counts placed elements against the plan's budget, and their quota, locks and parallel limit.
+    pub(super) fn record_placed(&mut self, request: &Request<'a>, count: u64) {
+        debug_assert!(
+            self.allowances
+                .ignoring_claims(request)
+                .is_none_or(|left| left.fit_count(request) >= count),
+            "a plan never exceeds a quota or the size of a lock"
+        );
+        self.cursors.entry(request.task()).or_default().placed += count;
+        self.element_budget = self.element_budget.saturating_sub(count);
+        self.charge(request, count);
+    }
+
+    /// Records the placement of one element of a task that runs on each node.
+    pub(super) fn record_pinned(&mut self, request: &Request<'a>) {
+        let is_new = self.placed_pinned.insert((request.task(), request.first_ordinal));
+        debug_assert!(is_new, "no element is placed twice");
+        self.record_placed(request, 1);
+    }
+
+    /// Records elements for which other attempts are being preempted. A later plan places them, but
+    /// they take their quota and locks now, so that no other task does.
+    pub(crate) fn record_promised(&mut self, request: &Request<'a>, count: u64) {
+        self.cursors.entry(request.task()).or_default().promised += count;
+        self.allowances.record_promise(request);
+        self.charge(request, count);
+    }
+
+    fn charge(&mut self, request: &Request<'a>, count: u64) {
+        self.allowances.take(request, count);
+        if let Some(left) = self.parallel_left.get_mut(&request.run) {
+            debug_assert!(count <= *left, "a plan never exceeds the parallel limit of a run");
+            *left -= count;
+        }
+    }
+
+    /// Returns how many more elements the run's parallel limit allows, or `u64::MAX` if it has none.
+    fn parallel_left(&mut self, run_id: RunId) -> u64 {
+        if let Some(left) = self.parallel_left.get(&run_id) {
+            return *left;
+        }
+        if !self.state.has_graphs() {
+            return u64::MAX;
+        }
+
+        let left = self.state.runs().touched(run_id).map_or(u64::MAX, Run::parallel_left);
+        if left < u64::MAX {
+            self.parallel_left.insert(run_id, left);
+        }
+        left
+    }
+
+    fn awaits_list(&self, task: QueuedTask) -> bool {
+        if self.input.awaited_lists.is_empty() {
             return false;
         }
-        let (id, task) = queued.task;
-        let cursor = self.cursor(queued.task);
-        let Some(run) = self.state.run(id) else { return true };
-        let of = &run.tasks[task as usize];
-        let most = of.parallel_left(run.spec.tasks[task as usize].indices().parallel_max());
-        let ordinals = when_full::never_placed(of, cursor.from, most - cursor.placed);
-        let is_new = !self.rejected.iter().any(|other| (other.run, other.task) == (id.0, task));
-        if !ordinals.is_empty() && is_new {
-            self.rejected.push(RejectUnplaceable { run: id.0, task, ordinals });
-        }
-        true
+        let (run_id, position) = task;
+        let run = self.state.run(run_id);
+        run.is_some_and(|run| self.input.awaits_list(&run.spec.tasks[position as usize]))
     }
 
-    /// Returns what has kept it from placing `wanted` elements.
-    fn place_chunks(
-        &mut self,
-        run: &Run,
-        queued: Queued<'a>,
-        kept_room: KeptRoom,
-        mut wanted: u64,
-    ) -> Option<Placed> {
-        let task = queued.task;
-        let of = &run.tasks[queued.task.1 as usize];
-        let Cursor { from, skips_raised, .. } = self.cursor(task);
-        let mut chunks = Chunks::new(of, from);
-        for _ in 0..CHUNKS_MAX {
-            let Some(mut chunk) = chunks.next(wanted) else { break };
-            let request = self.request(queued, chunk.first());
-            // Kept room that it may use is better than a wait on another node.
-            let may_prefetch = request.may_prefetch
-                && kept_room != KeptRoom::Avoided
-                && run.allows_prefetch(task.1);
-            let request = Request { avoid: chunk.last_node, kept_room, may_prefetch, ..request };
-            let count = chunk.len().min(self.allowed(&request));
-            let mut placed = 0;
-            for portion in
-                distribute::distribute(&mut self.candidates, Request { count, ..request })
-            {
-                let ordinals = vec![chunk.split(portion.count)];
-                let prefetched = portion.prefetched;
-                let pick =
-                    Pick { run: task.0.0, task: task.1, ordinals, prefetched, borrows: false };
-                self.candidates.push(portion.slot, pick);
-                placed += portion.count;
-            }
-            wanted -= placed;
-            self.count(&request, placed);
-            self.cursors.entry(task).or_default().from = chunk.first();
-            match (count == 0, placed < count) {
-                // The next round finds what has cut the chunk short.
-                (false, false) => chunks = Chunks::new(of, chunk.first()),
-                _ if skips_raised && request.is_raised() => {}
-                (true, _) => return Some(Placed::Limited),
-                (_, true) => return Some(Placed::NoRoom),
-            }
-        }
-        None
-    }
-
-    /// A run that is not touched has no earlier attempts, and is not decoded for this.
-    fn request(&self, Queued { task, timeout_ms, shape }: Queued<'a>, first: u32) -> Request<'a> {
-        let one = Request::one(shape);
-        let run = self.state.runs().touched(task.0);
-        let tried = run.and_then(|run| run.tasks[task.1 as usize].retry_state.get(&first));
-        let raised = run.zip(tried).map(|(run, tried)| {
-            one.demand.raised(&run.spec.tasks[task.1 as usize], tried.raised_memory_bytes)
-        });
-        Request {
-            run: task.0,
-            task: task.1,
-            first,
-            demand: raised.unwrap_or(one.demand),
-            lasts: Lasts::of(self.state, self.candidates.now_ms, shape, (task, timeout_ms)),
-            kept_room: KeptRoom::Passed,
-            // On a node it would wait without its reservation, or once more after it was taken back from one.
-            may_prefetch: shape.each_node.is_none()
-                && self.state.sharing().reservation(task).is_none()
-                && tried.is_none_or(|tried| tried.failures > 0)
-                && run.is_none_or(|run| run.allows_prefetch(task.1)),
-            overflows: false,
-            ..one
-        }
-    }
-
-    /// Notes the next element of a task as placed by other means.
-    pub(crate) fn count_first(&mut self, request: &Request<'a>) {
-        self.count(request, 1);
-        self.cursors.entry(request.queued()).or_default().from = request.first.saturating_add(1);
-    }
-
-    /// Notes elements that attempts are being stopped for.
-    pub(crate) fn serve(&mut self, request: &Request<'a>, count: u64) {
-        self.cursors.entry(request.queued()).or_default().served += count;
-        self.limits.promise(request);
-        self.take(request, count);
-    }
-
-    fn count(&mut self, request: &Request<'a>, count: u64) {
-        self.cursors.entry(request.queued()).or_default().placed += count;
-        self.left = self.left.saturating_sub(count);
-        self.take(request, count);
-    }
-
-    fn take(&mut self, request: &Request<'a>, count: u64) {
-        self.limits.take(request, count);
-        self.room_in_runs.entry(request.run).and_modify(|room| *room -= count);
-    }
-
-    /// The elements of a task that have no room yet, and that its array and its run allow.
-    pub(crate) fn waiting(&mut self, run: &Run, (id, task): QueuedTask) -> u64 {
-        let of = &run.tasks[task as usize];
-        let spec = &run.spec.tasks[task as usize];
-        let cursor = self.cursor((id, task));
-        let all = of.queued.len().min(of.parallel_left(spec.indices().parallel_max()));
-        (all - cursor.placed - cursor.served).min(self.room_in_run(id))
-    }
-
-    fn awaits_list(&self, (id, task): QueuedTask) -> bool {
-        let run = || self.state.run(id);
-        !self.input.awaited_lists.is_empty()
-            && run().is_some_and(|run| self.input.awaits_list(&run.spec.tasks[task as usize]))
-    }
-
-    /// How many more elements of a run this plan may place.
-    fn room_in_run(&mut self, id: RunId) -> u64 {
-        let limit = || {
-            self.state.has_graphs().then(|| Some(self.state.runs().touched(id)?.parallel_left()))?
-        };
-        let room = self.room_in_runs.get(&id).copied().or_else(limit).unwrap_or(u64::MAX);
-        self.room_in_runs.extend((room < u64::MAX).then_some((id, room)));
-        room
+    /// Returns the state of the task's elements, or `None` if its run is still encoded. The state
+    /// keeps new runs encoded to save memory, so such a run has had no attempts.
+    fn decoded_task(&self, task: QueuedTask) -> Option<&'a TaskRun> {
+        let (run_id, position) = task;
+        Some(&self.state.runs().touched(run_id)?.tasks[position as usize])
     }
 }

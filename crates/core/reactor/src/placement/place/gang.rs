@@ -1,88 +1,96 @@
-//! Finds room for all members of a gang, on the nodes that it prefers and then on the emptiest.
+//! Places a gang: a task whose members must all start at the same time.
 
 use std::collections::BTreeSet;
 
 use model::Gang;
 use proto::record::{GangNode, Place, PlaceGang};
 
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::nodes::candidate::NodeKind;
-use crate::placement::nodes::ranked::{NodeFilter, Slot};
+use crate::placement::capacity::Candidates;
+use crate::placement::nodes::{NodeFilter, NodeKind};
+use crate::placement::policies::NodeChoice;
 use crate::placement::request::Request;
 
-/// The nodes with the number of members on each, for as many members as fit.
-pub(crate) fn find(
-    candidates: &Candidates<'_>,
-    request: &Request<'_>,
-    gang: Gang,
-) -> Vec<(Slot, u64)> {
-    let mut found = Vec::new();
-    let mut seen = BTreeSet::new();
-    let mut left = u64::from(gang.size);
-    let by_kind = candidates.nodes.has_pools() && request.is_pull();
-    let kinds = || {
-        NodeKind::ALL.into_iter().map(|kind| by_kind.then_some(kind)).take(if by_kind {
-            3
-        } else {
-            1
-        })
-    };
-    let requests = Request { count: gang.per_node_max(), ..*request }.by_preference();
-    for request in requests.flat_map(|request| kinds().map(move |kind| Request { kind, ..request }))
-    {
-        // A gang that ends before the reservation goes there first, and leaves the other nodes to
-        // tasks that do not.
-        for is_held in [true, false] {
-            let fits = candidates.fits(&request, NodeFilter::All);
-            let fits = fits.filter(|fit| candidates.holds.on(fit.slot).is_empty() != is_held);
-            for fit in fits.filter(|fit| seen.insert(fit.slot)) {
-                let members = fit.allocatable.min(left);
-                found.push((fit.slot, members));
-                left -= members;
-                if left == 0 {
-                    return found;
-                }
-            }
-        }
-    }
-    found
+/// The command that places a gang, with the commands that must be committed before it.
+pub(super) struct PlacedGang {
+    /// The plan's earlier placements on the gang's nodes. If they were committed after the gang,
+    /// the state machine could refuse them for lack of headroom.
+    pub(super) earlier_places: Vec<Place>,
+    pub(super) command: PlaceGang,
 }
 
-/// For how many members there is no room.
-pub(crate) fn lacking(candidates: &Candidates<'_>, request: &Request<'_>, gang: Gang) -> u64 {
-    u64::from(gang.size) - members(&find(candidates, request, gang))
-}
-
-fn members(found: &[(Slot, u64)]) -> u64 {
-    found.iter().map(|(_, members)| members).sum()
-}
-
-/// Places all members, or none.
-pub(crate) fn place<'a>(
+/// Allocates capacity for all members of the gang. If not all fit, allocates nothing.
+pub(super) fn place<'a>(
     candidates: &mut Candidates<'a>,
     request: &Request<'a>,
     gang: Gang,
 ) -> Option<PlacedGang> {
+    let choices = choose_nodes(candidates, request, gang);
+    if member_count(&choices) != u64::from(gang.size) {
+        return None;
+    }
+
+    let mut earlier_places = Vec::new();
     let mut nodes = Vec::new();
-    let found = find(candidates, request, gang);
-    let mut before = Vec::new();
-    (members(&found) == u64::from(gang.size)).then_some(())?;
-    for (slot, members) in found {
-        before.extend(candidates.nodes.candidates[slot].take_allocated_picks());
-        candidates.allocate(slot, request, members);
-        let node = &candidates.nodes.candidates[slot].node;
+    for NodeChoice { slot, count } in choices {
+        debug_assert!(count <= gang.per_node_max(), "a gang keeps its limit of members per node");
+        earlier_places.extend(candidates.nodes.candidates[slot].take_command_before_gang());
+        candidates.allocate(slot, request, count);
+
+        let node = &candidates.get(slot).node;
         nodes.push(GangNode {
             node_id: node.id.to_bytes(),
             epoch: node.epoch,
-            members: members as u32,
+            members: count as u32,
         });
     }
-    Some(PlacedGang { before, gang: PlaceGang { run: request.run.0, task: request.task, nodes } })
+
+    let command = PlaceGang { run: request.run.0, task: request.position, nodes };
+    Some(PlacedGang { earlier_places, command })
 }
 
-/// A gang in a plan.
-pub(crate) struct PlacedGang {
-    /// What the plan has placed on its nodes earlier. After the gang, that might lack its headroom.
-    pub(crate) before: Vec<Place>,
-    pub(crate) gang: PlaceGang,
+/// Returns the number of the gang's members for which no node has capacity.
+pub(crate) fn unplaceable_members(
+    candidates: &Candidates<'_>,
+    request: &Request<'_>,
+    gang: Gang,
+) -> u64 {
+    u64::from(gang.size) - member_count(&choose_nodes(candidates, request, gang))
+}
+
+/// Chooses nodes for as many members as fit. In order of importance, it favours the task's preferred
+/// nodes, permanent nodes over pool machines, reserved nodes, and the emptiest nodes.
+fn choose_nodes(candidates: &Candidates<'_>, request: &Request<'_>, gang: Gang) -> Vec<NodeChoice> {
+    let each_kind = NodeKind::ALL.map(Some);
+    let kinds: &[Option<NodeKind>] =
+        if candidates.nodes.has_pools() && request.is_pull() { &each_kind } else { &[None] };
+    let variants = Request { count: gang.per_node_max(), ..*request }
+        .by_preference()
+        .flat_map(|variant| kinds.iter().map(move |&node_kind| Request { node_kind, ..variant }));
+
+    let mut choices = Vec::new();
+    let mut chosen_slots = BTreeSet::new();
+    let mut members_left = u64::from(gang.size);
+    for variant in variants {
+        // A gang that can backfill uses reserved nodes first, leaving the others to longer tasks.
+        for wants_reserved in [true, false] {
+            for fit in candidates.fits(&variant, NodeFilter::All) {
+                let is_reserved = !candidates.reserved.on(fit.slot).is_empty();
+                if is_reserved != wants_reserved || !chosen_slots.insert(fit.slot) {
+                    continue;
+                }
+
+                let count = fit.allocatable.min(members_left);
+                choices.push(NodeChoice { slot: fit.slot, count });
+                members_left -= count;
+                if members_left == 0 {
+                    return choices;
+                }
+            }
+        }
+    }
+    choices
+}
+
+fn member_count(choices: &[NodeChoice]) -> u64 {
+    choices.iter().map(|choice| choice.count).sum()
 }

@@ -1,125 +1,154 @@
-//! Places elements of children on the CPUs of the tasks that have submitted them.
+//! Starts child tasks on CPUs that they borrow from the attempt that submitted them.
 //!
-//! What a child borrows is of no use to anybody else. For all that it needs beyond that, it obeys
-//! priorities, reservations and quotas like any other task. Each task lends to one element per plan;
-//! the next plan follows as soon as this one is applied.
+//! The parent already holds these CPUs, so a loan takes nothing from other tasks. For any further
+//! resources, the child obeys priorities, reservations and quotas like every task. Each parent lends
+//! to one element per plan; the next plan follows as soon as this plan is applied.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use model::{NodeId, RunId, TaskPosition};
 use proto::record::{Pick, Range};
-use state_machine::queue::{QueuedTask, timeout_ms};
+use state_machine::queue::timeout_ms;
 use state_machine::{Run, State};
 
-use crate::placement::place::draft::{Picks, Queued};
-use crate::placement::request::Request;
+use super::draft::Draft;
+use crate::placement::request::{QueueEntry, Request};
 
-/// The most children of an element, and tasks of a child, that one plan examines.
+/// The maximum number of children per parent, and of tasks per child, that one plan examines.
 const EXAMINED_MAX: usize = 1024;
-/// The most tasks that one plan tries to lend to: of one lender, and in all.
-const TRIED_MAX: usize = 8;
-const LOANS_MAX: usize = 4096;
+/// The maximum number of tasks that may try to borrow from one parent in one plan.
+const BORROWERS_PER_LENDER_MAX: usize = 8;
+/// A plan stops looking for more borrowers when it has found this many.
+const BORROWERS_MAX: usize = 4096;
 
-/// The queued tasks of children that could borrow.
+/// The child tasks that could borrow CPUs in this plan, and the parents that have already lent.
 pub(crate) struct Loans<'a> {
-    /// The highest priority last.
-    borrowers: Vec<Queued<'a>>,
-    /// The assignments that have lent in this plan.
-    lenders: BTreeSet<(NodeId, u64)>,
+    /// A stack of the tasks that could borrow, with the highest priority on top.
+    borrowers: Vec<QueueEntry<'a>>,
+    /// The parents that have lent in this plan, identified by node and assignment number.
+    used_lenders: BTreeSet<(NodeId, u64)>,
+}
+
+/// The CPUs that a child task could borrow on its parent's node.
+#[derive(Clone, Copy)]
+pub(crate) struct PossibleLoan {
+    pub(crate) node: NodeId,
+    pub(crate) cpu_milli: u64,
 }
 
 impl<'a> Loans<'a> {
-    pub(crate) fn new(picks: &Picks<'a>) -> Loans<'a> {
-        let state = picks.state;
+    pub(crate) fn new(draft: &Draft<'a>) -> Loans<'a> {
+        let state = draft.state;
         let mut borrowers = Vec::new();
         for parent in state.parents().iter().filter_map(|id| state.runs().touched(*id)) {
-            let Some(children) = parent.graph.as_ref().map(|graph| &graph.children) else {
-                continue;
-            };
-            let mut next = children.live().get_min();
-            while let Some(&(task, ordinal, _)) = next.filter(|_| borrowers.len() < LOANS_MAX) {
-                let lender = parent.tasks[task as usize].live.get(&ordinal);
-                let node = lender.and_then(|lender| Some((state.node(lender.node)?, lender.seq)));
-                if node.is_some_and(|(node, seq)| node.lendable_cpu_milli(seq) > 0) {
-                    let live = children.live_of(task, ordinal..=ordinal).take(EXAMINED_MAX);
-                    let runs = live.filter_map(|(id, _)| Some((id, state.runs().touched(id)?)));
-                    borrowers.extend(
-                        runs.flat_map(|(id, child)| borrowers_in(picks, id, child)).take(TRIED_MAX),
-                    );
-                }
-                next = children.live().get_next(&(task, ordinal, RunId(u64::MAX)));
-            }
+            collect_borrowers(draft, parent, &mut borrowers);
         }
-        borrowers.sort_by_key(|queued| std::cmp::Reverse((queued.shape.priority, queued.task)));
-        Loans { borrowers, lenders: BTreeSet::new() }
+
+        borrowers.sort_by_key(|entry| Reverse((entry.shape.priority, entry.task)));
+        Loans { borrowers, used_lenders: BTreeSet::new() }
     }
 
-    /// The next task of this priority that could borrow.
-    pub(crate) fn next(&mut self, priority: u32) -> Option<Queued<'a>> {
-        self.borrowers.pop_if(|queued| queued.shape.priority.0 >= priority)
+    /// Removes and returns the next task that could borrow and has at least the given priority.
+    pub(crate) fn next_borrower(&mut self, priority: u32) -> Option<QueueEntry<'a>> {
+        self.borrowers.pop_if(|entry| entry.shape.priority.0 >= priority)
     }
 
-    /// Places the first element of a task on the CPUs of its parent, and returns whether it has.
-    pub(crate) fn lend(&mut self, picks: &mut Picks<'a>, queued: Queued<'a>) -> Option<()> {
-        let state = picks.state;
-        let (id, task) = queued.task;
-        let limits = |node| Some(picks.input.nodes.get(&node)?.limits);
-        let (node, loan) = state.loan_for(state.runs().touched(id)?, task, limits)?;
-        let slot = picks.candidates.nodes.slot(node)?;
+    /// Places the first element of a child task on its parent's CPUs, if the element can start there.
+    pub(crate) fn try_place(&mut self, draft: &mut Draft<'a>, entry: QueueEntry<'a>) {
+        let (run_id, position) = entry.task;
+        let limits_of = |node| Some(draft.input.nodes.get(&node)?.limits);
+        let Some(child) = draft.state.runs().touched(run_id) else { return };
+        let Some((node, loan)) = draft.state.loan_for(child, position, limits_of) else { return };
+        let Some(slot) = draft.candidates.nodes.slot(node) else { return };
+        if draft.placed_count(entry.task) > 0 || draft.has_nothing_to_place(entry) {
+            return;
+        }
+
         let request =
-            Request { overflows: true, ..picks.next_request(queued) }.borrowing(loan.cpu_milli);
-        let is_first = picks.placed(queued.task) == 0 && !picks.is_done(queued);
-        let may = is_first
-            && picks.allowed(&request) > 0
-            && picks.candidates.allocatable(slot, &request) > 0;
-        (may && self.lenders.insert((node, loan.lender))).then_some(())?;
-        picks.candidates.allocate(slot, &request, 1);
-        let ordinals = vec![Range { first: request.first, last: request.first }];
-        picks
-            .candidates
-            .push(slot, Pick { run: id.0, task, ordinals, prefetched: false, borrows: true });
-        picks.count_first(&request);
-        Some(())
+            Request { may_overflow: true, ..draft.next_request(entry) }.borrowing(loan.cpu_milli);
+        let can_start =
+            draft.allowed_count(&request) > 0 && draft.candidates.allocatable(slot, &request) > 0;
+        if !can_start || !self.used_lenders.insert((node, loan.lender)) {
+            return;
+        }
+
+        let ordinal = request.first_ordinal;
+        let pick = request.to_pick(Range { first: ordinal, last: ordinal });
+        draft.candidates.allocate(slot, &request, 1);
+        draft.candidates.push_pick(slot, Pick { borrows: true, ..pick });
+        draft.record_placed(&request, 1);
+        draft.advance_cursor(entry.task, ordinal.saturating_add(1));
     }
 
-    /// The node on which a task could borrow once it has room for the rest, and how much.
-    pub(crate) fn prospect(&self, state: &State, queued: Queued<'_>) -> Option<(NodeId, u64)> {
-        let parent = state
-            .runs()
-            .touched(queued.task.0)?
-            .spec
-            .graph
-            .parent
-            .filter(|_| queued.shape.gang.is_none())?;
-        let lender = state
-            .lender(parent)
-            .filter(|lender| !self.lenders.contains(&(lender.node, lender.seq)))?;
-        let cpu_milli = state
-            .node(lender.node)
-            .filter(|node| node.takes_work())?
-            .lendable_cpu_milli(lender.seq);
-        (cpu_milli > 0).then_some((lender.node, cpu_milli))
+    /// Returns the CPUs that the task could borrow from its parent. This does not check whether the
+    /// rest of the task's demand fits on the parent's node.
+    pub(crate) fn possible_loan(
+        &self,
+        state: &State,
+        entry: QueueEntry<'_>,
+    ) -> Option<PossibleLoan> {
+        if entry.shape.gang.is_some() {
+            return None;
+        }
+
+        let (run_id, _) = entry.task;
+        let parent = state.runs().touched(run_id)?.spec.graph.parent?;
+        let lender = state.lender(parent)?;
+        let node = state.node(lender.node)?;
+        if !node.takes_work() || self.used_lenders.contains(&(lender.node, lender.seq)) {
+            return None;
+        }
+
+        let cpu_milli = node.lendable_cpu_milli(lender.seq);
+        (cpu_milli > 0).then_some(PossibleLoan { node: lender.node, cpu_milli })
     }
 }
 
-/// The tasks of a child that would fit with a loan, if nothing else were placed.
+/// Appends the child tasks that could borrow from any running element of the parent run.
+fn collect_borrowers<'a>(draft: &Draft<'a>, parent: &Run, borrowers: &mut Vec<QueueEntry<'a>>) {
+    let state = draft.state;
+    let Some(graph) = &parent.graph else { return };
+
+    let mut next = graph.children.live().get_min();
+    while let Some(&(position, ordinal, _)) = next
+        && borrowers.len() < BORROWERS_MAX
+    {
+        if let Some(lender) = parent.tasks[position as usize].live.get(&ordinal)
+            && state.node(lender.node).is_some_and(|node| node.lendable_cpu_milli(lender.seq) > 0)
+        {
+            let children = graph.children.live_of(position, ordinal..=ordinal).take(EXAMINED_MAX);
+            let tasks = children
+                .filter_map(|(id, _)| Some((id, state.runs().touched(id)?)))
+                .flat_map(|(id, child)| borrowers_in(draft, id, child));
+            borrowers.extend(tasks.take(BORROWERS_PER_LENDER_MAX));
+        }
+
+        // Jump to the parent's next element that has children.
+        next = graph.children.live().get_next(&(position, ordinal, RunId::MAX));
+    }
+}
+
+/// Returns the tasks of a child run that could start with a loan if this plan placed nothing else.
 fn borrowers_in<'a>(
-    picks: &Picks<'a>,
-    id: RunId,
+    draft: &Draft<'a>,
+    run_id: RunId,
     child: &'a Run,
-) -> impl Iterator<Item = Queued<'a>> {
-    let state = picks.state;
-    let input = picks.input;
-    let tasks = (0..child.tasks.len() as TaskPosition).filter(|task| child.can_place_more(*task));
-    tasks.take_while(|_| child.parallel_left() > 0).take(EXAMINED_MAX).filter_map(move |task| {
-        state.loan_for(child, task, |node| Some(input.nodes.get(&node)?.limits))?;
-        let spec = &child.spec.tasks[task as usize];
-        let task: QueuedTask = (id, task);
+) -> impl Iterator<Item = QueueEntry<'a>> {
+    let state = draft.state;
+    let input = draft.input;
+    let queued = (0..child.tasks.len() as TaskPosition).filter(|task| child.can_place_more(*task));
+    let tasks_max = if child.parallel_left() > 0 { EXAMINED_MAX } else { 0 };
+
+    queued.take(tasks_max).filter_map(move |position| {
+        let spec = &child.spec.tasks[position as usize];
+        let loan = state.loan_for(child, position, |node| Some(input.nodes.get(&node)?.limits));
+        if loan.is_none() || state.locks().fit_count(&spec.locks) == 0 {
+            return None;
+        }
+
+        let task = (run_id, position);
         let (shape, _) = state.queue().get(&state.shape(child, task))?;
-        (state.locks().fit_count(&spec.locks) > 0).then_some(Queued {
-            task,
-            timeout_ms: timeout_ms(spec),
-            shape,
-        })
+        Some(QueueEntry { task, timeout_ms: timeout_ms(spec), shape })
     })
 }

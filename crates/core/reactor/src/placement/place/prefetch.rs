@@ -4,17 +4,18 @@
 //! This is independent of the policy: the next element goes to the node that will finish its
 //! prefetched work first.
 
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::nodes::ranked::Slot;
+use crate::placement::capacity::Candidates;
+use crate::placement::policies::NodeChoice;
 use crate::placement::request::Request;
 
-pub(crate) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
+/// Chooses the node with the shortest backlog that accepts the requested elements for prefetching.
+pub(super) fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
     if !request.may_prefetch || !request.demand.allows_prefetch() {
         return None;
     }
-    let ranked =
-        candidates.ranked(request).map(|slot| (slot, candidates.prefetchable(slot, request)));
-    let mut able = ranked.filter(|(_, count)| *count > 0);
-    let (slot, count) = able.next()?;
-    Some((slot, if able.next().is_some() { 1 } else { count }))
+
+    let targets = candidates.prefetch_targets(request);
+    let choices =
+        targets.map(|slot| NodeChoice { slot, count: candidates.prefetchable(slot, request) });
+    NodeChoice::one_at_a_time(choices)
 }

@@ -1,19 +1,25 @@
-//! `pack`: the node with the least free resources that still fits, so that whole nodes stay free.
+//! The `pack` policy: chooses the fullest node that has capacity, so that whole nodes stay free.
 
 use std::cmp::Reverse;
 
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::nodes::ranked::{NodeFilter, Slot};
+use super::NodeChoice;
+use crate::placement::capacity::Candidates;
+use crate::placement::nodes::{FreeKey, NodeFilter};
 use crate::placement::request::Request;
 
-/// The fullest node that may be used, and how many elements fit there.
-pub(crate) fn fullest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    // Nodes with too few CPUs all rank after those with enough, so start at that boundary.
-    let too_few = request.demand.wants.cpu_milli.checked_sub(1);
-    let enough = too_few.map(|too_few| (Reverse(too_few), Reverse(u64::MAX), 0));
-    let able = candidates.nodes.by_free.descending(enough);
-    let is_any = candidates.node_filter(request) == NodeFilter::All;
-    let able = able.filter(|(.., slot)| is_any || candidates.nodes.candidates[*slot].has_offer);
-    able.map(|(.., slot)| (*slot, candidates.allocatable(*slot, request)))
-        .find(|(_, allocatable)| *allocatable > 0)
+/// Chooses the fullest usable node, for as many elements as fit on it.
+pub(super) fn fullest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
+    // Nodes with too few free CPUs rank last, so search backwards from the first such node.
+    let first_too_full = request.demand.wants.cpu_milli.checked_sub(1).map(|too_few| FreeKey {
+        cpu_milli: Reverse(too_few),
+        memory_bytes: Reverse(u64::MAX),
+        running: 0,
+    });
+    let fullest_first = candidates.nodes.by_free.descending(first_too_full).map(|(.., slot)| *slot);
+
+    let needs_offer = candidates.node_filter(request) != NodeFilter::All;
+    fullest_first
+        .filter(|slot| !needs_offer || candidates.get(*slot).has_offer)
+        .map(|slot| NodeChoice { slot, count: candidates.allocatable(slot, request) })
+        .find(|choice| choice.count > 0)
 }

@@ -1,35 +1,38 @@
-//! `pull`: the emptiest node that has made an offer. Machines of pools come last, and the fullest of
-//! them first, so that the others can end.
+//! The `pull` policy: chooses the emptiest node that has asked for work with an *offer*. Pool
+//! machines come last and are filled one by one, so that the unused ones can be shut down.
 //!
-//! An offer only says when to look at a node. How much is free follows from the state, and
-//! resources are claimed by committing the placement, so nodes never compete for work.
+//! An offer only says when to consider a node. The free capacity follows from the state, and only the
+//! leader allocates it, so nodes never compete for work.
 
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::nodes::candidate::NodeKind;
-use crate::placement::nodes::ranked::{NodeFilter, Slot};
-use crate::placement::policies::pack::fullest;
-use crate::placement::policies::spread::emptiest;
+use super::NodeChoice;
+use super::pack::fullest;
+use super::spread::emptiest;
+use crate::placement::capacity::Candidates;
+use crate::placement::nodes::{NodeFilter, NodeKind};
 use crate::placement::request::Request;
 
-pub(crate) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
+pub(super) fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
     if !candidates.nodes.has_pools() {
         return emptiest(candidates, request);
     }
-    // The room of the nodes before these that are about to make an offer.
-    let mut soon = 0;
+
+    let mut unoffered_capacity = 0;
     for kind in NodeKind::ALL {
-        let request = Request { kind: Some(kind), ..*request };
-        let found = match kind {
-            NodeKind::Own => emptiest(candidates, &request),
-            _ => fullest(candidates, &request),
+        let request = Request { node_kind: Some(kind), ..*request };
+        let choice = match kind {
+            NodeKind::Permanent => emptiest(candidates, &request),
+            NodeKind::BusyMachine | NodeKind::IdleMachine => fullest(candidates, &request),
         };
-        if found.is_some() {
-            return found;
+        if choice.is_some() {
+            return choice;
         }
-        let all = Request { count: candidates.waiting, ..request };
-        soon +=
-            candidates.fits(&all, NodeFilter::NotOffering).map(|fit| fit.allocatable).sum::<u64>();
-        if soon >= candidates.waiting {
+
+        // Use no costlier kind of node if all waiting elements fit on nodes that will ask soon.
+        let all_waiting = Request { count: candidates.waiting_elements, ..request };
+        for fit in candidates.fits(&all_waiting, NodeFilter::NotOffering) {
+            unoffered_capacity += fit.allocatable;
+        }
+        if unoffered_capacity >= candidates.waiting_elements {
             break;
         }
     }

@@ -1,29 +1,31 @@
-//! `random`: any node with free resources, chosen by a hash of the element and of the last applied
-//! entry.
+//! The `random` policy: chooses any node with capacity, by a hash of the element and the journal index.
 //!
-//! The same plan therefore always chooses the same nodes, while a later attempt is likely to choose
-//! another one.
+//! The same state therefore always gives the same plan, while a retry is likely to get another node.
 
 use splitmix::mix;
 
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::nodes::ranked::Slot;
+use super::NodeChoice;
+use crate::placement::capacity::Candidates;
 use crate::placement::request::Request;
 
-/// How many nodes are drawn before falling back to the next one with free resources. While most
-/// nodes have some, each is equally likely.
+/// How many random nodes are tried before the policy scans all nodes for one with capacity.
 const DRAWS_MAX: u64 = 16;
 
-pub(crate) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
+pub(super) fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
     let ids = &candidates.nodes.ids;
-    let nodes = (ids.len() as u64).max(1);
-    let element = [candidates.after, request.run.0, request.task.into(), request.first.into()];
-    let seed = element.into_iter().fold(0, |sum, word| mix(sum ^ word));
-    let drawn = |draw| (mix(seed ^ draw) % nodes) as usize;
-    let slot = |at: usize| ids.get(at).map(|(_, slot)| *slot);
-    let able = |at: usize| slot(at).filter(|slot| candidates.allocatable(*slot, request) > 0);
-    let found = (0..DRAWS_MAX).map(drawn).find_map(able);
-    let from = drawn(DRAWS_MAX);
-    let slot = found.or_else(|| (from..ids.len()).chain(0..from).find_map(able))?;
-    Some((slot, 1))
+    if ids.is_empty() {
+        return None;
+    }
+
+    let journal_index = candidates.state.applied();
+    let words =
+        [journal_index, request.run.0, request.position.into(), request.first_ordinal.into()];
+    let seed = words.into_iter().fold(0, |hash, word| mix(hash ^ word));
+    let draw = |number| (mix(seed ^ number) % ids.len() as u64) as usize;
+
+    let scan_from = draw(DRAWS_MAX);
+    let scan = (scan_from..ids.len()).chain(0..scan_from);
+    let mut nodes = (0..DRAWS_MAX).map(draw).chain(scan).map(|index| ids[index]);
+    let (_, slot) = nodes.find(|(_, slot)| candidates.allocatable(*slot, request) > 0)?;
+    Some(NodeChoice { slot, count: 1 })
 }

@@ -1,18 +1,18 @@
-//! `round_robin`: one node after the other, ordered by id.
+//! The `round_robin` policy: chooses one node after the other, ordered by id.
 //!
-//! Only the leader remembers the last node. A new leader starts again at the first one, which does
+//! Only the leader remembers the last node. A new leader starts again at the first node, which does
 //! no harm.
 
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::nodes::ranked::Slot;
+use super::NodeChoice;
+use crate::placement::capacity::Candidates;
 use crate::placement::request::Request;
 
-pub(crate) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
+pub(super) fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
     let ids = &candidates.nodes.ids;
-    let behind = ids.partition_point(|(id, _)| Some(*id) <= candidates.turn);
-    let in_turn = ids[behind..].iter().chain(&ids[..behind]);
-    let allocatable = in_turn.map(|(_, slot)| (*slot, candidates.allocatable(*slot, request)));
-    let mut able = allocatable.filter(|(_, allocatable)| *allocatable > 0);
-    let (slot, allocatable) = able.next()?;
-    Some((slot, if able.next().is_some() { 1 } else { allocatable }))
+    let next = ids.partition_point(|(id, _)| Some(*id) <= candidates.round_robin_last);
+    let in_turn = ids[next..].iter().chain(&ids[..next]);
+
+    let choices =
+        in_turn.map(|&(_, slot)| NodeChoice { slot, count: candidates.allocatable(slot, request) });
+    NodeChoice::one_at_a_time(choices)
 }

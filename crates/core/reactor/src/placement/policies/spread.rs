@@ -1,51 +1,62 @@
-//! `spread`: the node with the most free resources, optionally keeping some headroom.
+//! The `spread` policy: chooses the node with the most free resources.
+
+use std::cmp::Reverse;
 
 use model::By;
 
-use crate::placement::capacity::candidates::{Candidates, Fit};
-use crate::placement::nodes::ranked::Slot;
+use super::NodeChoice;
+use crate::placement::capacity::{Candidates, Fit};
 use crate::placement::request::Request;
 
-pub(crate) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
+pub(super) fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
     match request.demand.placement.by {
         By::Reserved => emptiest(candidates, request),
-        By::Measured => idlest(candidates, request),
+        By::Measured => emptiest_by_measurement(candidates, request),
     }
 }
 
-/// Like [`emptiest`], without what the machines are busy with otherwise, and on request only for
-/// the free share of their disks. There is no ranking by that, so this looks at every node with room.
-fn idlest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    let fits = candidates.fits(request, candidates.node_filter(request)).map(|mut fit| {
-        let limits = candidates.nodes.candidates[fit.slot].room().limits;
-        let percent = limits.free_disk_percent.filter(|_| request.demand.placement.count_disk);
-        let rest = |free: u64, foreign: u64| {
-            let share = u128::from(percent.unwrap_or(100));
-            (u128::from(free.saturating_sub(foreign)) * share / 100) as u64
+/// Chooses the usable node with the most unallocated resources.
+pub(super) fn emptiest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
+    level_first_with_second(candidates.fits(request, candidates.node_filter(request)), request)
+}
+
+/// Chooses the emptiest node after subtracting the measured load of other programs. With
+/// `count_disk`, the free resources are also scaled by the free share of the node's disk.
+fn emptiest_by_measurement(
+    candidates: &Candidates<'_>,
+    request: &Request<'_>,
+) -> Option<NodeChoice> {
+    // The node index has no ranking by measured load, so all nodes with capacity are sorted here.
+    let mut fits: Vec<Fit> = candidates.fits(request, candidates.node_filter(request)).collect();
+    for fit in &mut fits {
+        let limits = candidates.get(fit.slot).room().limits;
+        let percent = if request.demand.placement.count_disk {
+            limits.free_disk_percent.unwrap_or(100)
+        } else {
+            100
         };
-        fit.free.0.0 = rest(fit.free.0.0, limits.foreign.cpu_milli);
-        fit.free.1.0 = rest(fit.free.1.0, limits.foreign.memory_bytes);
-        fit
-    });
-    let mut fits: Vec<Fit> = fits.collect();
+        let adjust = |Reverse(free): Reverse<u64>, foreign: u64| {
+            Reverse((u128::from(free.saturating_sub(foreign)) * u128::from(percent) / 100) as u64)
+        };
+        fit.free.cpu_milli = adjust(fit.free.cpu_milli, limits.foreign.cpu_milli);
+        fit.free.memory_bytes = adjust(fit.free.memory_bytes, limits.foreign.memory_bytes);
+    }
+
     fits.sort_by_key(|fit| fit.free);
-    first_of(fits.into_iter(), request)
+    level_first_with_second(fits.into_iter(), request)
 }
 
-/// The emptiest node that may be used, and how many elements it gets before another node is
-/// emptier.
-pub(crate) fn emptiest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    first_of(candidates.fits(request, candidates.node_filter(request)), request)
-}
-
-fn first_of(mut fits: impl Iterator<Item = Fit>, request: &Request<'_>) -> Option<(Slot, u64)> {
+/// Chooses the first node, for as many elements as bring its free CPUs down to the second node's.
+fn level_first_with_second(
+    mut fits: impl Iterator<Item = Fit>,
+    request: &Request<'_>,
+) -> Option<NodeChoice> {
     let first = fits.next()?;
-    let count = match fits.next() {
-        None => first.allocatable,
-        Some(next) => {
-            let lead = first.free.0.0.saturating_sub(next.free.0.0);
-            lead.div_ceil(request.demand.wants.cpu_milli.max(1)).clamp(1, first.allocatable)
-        }
+    let Some(second) = fits.next() else {
+        return Some(NodeChoice { slot: first.slot, count: first.allocatable });
     };
-    Some((first.slot, count))
+
+    let lead_cpu_milli = first.free.cpu_milli.0.saturating_sub(second.free.cpu_milli.0);
+    let count = lead_cpu_milli.div_ceil(request.demand.wants.cpu_milli.max(1));
+    Some(NodeChoice { slot: first.slot, count: count.clamp(1, first.allocatable) })
 }

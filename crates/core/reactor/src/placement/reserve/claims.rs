@@ -1,172 +1,129 @@
-//! Until when a task that waits lets others use its quota and its locks.
+//! Decides whether a waiting task claims its quota and locks, and until when others may use them.
 //!
-//! Nothing is stored for this. Guesses pass only while the task waits for an attempt that is at least half
-//! as old as its own wait. One that never ends gets that old, and a stream of tasks that end never does.
+//! A claim does for quota and locks what a reservation does for capacity on a node. Unlike
+//! reservations, claims are not stored: each plan makes them again.
 
 use std::rc::Rc;
 
-use model::TimeBasis;
+use crate::placement::capacity::{BackfillWindow, Candidates, blocking_runs};
+use crate::placement::forecast::{AllowanceWait, Openings, WaitingTask};
+use crate::placement::place::Draft;
 
-use crate::placement::capacity::allocation::Leaving;
-use crate::placement::capacity::allowance::Held;
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::capacity::window::{Gate, with_descendants};
-use crate::placement::forecast::node::is_firm;
-use crate::placement::forecast::openings::{self, Openings, Waiter};
-use crate::placement::place::draft::Picks;
-use crate::placement::request::Request;
+/// Claims the task's quota and locks, and lets other tasks backfill them until its expected start.
+/// A task with no prospect of starting claims nothing.
+pub(crate) fn claim_until_start<'a>(
+    draft: &mut Draft<'a>,
+    task: &WaitingTask<'a>,
+    reservation_window: Option<Rc<BackfillWindow>>,
+    allowance_wait: Option<AllowanceWait>,
+    needs_loan: bool,
+) {
+    // The reservation determines the start, unless new pool machines can run the task instead.
+    if let Some(window) = reservation_window
+        && (needs_loan || task.count_on_new_machines(draft.state) < task.request.shape.at_once())
+    {
+        claim(draft, task, window);
+        return;
+    }
 
-/// No guess passes a task for a quota or a lock before it has waited this long, in milliseconds.
-const PATIENCE_MS: u64 = 10_000;
+    // A child that depends on a loan cannot use other nodes. If their free capacity determined its
+    // window, the child would always seem about to start, and would block the quota forever.
+    let waits_only_for_parent_node = needs_loan && allowance_wait.is_none();
+    if !waits_only_for_parent_node
+        && let Some(window) = window_without_reservation(&draft.candidates, task, allowance_wait)
+    {
+        claim(draft, task, window);
+        return;
+    }
 
-/// When a task gets its quota and its locks.
-pub(crate) struct Wait {
-    pub(crate) gate: Rc<Gate>,
-    /// It would get them by stopping attempts that it may preempt.
-    pub(crate) needs_only_preemption: bool,
-    /// What its time rests on, with the run whose end that is.
-    pub(crate) last: Option<(TimeBasis, model::RunId)>,
+    // Nodes reconnect one by one after a change of leader. A task must not lose its turn meanwhile.
+    if task.needs_disconnected_nodes(&draft.candidates) {
+        claim_exclusively(draft, task);
+    }
 }
 
-/// All attempts that have their room, also on nodes that take no work.
-pub(crate) fn all_running<'a>(candidates: &Candidates<'a>) -> Vec<Rc<[Leaving<'a>]>> {
-    let nodes = candidates.state.nodes().values().filter(|node| node.running() > 0);
-    nodes.map(|node| candidates.running(node)).collect()
+/// Claims the quota and locks of a task that may start at any moment, so that no task backfills them.
+pub(crate) fn claim_exclusively<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>) {
+    let window = Rc::new(BackfillWindow::closed(draft.candidates.now_ms));
+    claim(draft, task, window);
 }
 
-/// `None` if it has them now.
-pub(crate) fn wait<'a>(picks: &mut Picks<'a>, waiter: &Waiter<'a>) -> Option<Wait> {
-    let request = waiter.least();
-    let now_ms = picks.candidates.now_ms;
-    let held = picks
-        .limits
-        .held_or_claimed(&request, now_ms)
-        .filter(|held| held.fit_count(&request) == 0)?;
-    let candidates = &picks.candidates;
-    let running = all_running(&picks.candidates);
-    let all = running.iter().flat_map(|node| node.iter()).chain(candidates.planned(None));
-    let helps = all.filter(|one| held.is_eased_by(&request, one));
-    let mut leaving: Vec<Leaving> =
-        helps.map(|one| one.for_task(waiter.preempts_below, now_ms)).collect();
-    leaving.sort_by_key(|one| one.limit_ms);
-    let latest_ms =
-        needed(&held, &request, &leaving).map(|needed| needed[needed.len() - 1].limit_ms);
-    let stoppable = leaving.iter().filter(|one| one.preemptible.is_some() || one.is_stopping);
-    let needs_only_preemption =
-        waiter.preempts_below > 0 && needed(&held, &request, stoppable).is_some();
-    leaving.sort_by_key(|one| one.at.ms);
-    let (Some(waits_for), Some(latest_ms)) = (needed(&held, &request, &leaving), latest_ms) else {
-        // It is behind another task, or behind elements that have yet to get room on their nodes.
-        let ahead = picks.limits.claims_against(&request, now_ms).map(|claim| claim.gate.clone());
-        let gate =
-            ahead.max_by_key(|gate| gate.until_ms).unwrap_or_else(|| Rc::new(Gate::closed(now_ms)));
-        return Some(Wait { gate, needs_only_preemption, last: None });
-    };
-    let last = waits_for[waits_for.len() - 1];
-    let is_firm = is_firm(candidates.state.has_guesses(), now_ms, last.at.ms, latest_ms);
-    let is_young = |begun_ms| {
-        needed(&held, &request, leaving.iter().filter(|one| one.begun_ms > begun_ms)).is_some()
-    };
-    let gate = Gate {
-        until_ms: if is_firm { latest_ms } else { last.at.ms },
-        latest_ms: if latest_ms == u64::MAX { 0 } else { latest_ms },
-        guesses_from_ms: guesses_from_ms(candidates, waiter, is_young),
-        is_firm,
-        waits_for: with_descendants(candidates.state, &waits_for),
-    };
-    let basis =
-        if is_firm && last.preemptible.is_none() { TimeBasis::Timeout } else { last.at.basis };
-    Some(Wait { gate: Rc::new(gate), needs_only_preemption, last: Some((basis, last.run)) })
+fn claim<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>, mut window: Rc<BackfillWindow>) {
+    // Users expect tasks to acquire a lock in queue order, so at first no guess may change that order.
+    if !task.request.locks().is_empty() {
+        let strict_until_ms = task.strict_order_until_ms(&draft.candidates);
+        let guesses_from_ms = window.guesses_from_ms.max(strict_until_ms);
+        window = Rc::new(BackfillWindow { guesses_from_ms, ..Rc::unwrap_or_clone(window) });
+    }
+    draft.allowances.claim(task.request_with_loan(), window);
 }
 
-/// The first of these attempts whose ends are enough for a request that lacks something.
-fn needed<'l, 'a>(
-    held: &Held<'_>,
-    request: &Request<'_>,
-    leaving: impl IntoIterator<Item = &'l Leaving<'a>>,
-) -> Option<Vec<&'l Leaving<'a>>> {
-    let mut held = held.clone();
-    let mut needed = Vec::new();
-    for one in leaving {
-        held.remove(one);
-        needed.push(one);
-        if held.fit_count(request) > 0 {
-            return Some(needed);
+/// Returns the claim's window for a task whose start no reservation determines, or `None` if the task
+/// should claim nothing.
+fn window_without_reservation<'a>(
+    candidates: &Candidates<'a>,
+    task: &WaitingTask<'a>,
+    allowance_wait: Option<AllowanceWait>,
+) -> Option<Rc<BackfillWindow>> {
+    let members = task.request.shape.at_once();
+    let on_existing_nodes = members.saturating_sub(task.count_on_new_machines(candidates.state));
+    let fits_on_new_machines = on_existing_nodes == 0;
+    if task.count_on_idle_nodes(candidates) < on_existing_nodes {
+        return None;
+    }
+
+    if let Some(wait) = allowance_wait {
+        if !wait.needs_only_preemption || fits_on_new_machines {
+            return Some(wait.window);
         }
+        // A task preempts for quota or locks only once it has capacity, so it waits for both.
+        let for_capacity = window_until_capacity(candidates, task, on_existing_nodes)?;
+        return Some(if wait.lasts_until(for_capacity.closes_ms) {
+            wait.window
+        } else {
+            for_capacity
+        });
     }
-    None
+
+    // A pool would start a machine in vain if other tasks used up the quota in the meantime.
+    if fits_on_new_machines {
+        return Some(Rc::new(BackfillWindow::closed(candidates.now_ms)));
+    }
+
+    // The task waits only for capacity. It keeps its turn at locks, but quota alone is not kept.
+    if task.request.locks().is_empty() {
+        return None;
+    }
+    window_until_capacity(candidates, task, on_existing_nodes)
 }
 
-/// `is_young` says whether the task could start without the attempts that have begun after a time.
-fn guesses_from_ms(
-    candidates: &Candidates<'_>,
-    waiter: &Waiter<'_>,
-    is_young: impl Fn(u64) -> bool,
-) -> u64 {
-    let now_ms = candidates.now_ms;
-    let waited_ms = waiter.waited_ms(candidates);
-    if !candidates.state.has_guesses() {
-        u64::MAX
-    } else if waited_ms < PATIENCE_MS {
-        now_ms - waited_ms + PATIENCE_MS
-    } else if is_young(now_ms - waited_ms / 2) {
-        // That is only when it is worth another look.
-        now_ms + waited_ms / 8
-    } else {
-        0
-    }
-}
+/// Returns a window that closes when `count` of the task's elements are expected to fit on the nodes.
+fn window_until_capacity<'a>(
+    candidates: &Candidates<'a>,
+    task: &WaitingTask<'a>,
+    count: u64,
+) -> Option<Rc<BackfillWindow>> {
+    let openings = Openings::find(candidates, task, None);
+    let start = openings.start_in(&openings.select_earliest(count as usize)?);
 
-/// The gate of a task that no room is kept for; `None` if it is to claim nothing.
-pub(crate) fn gate_without_reservation<'a>(
-    picks: &Picks<'a>,
-    waiter: &Waiter<'a>,
-    limited: Option<Wait>,
-) -> Option<Rc<Gate>> {
-    let candidates = &picks.candidates;
-    let count = waiter.request.shape.at_once();
-    let on_nodes = waiter.room_on_nodes(candidates, count);
-    let in_pools = waiter.room_in_pools(picks.state, true);
-    match &limited {
-        _ if on_nodes + in_pools < count => return None,
-        // It preempts only once it has room, which may be never.
-        Some(wait) if wait.needs_only_preemption && in_pools < count => {}
-        Some(wait) => return Some(wait.gate.clone()),
-        // Its machine would be started in vain if the quota were gone by then.
-        None if in_pools >= count => return Some(Rc::new(Gate::closed(candidates.now_ms))),
-        // Only locks go by the order of the queue, whatever a task waits for.
-        None if waiter.request.locks().is_empty() => return None,
-        None => {}
+    // The task cannot start before the reservations on its nodes that it may not overtake.
+    let reserved = start.nodes.iter().flat_map(|node| candidates.reserved.on(node.forecast.slot));
+    let latest_ahead = reserved
+        .map(|reserved| &reserved.window)
+        .filter(|window| !window.admits(start.time.at_ms, task.request.run_time))
+        .max_by_key(|window| window.closes_ms);
+    if let Some(window) = latest_ahead
+        && window.closes_ms > start.time.at_ms
+    {
+        return Some(window.clone());
     }
-    let openings = Openings::of(candidates, waiter, false);
-    let chosen = openings.earliest((count - in_pools) as usize)?;
-    let (until_ms, is_firm) = openings::start(&chosen);
-    let counts = openings::by_node(&chosen);
-    let on_each = || counts.iter().map(|(slot, count)| (&openings.forecasts[slot], *count));
-    let is_young =
-        |begun_ms| on_each().all(|(node, count)| node.fits_without_those_after(begun_ms, count));
-    let waits_for =
-        on_each().flat_map(|(node, count)| node.then(until_ms, is_firm, count).waits_for);
-    let own = Gate {
-        until_ms,
-        latest_ms: 0,
-        guesses_from_ms: guesses_from_ms(candidates, waiter, is_young),
-        is_firm,
-        waits_for: with_descendants(candidates.state, &Vec::from_iter(waits_for)),
-    };
-    let holds = counts.iter().map(|(slot, _)| slot).flat_map(|slot| candidates.holds.on(*slot));
-    let ahead = holds
-        .filter(|hold| !hold.gate.lets_pass(until_ms, waiter.request.lasts))
-        .map(|hold| hold.gate.clone());
-    let limited = limited.map(|wait| wait.gate);
-    ahead.chain([Rc::new(own)]).chain(limited).max_by_key(|gate| gate.until_ms)
-}
 
-/// Tasks with locks keep their order for a while, since people count on that.
-pub(crate) fn for_locks(picks: &Picks<'_>, waiter: &Waiter<'_>, gate: Rc<Gate>) -> Rc<Gate> {
-    if waiter.request.locks().is_empty() {
-        return gate;
-    }
-    let from_ms = picks.candidates.now_ms - waiter.waited_ms(&picks.candidates) + PATIENCE_MS;
-    Rc::new(Gate { guesses_from_ms: gate.guesses_from_ms.max(from_ms), ..Gate::clone(&gate) })
+    let is_blocked_only_since = |time_ms| start.is_blocked_only_since(time_ms);
+    Some(Rc::new(BackfillWindow {
+        closes_ms: start.time.at_ms,
+        deadline_ms: None,
+        guesses_from_ms: task.claim_accepts_guesses_from_ms(candidates, is_blocked_only_since),
+        is_guaranteed: start.time.is_guaranteed,
+        blocking_runs: blocking_runs(candidates.state, &start.blockers),
+    }))
 }

@@ -1,128 +1,149 @@
-//! Whether a task gets a reservation although others have one.
+//! Decides whether a task may reserve although tasks ahead of it already have reservations.
 //!
-//! One that waits for other nodes or other resources does. One that waits for the same is next anyway, and
-//! a reservation for each would leave much room idle. It gets one only if it could pass the other, and
-//! has itself been passed for some time or by a lower priority: the other may never start.
+//! Two tasks *compete* if they lack the same resource on the same node. Each reservation leaves
+//! capacity idle, so normally only the first competitor reserves. But that task may be blocked
+//! forever, and must not starve the second. The second task therefore also reserves if:
+//!
+//! - an attempt with a lower priority blocks it, or
+//! - the first task's start is only a guess, and both tasks have waited for a long time.
 
-use std::rc::Rc;
+use model::TimeBasis;
+use state_machine::queue::QueuedTask;
+use state_machine::sharing::Reservation;
 
-use state_machine::Demand;
-
-use crate::placement::capacity::allocation::Leaving;
-use crate::placement::capacity::bottleneck::Scarce;
-use crate::placement::capacity::candidates::Candidates;
-use crate::placement::capacity::reserved::Hold;
-use crate::placement::capacity::window::Gate;
+use crate::placement::capacity::{BackfillWindow, Bottleneck, Candidates, ReservedCapacity};
 use crate::placement::estimate;
-use crate::placement::forecast::openings::Waiter;
-use crate::placement::nodes::candidate::Candidate;
-use crate::placement::nodes::ranked::Slot;
+use crate::placement::forecast::{Start, WaitingTask};
+use crate::placement::nodes::Slot;
 
-/// A task has been passed for long enough after this many times its own run time, and that of those in its way.
-const RUN_TIMES: u64 = 2;
+/// To reserve behind a competitor, a task must wait for this multiple of its own run time, or of its
+/// blockers' run time if that is longer.
+const WAIT_FACTOR: u64 = 2;
 
-/// A task with a reservation.
-struct Rival<'a> {
-    gate: Rc<Gate>,
-    since_ms: u64,
-    /// What it lacks on each of its nodes.
-    nodes: Vec<(Slot, Scarce<'a>)>,
-}
-
+/// The tasks that have a reservation in this plan so far.
 #[derive(Default)]
-pub(crate) struct Rivals<'a> {
-    reserved: Vec<Rival<'a>>,
-    /// What the tasks ask for that go first in the next plan as well.
-    ahead: Vec<Demand<'a>>,
-    /// The lowest priority of what runs, once it is needed.
-    lowest: Option<u32>,
+pub(super) struct Competitors<'a> {
+    tasks: Vec<Competitor<'a>>,
+    /// Caches the lowest priority of all running attempts.
+    lowest_running_priority: Option<u32>,
 }
 
-impl<'a> Rivals<'a> {
-    pub(crate) fn note_waiting(&mut self, waiter: &Waiter<'a>, is_stored: bool) {
-        self.ahead.extend(is_stored.then_some(waiter.request.demand));
+struct Competitor<'a> {
+    task: QueuedTask,
+    is_start_guaranteed: bool,
+    reserved_since_ms: u64,
+    /// The resources that the task lacks on each of its reserved nodes.
+    bottlenecks: Vec<(Slot, Bottleneck<'a>)>,
+}
+
+impl<'a> Competitors<'a> {
+    pub(super) fn count(&self) -> usize {
+        self.tasks.len()
     }
 
-    pub(crate) fn note_reserved(
+    pub(super) fn add(
         &mut self,
-        waiter: &Waiter<'a>,
-        was_stored: bool,
-        since_ms: u64,
-        holds: &[(Slot, Hold<'a>)],
+        reservation: &Reservation,
+        window: &BackfillWindow,
+        by_node: &[(Slot, ReservedCapacity<'a>)],
     ) {
-        self.note_waiting(waiter, !was_stored);
-        let nodes = holds.iter().map(|(slot, hold)| (*slot, hold.scarce.clone())).collect();
-        self.reserved.push(Rival { gate: holds[0].1.gate.clone(), since_ms, nodes });
+        debug_assert!(
+            self.tasks.iter().all(|other| other.task != reservation.task),
+            "a task has at most one reservation in a plan"
+        );
+        let bottlenecks =
+            by_node.iter().map(|(slot, reserved)| (*slot, reserved.bottleneck.clone())).collect();
+        self.tasks.push(Competitor {
+            task: reservation.task,
+            is_start_guaranteed: window.is_guaranteed,
+            reserved_since_ms: reservation.since_ms,
+            bottlenecks,
+        });
     }
 
-    /// Whether a task further ahead could use a node that this one could use. Nothing can be promised then.
-    pub(crate) fn could_take_room_of(
+    /// A cheap check before the forecast. Returns false if the task cannot get a reservation,
+    /// whichever attempts turn out to block it.
+    pub(super) fn might_admit(
+        &mut self,
+        candidates: &Candidates<'_>,
+        task: &WaitingTask<'a>,
+        is_renewal: bool,
+    ) -> bool {
+        self.may_reserve_behind_all(candidates, task, is_renewal, 0)
+            || self.lowest_running_priority(candidates) < task.request.priority()
+    }
+
+    /// Whether the task may have a reservation for the predicted start.
+    pub(super) fn admit(
         &self,
         candidates: &Candidates<'_>,
-        waiter: &Waiter<'_>,
+        task: &WaitingTask<'a>,
+        is_renewal: bool,
+        start: &Start<'_, '_>,
     ) -> bool {
-        let nodes = || candidates.all().filter(|(_, node)| waiter.could_use(node));
-        self.ahead
-            .iter()
-            .any(|demand| nodes().any(|(_, node)| node.empty_room().fit(demand, 1).is_ok()))
-    }
-
-    /// False if it is clear without a forecast that the task gets no reservation.
-    pub(crate) fn may_be_enough(
-        &mut self,
-        candidates: &Candidates<'_>,
-        waiter: &Waiter<'a>,
-        is_stored: bool,
-    ) -> bool {
-        if self.has_waited(candidates, waiter, is_stored, 0) {
+        if start.blockers.iter().any(|blocker| blocker.priority < task.request.priority()) {
             return true;
         }
-        let lowest = || {
-            let on_node = |(_, node): (_, &Candidate)| {
-                candidates.running(&node.node).iter().map(|one| one.priority).min()
-            };
-            candidates.all().filter_map(on_node).min().unwrap_or(u32::MAX)
-        };
-        *self.lowest.get_or_insert_with(lowest) < waiter.request.shape.priority.0
+
+        let oldest_ms = start.blockers.iter().map(|blocker| blocker.since_ms).min();
+        let blockers_run_time_ms =
+            oldest_ms.map_or(0, |since_ms| start.time.at_ms.saturating_sub(since_ms));
+        self.may_reserve_behind_all(candidates, task, is_renewal, blockers_run_time_ms)
     }
 
-    /// Whether it gets one, if it would start at this time and after these attempts.
-    pub(crate) fn is_enough(
+    /// Whether no competitor has a guaranteed start, and the task has waited long enough behind each
+    /// of them. A task that renews its reservation need not wait again.
+    fn may_reserve_behind_all(
         &self,
         candidates: &Candidates<'_>,
-        waiter: &Waiter<'a>,
-        is_stored: bool,
-        (at_ms, waits_for): (u64, &[&Leaving<'_>]),
+        task: &WaitingTask<'a>,
+        is_renewal: bool,
+        blockers_run_time_ms: u64,
     ) -> bool {
-        let begun_ms = waits_for.iter().map(|one| one.begun_ms).min().unwrap_or(at_ms);
-        waits_for.iter().any(|one| one.priority < waiter.request.shape.priority.0)
-            || self.has_waited(candidates, waiter, is_stored, at_ms.saturating_sub(begun_ms))
+        for competitor in self.tasks.iter().filter(|other| other.competes_with(candidates, task)) {
+            if competitor.is_start_guaranteed {
+                return false;
+            }
+            if is_renewal {
+                continue;
+            }
+
+            let run_time_ms = known_run_time_ms(candidates, task).max(blockers_run_time_ms);
+            let required_ms = run_time_ms.saturating_mul(WAIT_FACTOR);
+            let competitor_waited_ms =
+                candidates.now_ms.saturating_sub(competitor.reserved_since_ms);
+            if competitor_waited_ms < required_ms || task.waited_ms(candidates) < required_ms {
+                return false;
+            }
+        }
+        true
     }
 
-    /// Whether it has waited for long enough behind all that wait for the same.
-    fn has_waited(
-        &self,
-        candidates: &Candidates<'_>,
-        waiter: &Waiter<'a>,
-        is_stored: bool,
-        others_ms: u64,
-    ) -> bool {
-        let is_same = |(slot, scarce): &(Slot, Scarce<'_>)| {
-            let node = &candidates.nodes.candidates[*slot];
-            waiter.could_use(node)
-                && Scarce::of(node.room(), &waiter.request.demand, 1).overlaps(scarce)
-        };
-        let mut rivals = self.reserved.iter().filter(|rival| rival.nodes.iter().any(is_same));
-        rivals.all(|rival| {
-            let is_known = estimate::of_shape(candidates.state, waiter.request.shape)
-                .is_some_and(|guess| guess.basis != model::TimeBasis::Default);
-            let own_ms = if is_known { waiter.request.lasts.guess_ms } else { 0 };
-            let least_ms = own_ms.max(others_ms).saturating_mul(RUN_TIMES);
-            let has_waited = || {
-                candidates.now_ms.saturating_sub(rival.since_ms) >= least_ms
-                    && waiter.waited_ms(candidates) >= least_ms
-            };
-            !rival.gate.is_firm && (is_stored || has_waited())
+    fn lowest_running_priority(&mut self, candidates: &Candidates<'_>) -> u32 {
+        *self.lowest_running_priority.get_or_insert_with(|| {
+            let lowest_by_node = candidates.all().filter_map(|(_, candidate)| {
+                candidates.running_on(&candidate.node).iter().map(|running| running.priority).min()
+            });
+            lowest_by_node.min().unwrap_or(u32::MAX)
         })
+    }
+}
+
+impl Competitor<'_> {
+    /// Whether `task` could use one of this competitor's nodes, and lacks the same resource there.
+    fn competes_with(&self, candidates: &Candidates<'_>, task: &WaitingTask<'_>) -> bool {
+        self.bottlenecks.iter().any(|(slot, bottleneck)| {
+            let candidate = candidates.get(*slot);
+            task.could_use(candidate)
+                && Bottleneck::of(candidate.room(), &task.request.demand, 1).overlaps(bottleneck)
+        })
+    }
+}
+
+/// Returns the task's estimated run time, or zero if no earlier run times support a guess.
+fn known_run_time_ms(candidates: &Candidates<'_>, task: &WaitingTask<'_>) -> u64 {
+    match estimate::guess_for_shape(candidates.state, task.request.shape) {
+        Some(guess) if guess.basis != TimeBasis::Default => task.request.run_time.estimate_ms,
+        _ => 0,
     }
 }

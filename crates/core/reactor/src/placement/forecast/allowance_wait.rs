@@ -1,0 +1,124 @@
+//! Predicts when a waiting task gets its quota and its locks.
+
+use std::rc::Rc;
+
+use model::{RunId, TimeBasis};
+
+use super::waiting_task::WaitingTask;
+use crate::placement::capacity::{
+    Allocation, Allowance, BackfillWindow, Candidates, blocking_runs, is_start_guaranteed,
+};
+use crate::placement::place::Draft;
+use crate::placement::request::Request;
+
+/// The predicted wait of a task for its quota or its locks.
+pub(crate) struct AllowanceWait {
+    /// The backfill window that closes when the quota and the locks are expected to be free.
+    pub(crate) window: Rc<BackfillWindow>,
+    /// Whether the task could get its quota and locks by preempting attempts that hold them.
+    pub(crate) needs_only_preemption: bool,
+    /// The last run that must end, and the basis of its end time. Used only for explanations.
+    pub(crate) last_blocker: Option<(TimeBasis, RunId)>,
+}
+
+impl AllowanceWait {
+    /// Predicts the task's wait. Returns `None` if its quota and locks allow it to start now.
+    pub(crate) fn of<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>) -> Option<AllowanceWait> {
+        let request = task.request_with_loan();
+        let now_ms = draft.candidates.now_ms;
+        let allowance = draft.allowances.after_claims(&request, now_ms)?;
+        if allowance.fit_count(&request) > 0 {
+            return None;
+        }
+
+        // In the worst case, the attempts that hold the quota or locks run until their deadlines.
+        let mut holders = find_holders(&draft.candidates, task, &allowance);
+        holders.sort_by_key(|holder| holder.deadline_ms);
+        let deadline_ms =
+            find_blockers(&allowance, &request, &holders).last().map(|last| last.deadline_ms);
+
+        let stoppable =
+            holders.iter().filter(|holder| holder.preemptible.is_some() || holder.is_stopping);
+        let needs_only_preemption =
+            task.preempts_below > 0 && !find_blockers(&allowance, &request, stoppable).is_empty();
+
+        // In the expected case, the attempts that hold the quota or locks end as estimated.
+        holders.sort_by_key(|holder| holder.expected_end.ms);
+        let blockers = find_blockers(&allowance, &request, &holders);
+        let Some((last, deadline_ms)) = blockers.last().zip(deadline_ms) else {
+            let window = window_behind_claims(draft, &request);
+            return Some(AllowanceWait { window, needs_only_preemption, last_blocker: None });
+        };
+
+        let expected_ms = last.expected_end.ms;
+        let is_guaranteed =
+            is_start_guaranteed(draft.state.has_guesses(), now_ms, expected_ms, deadline_ms);
+        let guesses_from_ms = task.claim_accepts_guesses_from_ms(&draft.candidates, |time_ms| {
+            let recent = holders.iter().filter(|holder| holder.since_ms > time_ms);
+            !find_blockers(&allowance, &request, recent).is_empty()
+        });
+        let window = Rc::new(BackfillWindow {
+            closes_ms: if is_guaranteed { deadline_ms } else { expected_ms },
+            deadline_ms: (deadline_ms < u64::MAX).then_some(deadline_ms),
+            guesses_from_ms,
+            is_guaranteed,
+            blocking_runs: blocking_runs(draft.state, &blockers),
+        });
+
+        let last_blocker = Some((last.end_basis(is_guaranteed), last.run));
+        Some(AllowanceWait { window, needs_only_preemption, last_blocker })
+    }
+
+    /// Whether the task is expected to wait for its quota or locks at least until `time_ms`.
+    pub(crate) fn lasts_until(&self, time_ms: u64) -> bool {
+        self.window.closes_ms >= time_ms
+    }
+}
+
+/// Returns the running and newly planned attempts that hold quota or locks which the task lacks.
+fn find_holders<'a>(
+    candidates: &Candidates<'a>,
+    task: &WaitingTask<'a>,
+    allowance: &Allowance<'_>,
+) -> Vec<Allocation<'a>> {
+    let request = task.request_with_loan();
+    let running = candidates.running_anywhere();
+    running
+        .iter()
+        .flat_map(|on_node| on_node.iter())
+        .chain(candidates.planned_anywhere())
+        .filter(|allocation| allowance.is_blocked_by(&request, allocation))
+        .map(|allocation| allocation.assuming_preemption(task.preempts_below, candidates.now_ms))
+        .collect()
+}
+
+/// Releases `holders` in order until the request is allowed, and returns the released attempts. The
+/// result is empty if releasing all of them is not enough.
+fn find_blockers<'h, 'a>(
+    allowance: &Allowance<'_>,
+    request: &Request<'_>,
+    holders: impl IntoIterator<Item = &'h Allocation<'a>>,
+) -> Vec<&'h Allocation<'a>> {
+    let mut allowance = allowance.clone();
+    let mut blockers = Vec::new();
+    for holder in holders {
+        allowance.release(holder);
+        blockers.push(holder);
+        if allowance.fit_count(request) > 0 {
+            return blockers;
+        }
+    }
+    Vec::new()
+}
+
+/// Returns the window of a task that would lack quota or locks even if all running attempts ended.
+/// Either other tasks have claimed them, and the task shares the latest of their windows, or
+/// elements that are about to start hold them, and the window is closed.
+fn window_behind_claims<'a>(draft: &Draft<'a>, request: &Request<'a>) -> Rc<BackfillWindow> {
+    let now_ms = draft.candidates.now_ms;
+    let claims = draft.allowances.claims_against(request, now_ms);
+    match claims.max_by_key(|claim| claim.window.closes_ms) {
+        Some(latest) => latest.window.clone(),
+        None => Rc::new(BackfillWindow::closed(now_ms)),
+    }
+}

@@ -1,0 +1,188 @@
+//! A task that cannot start now, and the nodes and pool machines on which it could ever start.
+
+use model::NodeId;
+use state_machine::sharing::Reservation;
+use state_machine::{Demand, Node, Pool, Room, State, Taken};
+
+use crate::placement::capacity::Candidates;
+use crate::placement::nodes::Candidate;
+use crate::placement::place::{Draft, PossibleLoan};
+use crate::placement::request::Request;
+
+/// How long a task must have waited before others may use its claimed quota or locks on a guess.
+const STRICT_ORDER_MS: u64 = 10_000;
+
+/// A task whose next element, or whose whole gang, cannot start in this plan.
+#[derive(Clone, Copy)]
+pub(crate) struct WaitingTask<'a> {
+    pub(crate) request: Request<'a>,
+    loan: Option<PossibleLoan>,
+    /// The task may preempt attempts whose priority is below this value. Zero if it may not preempt.
+    pub(super) preempts_below: u32,
+}
+
+impl<'a> WaitingTask<'a> {
+    pub(crate) fn new(
+        state: &State,
+        request: Request<'a>,
+        loan: Option<PossibleLoan>,
+    ) -> WaitingTask<'a> {
+        // A loan is useless if the task could never run on its parent's node.
+        let suits_task = |node| Room::empty(node).fit(&request.demand, 1).is_ok();
+        let loan = loan.filter(|loan| state.node(loan.node).is_some_and(suits_task));
+
+        let sharing = state.sharing();
+        let may_preempt =
+            !sharing.preemptible().is_empty() && sharing.may_preempt(&request.shape.owner);
+        let preempts_below = if may_preempt { request.priority() } else { 0 };
+        WaitingTask { request, loan, preempts_below }
+    }
+
+    /// Returns the task's reservation from an earlier plan, unless this plan has fulfilled it by
+    /// placing an element. A waiting retry with raised memory keeps the reservation even then.
+    pub(crate) fn stored_reservation(&self, draft: &Draft<'a>) -> Option<&'a Reservation> {
+        let task = self.request.task();
+        let stored = draft.state.sharing().reservation(task)?;
+        let is_fulfilled = draft.placed_count(task) > 0 && !self.request.has_raised_memory();
+        if is_fulfilled { None } else { Some(stored) }
+    }
+
+    /// Returns the task's request, reduced by the CPUs that it could borrow from its parent.
+    pub(crate) fn request_with_loan(&self) -> Request<'a> {
+        self.request.borrowing(self.loan.map_or(0, |loan| loan.cpu_milli))
+    }
+
+    /// Returns the node of the task's parent, if the task could borrow CPUs there.
+    pub(crate) fn lender_node(&self) -> Option<NodeId> {
+        self.loan.map(|loan| loan.node)
+    }
+
+    /// Whether the task could borrow CPUs, and its quota or locks refuse it without the loan. Such a
+    /// task can start only on its parent's node.
+    pub(crate) fn needs_loan(&self, draft: &mut Draft<'a>) -> bool {
+        let can_borrow = self.request_with_loan().demand != self.request.demand;
+        can_borrow && draft.allowed_count(&self.request) == 0
+    }
+
+    /// Returns the task's demand on a node, which is smaller on the node where it can borrow CPUs.
+    pub(crate) fn demand_on(&self, node: NodeId) -> Demand<'a> {
+        if self.lender_node() == Some(node) {
+            self.request_with_loan().demand
+        } else {
+            self.request.demand
+        }
+    }
+
+    /// Whether an element of the task would fit on the node if the node were idle.
+    pub(crate) fn could_use(&self, candidate: &Candidate) -> bool {
+        candidate.fits_when_idle(&self.request.demand)
+    }
+
+    /// Returns how long the task has been ready to run.
+    pub(crate) fn waited_ms(&self, candidates: &Candidates<'_>) -> u64 {
+        let run = candidates.state.run(self.request.run);
+        let ready_ms = run.and_then(|run| run.ready_ms(self.request.position));
+        ready_ms.map_or(0, |ready_ms| candidates.now_ms.saturating_sub(ready_ms))
+    }
+
+    /// Returns the end of the initial period in which no task may use this task's claim on a guess.
+    pub(crate) fn strict_order_until_ms(&self, candidates: &Candidates<'_>) -> u64 {
+        candidates.now_ms - self.waited_ms(candidates) + STRICT_ORDER_MS
+    }
+
+    /// Returns from when other tasks may use this task's claimed quota and locks on a guess.
+    ///
+    /// Claims are not stored, so they cannot count wrong guesses as reservations do. Instead, guesses
+    /// are accepted only while a blocker has run for at least half of the task's waiting time. An
+    /// attempt that never ends reaches that age, but a stream of short overtaking attempts does not.
+    ///
+    /// `is_blocked_only_since` tells whether the task could start without the attempts that were
+    /// placed after a given time.
+    pub(crate) fn claim_accepts_guesses_from_ms(
+        &self,
+        candidates: &Candidates<'_>,
+        is_blocked_only_since: impl Fn(u64) -> bool,
+    ) -> u64 {
+        if !candidates.state.has_guesses() {
+            return u64::MAX;
+        }
+
+        let now_ms = candidates.now_ms;
+        let waited_ms = self.waited_ms(candidates);
+        if waited_ms < STRICT_ORDER_MS {
+            return now_ms + (STRICT_ORDER_MS - waited_ms);
+        }
+        if is_blocked_only_since(now_ms - waited_ms / 2) {
+            // Any future time refuses guesses in this plan. The value sets when to check again.
+            return now_ms + waited_ms / 8;
+        }
+        0
+    }
+
+    /// Counts the elements or gang members that would fit if the connected nodes ran no tasks.
+    /// Counting stops as soon as there are enough for the task to start.
+    pub(crate) fn count_on_idle_nodes(&self, candidates: &Candidates<'_>) -> u64 {
+        let nothing = Taken::default();
+        let mut count = 0;
+        for (_, candidate) in candidates.all() {
+            count += self.count_in(candidate.room_with(&nothing));
+            if count >= self.request.shape.at_once() {
+                break;
+            }
+        }
+        count
+    }
+
+    /// Whether the connected nodes can never run the task, but could together with the nodes that
+    /// are disconnected and not yet lost.
+    pub(crate) fn needs_disconnected_nodes(&self, candidates: &Candidates<'_>) -> bool {
+        if candidates.nodes.all_connected() {
+            return false;
+        }
+        let missing =
+            self.request.shape.at_once().saturating_sub(self.count_on_idle_nodes(candidates));
+        if missing == 0 {
+            return false;
+        }
+
+        // A node without a lease is never declared lost, so waiting for it might never end.
+        let disconnected = candidates.state.nodes().values().filter(|node| {
+            node.lease_ms > 0 && node.takes_work() && candidates.nodes.slot(node.id).is_none()
+        });
+        disconnected.map(|node| self.count_in(Room::empty(node))).sum::<u64>() >= missing
+    }
+
+    /// Counts the elements or gang members that would fit on the machines that pools can add soon.
+    /// Pools whose last start has failed do not count.
+    pub(crate) fn count_on_new_machines(&self, state: &State) -> u64 {
+        let is_healthy = |pool: &&Pool| pool.problem.is_empty() && pool.failures.count == 0;
+        let healthy = state.pools().open().filter(is_healthy);
+        healthy.map(|pool| self.count_in_pool(pool, joined_nodes(state, pool))).sum()
+    }
+
+    /// Counts the elements or gang members that would fit on the machines that pools could ever add.
+    /// This includes failing pools, and replacements for machines that no longer accept work.
+    pub(crate) fn count_on_possible_machines(&self, state: &State) -> u64 {
+        let counts = state.pools().open().map(|pool| {
+            self.count_in_pool(pool, joined_nodes(state, pool).filter(|node| node.takes_work()))
+        });
+        counts.sum()
+    }
+
+    /// Counts the elements that would fit on the machines that a pool may have beyond `existing`.
+    fn count_in_pool<'s>(&self, pool: &Pool, existing: impl Iterator<Item = &'s Node>) -> u64 {
+        let per_machine = self.count_in(Room::empty(&pool.template));
+        if per_machine == 0 {
+            return 0;
+        }
+        per_machine * u64::from(pool.spec.max).saturating_sub(existing.count() as u64)
+    }
+
+    fn count_in(&self, room: Room<'_>) -> u64 {
+        room.fit(&self.request.demand, self.request.per_node_max()).unwrap_or(0)
+    }
+}
+
+fn joined_nodes<'s>(state: &'s State, pool: &'s Pool) -> impl Iterator<Item = &'s Node> {
+    pool.machines.values().filter_map(|machine| state.node(machine.node?))
+}
