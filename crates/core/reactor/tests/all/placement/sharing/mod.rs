@@ -13,6 +13,7 @@ mod preemption;
 mod quotas;
 mod reservations;
 mod together;
+mod worked_example;
 
 use model::{ArraySpec, Attempt, Ending, JobSpec, Outcome, Quota, RunId, StopCause, TaskSpec};
 use proto::job::{AttemptEnd, AttemptStart};
