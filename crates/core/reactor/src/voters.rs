@@ -80,6 +80,7 @@ pub fn next_step(group: &Group) -> Option<Step> {
     if let Some(voters) = &group.changes_to {
         return Some(Step::Promote(voters.clone()));
     }
+
     let in_group = |number: &u64| group.voters.contains(number) || group.learners.contains(number);
     if let Some(new) =
         group.control_nodes.iter().find(|control_node| !in_group(&control_node.number))
@@ -89,6 +90,7 @@ pub fn next_step(group: &Group) -> Option<Step> {
     if should_resign(group) {
         return Some(Step::Resign);
     }
+
     let next_voters = next_voters(group);
     if next_voters != group.voters {
         // The next leader will replace this one, as it has the same information.
@@ -101,6 +103,7 @@ pub fn next_step(group: &Group) -> Option<Step> {
         }
         return Some(Step::Promote(next_voters));
     }
+
     let known: BTreeSet<u64> =
         group.control_nodes.iter().map(|control_node| control_node.number).collect();
     group.learners.difference(&known).next().map(|number| Step::Remove(*number))

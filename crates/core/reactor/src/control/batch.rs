@@ -130,9 +130,11 @@ impl Batcher {
         if self.in_flight.is_some() || self.open.is_empty() {
             return None;
         }
+
         self.last_number += 1;
         let number = self.last_number;
         let mut batch = Batch { header: Some(Header { number, ..header }), commands: Vec::new() };
+
         let mut origins = Vec::new();
         let mut bytes = 0;
         let fits = |bytes: usize, count: usize, next: &Waiting| {
@@ -145,11 +147,13 @@ impl Batcher {
         }
         self.open_bytes -= bytes;
         self.was_full = !self.open.is_empty();
+
         for command in more(&batch) {
             batch.commands.push(Command { kind: Some(command) });
             origins.push(Origin::Plan);
             self.plan_commands += 1;
         }
+
         let record = Bytes::from(state_machine::encode(&batch));
         self.in_flight = Some(InFlight { number, record, origins });
         Some(number)
@@ -200,7 +204,9 @@ impl Batcher {
     /// those that were only waiting.
     pub(super) fn drop_all(&mut self) -> (Vec<Origin>, Vec<Origin>) {
         let in_flight = self.in_flight.take().map(|flight| flight.origins).unwrap_or_default();
-        (self.open_bytes, self.plan_commands, self.has_ticks) = (0, 0, false);
+        self.open_bytes = 0;
+        self.plan_commands = 0;
+        self.has_ticks = false;
         self.was_full = false;
         (in_flight, self.open.drain(..).map(|next| next.origin).collect())
     }

@@ -35,10 +35,6 @@ pub(super) fn plan(
     batch: &Batch,
     placement_input: impl FnOnce() -> PlacementInput,
 ) -> Option<Plan> {
-    let frees_others = |end: &AttemptEnd| {
-        let run = end.attempt.and_then(|attempt| state.run(RunId(attempt.run)));
-        run.is_some_and(|run| run.graph.is_some())
-    };
     let ends = batch.commands.iter().map(|command| match &command.kind {
         Some(Kind::Report(report)) => report.ends.len(),
         _ => 0,
@@ -47,15 +43,7 @@ pub(super) fn plan(
     if batch.commands.len() > COMMANDS_MAX || ends > ENDS_MAX {
         return None;
     }
-    let mut commands = batch.commands.iter();
-    let may_queue = commands.any(|command| match &command.kind {
-        Some(Kind::SubmitJob(submit)) => {
-            submit.job.len() <= JOB_BYTES_MAX && submit.staged.is_none()
-        }
-        Some(Kind::Report(report)) => state.has_graphs() && report.ends.iter().any(frees_others),
-        Some(Kind::RecordTicks(due)) => due.schedules.len() as u64 <= ELEMENTS_MAX,
-        _ => false,
-    });
+    let may_queue = batch.commands.iter().any(|command| may_queue_a_few(state, command));
     if !may_queue || !state.queue().is_empty() {
         return None;
     }
@@ -63,13 +51,37 @@ pub(super) fn plan(
     if placement_input.nodes.len() > NODES_MAX {
         return None;
     }
+
     let mut after_batch = state.clone();
     after_batch.apply(state.applied() + 1, leader, batch);
     let elements_max = ELEMENTS_MAX + 2 * ends as u64;
     if after_batch.is_recovering() || !(1..=elements_max).contains(&after_batch.waiting()) {
         return None;
     }
+
     let plan = placement::plan(&after_batch, &placement_input);
     // Only the planner may reject or stop elements, because its state includes all entries.
-    (plan.rejected.is_empty() && plan.preempted.is_empty() && !plan.is_empty()).then_some(plan)
+    if plan.is_empty() || !plan.rejected.is_empty() || !plan.preempted.is_empty() {
+        return None;
+    }
+    Some(plan)
+}
+
+/// Whether the command may add elements to the queue, and is small enough to be applied on trial.
+fn may_queue_a_few(state: &State, command: &proto::record::Command) -> bool {
+    let may_unblock_tasks = |end: &AttemptEnd| {
+        let run = end.attempt.and_then(|attempt| state.run(RunId(attempt.run)));
+        run.is_some_and(|run| run.graph.is_some())
+    };
+
+    match &command.kind {
+        Some(Kind::SubmitJob(submit)) => {
+            submit.job.len() <= JOB_BYTES_MAX && submit.staged.is_none()
+        }
+        Some(Kind::Report(report)) => {
+            state.has_graphs() && report.ends.iter().any(may_unblock_tasks)
+        }
+        Some(Kind::RecordTicks(due)) => due.schedules.len() as u64 <= ELEMENTS_MAX,
+        _ => false,
+    }
 }

@@ -70,7 +70,9 @@ impl Leases {
     /// A majority has confirmed this leader, because its first entry is committed.
     pub(super) fn begin(&mut self, now_ms: u64) {
         self.end();
-        (self.confirmed_ms, self.checked_ms, self.needs_full_check) = (Some(now_ms), now_ms, true);
+        self.confirmed_ms = Some(now_ms);
+        self.checked_ms = now_ms;
+        self.needs_full_check = true;
     }
 
     /// This node no longer leads.
@@ -108,7 +110,7 @@ impl Leases {
 
     fn next_confirmation_ms(&self) -> Option<u64> {
         let is_needed = self.in_flight.is_none() && !self.waiting.is_empty();
-        self.confirmed_ms.filter(|_| is_needed).map(|_| self.pause_end_ms)
+        if is_needed && self.confirmed_ms.is_some() { Some(self.pause_end_ms) } else { None }
     }
 
     /// Returns the heartbeats that may be acknowledged now.
@@ -128,21 +130,26 @@ impl Leases {
         now_ms: u64,
         batcher: &mut Batcher,
     ) -> Vec<NodeId> {
-        let mut lost = Vec::new();
         if now_ms.saturating_sub(self.checked_ms) > PAUSED_MS && self.confirmed_ms.is_some() {
             self.confirmed_ms = Some(now_ms);
         }
         self.checked_ms = now_ms;
-        let Some(confirmed_ms) = self.confirmed_ms else { return lost };
+        let Some(confirmed_ms) = self.confirmed_ms else { return Vec::new() };
+
         if std::mem::take(&mut self.needs_full_check) {
-            state.nodes().keys().for_each(|id| self.schedule_check(*id, 0));
+            for id in state.nodes().keys() {
+                self.schedule_check(*id, 0);
+            }
         }
+
+        let mut lost = Vec::new();
         while let Some(&(due_ms, id)) = self.due.first().filter(|(due_ms, _)| *due_ms <= now_ms) {
             self.due.remove(&(due_ms, id));
             self.due_of.remove(&id);
             let node = state.node(id).filter(|node| node.lease_ms > 0 && !node.is_lost);
             // A node that returns, or is given a lease, is registered, which schedules a check.
             let Some(node) = node else { continue };
+
             let last_contact_ms =
                 self.last_contact.get(&id).copied().unwrap_or_default().max(confirmed_ms);
             let expires_ms = last_contact_ms + node.lease_ms + LEASE_MARGIN_MS;
@@ -150,6 +157,7 @@ impl Leases {
                 self.schedule_check(id, expires_ms);
                 continue;
             }
+
             let lose_node = record::LoseNode { node_id: id.to_bytes(), epoch: node.epoch };
             let _ = batcher.push(Origin::Internal, Kind::LoseNode(lose_node));
             // Check again in case the command is lost.
@@ -180,9 +188,8 @@ impl Leases {
         batcher: &mut Batcher,
     ) {
         self.recovery_ms = None;
-        let (Some(confirmed_ms), Some(cluster)) = (self.confirmed_ms, state.cluster()) else {
-            return;
-        };
+        let Some(confirmed_ms) = self.confirmed_ms else { return };
+        let Some(cluster) = state.cluster() else { return };
         if !state.is_recovering() {
             return;
         }
@@ -213,11 +220,14 @@ impl Leases {
             .min()
     }
 
-    /// When to check again.
+    /// When the leases need attention again: for an expiry, a recovery or a confirmation.
     pub(super) fn due_ms(&self) -> Option<u64> {
-        let check_ms =
-            self.due.first().map(|(due_ms, _)| (*due_ms).max(self.checked_ms + CHECK_MS_MIN));
-        let check_ms = check_ms.filter(|_| self.confirmed_ms.is_some());
+        let check_ms = if self.confirmed_ms.is_some() {
+            self.due.first().map(|(due_ms, _)| (*due_ms).max(self.checked_ms + CHECK_MS_MIN))
+        } else {
+            None
+        };
+
         let others_ms = self.recovery_ms.into_iter().chain(self.next_confirmation_ms());
         let due_ms = check_ms.into_iter().chain(others_ms).min()?;
         Some(due_ms.min(self.checked_ms + CHECK_MS_MAX))

@@ -18,7 +18,7 @@ mod timekeeper;
 
 use model::{ClusterId, NodeId, level};
 use proto::record::{self, Batch, Header, command::Kind};
-use proto::session::to_control::Kind as ToControlKind;
+use proto::session::{ToControl, to_control::Kind as ToControlKind};
 use state_machine::{Answer, Refusal, State};
 
 use crate::Now;
@@ -135,6 +135,7 @@ impl Control {
     pub fn handle(&mut self, now: Now, event: Event) -> Vec<Effect> {
         let now = self.believed_time(now, &event);
         let mut effects = Vec::new();
+
         match event {
             Event::Leadership(leader) => self.leadership(now, leader, &mut effects),
             Event::Request { id, command } => self.request(now, id, command, &mut effects),
@@ -145,29 +146,10 @@ impl Control {
                 self.propose_failed(number, retry, &mut effects);
             }
             Event::Message { session, message } => {
-                let active = self.leader.is_some() && self.caught_up;
-                if let Some(heartbeat) = self.sessions.heartbeat(now, session, &message) {
-                    self.leases.heartbeat(heartbeat);
-                } else if self.sessions.offer(session, &message) {
-                    self.needs_plan = true;
-                } else {
-                    // A machine that has become idle has room for what is placed by its load.
-                    self.needs_plan |= matches!(message.kind, Some(ToControlKind::Condition(_)));
-                    let batcher = active.then_some(&mut self.batcher);
-                    let mut context =
-                        Context { state: &self.state, batcher, effects: &mut effects };
-                    self.sessions.message(now, session, message, &mut context);
-                }
+                self.message(now, session, message, &mut effects)
             }
             Event::Confirmed { number, is_leader } => {
-                let served = self.leases.confirmed(number, is_leader);
-                if let Some((term, _)) = self.leader {
-                    for heartbeat in served {
-                        if self.sessions.acknowledge(&heartbeat, term, &mut effects) {
-                            self.leases.note_contact(heartbeat.node, heartbeat.at_ms);
-                        }
-                    }
-                }
+                self.confirmed(number, is_leader, &mut effects)
             }
             Event::SoleVoter(sole_voter) => {
                 self.sessions.set_sole_voter(sole_voter);
@@ -193,6 +175,7 @@ impl Control {
             }
             Event::Close => self.closing = true,
         }
+
         if let Some(number) = self.leases.next_confirmation(now.steady_ms) {
             effects.push(Effect::ConfirmLeadership { number });
         }
@@ -201,6 +184,44 @@ impl Control {
         self.plan(now, &mut effects);
         effects.extend(self.sessions.changed_connections().map(Effect::Connections));
         effects
+    }
+
+    /// Handles a message from a worker.
+    fn message(
+        &mut self,
+        now: Now,
+        session: SessionId,
+        message: ToControl,
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some(heartbeat) = self.sessions.heartbeat(now, session, &message) {
+            self.leases.heartbeat(heartbeat);
+            return;
+        }
+        if self.sessions.offer(session, &message) {
+            self.needs_plan = true;
+            return;
+        }
+
+        // A lower measured load may let tasks with `by=measured` start.
+        self.needs_plan |= matches!(message.kind, Some(ToControlKind::Condition(_)));
+
+        let active = self.leader.is_some() && self.caught_up;
+        let batcher = active.then_some(&mut self.batcher);
+        let mut context = Context { state: &self.state, batcher, effects };
+        self.sessions.message(now, session, message, &mut context);
+    }
+
+    /// Acknowledges the heartbeats that were waiting for a majority to confirm this leader.
+    fn confirmed(&mut self, number: u64, is_leader: bool, effects: &mut Vec<Effect>) {
+        let served = self.leases.confirmed(number, is_leader);
+        let Some((term, _)) = self.leader else { return };
+
+        for heartbeat in served {
+            if self.sessions.acknowledge(&heartbeat, term, effects) {
+                self.leases.note_contact(heartbeat.node, heartbeat.at_ms);
+            }
+        }
     }
 
     fn leadership(&mut self, now: Now, leader: Option<LeaderId>, effects: &mut Vec<Effect>) {
@@ -277,48 +298,63 @@ impl Control {
         if bytes.is_empty() {
             self.state.skip_entry(index);
         } else {
-            let batch = match state_machine::decode_up_to(self.config.level, index, bytes) {
-                Ok(batch) => batch,
+            match state_machine::decode_up_to(self.config.level, index, bytes) {
+                Ok(batch) => events = self.apply_batch(now, index, leader, batch, effects),
                 Err(error) => return effects.push(Effect::Stop(error)),
-            };
-            let was_recovering = self.state.is_recovering();
-            let level = self.state.level();
-            let shifts = self.state.cluster_time().shifts;
-            let applied = self.state.apply(index, leader, &batch);
-            if self.state.cluster_time().shifts != shifts {
-                self.plan_again_ms = None; // The next plan asks again, by the new time.
             }
-            if self.state.is_recovering() && !was_recovering && self.caught_up {
-                // Earlier leaders acknowledged only heartbeats that arrived before this entry.
-                self.leases.begin(now.steady_ms);
-            }
-            let number = batch.header.map_or(0, |header| header.number);
-            let mine = self.leader == Some(leader);
-            if let Some(origins) = self.batcher.delivered(mine, number) {
-                if applied.refused.is_some() {
-                    effects.extend(unavailable(origins, Unavailable::NotLeader));
-                    self.retry_lost(effects);
-                } else {
-                    self.answer(now, origins, batch, applied.answers, effects);
-                }
-            }
-            for event in &applied.events {
-                if let state_machine::Event::NodeRegistered { node, .. } = event {
-                    self.leases.registered(*node);
-                }
-            }
-            self.sessions.events(now, &self.state, &applied.events, effects);
-            self.watch_prefetched(now, &applied.events);
-            if level > 0 && self.state.level() > level {
-                // An upgrade is complete: nodes may offer what the former level did not know.
-                self.register_sessions(effects);
-            }
-            events = applied.events;
         }
+
         self.needs_plan = true;
         effects.push(Effect::Applied { index, events, state: self.state.clone() });
         self.note_leader_of_entry(leader);
         self.catch_up(now, effects);
+    }
+
+    /// Applies a committed batch, answers its requests and informs the workers. Returns its events.
+    fn apply_batch(
+        &mut self,
+        now: Now,
+        index: u64,
+        leader: LeaderId,
+        batch: Batch,
+        effects: &mut Vec<Effect>,
+    ) -> Vec<state_machine::Event> {
+        let was_recovering = self.state.is_recovering();
+        let level = self.state.level();
+        let shifts = self.state.cluster_time().shifts;
+        let applied = self.state.apply(index, leader, &batch);
+
+        if self.state.cluster_time().shifts != shifts {
+            self.plan_again_ms = None; // The next plan asks again, by the new time.
+        }
+        if self.state.is_recovering() && !was_recovering && self.caught_up {
+            // Earlier leaders acknowledged only heartbeats that arrived before this entry.
+            self.leases.begin(now.steady_ms);
+        }
+
+        let number = batch.header.map_or(0, |header| header.number);
+        let mine = self.leader == Some(leader);
+        if let Some(origins) = self.batcher.delivered(mine, number) {
+            if applied.refused.is_some() {
+                effects.extend(unavailable(origins, Unavailable::NotLeader));
+                self.retry_lost(effects);
+            } else {
+                self.answer(now, origins, batch, applied.answers, effects);
+            }
+        }
+
+        for event in &applied.events {
+            if let state_machine::Event::NodeRegistered { node, .. } = event {
+                self.leases.registered(*node);
+            }
+        }
+        self.sessions.events(now, &self.state, &applied.events, effects);
+        self.watch_prefetched(now, &applied.events);
+        if level > 0 && self.state.level() > level {
+            // An upgrade is complete: nodes may offer what the former level did not know.
+            self.register_sessions(effects);
+        }
+        applied.events
     }
 
     fn restored(&mut self, index: u64, mut state: State, effects: &mut Vec<Effect>) {
@@ -327,7 +363,9 @@ impl Control {
         }
         self.state = state;
         // The skipped entries may have registered any of these nodes, so check all leases.
-        self.state.nodes().keys().for_each(|node| self.leases.registered(*node));
+        for node in self.state.nodes().keys() {
+            self.leases.registered(*node);
+        }
         let state = self.state.clone();
         effects.push(Effect::Applied { index, events: Vec::new(), state });
         // The batch in flight may be part of the snapshot, and is not delivered then.
@@ -353,6 +391,7 @@ impl Control {
     ) {
         let term = self.leader.map_or(0, |(term, _)| term);
         let commands = batch.commands.into_iter().filter_map(|command| command.kind);
+
         for ((origin, answer), command) in origins.into_iter().zip(answers).zip(commands) {
             match origin {
                 Origin::Request(id) if answer == Answer::Refused(Refusal::TicksDue) => {
@@ -363,7 +402,7 @@ impl Control {
                     let batcher = Some(&mut self.batcher);
                     let mut context = Context { state: &self.state, batcher, effects };
                     let welcome =
-                        self.sessions.registered((session, hello), &answer, term, &mut context);
+                        self.sessions.registered(session, hello, &answer, term, &mut context);
                     if let Some((node, at_ms)) = welcome {
                         self.leases.note_contact(node, at_ms);
                     }
@@ -377,10 +416,13 @@ impl Control {
     }
 
     fn propose_failed(&mut self, number: u64, retry: bool, effects: &mut Vec<Effect>) {
-        let again = self.batcher.in_flight(number).filter(|_| retry);
-        if let (Some(leader), Some((record, commands))) = (self.leader, again) {
+        if retry
+            && let Some(leader) = self.leader
+            && let Some((record, commands)) = self.batcher.in_flight(number)
+        {
             return effects.push(Effect::Propose { number, leader, record, commands });
         }
+
         let lost = self.batcher.drop_in_flight(number);
         if lost.is_empty() {
             return; // Its entry, or another leader, came first.
@@ -402,27 +444,30 @@ impl Control {
 
     /// Proposes the open batch if none is in flight.
     fn flush(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Some(leader) = self.leader.filter(|_| self.caught_up) else { return };
+        let Some(leader) = self.leader else { return };
+        if !self.caught_up {
+            return;
+        }
+
         let incarnation = self.state.cluster().map_or(0, |cluster| cluster.incarnation);
         let level = self.level();
         let time_ms = self.timekeeper.stamp(now, &self.state);
         let clock =
             (level >= level::CLOCKS).then(|| self.timekeeper.report(now, time_ms, &self.state));
-        let may = self.may_place() && self.planning.is_none() && !self.batcher.has_plan();
-        let state = &self.state;
-        let sessions = &mut self.sessions;
-        let rest = &mut self.placement;
+
+        let may_place = self.may_place() && self.planning.is_none() && !self.batcher.has_plan();
         let inline_placement = |batch: &Batch| {
-            let placement_input = || sessions.placement_input(now, rest);
-            let plan = if may {
-                inline_placement::plan(state, leader, batch, placement_input)
-            } else {
-                None
+            if !may_place {
+                return Vec::new();
+            }
+            let input = || self.sessions.placement_input(now, &self.placement);
+            let Some(plan) = inline_placement::plan(&self.state, leader, batch, input) else {
+                return Vec::new();
             };
-            let Some(plan) = plan else { return Vec::new() };
-            rest.turn = plan.turn;
+            self.placement.turn = plan.turn;
             plan.commands().collect()
         };
+
         let header = Header {
             leader_term: leader.0,
             leader_node: leader.1,

@@ -56,16 +56,20 @@ impl Ticker {
         if state.jobs().next_due_ms().is_none_or(|due_ms| due_ms > now_ms) {
             return;
         }
+
         // The clock may have been set back since the election.
         self.leading_since_ms = self.leading_since_ms.min(now_ms);
         let leadership = Leadership { since_ms: self.leading_since_ms, is_sole_voter };
+
         let mut schedules = Vec::new();
         let mut entries = 0;
         let mut bytes = 0;
         for (id, job, position) in state.jobs().due(now_ms) {
             let mut ticks = self.ticks_of(id, job, position, leadership, now_ms);
             if state.level() < level::ALERTS {
-                ticks.ticks.iter_mut().for_each(|tick| tick.deadlines.clear());
+                for tick in &mut ticks.ticks {
+                    tick.deadlines.clear();
+                }
             }
             entries += 1 + ticks.ticks.iter().map(|tick| 1 + tick.deadlines.len()).sum::<usize>();
             bytes += job.current().bytes();
@@ -74,6 +78,7 @@ impl Ticker {
                 break;
             }
         }
+
         batcher.push_ticks(Kind::RecordTicks(RecordTicks { now_ms, schedules }));
     }
 
@@ -92,6 +97,7 @@ impl Ticker {
         } = **schedule;
         let progress =
             Progress { until_ms, local_s, unknown_until_ms, is_paused: schedule.paused.is_some() };
+
         let spec = &version.definition().schedules[position];
         let timetable = Timetable::new(spec, id.name(), first_applied_ms, &mut self.zones);
         let due = match &timetable {
@@ -100,6 +106,7 @@ impl Ticker {
                 Due { ticks: Vec::new(), until_ms, local_s, next_ms: Some(now_ms + RETRY_MS) }
             }
         };
+
         let message = |ticks| timetable.as_ref().ok().map(|of| message(of, ticks, now_ms));
         ScheduleTicks {
             job: id.to_string(),

@@ -83,7 +83,8 @@ impl Control {
 
     /// Asks to be woken for the next thing that is due. `next_timer_ms` is by the cluster's time.
     fn set_timer(&mut self, now: Now, next_timer_ms: Option<u64>, effects: &mut Vec<Effect>) {
-        let ticks_ms = ticker::wake_ms(&self.state, now).filter(|_| !self.timekeeper.is_unset(now));
+        let ticks_ms =
+            if self.timekeeper.is_unset(now) { None } else { ticker::wake_ms(&self.state, now) };
         let due_ms = [
             next_timer_ms.map(|at_ms| self.timekeeper.steady_at(at_ms)),
             self.leases.due_ms(),

@@ -52,9 +52,12 @@ impl Subject<'_> {
     }
 
     pub(super) fn end(&self, reason: impl Into<String>) -> EndMachine {
-        let pool = self.pool.spec.name.clone();
-        let id = self.machine.id.clone();
-        EndMachine { pool, id, reason: reason.into(), ..EndMachine::default() }
+        EndMachine {
+            pool: self.pool.spec.name.clone(),
+            id: self.machine.id.clone(),
+            reason: reason.into(),
+            ..EndMachine::default()
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -78,11 +81,13 @@ impl Tracked {
         }
         match (call, result) {
             (Call::Start(_), Err(CallError::Refused(why))) => {
-                (self.started, self.calls) = (Some(Err(why)), Calls::default());
+                self.started = Some(Err(why));
+                self.calls = Calls::default();
             }
             (Call::Start(_), Err(CallError::TryAgain(_))) => self.asked_ms = Some(now_ms),
             (_, Ok(Reply::Started(instance))) => {
-                (self.started, self.asked_ms) = (Some(Ok(instance)), Some(now_ms));
+                self.started = Some(Ok(instance));
+                self.asked_ms = Some(now_ms);
             }
             (_, Ok(Reply::Stopped)) => _ = self.stopped_ms.get_or_insert(now_ms),
             _ => {}
@@ -115,7 +120,7 @@ impl Tracked {
 
     /// Why the machine has to end whether or not it is needed.
     pub(super) fn fault(&self, subject: &Subject<'_>) -> Option<EndMachine> {
-        let Subject { facts, pool, machine, node, .. } = subject;
+        let Subject { facts, machine, node, .. } = subject;
         let has_deadline = node
             .is_some_and(|node| node.drain.as_ref().is_some_and(|drain| drain.until_ms.is_some()));
         if subject.is_listed_as(ListedState::Interrupted)
@@ -125,41 +130,49 @@ impl Tracked {
             let wait_ms = subject.pool.spec.provider_traits().interrupted_wait_ms;
             return Some(EndMachine { wait_ms: Some(wait_ms), ..end });
         }
-        let timeout_ms = pool.spec.start_timeout_ms;
-        let is_late = facts.now.unix_ms >= machine.requested_ms.saturating_add(timeout_ms);
-        let (reason, is_failure) = match (node, &self.started) {
-            _ if machine.ending.is_some() => return None,
-            _ if subject.is_outdated() => {
-                ("the cluster was restored or recovered".to_owned(), false)
-            }
-            _ if machine.node.is_some_and(|id| facts.state.members().get(id).is_none()) => {
-                ("its node was removed".to_owned(), false)
-            }
-            (None, Some(Err(why))) if machine.node.is_none() => (why.clone(), true),
-            (None, _) if self.is_missing(subject) => {
-                (format!("{} has stopped before it joined", machine.id), true)
-            }
-            (None, _) if is_late => {
-                let time = exact_duration_ms(timeout_ms);
-                let why = self.calls.error.as_ref().map(|why| format!(": {why}"));
-                (
-                    format!(
-                        "{} has not joined within {time}{}",
-                        machine.id,
-                        why.unwrap_or_default()
-                    ),
-                    true,
-                )
-            }
-            (Some(_), _) if self.is_missing(subject) => {
-                ("the provider no longer has it".to_owned(), false)
-            }
-            (Some(node), _) if node.is_lost && subject.is_empty() => {
-                ("its node is lost".to_owned(), false)
-            }
-            _ => return None,
+
+        if machine.ending.is_some() {
+            return None;
+        }
+        if subject.is_outdated() {
+            return Some(subject.end("the cluster was restored or recovered"));
+        }
+        if machine.node.is_some_and(|id| facts.state.members().get(id).is_none()) {
+            return Some(subject.end("its node was removed"));
+        }
+
+        let Some(node) = node else {
+            let reason = self.start_failure(subject)?;
+            return Some(EndMachine { is_failure: true, ..subject.end(reason) });
         };
-        Some(EndMachine { is_failure, ..subject.end(reason) })
+        if self.is_missing(subject) {
+            return Some(subject.end("the provider no longer has it"));
+        }
+        if node.is_lost && subject.is_empty() {
+            return Some(subject.end("its node is lost"));
+        }
+        None
+    }
+
+    /// Returns why a machine that has not joined counts as failed, or `None` if it may still join.
+    fn start_failure(&self, subject: &Subject<'_>) -> Option<String> {
+        let Subject { facts, pool, machine, .. } = subject;
+        if let Some(Err(why)) = &self.started
+            && machine.node.is_none()
+        {
+            return Some(why.clone());
+        }
+        if self.is_missing(subject) {
+            return Some(format!("{} has stopped before it joined", machine.id));
+        }
+
+        let timeout_ms = pool.spec.start_timeout_ms;
+        if facts.now.unix_ms < machine.requested_ms.saturating_add(timeout_ms) {
+            return None;
+        }
+        let time = exact_duration_ms(timeout_ms);
+        let why = self.calls.error.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+        Some(format!("{} has not joined within {time}{why}", machine.id))
     }
 
     /// The next step for a machine that is to stay.
@@ -176,10 +189,11 @@ impl Tracked {
         self.calls.error = None;
         let is_news = machine.boot.is_some() || machine.instance.is_empty() && !instance.is_empty();
         is_news.then(|| {
-            let pool = pool.spec.name.clone();
-            let id = machine.id.clone();
-            let instance = instance.clone();
-            Step::Commit(Kind::ConfirmMachine(ConfirmMachine { pool, id, instance }))
+            Step::Commit(Kind::ConfirmMachine(ConfirmMachine {
+                pool: pool.spec.name.clone(),
+                id: machine.id.clone(),
+                instance: instance.clone(),
+            }))
         })
     }
 
@@ -194,9 +208,11 @@ impl Tracked {
         }
         let is_listed_since = self.stopped_ms.is_some_and(|ms| subject.listed_ms >= Some(ms));
         if is_listed_since && subject.listed.is_none() && self.list_counts(subject) {
-            let pool = subject.pool.spec.name.clone();
-            let id = subject.machine.id.clone();
-            return Some(Step::Commit(Kind::RemoveMachine(RemoveMachine { pool, id })));
+            let remove = RemoveMachine {
+                pool: subject.pool.spec.name.clone(),
+                id: subject.machine.id.clone(),
+            };
+            return Some(Step::Commit(Kind::RemoveMachine(remove)));
         }
         let now_ms = subject.facts.now.steady_ms;
         let is_overdue = now_ms >= *self.done_ms.get_or_insert(now_ms) + FORWARDING_MS_MAX;

@@ -146,6 +146,7 @@ impl Scaler {
     ) -> Vec<(Arc<proto::job::Pool>, Step)> {
         let now = Now { unix_ms: self.clock.stamp(now, state), ..now };
         let facts = Facts { state, connections, now };
+
         let is_same = |pool: &Pool, watch: &Watch| pool.spec.provider == watch.provider;
         self.watches
             .retain(|name, watch| state.pools().get(name).is_some_and(|p| is_same(p, watch)));
@@ -153,39 +154,39 @@ impl Scaler {
             let watch = self.watches.entry(pool.spec.name.clone());
             watch.or_insert_with(|| Watch::new(pool, now)).follow(pool, facts);
         }
-        // What follows looks at every node.
+
+        // The trial plan examines every node, so a cluster without pools skips it.
         if state.pools().is_empty() {
             return Vec::new();
         }
         let allowed = |pool: &Pool| self.watches[&pool.spec.name].allowed(pool, facts);
         let supplies = supplies(state, connections, allowed);
-        let is_new = now.steady_ms < self.since_ms + RECONNECT_MS;
-        let is_expected = |node: &Node| is_new || node.labels.contains_key(model::pool::LABEL);
-        let nodes = state.nodes().values().map(|node| &**node);
-        let nodes =
-            nodes.filter(|node| node.takes_work() && (facts.is_ready(node) || is_expected(node)));
-        let offer = |node: &Node| {
-            (
-                node.id,
-                NodeAvailability {
-                    prefetched: 0,
-                    has_offer: true,
-                    limits: limits(connections, node),
-                },
-            )
-        };
-        let input = PlacementInput {
-            nodes: nodes.map(offer).collect(),
-            now_ms: now.unix_ms,
-            ..Default::default()
-        };
-        let needs = placement::needs(state, &input, supplies);
+        let needs = placement::needs(state, &self.placement_input(facts), supplies);
+
         let mut steps = Vec::new();
         for (pool, watch) in state.pools().iter().zip(self.watches.values_mut()) {
             let of_pool = watch.steps(pool, facts, &needs);
             steps.extend(of_pool.into_iter().map(|step| (pool.spec.clone(), step)));
         }
         steps
+    }
+
+    /// Builds the input for the trial plan, from the nodes that are connected or expected to connect.
+    fn placement_input(&self, facts: Facts<'_>) -> PlacementInput {
+        let is_new_leader = facts.now.steady_ms < self.since_ms + RECONNECT_MS;
+        let is_expected =
+            |node: &Node| is_new_leader || node.labels.contains_key(model::pool::LABEL);
+
+        let mut input = PlacementInput { now_ms: facts.now.unix_ms, ..Default::default() };
+        for node in facts.state.nodes().values() {
+            if node.takes_work() && (facts.is_ready(node) || is_expected(node)) {
+                let limits = limits(facts.connections, node);
+                input
+                    .nodes
+                    .insert(node.id, NodeAvailability { prefetched: 0, has_offer: true, limits });
+            }
+        }
+        input
     }
 
     /// Takes the result of a call.

@@ -106,6 +106,7 @@ impl Watch {
     pub(super) fn steps(&mut self, pool: &Pool, facts: Facts<'_>, needs: &Needs) -> Vec<Step> {
         let mut steps = Vec::new();
         let now_ms = facts.now.steady_ms;
+
         let is_useful = |machine: &&std::sync::Arc<Machine>| {
             let node = machine.node.and_then(|id| facts.state.node(id));
             machine.ending.is_none() && node.is_none_or(|node| node.takes_work())
@@ -117,15 +118,20 @@ impl Watch {
         if count > 0 && self.listed_ms.is_some() {
             steps.push(Step::Grow(count));
         }
+
         self.machine_steps(pool, facts, needs, useful, &mut steps);
-        let pause_ms = match self.tracked.values().any(Tracked::is_stopped) {
-            true => LIST_MS_STOPPING,
-            false if self.tracked.is_empty() => LIST_MS_EMPTY,
-            false => LIST_MS,
+
+        let pause_ms = if self.tracked.values().any(Tracked::is_stopped) {
+            LIST_MS_STOPPING
+        } else if self.tracked.is_empty() {
+            LIST_MS_EMPTY
+        } else {
+            LIST_MS
         };
         if self.lists.begin(now_ms, pause_ms) {
             steps.push(Step::Call(Call::List));
         }
+
         let problem = self.problem(pool, facts);
         if problem != pool.problem && (self.listed_ms.is_some() || !problem.is_empty()) {
             let report = ReportPool { pool: pool.spec.name.clone(), problem };
@@ -143,17 +149,19 @@ impl Watch {
         steps: &mut Vec<Step>,
     ) {
         let mut busy = self.tracked.values().filter(|tracked| tracked.calls.is_busy()).count();
-        // Above the maximum, those end first that have the least to finish.
+
+        // If the pool is above its maximum, the machines with the fewest elements end first.
         let mut all: Vec<_> = self.tracked.iter_mut().collect();
         all.sort_by_cached_key(|(id, _)| {
             let node = pool.machines.get(*id).and_then(|machine| facts.state.node(machine.node?));
             node.map(|node| node.assigned.len())
         });
+
         for (id, tracked) in all {
             let listed = self.listed.get(id);
             let may_call = busy < pool.spec.provider_traits().calls_max;
             let step = match pool.machines.get(id) {
-                // One of a later incarnation belongs to the cluster that has replaced this one.
+                // Stop an unknown machine, unless it belongs to a later incarnation of the cluster.
                 None if is_ours(pool, id, facts) && may_call => {
                     tracked.stop(id, listed, facts.now.steady_ms)
                 }
@@ -174,6 +182,7 @@ impl Watch {
                     }
                 }
             };
+
             busy += usize::from(matches!(step, Some(Step::Call(_))));
             steps.extend(step);
         }

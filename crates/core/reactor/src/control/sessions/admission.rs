@@ -51,7 +51,8 @@ impl Sessions {
     /// whether it was refused.
     pub(super) fn refuses(
         &mut self,
-        (id, node): (SessionId, NodeId),
+        id: SessionId,
+        node: NodeId,
         hello: &Hello,
         now_ms: u64,
         context: &mut Context<'_>,
@@ -60,6 +61,7 @@ impl Sessions {
             self.applicants.remove(&id);
             return false;
         };
+
         // It may have been accepted before this leader knew of the other machine.
         self.forget_session(id);
         self.applicants.entry(id).or_insert(Applicant { node, since_ms: now_ms });

@@ -6,7 +6,7 @@ use model::{Attempt, Ending, Outcome, StopCause};
 use proto::job::AttemptEnd;
 use state_machine::{Node, State};
 
-use super::messages::{assign, assignments, stop, timeout, withdraw};
+use super::messages::{Placed, assign, assignments, stop, timeout, withdraw};
 use crate::control::effect::{Effect, SessionId};
 
 /// Sends the assignments that the node has not seen, and the stops, withdrawals and timeouts that concern it.
@@ -20,11 +20,11 @@ pub(super) fn send(
     effects: &mut Vec<Effect>,
 ) -> Vec<AttemptEnd> {
     let mut lost = Vec::new();
-    // Consecutive assignments of one task and fence: the number of the first, and the elements.
-    let mut unseen: Vec<(_, u64, Vec<(u32, u32)>)> = Vec::new();
+    let mut unseen: Vec<Placed> = Vec::new();
     let mut stops = BTreeSet::new();
     let mut unstarted = Vec::new();
     let mut unknown = held.clone();
+
     for (&seq, at) in &node.assigned {
         let Some(run) = state.run(at.run) else { continue };
         let Some(live) = run.tasks[at.task as usize].live.get(&at.ordinal) else { continue };
@@ -33,11 +33,13 @@ pub(super) fn send(
         if live.succeeded.is_some() {
             continue;
         }
+
         match &live.stop {
             Some((cause, _)) => _ = stops.insert((*cause, attempt)),
             None if node.drain.is_some() && live.started_us == 0 => unstarted.push(attempt),
             None => {}
         }
+
         if seq <= seen.max(node.retained_seq_max) {
             if !held.contains(&attempt) {
                 let outcome = Some(Outcome::from_ending(Ending::Gone).into());
@@ -47,22 +49,34 @@ pub(super) fn send(
             }
             continue;
         }
-        let of = (at.run, at.task, live.fence);
+
+        // Consecutive assignments of the same task and fence are sent together.
         let element = (attempt.element.index, live.number);
-        match unseen.last_mut() {
-            Some((last, first, all)) if *last == of && *first + all.len() as u64 == seq => {
-                all.push(element)
-            }
-            _ => unseen.push((of, seq, vec![element])),
+        if let Some(last) = unseen.last_mut()
+            && last.run == at.run
+            && last.task == at.task
+            && last.fence == live.fence
+            && last.first_seq + last.elements.len() as u64 == seq
+        {
+            last.elements.to_mut().push(element);
+        } else {
+            unseen.push(Placed {
+                node: node.id,
+                first_seq: seq,
+                run: at.run,
+                task: at.task,
+                fence: live.fence,
+                elements: vec![element].into(),
+            });
         }
     }
-    let all = unseen.into_iter().filter_map(|((run, task, fence), seq, elements)| {
-        Some(assignments(state, (run, &*state.run(run)?), (node.id, seq), task, fence, &elements))
-    });
-    assign(id, node.epoch, all.flatten().collect(), effects);
+
+    let all = unseen.iter().flat_map(|placed| assignments(state, placed));
+    assign(id, node.epoch, all.collect(), effects);
     if !unstarted.is_empty() {
         effects.push(withdraw(id, &unstarted));
     }
+
     // Attempts from before the node was removed may have been restarted elsewhere.
     stops.extend(unknown.into_iter().map(|attempt| (StopCause::Cancel, attempt)));
     let stops: Vec<(StopCause, Attempt)> = stops.into_iter().collect();

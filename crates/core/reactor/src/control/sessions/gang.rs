@@ -15,31 +15,40 @@ pub(super) fn prepare(state: &State, run: &Run, attempt: Attempt, task: &mut Tas
     let element = attempt.element;
     let spec = &run.spec.tasks[element.task as usize];
     let Some(gang) = spec.gang else { return };
-    // A member that has left is no longer known, but then this one is being stopped.
+
+    // A member that has already ended has no node. The rest of the gang is then being stopped anyway.
     let live = &run.tasks[element.task as usize].live;
     let hosts =
         (0..gang.size).map(|rank| live.get(&rank).map_or("", |live| host(state, live.node)));
     let hosts: Vec<&str> = hosts.collect();
-    let words = [element.run.0, element.task.into(), attempt.number.into()];
-    let mixed = words.into_iter().fold(0, |sum, word| splitmix::mix(sum ^ word));
-    let port = PORTS.start + mixed % (PORTS.end - PORTS.start);
     let name = |rank| live.get(&rank).and_then(|live| state.node_name(live.node)).unwrap_or("");
     let nodes: Vec<&str> = (0..gang.size).map(name).collect();
-    let member = Member { rank: element.index, nodes: &nodes, hosts: &hosts, port };
+
+    let member = Member { rank: element.index, nodes: &nodes, hosts: &hosts, port: port(attempt) };
     let mut variables = member.variables();
     if task.is_plain_gang() {
         let slots = (spec.resources.cpu_milli / 1000).max(1);
         variables.extend(member.for_launchers(Gang::HOST_PREFIX, slots));
     }
+
+    // The task's own variables and secrets take precedence.
     for (name, value) in variables {
         let secrets = task.secrets.iter().map(|secret| &secret.name);
         if task.env.iter().map(|set| &set.name).chain(secrets).all(|set| *set != name) {
             task.env.push(Variable { name, value });
         }
     }
+
     if gang.first_only && element.index > 0 {
         hold_room(task);
     }
+}
+
+/// Derives the gang's port from values that all of its members share.
+fn port(attempt: Attempt) -> u64 {
+    let words = [attempt.element.run.0, attempt.element.task.into(), attempt.number.into()];
+    let hash = words.into_iter().fold(0, |hash, word| splitmix::mix(hash ^ word));
+    PORTS.start + hash % (PORTS.end - PORTS.start)
 }
 
 /// Lets a member wait until it is stopped. The timeout of the first one ends all.

@@ -1,18 +1,31 @@
 //! Builds the messages to workers, and the commands for what workers report.
 
+use std::borrow::Cow;
+
 use model::job::graph::reference;
 use model::{Attempt, Container, Element, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
 use prost::Message;
 use proto::job::{self, AssignedElement, AttemptEnd, AttemptStart, StopAttempts, WithdrawAttempts};
 use proto::record::{self, command::Kind};
 use proto::session::{Assign, Assignment, RequestHello, TaskToken, ToWorker, to_worker};
-use state_machine::{Assigned, Progress, Run, State};
+use state_machine::{Progress, Run, State};
 
 use super::gang;
 use crate::control::effect::{Effect, SessionId};
 
 /// An assignment takes no further item, and a message no further assignment, at this many bytes.
 const ITEMS_BYTES_MAX: usize = 1 << 20;
+
+/// Elements of one task that were placed on a node with consecutive sequence numbers.
+pub(super) struct Placed<'a> {
+    pub(super) node: NodeId,
+    pub(super) first_seq: u64,
+    pub(super) run: RunId,
+    pub(super) task: TaskPosition,
+    pub(super) fence: Fence,
+    /// The index and the attempt number of each element.
+    pub(super) elements: Cow<'a, [(u32, u32)]>,
+}
 
 pub(super) fn send(session: SessionId, kind: to_worker::Kind) -> Effect {
     Effect::Send { session, message: ToWorker { kind: Some(kind) } }
@@ -33,7 +46,9 @@ pub(super) fn assign(
     while let Some(first) = all.next() {
         let mut bytes = if all.peek().is_some() { first.encoded_len() } else { 0 };
         let mut assignments = vec![first];
-        while let Some(next) = all.next_if(|_| bytes < ITEMS_BYTES_MAX) {
+        while bytes < ITEMS_BYTES_MAX
+            && let Some(next) = all.next()
+        {
             bytes += next.encoded_len();
             assignments.push(next);
         }
@@ -41,79 +56,108 @@ pub(super) fn assign(
     }
 }
 
-/// The assignments for elements of one task. `seq` is the sequence number of the first one. They
-/// are a single one unless the elements differ in more than their index and item.
-pub(super) fn assignments(
-    state: &State,
-    (id, run): (RunId, &Run),
-    (node, seq): (NodeId, u64),
-    task: TaskPosition,
-    fence: Fence,
-    elements: &[(u32, u32)],
-) -> Vec<Assignment> {
+/// Builds the assignments for placed elements. Elements that differ only in their index and item
+/// share an assignment.
+pub(super) fn assignments(state: &State, placed: &Placed<'_>) -> Vec<Assignment> {
+    let Some(run) = state.run(placed.run) else { return Vec::new() };
+    let is_one_each = needs_assignment_per_element(&run, placed.task);
+
+    let mut assignments = Vec::new();
+    let mut done = 0;
+    while done < placed.elements.len() {
+        let end = if is_one_each { done + 1 } else { placed.elements.len() };
+        let items = with_items(&run, placed.task, &placed.elements[done..end]);
+        let seq = placed.first_seq + done as u64;
+        done += items.len();
+        assignments.push(assignment(state, &run, placed, seq, items));
+    }
+    assignments
+}
+
+fn needs_assignment_per_element(run: &Run, task: TaskPosition) -> bool {
     let spec = &run.spec.tasks[task as usize];
-    let ordinal = |index| spec.indices().ordinal(index).unwrap_or_default();
-    let list = run.list_of(task);
-    let differ = spec.limits.on_oom.is_some()
+    spec.limits.on_oom.is_some()
         || spec.counted.get(model::gpus::NAME) > 0
         || spec.has_token()
         || spec.process.port
         || spec.checkpoint.is_some()
         || run.spec.graph.parent.is_some()
         || run.reads_element_wise(task)
-        || run.gets_artifacts_element_wise(task);
-    let mut assignments = Vec::new();
-    let mut rest = elements;
-    let mut seq = seq;
-    while let Some(&(index, number)) = rest.first() {
-        let mut items = Vec::new();
-        let mut bytes = 0;
-        while let Some(&(index, attempt)) = rest.get(items.len())
-            && (items.is_empty() || !(differ || bytes >= ITEMS_BYTES_MAX))
-        {
-            let item = list.and_then(|list| list.get(ordinal(index))).map(Vec::from);
-            let item = item.or_else(|| spec.sweep.get()?.item(ordinal(index)).map(Vec::from));
-            bytes += item.as_ref().map_or(0, Vec::len);
-            items.push(AssignedElement { index, attempt, item });
+        || run.gets_artifacts_element_wise(task)
+}
+
+/// Looks up the items of the first elements: as many as fit into one assignment, and at least one.
+fn with_items(run: &Run, task: TaskPosition, elements: &[(u32, u32)]) -> Vec<AssignedElement> {
+    let spec = &run.spec.tasks[task as usize];
+    let ordinal = |index| spec.indices().ordinal(index).unwrap_or_default();
+    let list = run.list_of(task);
+
+    let mut items = Vec::new();
+    let mut bytes = 0;
+    for &(index, attempt) in elements {
+        let item = list.and_then(|list| list.get(ordinal(index))).map(Vec::from);
+        let item = item.or_else(|| spec.sweep.get()?.item(ordinal(index)).map(Vec::from));
+        bytes += item.as_ref().map_or(0, Vec::len);
+        items.push(AssignedElement { index, attempt, item });
+        if bytes >= ITEMS_BYTES_MAX {
+            break;
         }
-        let mut for_node = task_for_node(state, run, task, ordinal(index));
-        let assigned = state.node(node).and_then(|node| node.assigned.get(&seq));
-        if let Some((own, resources)) = assigned.map(Assigned::own).zip(for_node.resources.as_mut())
-        {
-            (resources.cpu_milli, resources.memory_bytes) = (own.cpu_milli, own.memory_bytes);
-        }
-        if let Some(limits) = &mut for_node.limits {
-            let live = run.tasks[task as usize].live.get(&ordinal(index));
-            limits.memory_bytes =
-                limits.memory_bytes.max(live.map_or(0, |live| live.raised_memory_bytes));
-        }
-        let attempt = Attempt { element: Element { run: id, task, index }, number };
-        let token = spec.has_token().then(|| TaskToken {
-            attempt: Some(attempt.into()),
-            fence: fence.0,
-            owner: run.spec.owner.clone(),
-            run_as: run.spec.run_as.clone(),
-            narrowing: run.spec.narrowing.get().map(Into::into),
-            ..for_node.token_scope()
-        });
-        gang::prepare(state, run, attempt, &mut for_node);
-        let count = items.len();
-        assignments.push(Assignment {
-            seq,
-            run: id.0,
-            task,
-            items,
-            fence: fence.0,
-            spec: Some(for_node),
-            job_name: run.spec.name.clone(),
-            run_as: run.spec.run_as.clone(),
-            stdin: None,
-            gpus: assigned.map_or(0, |assigned| assigned.gpus.0),
-            token,
-        });
-        (rest, seq) = (&rest[count..], seq + count as u64);
     }
-    assignments
+    items
+}
+
+/// Builds one assignment. The first of `items` has the sequence number `seq`, and stands for all.
+fn assignment(
+    state: &State,
+    run: &Run,
+    placed: &Placed<'_>,
+    seq: u64,
+    items: Vec<AssignedElement>,
+) -> Assignment {
+    let Placed { task, fence, .. } = *placed;
+    let AssignedElement { index, attempt: number, .. } = items[0];
+    let spec = &run.spec.tasks[task as usize];
+    let ordinal = spec.indices().ordinal(index).unwrap_or_default();
+    let mut for_node = task_for_node(state, run, task, ordinal);
+
+    // Borrowed CPUs and raised memory make an element's resources differ from its task's.
+    let assigned = state.node(placed.node).and_then(|node| node.assigned.get(&seq));
+    if let Some(assigned) = assigned
+        && let Some(resources) = &mut for_node.resources
+    {
+        resources.cpu_milli = assigned.own().cpu_milli;
+        resources.memory_bytes = assigned.own().memory_bytes;
+    }
+    if let Some(limits) = &mut for_node.limits
+        && let Some(live) = run.tasks[task as usize].live.get(&ordinal)
+    {
+        limits.memory_bytes = limits.memory_bytes.max(live.raised_memory_bytes);
+    }
+
+    let attempt = Attempt { element: Element { run: placed.run, task, index }, number };
+    let token = spec.has_token().then(|| TaskToken {
+        attempt: Some(attempt.into()),
+        fence: fence.0,
+        owner: run.spec.owner.clone(),
+        run_as: run.spec.run_as.clone(),
+        narrowing: run.spec.narrowing.get().map(Into::into),
+        ..for_node.token_scope()
+    });
+    gang::prepare(state, run, attempt, &mut for_node);
+
+    Assignment {
+        seq,
+        run: placed.run.0,
+        task,
+        items,
+        fence: fence.0,
+        spec: Some(for_node),
+        job_name: run.spec.name.clone(),
+        run_as: run.spec.run_as.clone(),
+        stdin: None,
+        gpus: assigned.map_or(0, |assigned| assigned.gpus.0),
+        token,
+    }
 }
 
 /// A task as its node needs it: with the results and artifacts of other tasks, the current values of its named
@@ -124,6 +168,7 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
     // The state machine has queued the element, so its references have values.
     let filled = has_references.then(|| run.filled_task(position, ordinal).ok()).flatten();
     let mut task = job::Task::from(filled.as_ref().unwrap_or(spec));
+
     let writes_items =
         run.graph.as_ref().is_some_and(|graph| graph.topology.writes_items(&run.spec, position));
     let children = spec.graph.children;
@@ -132,14 +177,20 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         children,
         ..Default::default()
     });
-    task.array.iter_mut().for_each(|array| array.indices.clear());
-    task.sweep.iter_mut().for_each(|sweep| **sweep = names_to_fill(spec));
+    if let Some(array) = &mut task.array {
+        array.indices.clear();
+    }
+    if let Some(sweep) = &mut task.sweep {
+        **sweep = names_to_fill(spec);
+    }
+
     if let Some(files) = &mut task.files {
         files.uploads.extend(run.needed_artifacts(position, ordinal));
     }
     if task.checkpoint.is_some() {
         resume(&mut task, run.tasks[position as usize].progress.get(ordinal));
     }
+
     task.named_secrets.clear();
     let sealed = spec
         .named_secrets
@@ -150,6 +201,7 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
     task.secrets.extend(
         for_registry.map(|secret| state.secrets().sealed(Container::REGISTRY_VARIABLE, secret)),
     );
+
     if let Some(source) = run.spec.source.as_ref().filter(|source| source.tick_ms > 0) {
         let value = instant::rfc3339_seconds(source.tick_ms);
         task.env.push(job::Variable { name: task_variables::TICK.to_owned(), value });
@@ -175,7 +227,9 @@ fn names_to_fill(spec: &model::TaskSpec) -> job::Sweep {
 
 /// Lets a task continue from its checkpoint, with what is left of its timeout.
 fn resume(task: &mut job::Task, progress: Progress) {
-    task.checkpoint.iter_mut().for_each(|own| own.from = progress.checkpoint.map(Into::into));
+    if let Some(checkpoint) = &mut task.checkpoint {
+        checkpoint.from = progress.checkpoint.map(Into::into);
+    }
     if task.timeout_ms > 0 && progress.ran_ms > 0 {
         task.timeout_ms = task.timeout_ms.saturating_sub(progress.ran_ms).max(1);
         // It has had its warning, and another one would come before it could set a handler.

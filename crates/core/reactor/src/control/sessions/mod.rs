@@ -28,7 +28,7 @@ use super::leases::Heartbeat;
 use crate::Now;
 use admission::Applicant;
 use availability::AvailabilityCache;
-use messages::{assign, assignments, record_report, request_hello, send, stop, withdraw};
+use messages::{Placed, assign, assignments, record_report, request_hello, send, stop, withdraw};
 use renewal::Renewal;
 
 /// What a session needs to react to a message.
@@ -190,11 +190,10 @@ impl Sessions {
         match message.kind {
             Some(to_control::Kind::Hello(hello)) => self.hello(now, id, hello, context),
             Some(to_control::Kind::Report(report)) => {
-                let (Some(session), Some(batcher)) = (self.by_id.get(&id), &mut context.batcher)
-                else {
-                    return;
-                };
+                let Some(session) = self.by_id.get(&id) else { return };
+                let Some(batcher) = &mut context.batcher else { return };
                 let Some(epoch) = session.epoch else { return };
+
                 let command = record_report(session.node, epoch, report.starts, report.ends);
                 let origin = Origin::Report { session: id, number: report.number };
                 let _ = batcher.push(origin, command);
@@ -209,12 +208,15 @@ impl Sessions {
             }
             Some(to_control::Kind::Condition(condition)) => {
                 if let Some(session) = self.by_id.get_mut(&id) {
-                    (session.degraded, session.leaving) = (condition.degraded, condition.leaving);
-                    (session.hello.load, session.hello.pulls) = (condition.load, condition.pulls);
+                    session.degraded = condition.degraded;
+                    session.leaving = condition.leaving;
+                    session.hello.load = condition.load;
+                    session.hello.pulls = condition.pulls;
                     session.hello.unstored = condition.unstored;
                     session.hello.crowding = condition.crowding;
                     session.hello.forwarding = condition.forwarding;
                     session.hello.enforcement.get_or_insert_default().engine = condition.engine;
+
                     session.note_load(context.state);
                     self.availability_cache.mark_changed(session.node);
                     self.connections.insert(session.node, session.connection());
@@ -238,25 +240,25 @@ impl Sessions {
         {
             return;
         }
-        if self.refuses((id, node), &hello, now.steady_ms, context) {
+        if self.refuses(id, node, &hello, now.steady_ms, context) {
             return;
         }
+
         if let Some(old) = self.by_node.insert(node, id).filter(|old| *old != id) {
             self.by_id.remove(&old);
         }
-        let degraded = hello.degraded.clone();
-        let leaving = hello.leaving;
+
         let end_rate =
             self.by_id.get(&id).map_or_else(EndRate::default, |session| session.end_rate);
         let mut session = Session {
             node,
+            degraded: hello.degraded.clone(),
+            leaving: hello.leaving,
             hello,
             hello_ms: now.steady_ms,
             epoch: None,
             needs_hello: false,
             sent_seq: 0,
-            degraded,
-            leaving,
             supervisor_lost: false,
             renewal: Renewal::default(),
             end_rate,
@@ -267,6 +269,7 @@ impl Sessions {
         if session.is_outdated() {
             self.renewal_look_ms = Some(now.steady_ms);
         }
+
         session.register(id, self.lease_ms(context.state, node), context);
         self.connections.insert(node, session.connection());
         self.availability_cache.mark_changed(node);
@@ -325,7 +328,8 @@ impl Sessions {
     /// Completes a registration. Returns the node and when its hello arrived.
     pub(super) fn registered(
         &mut self,
-        (id, hello): (SessionId, u64),
+        id: SessionId,
+        hello: u64,
         answer: &Answer,
         term: u64,
         context: &mut Context<'_>,
@@ -334,6 +338,7 @@ impl Sessions {
             self.request_higher_hello(id, *last, context);
         }
         let Answer::Registered { epoch } = *answer else { return None };
+
         let Context { state, batcher, effects } = context;
         let is_current =
             |session: &&mut Session| session.hello.number == hello && !session.needs_hello;
@@ -343,10 +348,12 @@ impl Sessions {
         if node.epoch != epoch || node.is_lost || !same || session.supervisor_lost {
             return None; // Another registration is in progress, or will be.
         }
+
         session.epoch = Some(epoch);
         session.sent_seq = node.last_seq;
         self.availability_cache.mark_changed(session.node);
         self.connections.insert(session.node, session.connection());
+
         let cluster = state.cluster();
         let welcome = Welcome {
             epoch,
@@ -360,15 +367,16 @@ impl Sessions {
         // The supervisor may keep to this lease from now on, whatever the hello claimed.
         session.hello.lease_ms = node.lease_ms;
         effects.push(send(id, to_worker::Kind::Welcome(welcome)));
+
         let seen = if session.hello.seen_epoch == epoch { session.hello.seen_seq } else { 0 };
         let held: BTreeSet<Attempt> =
             session.hello.held.iter().map(|held| (*held).into()).collect();
         let gone = catch_up::send(state, id, node, seen, &held, effects);
-        if !gone.is_empty() {
+        if !gone.is_empty()
+            && let Some(batcher) = batcher
+        {
             let command = record_report(session.node, epoch, vec![], gone);
-            if let Some(batcher) = batcher {
-                let _ = batcher.push(Origin::Internal, command);
-            }
+            let _ = batcher.push(Origin::Internal, command);
         }
         Some((session.node, session.hello_ms))
     }
@@ -398,18 +406,15 @@ impl Sessions {
                     items,
                     fence,
                 } => {
-                    let Some((id, session)) = self.session_of(*node) else { continue };
-                    let last = first_seq + items.len() as u64 - 1;
-                    if session.epoch != Some(*epoch) || last <= session.sent_seq {
-                        continue;
-                    }
-                    (session.sent_seq, session.has_offer) = (last, false);
-                    self.availability_cache.mark_changed(*node);
-                    let Some(run_state) = state.run(*run) else { continue };
-                    let of_run = (*run, &*run_state);
-                    let first = (*node, *first_seq);
-                    let all = assignments(state, of_run, first, *task, *fence, items);
-                    assign(id, *epoch, all, effects);
+                    let placed = Placed {
+                        node: *node,
+                        first_seq: *first_seq,
+                        run: *run,
+                        task: *task,
+                        fence: *fence,
+                        elements: items.into(),
+                    };
+                    self.send_assignments(state, &placed, *epoch, effects);
                 }
                 state_machine::Event::Stop { node, attempts, cause } => {
                     effects.extend(self.welcomed(*node).map(|id| stop(id, attempts, *cause)));
@@ -429,7 +434,7 @@ impl Sessions {
                 }
                 // A node that is still running will register again, as a new one.
                 state_machine::Event::NodeRemoved { node, .. } => self.lose_node(*node, effects),
-                // One that was taken back is no sign of short tasks.
+                // A withdrawn attempt never ran, so it does not show that the node's tasks are short.
                 state_machine::Event::AttemptEnded(ended)
                     if ended.outcome.ending != Ending::NotStarted(NotStarted::Withdrawn) =>
                 {
@@ -441,6 +446,26 @@ impl Sessions {
                 _ => {}
             }
         }
+    }
+
+    /// Sends placed elements to their node, unless its session has another epoch or has them already.
+    fn send_assignments(
+        &mut self,
+        state: &State,
+        placed: &Placed<'_>,
+        epoch: u64,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some((id, session)) = self.session_of(placed.node) else { return };
+        let last_seq = placed.first_seq + placed.elements.len() as u64 - 1;
+        if session.epoch != Some(epoch) || last_seq <= session.sent_seq {
+            return;
+        }
+
+        session.sent_seq = last_seq;
+        session.has_offer = false;
+        self.availability_cache.mark_changed(placed.node);
+        assign(id, epoch, assignments(state, placed), effects);
     }
 
     fn send_timeouts(&mut self, state: &State, id: model::RunId, effects: &mut Vec<Effect>) {
@@ -460,7 +485,8 @@ impl Sessions {
     pub(super) fn lose_node(&mut self, node: NodeId, effects: &mut Vec<Effect>) {
         let lease_ms = if self.sole_voter == Some(node) { 0 } else { self.lease_ms };
         let Some((id, session)) = self.session_of(node) else { return };
-        (session.epoch, session.needs_hello) = (None, true);
+        session.epoch = None;
+        session.needs_hello = true;
         if !session.supervisor_lost {
             effects.push(request_hello(id, lease_ms));
         }

@@ -56,7 +56,8 @@ impl Session {
     /// which are taken to use what they have reserved. CPUs count in halves, so that an idle
     /// machine has all of them.
     pub(super) fn note_load(&mut self, state: &State) {
-        let (Some(load), Some(capacity)) = (self.hello.load, &self.hello.capacity) else { return };
+        let Some(load) = self.hello.load else { return };
+        let Some(capacity) = &self.hello.capacity else { return };
         let own = state.node(self.node).map(|node| node.allocated).unwrap_or_default();
         let rest = |all: u64, free: u64, own: u64| all.saturating_sub(free).saturating_sub(own);
         self.foreign = Resources {

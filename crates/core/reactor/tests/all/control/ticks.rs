@@ -75,7 +75,9 @@ fn the_leader_wakes_at_the_tick_and_proposes_nothing_before() {
 fn a_tick_is_proposed_once_while_its_batch_is_in_flight() {
     let mut world = World::with_job(&nightly());
     world.commands.clear();
-    [10_000, 1, 1].into_iter().for_each(|ms| world.pass(ms));
+    for ms in [10_000, 1, 1] {
+        world.pass(ms);
+    }
     world.commit();
     assert_eq!(world.commands, [(1, 1)]);
 }

@@ -29,7 +29,9 @@ fn submit_with(state: &mut State, locks: &str, change: impl FnOnce(&mut TaskSpec
 }
 
 fn submit(state: &mut State, tasks: &[&str]) {
-    tasks.iter().for_each(|locks| submit_with(state, locks, |_| ()));
+    for locks in tasks {
+        submit_with(state, locks, |_| ());
+    }
 }
 
 /// Commits a plan, and returns the run of each element that it has placed.

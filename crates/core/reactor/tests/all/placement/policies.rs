@@ -9,7 +9,9 @@ use super::support::{NOW_MS, Task, apply, by_node, cluster, commit, input, node_
 /// Nodes with four CPUs each, and the submitted tasks.
 fn world(nodes: usize, tasks: &[Task]) -> State {
     let mut state = cluster(&vec![(4_000, 0); nodes]);
-    tasks.iter().for_each(|task| _ = submit(&mut state, NOW_MS, task));
+    for task in tasks {
+        submit(&mut state, NOW_MS, task);
+    }
     state
 }
 
@@ -123,7 +125,9 @@ fn headroom_stays_free_for_others() {
 fn only_pull_is_limited_to_nodes_with_an_offer() {
     let mut one_offer = input(3, 0);
     let without_offer = [node_id(0), node_id(2)];
-    without_offer.iter().for_each(|id| one_offer.nodes.entry(*id).or_default().has_offer = false);
+    for id in &without_offer {
+        one_offer.nodes.entry(*id).or_default().has_offer = false;
+    }
     for policy in Policy::ALL {
         let state = world(3, &[Task::of(12, 1_000, policy.name())]);
         let given = by_node(&plan(&state, &one_offer), 3, false);

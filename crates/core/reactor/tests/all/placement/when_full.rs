@@ -23,7 +23,9 @@ fn rejected(plan: &Plan) -> Vec<(u64, u64)> {
 
 fn world(tasks: &[Task]) -> State {
     let mut state = cluster(&[(2_000, 0), (2_000, 0)]);
-    tasks.iter().for_each(|task| _ = submit(&mut state, NOW_MS, task));
+    for task in tasks {
+        submit(&mut state, NOW_MS, task);
+    }
     state
 }
 

@@ -66,7 +66,9 @@ impl World {
         };
         let create = record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 };
         world.commit(Kind::CreateCluster(create));
-        pools.iter().for_each(|pool| world.set(pool.clone()));
+        for pool in pools {
+            world.set(pool.clone());
+        }
         world
     }
 
@@ -251,7 +253,9 @@ impl World {
     pub(super) fn power_off(&mut self, id: &str) {
         self.instances.remove(id);
         let node = self.state.nodes().values().find(|node| node.name == id);
-        node.into_iter().for_each(|node| _ = self.connections.remove(&node.id));
+        if let Some(node) = node {
+            self.connections.remove(&node.id);
+        }
     }
 
     fn join(&mut self) {

@@ -27,7 +27,9 @@ fn a_guess_comes_from_the_task_then_from_its_owner_and_is_never_above_the_timeou
     let mut world = World::new(&[1]);
     let first = world.submit("bob", task(9));
     assert_eq!(guess_s(&world, first), (10, TimeBasis::Default));
-    [500, 70, 40].into_iter().for_each(|seconds| world.teach("bob", seconds));
+    for seconds in [500, 70, 40] {
+        world.teach("bob", seconds);
+    }
     assert_eq!(guess_s(&world, first), (70, TimeBasis::Owner));
     let short = world.submit("bob", limited(9, 30));
     assert_eq!(guess_s(&world, short), (30, TimeBasis::Timeout));
