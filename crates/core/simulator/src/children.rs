@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::Attempt;
 
-use crate::Job;
+use crate::{ElementPosition, Job};
 
 /// An element with children.
 #[derive(Default)]
@@ -18,8 +18,8 @@ struct Family {
     attempt: Option<Attempt>,
 }
 
-/// By the position of their job, and of their run time there.
-pub(crate) struct Families(BTreeMap<(usize, usize), Family>);
+/// The children of each element that has any.
+pub(crate) struct Families(BTreeMap<ElementPosition, Family>);
 
 impl Families {
     pub(crate) fn new(jobs: &[Job]) -> Families {
@@ -27,7 +27,9 @@ impl Families {
         for (at, job) in jobs.iter().enumerate() {
             let Some(child) = job.child else { continue };
             let family = families.entry(child.parent).or_default();
-            family.unborn.extend(job.needs.is_empty().then_some((child.after_ms, at)));
+            if job.needs.is_empty() {
+                family.unborn.push((child.after_ms, at));
+            }
             family.awaited += usize::from(child.tail_ms.is_some());
             family.tail_ms = family.tail_ms.into_iter().chain(child.tail_ms).min();
         }
@@ -37,7 +39,7 @@ impl Families {
     /// Notes a start. Returns the children that come now, and whether the attempt waits for any.
     pub(crate) fn start(
         &mut self,
-        element: (usize, usize),
+        element: ElementPosition,
         attempt: Attempt,
     ) -> (Vec<(u64, usize)>, bool) {
         let Some(family) = self.0.get_mut(&element) else { return (Vec::new(), false) };
@@ -50,10 +52,14 @@ impl Families {
         self.0.get(&job.child?.parent)?.attempt
     }
 
-    /// Notes the end of a job. If its parent waits for no other, returns that and how long it goes on.
+    /// Records the end of a job. If its parent waits for no other child, returns the parent's attempt
+    /// and remaining run time.
     pub(crate) fn end(&mut self, job: &Job) -> Option<(Attempt, u64)> {
         let family = self.0.get_mut(&job.child.filter(|child| child.tail_ms.is_some())?.parent)?;
         family.awaited -= 1;
-        family.attempt.zip(family.tail_ms).filter(|_| family.awaited == 0)
+        if family.awaited > 0 {
+            return None;
+        }
+        family.attempt.zip(family.tail_ms)
     }
 }

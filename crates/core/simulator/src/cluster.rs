@@ -11,7 +11,7 @@ use state_machine::{Answer, Event, State};
 use crate::children::Families;
 use crate::gone::Visits;
 use crate::report::Times;
-use crate::{Job, Policies, Report, Workload};
+use crate::{ElementPosition, Job, Policies, Report, Workload};
 
 /// The state machine takes a time of 0 for "not yet", so its clock is this far ahead, in milliseconds.
 const AHEAD_MS: u64 = 1_000;
@@ -55,16 +55,17 @@ pub fn simulate(workload: &Workload, policies: &Policies) -> Report {
         .collect();
     let mut cluster = Cluster::new(&workload.jobs, Visits::new(workload, &ids));
     cluster.commit(setup(workload, policies, &ids));
+
     let nodes = ids.iter().filter(|id| !cluster.visits.contains(**id)).map(|id| (*id, 0));
-    let input = PlacementInput { backfill: policies.backfill, ..PlacementInput::of(nodes) };
+    let mut input = PlacementInput { backfill: policies.backfill, ..PlacementInput::of(nodes) };
     let mut planner = Planner::default();
-    let mut input = input;
     let mut again_ms = None;
     while let Some(now_ms) = cluster.next_ms().into_iter().chain(again_ms).min() {
         cluster.now_ms = now_ms.max(cluster.now_ms);
         cluster.end_attempts();
         cluster.submit();
         cluster.visits.update(&mut input, cluster.now_ms);
+
         again_ms = loop {
             let plan = planner.plan(&cluster.state, &input);
             if plan.is_empty() {
@@ -75,6 +76,7 @@ pub fn simulate(workload: &Workload, policies: &Policies) -> Report {
             cluster.report_starts();
         };
     }
+
     let report = Report::new(workload, &cluster.times, cluster.visits.cpu_ms());
     Report { preemptions: cluster.preemptions, ..report }
 }
@@ -91,20 +93,21 @@ fn setup(workload: &Workload, policies: &Policies, ids: &[NodeId]) -> Vec<Kind> 
         ..Default::default()
     };
     let mut commands = vec![Kind::CreateCluster(found), Kind::SetShares(shares)];
+
     for (owner, quota) in &policies.quotas {
-        // Nobody would submit again what these two refuse.
+        // Limits on runs and priority reject jobs, and no simulated user would submit them again.
         let quota = model::Quota { runs: None, priority: None, ..quota.clone() };
-        let owner = owner.clone();
-        let quota = Some(quota.into());
-        commands.push(Kind::SetQuota(Box::new(record::SetQuota {
-            owner,
-            quota,
+        let set = record::SetQuota {
+            owner: owner.clone(),
+            quota: Some(quota.into()),
             ..Default::default()
-        })));
+        };
+        commands.push(Kind::SetQuota(Box::new(set)));
     }
     for (name, size) in workload.locks.clone() {
         commands.push(Kind::SetLock(record::SetLock { name, size, ..Default::default() }));
     }
+
     for (node, id) in workload.nodes.iter().zip(ids) {
         commands.push(Kind::RegisterNode(record::RegisterNode {
             node_id: id.to_bytes(),
@@ -122,7 +125,9 @@ impl<'a> Cluster<'a> {
     fn new(jobs: &'a [Job], visits: Visits<'a>) -> Cluster<'a> {
         let mut needs: Vec<_> = jobs.iter().map(|job| (job.needs.len(), Vec::new())).collect();
         for (at, job) in jobs.iter().enumerate() {
-            job.needs.iter().for_each(|need| needs[*need].1.push(at));
+            for need in &job.needs {
+                needs[*need].1.push(at);
+            }
         }
         let ready =
             jobs.iter().enumerate().filter(|(_, job)| job.needs.is_empty() && job.child.is_none());
@@ -231,13 +236,18 @@ impl<'a> Cluster<'a> {
     }
 
     fn commit(&mut self, commands: Vec<Kind>) -> Vec<Answer> {
-        let level = level::HIGHEST;
-        let time_ms = self.now_ms + AHEAD_MS;
-        let header = Some(Header { level, incarnation: 1, time_ms, ..Header::default() });
+        let header = Some(Header {
+            level: level::HIGHEST,
+            incarnation: 1,
+            time_ms: self.now_ms + AHEAD_MS,
+            ..Header::default()
+        });
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
         let applied =
             self.state.apply(self.state.applied() + 1, (0, 0), &Batch { header, commands });
-        applied.events.into_iter().for_each(|event| self.follow(event));
+        for event in applied.events {
+            self.follow(event);
+        }
         applied.answers
     }
 
@@ -250,35 +260,47 @@ impl<'a> Cluster<'a> {
                 }
             }
             Event::Stop { attempts, cause, .. } => {
-                attempts.into_iter().for_each(|attempt| self.stop(attempt, cause));
-            }
-            Event::AttemptEnded(ended) if ended.state.is_some() => {
-                let (job, at) = self.element(ended.attempt.element);
-                let of = &self.jobs[job];
-                let times = &mut self.times[job][at];
-                times.extra_cpu_ms -= ended.occupancy.shared_cpu_ms as f64;
-                if times.ended_ms.replace(self.now_ms).is_none() && of.task.graph.children {
-                    let ran_ms =
-                        ended.outcome.ended_us.saturating_sub(ended.outcome.started_us) / 1000;
-                    times.extra_cpu_ms +=
-                        of.cpu_milli() as f64 * (ran_ms as f64 - of.run_ms[at] as f64);
+                for attempt in attempts {
+                    self.stop(attempt, cause);
                 }
             }
-            Event::RunEnded { run, .. } => {
-                let Some(job) = self.runs.remove(&run) else { return };
-                self.visits.job_ended(&self.jobs[job], self.now_ms);
-                let waiting = self.families.end(&self.jobs[job]).filter(|(parent, _)| {
-                    self.running.get(parent).is_some_and(|one| one.ends_ms.is_none())
-                });
-                if let Some((parent, tail_ms)) = waiting {
-                    self.end_at(parent, self.now_ms.saturating_add(tail_ms));
-                }
-                for next in std::mem::take(&mut self.needs[job].1) {
-                    self.needs[next].0 -= 1;
-                    self.due.extend((self.needs[next].0 == 0).then_some((self.now_ms, next)));
-                }
-            }
+            Event::AttemptEnded(ended) if ended.state.is_some() => self.element_ended(&ended),
+            Event::RunEnded { run, .. } => self.run_ended(run),
             _ => {}
+        }
+    }
+
+    fn element_ended(&mut self, ended: &state_machine::AttemptEnded) {
+        let (position, at) = self.element(ended.attempt.element);
+        let job = &self.jobs[position];
+        let times = &mut self.times[position][at];
+        times.extra_cpu_ms -= ended.occupancy.shared_cpu_ms as f64;
+
+        // A parent waits for its children, so its simulated run time may differ from the recorded one.
+        let is_first_end = times.ended_ms.replace(self.now_ms).is_none();
+        if is_first_end && job.task.graph.children {
+            let ran_ms = ended.outcome.ended_us.saturating_sub(ended.outcome.started_us) / 1000;
+            times.extra_cpu_ms += job.cpu_milli() as f64 * (ran_ms as f64 - job.run_ms[at] as f64);
+        }
+    }
+
+    /// Lets the run's waiting parent continue, and schedules the jobs that needed the run.
+    fn run_ended(&mut self, run: RunId) {
+        let Some(job) = self.runs.remove(&run) else { return };
+        self.visits.job_ended(&self.jobs[job], self.now_ms);
+
+        if let Some((parent, tail_ms)) = self.families.end(&self.jobs[job])
+            && self.running.get(&parent).is_some_and(|running| running.ends_ms.is_none())
+        {
+            self.end_at(parent, self.now_ms.saturating_add(tail_ms));
+        }
+
+        for dependent in std::mem::take(&mut self.needs[job].1) {
+            let (unfinished, _) = &mut self.needs[dependent];
+            *unfinished -= 1;
+            if *unfinished == 0 {
+                self.due.insert((self.now_ms, dependent));
+            }
         }
     }
 
@@ -290,16 +312,21 @@ impl<'a> Cluster<'a> {
         let ends_ms = now_ms.saturating_add(self.jobs[job].run_ms[at].saturating_sub(saved_ms));
         self.running
             .insert(attempt, Running { node, started_ms: now_ms, ends_ms: None, stopped: None });
+
         // The first member of a gang stands for all.
         let is_first = self.jobs[job].task.gang.is_none() || attempt.element.index == 0;
-        let (children, waits) =
-            if is_first { self.families.start((job, at), attempt) } else { Default::default() };
+        let (children, waits) = if is_first {
+            self.families.start(ElementPosition { job, element: at }, attempt)
+        } else {
+            (Vec::new(), false)
+        };
         self.due.extend(
             children.into_iter().map(|(after_ms, child)| (now_ms.saturating_add(after_ms), child)),
         );
         if !waits {
             self.end_at(attempt, ends_ms);
         }
+
         let start = AttemptStart { attempt: Some(attempt.into()), started_us: in_us(now_ms) };
         self.starts.entry(node).or_default().push(start);
     }

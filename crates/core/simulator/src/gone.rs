@@ -122,8 +122,11 @@ impl<'a> Visits<'a> {
     pub(crate) fn job_ended(&mut self, job: &Job, now_ms: u64) {
         for id in job.gone_nodes.iter().filter_map(|name| self.ids.get(&**name)) {
             let Some(visit) = self.all.get_mut(id) else { continue };
-            (visit.jobs, visit.time.end) = (visit.jobs - 1, now_ms.max(visit.time.start));
-            self.changes.extend((visit.jobs == 0).then_some((now_ms, *id)));
+            visit.jobs -= 1;
+            visit.time.end = now_ms.max(visit.time.start);
+            if visit.jobs == 0 {
+                self.changes.insert((now_ms, *id));
+            }
         }
     }
 

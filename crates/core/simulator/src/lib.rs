@@ -17,7 +17,7 @@ pub use cluster::simulate;
 pub use past::Past;
 pub use reactor::placement::Backfill;
 pub use report::{Figures, Report};
-pub use workload::{Child, Job, Node, Policies, Workload};
+pub use workload::{Child, ElementPosition, Job, Node, Policies, Workload};
 
 /// Why a workload cannot be simulated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

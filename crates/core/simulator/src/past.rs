@@ -6,14 +6,14 @@ use model::{Amounts, ArraySpec, Attempt, Counted, Element, RunId, TaskSpec};
 use proto::{InvalidField, api, required};
 
 use crate::gone::Uses;
-use crate::{Child, Error, Job, Node, Workload};
+use crate::{Child, ElementPosition, Error, Job, Node, Workload};
 
 /// Collects the pages of a history.
 #[derive(Debug, Default)]
 pub struct Past {
     workload: Workload,
     /// The elements that may have children, each as in [`Child::parent`].
-    parents: BTreeMap<Element, (usize, usize)>,
+    parents: BTreeMap<Element, ElementPosition>,
     gone: Uses,
 }
 
@@ -43,22 +43,29 @@ impl Past {
         let parent = run
             .parent
             .and_then(|attempt| self.parents.get(&Attempt::from(attempt).element).copied());
+
         for past in run.tasks {
             let mut task = TaskSpec::try_from(required(past.task, "task")?)?;
             let is_valid = past.needs.iter().all(|need| (*need as usize) < count);
             if !is_valid || past.ran_ms.is_empty() || past.ran_ms.len() != past.started_ms.len() {
                 return Err(InvalidField("tasks").into());
             }
+
             if let (None, Some(array)) = (task.gang, &mut task.array) {
                 *array =
                     ArraySpec { first: 0, last: past.ran_ms.len() as u32 - 1, step: 1, ..*array };
             }
+
             task.graph.children = !past.indices.is_empty();
             for (at, index) in past.indices.into_iter().enumerate() {
                 let element = Element { run: RunId(run.run), task: past.position, index };
-                self.parents
-                    .insert(element, (self.workload.jobs.len(), at.min(past.ran_ms.len() - 1)));
+                let position = ElementPosition {
+                    job: self.workload.jobs.len(),
+                    element: at.min(past.ran_ms.len() - 1),
+                };
+                self.parents.insert(element, position);
             }
+
             let mut job = Job {
                 needs: past.needs.iter().map(|need| first + *need as usize).collect(),
                 run_ms: past.ran_ms,
@@ -78,8 +85,8 @@ impl Past {
     }
 
     /// A parent that has ended after its child is taken to have waited for it.
-    fn child(&self, job: &Job, parent: (usize, usize)) -> Child {
-        let time = self.workload.jobs[parent.0].real_time(parent.1);
+    fn child(&self, job: &Job, parent: ElementPosition) -> Child {
+        let time = self.workload.jobs[parent.job].real_time(parent.element);
         let ended_ms = (0..job.run_ms.len()).map(|at| job.real_time(at).end).max().unwrap_or(0);
         Child {
             parent,
@@ -128,8 +135,10 @@ mod tests {
 
     #[test]
     fn a_child_borrows_the_cpu_of_its_parent_and_that_counts_once() {
-        let (mut parent, mut child) = (run(1, 0, 100), run(2, 10, 80));
-        (parent.tasks[0].indices, child.tasks[0].shared_cpu_ms) = (vec![0], 80_000_000);
+        let mut parent = run(1, 0, 100);
+        parent.tasks[0].indices = vec![0];
+        let mut child = run(2, 10, 80);
+        child.tasks[0].shared_cpu_ms = 80_000_000;
         let element = Element { run: RunId(1), task: 0, index: 0 };
         child.parent = Some(Attempt { element, number: 1 }.into());
         assert_eq!(reports(vec![parent, child]), [(2, 0.0, 1.0); 2]);

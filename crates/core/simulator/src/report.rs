@@ -73,7 +73,8 @@ impl Report {
         Some(Report::new(workload, &times, gone_cpu_ms)).filter(|report| report.all.jobs > 0)
     }
 
-    /// `times` has those of the elements of each job, and `gone_cpu_ms` what the nodes that have gone had.
+    /// Summarizes the times of each job's elements. `gone_cpu_ms` is the CPU time that was available on
+    /// nodes which have since left the cluster.
     pub(crate) fn new(workload: &Workload, times: &[Vec<Times>], gone_cpu_ms: f64) -> Report {
         let jobs = &workload.jobs;
         let ends =
@@ -81,6 +82,7 @@ impl Report {
         let ends: Vec<u64> = times.iter().map(ends).collect();
         let first_ms = jobs.iter().map(|job| job.submitted_ms).min().unwrap_or(0);
         let span_ms = ends.iter().max().map_or(0, |last_ms| last_ms.saturating_sub(first_ms));
+
         let mut report = Report { span_s: span_ms as f64 / 1000.0, ..Report::default() };
         for (job, times) in jobs.iter().zip(times) {
             let submitted_ms = times.first().and_then(|one| one.submitted_ms);
@@ -93,6 +95,7 @@ impl Report {
                     report.never_ran += 1;
                     continue;
                 };
+
                 let took_ms = ended_ms.saturating_sub(ready_ms) as f64;
                 let one = Figures {
                     jobs: 1,
@@ -106,10 +109,14 @@ impl Report {
                 report.owners.entry(job.owner.clone()).or_default().add(one);
             }
         }
-        // A node may have been larger then, and older records do not tell what was lent.
-        let all = (workload.cpu_milli() as f64 * span_ms as f64 + gone_cpu_ms)
+
+        // Cap utilization at 100%: a node may have been larger in the past, and older records count
+        // borrowed CPUs twice.
+        let available_cpu_ms = (workload.cpu_milli() as f64 * span_ms as f64 + gone_cpu_ms)
             .max(report.all.utilization);
-        report.owners.values_mut().chain([&mut report.all]).for_each(|sums| sums.divide(all));
+        for sums in report.owners.values_mut().chain([&mut report.all]) {
+            sums.divide(available_cpu_ms);
+        }
         report
     }
 }

@@ -95,7 +95,8 @@ fn job(row: &[f64], size: usize, limit: usize, node_cpus: u64) -> Option<Job> {
     }
     let members = processors.div_ceil(node_cpus.max(1));
     let mut task = TaskSpec::new(Vec::new());
-    (task.timeout_ms, task.resources.cpu_milli) = (ms(limit), processors * 1000 / members);
+    task.timeout_ms = ms(limit);
+    task.resources.cpu_milli = processors * 1000 / members;
     task.gang = (members > 1).then_some(Gang {
         size: members as u32,
         share_nodes: true,

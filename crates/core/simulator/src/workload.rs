@@ -45,12 +45,21 @@ pub struct Job {
 /// How a job belongs to the element that has submitted it.
 #[derive(Clone, Copy, Debug)]
 pub struct Child {
-    /// The position of the job of that element, and of its run time there.
-    pub parent: (usize, usize),
+    /// The element that has submitted the job.
+    pub parent: ElementPosition,
     /// How long after the start of its parent it is submitted, in milliseconds.
     pub after_ms: u64,
     /// How long its parent went on after its end; `None` if the parent did not wait for it.
     pub tail_ms: Option<u64>,
+}
+
+/// Identifies an element in a workload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ElementPosition {
+    /// The position of the element's job in the workload.
+    pub job: usize,
+    /// The position of the element among the job's run times.
+    pub element: usize,
 }
 
 /// Nodes, and the work that comes to them.
@@ -94,17 +103,16 @@ impl Workload {
 impl Job {
     /// A job with one element that needs nothing else, and of which nothing more is known.
     pub fn new(owner: String, submitted_ms: u64, task: TaskSpec, run_ms: u64) -> Job {
-        let (needs, started_ms, gone_nodes) = Default::default();
         Job {
             owner,
             submitted_ms,
-            needs,
+            needs: Vec::new(),
             task,
             run_ms: vec![run_ms],
-            started_ms,
+            started_ms: Vec::new(),
             child: None,
             shared_cpu_ms: 0,
-            gone_nodes,
+            gone_nodes: Vec::new(),
         }
     }
 
