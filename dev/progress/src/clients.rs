@@ -46,7 +46,8 @@ fn quota(random: &mut Random) -> Kind {
         may_preempt: random.chance(100).then_some(false),
         ..Quota::default()
     };
-    let (owner, quota) = (random.pick(&OWNERS).to_owned(), Some(quota.into()));
+    let owner = random.pick(&OWNERS).to_owned();
+    let quota = Some(quota.into());
     Kind::SetQuota(record::SetQuota { owner, quota, reset: true, ..Default::default() }.into())
 }
 
@@ -66,6 +67,7 @@ impl Clients {
                 &Node { capacity, counted, labels, ..Node::default() },
             );
         }
+
         for name in &["p", "q"][..random.pick(&[0, 0, 1, 1, 2])] {
             let (resources, counted) = hardware(random);
             cluster.commit(set_pool(job::Pool {
@@ -78,15 +80,21 @@ impl Clients {
                 ..Default::default()
             }));
         }
-        (0..random.pick(&[0, 0, 1, 2])).for_each(|_| _ = cluster.commit(quota(random)));
-        let (name, size) = (LOCK.to_owned(), random.within(1, 3));
+
+        for _ in 0..random.pick(&[0, 0, 1, 2]) {
+            cluster.commit(quota(random));
+        }
+        let name = LOCK.to_owned();
+        let size = random.within(1, 3);
         cluster.commit(Kind::SetLock(record::SetLock { name, size, ..Default::default() }));
+
         let is_fair = random.chance(500);
         cluster.commit(Kind::SetShares(record::SetShares {
             fair_share: Some(is_fair),
             min_run_time_ms: Some(random.within(0, 5) * SECOND),
             ..Default::default()
         }));
+
         // By fair share, an owner with a task that never ends is rightly behind all others.
         let (priority, priorities): (_, &[u32]) = if is_fair || random.chance(500) {
             (10, &[20, 50, 50, 50, 90])
@@ -103,7 +111,7 @@ impl Clients {
         if is_busy && random.chance(150) {
             let (task, work) = work::any(random);
             let task = TaskSpec { priority: random.pick(self.priorities), ..task };
-            self.submit_one(cluster, (random.pick(&OWNERS), None), task, work);
+            self.submit_one(cluster, random.pick(&OWNERS), None, task, work);
         }
         let (owner, priority, wanted) = self.stream;
         let waiting = cluster.state().queue().iter().filter(|(_, run, _)| self.work[run].is_stream);
@@ -115,7 +123,8 @@ impl Clients {
             ));
             self.submit_one(
                 cluster,
-                (owner, None),
+                owner,
+                None,
                 TaskSpec { priority, ..task },
                 Work { is_stream: true, ..work },
             );
@@ -127,14 +136,15 @@ impl Clients {
         for (id, run) in cluster.state().runs().clone().iter() {
             let live =
                 run.tasks[0].live.get(&0).filter(|live| live.started_us > 0 && live.stop.is_none());
-            let Some(live) = live.filter(|_| self.work[&id].lasts == Lasts::UntilEnded(None))
-            else {
+            let Some(live) = live else { continue };
+            if self.work[&id].lasts != Lasts::UntilEnded(None) {
                 continue;
-            };
+            }
+
             let parent = Parent { attempt: run.attempt(id, 0, 0, live.number), fence: live.fence };
             let parent = run.spec.tasks[0].graph.children.then_some(parent);
             let (task, work) = work::finite(random);
-            let job = self.submit_one(cluster, (&run.spec.owner, parent), task, work);
+            let job = self.submit_one(cluster, &run.spec.owner, parent, task, work);
             self.work.entry(id).and_modify(|work| work.lasts = Lasts::UntilEnded(job));
         }
     }
@@ -142,12 +152,15 @@ impl Clients {
     fn submit_one(
         &mut self,
         cluster: &mut Cluster,
-        (owner, parent): (&str, Option<Parent>),
+        owner: &str,
+        parent: Option<Parent>,
         task: TaskSpec,
         work: Work,
     ) -> Option<RunId> {
         let mut job = JobSpec { owner: owner.to_owned(), tasks: vec![task], ..JobSpec::default() };
-        parent.into_iter().for_each(|parent| job.graph.parent = Some(parent));
+        if parent.is_some() {
+            job.graph.parent = parent;
+        }
         let submit = record::SubmitJob { job: proto::encode_job(&job), ..Default::default() };
         let Answer::Submitted { run, .. } = cluster.commit(Kind::SubmitJob(submit)) else {
             return None;
@@ -168,9 +181,11 @@ impl Clients {
         if !random.chance(30) || nodes.is_empty() || runs.is_empty() {
             return false;
         }
-        let (node, run) = (random.pick(&nodes), random.pick(&runs).0);
-        let (node_id, later_ms) =
-            (node.id.to_bytes(), cluster.now_ms + random.within(3, 20) * SECOND);
+
+        let node = random.pick(&nodes);
+        let run = random.pick(&runs).0;
+        let node_id = node.id.to_bytes();
+        let later_ms = cluster.now_ms + random.within(3, 20) * SECOND;
         let (command, undo) = match random.within(0, 6) {
             0 => {
                 cluster.view.connections.remove(&node.id);
@@ -207,6 +222,7 @@ impl Clients {
             }
             _ => (quota(random), None),
         };
+
         let is_move = matches!(command, Kind::MoveElements(_));
         cluster.commit(command);
         self.undo.extend(undo.map(|undo| (later_ms, Undo::Commit(undo))));
@@ -231,7 +247,9 @@ impl Clients {
                     cluster.note("nodes lost");
                 }
                 Undo::Return(id) => {
-                    node(id).iter().for_each(|node| cluster.register(id, &node.name, node))
+                    if let Some(node) = node(id) {
+                        cluster.register(id, &node.name, &node);
+                    }
                 }
             }
         }
@@ -241,7 +259,8 @@ impl Clients {
 /// What a task asks for, in a line.
 pub(crate) fn describe(task: &TaskSpec) -> String {
     let TaskSpec { priority, resources, counted, locks, timeout_ms, preemptible, gang, .. } = task;
-    let (count, constraints) = (task.indices().count(), &task.nodes.constraints);
+    let count = task.indices().count();
+    let constraints = &task.nodes.constraints;
     format!(
         "{count} × ({resources} {counted}) priority {priority}, timeout {timeout_ms}, locks [{locks}], preemptible {preemptible}, {gang:?} {constraints:?}"
     )

@@ -142,7 +142,9 @@ impl Cluster {
         snapshot::encode(self.state()).for_each(|chunk| reader.push(&chunk).expect("it is whole"));
         let state = reader.finish().expect("a snapshot can be read");
         assert_eq!(state.sharing(), self.state().sharing(), "a snapshot has all that is shared");
-        (self.view.state, self.planner, self.needs_plan) = (state, Planner::default(), true);
+        self.view.state = state;
+        self.planner = Planner::default();
+        self.needs_plan = true;
     }
 
     /// What a user is told about the queued elements of a run.
@@ -212,7 +214,8 @@ pub(crate) fn report(cluster: &Cluster, node: NodeId) -> record::Report {
 /// An assignment with its run and its attempt.
 pub(crate) fn find(
     cluster: &Cluster,
-    (node, seq): (NodeId, u64),
+    node: NodeId,
+    seq: u64,
 ) -> Option<(
     state_machine::Assigned,
     std::sync::Arc<state_machine::Run>,

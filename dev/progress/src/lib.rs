@@ -35,8 +35,10 @@ pub fn run(seed: u64, trace: bool) -> Result<Seen, String> {
     let mut random = Random::new(seed);
     let mut cluster = Cluster::new(trace);
     let mut clients = Clients::new(&mut random, &mut cluster);
-    let (mut nodes, mut machines) = (Nodes::new(&mut random), Machines::new(&cluster));
+    let mut nodes = Nodes::new(&mut random);
+    let mut machines = Machines::new(&cluster);
     let mut checks = Checks::default();
+
     for second in 0..=SETTLED_S {
         let at = |fault: Fault| format!("after {second} s: {fault}");
         cluster.pass_second();
@@ -47,11 +49,13 @@ pub fn run(seed: u64, trace: bool) -> Result<Seen, String> {
             cluster.change_leader();
             machines = Machines { instances: machines.instances, ..Machines::new(&cluster) };
         }
+
         clients.submit(&mut random, &mut cluster, second < BUSY_S);
         nodes.report_ends(&mut cluster, &clients).map_err(at)?;
         machines.scale(&mut cluster);
         cluster.plan().map_err(at)?;
         nodes.report_starts(&mut cluster, &clients);
+
         checks.check(&mut random, &mut cluster, &clients).map_err(at)?;
         if second >= BUSY_S
             && checks.is_settled(&cluster, &clients, second == SETTLED_S).map_err(at)?
@@ -59,6 +63,7 @@ pub fn run(seed: u64, trace: bool) -> Result<Seen, String> {
             break;
         }
     }
+
     checks.check_usage(&cluster)?;
     Ok(cluster.seen)
 }

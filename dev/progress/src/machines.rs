@@ -77,7 +77,8 @@ impl Machines {
                 let node = NodeId::from_bytes(&machine.token.repeat(2)).expect("it has 16 bytes");
                 let member =
                     record::Member { node_id: node.to_bytes(), worker: true, ..Default::default() };
-                let (token_id, key_hash) = (machine.token.to_vec(), vec![0; 32]);
+                let token_id = machine.token.to_vec();
+                let key_hash = vec![0; 32];
                 let admit = record::AdmitNode { token_id, key_hash, member: Some(member) };
                 if cluster.commit(Kind::AdmitNode(admit)) == Answer::Admitted {
                     cluster.register(node, &machine.id, &pool.template);

@@ -10,11 +10,15 @@ fn main() -> ExitCode {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
-    let (mut seen, mut failed) = (progress::Seen::new(), 0);
+
+    let mut seen = progress::Seen::new();
+    let mut failed = 0;
     for seed in first..=last {
         match progress::run(seed, trace) {
             Ok(one) => {
-                one.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count)
+                for (what, count) in one {
+                    *seen.entry(what).or_default() += count;
+                }
             }
             Err(fault) => {
                 failed += 1;
@@ -22,6 +26,7 @@ fn main() -> ExitCode {
             }
         }
     }
+
     println!("{} seeds, {failed} failed: {seen:?}", last - first + 1);
     ExitCode::from(u8::from(failed > 0))
 }
@@ -33,6 +38,7 @@ fn parse(words: &[String]) -> Option<(u64, u64, bool)> {
         ["--seeds", seeds, rest @ ..] => (seeds.split_once('-')?, rest),
         _ => return None,
     };
-    let (first, last) = (first.parse().ok()?, last.parse().ok()?);
+    let first = first.parse().ok()?;
+    let last = last.parse().ok()?;
     (first <= last && matches!(rest, [] | ["--trace"])).then_some((first, last, !rest.is_empty()))
 }

@@ -32,22 +32,19 @@ impl Nodes {
     }
 
     pub(crate) fn report_starts(&self, cluster: &mut Cluster, clients: &Clients) {
-        for place in attempts(cluster) {
-            let Some((at, _, attempt, live)) = find(cluster, place) else { continue };
+        for (node, seq) in attempts(cluster) {
+            let Some((at, _, attempt, live)) = find(cluster, node, seq) else { continue };
             let is_slow =
                 clients.work[&at.run].starts_slowly && !cluster.in_advance.contains(&attempt);
             let is_due = !is_slow || cluster.now_ms >= live.placed_ms + SECOND;
             if live.started_us == 0 && !at.prefetched && is_due {
-                cluster
-                    .trace(|| format!("{attempt} starts on {}", cluster.view.node_name(place.0)));
+                cluster.trace(|| format!("{attempt} starts on {}", cluster.view.node_name(node)));
                 let start = AttemptStart {
                     attempt: Some(attempt.into()),
                     started_us: cluster.now_ms * 1000,
                 };
-                cluster.commit(Kind::Report(Report {
-                    starts: vec![start],
-                    ..report(cluster, place.0)
-                }));
+                cluster
+                    .commit(Kind::Report(Report { starts: vec![start], ..report(cluster, node) }));
             }
         }
     }
@@ -58,19 +55,23 @@ impl Nodes {
         clients: &Clients,
     ) -> Result<(), Fault> {
         cluster.prefetching.clear();
-        for place in attempts(cluster) {
-            let Some((at, run, attempt, live)) = find(cluster, place) else { continue };
-            let Some(outcome) = self.outcome(cluster, clients, (&at, &run), (attempt, &live))
-            else {
+        for (node, seq) in attempts(cluster) {
+            let Some((at, run, attempt, live)) = find(cluster, node, seq) else { continue };
+            let Some(outcome) = self.outcome(cluster, clients, &at, &run, attempt, &live) else {
                 continue;
             };
+
             cluster
                 .trace(|| format!("{attempt} ends: {} {:?}", outcome.describe(), outcome.stopped));
-            cluster.prefetching.extend(self.prefetches.then_some(place.0));
+            if self.prefetches {
+                cluster.prefetching.insert(node);
+            }
             let is_periodic = outcome.is_checkpointed() && live.stop.is_none();
-            let (is_out_of_memory, before) = (outcome.exceeded_memory(), cluster.events.len());
+            let is_out_of_memory = outcome.exceeded_memory();
+            let before = cluster.events.len();
             let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
-            cluster.commit(Kind::Report(Report { ends: vec![end], ..report(cluster, place.0) }));
+            cluster.commit(Kind::Report(Report { ends: vec![end], ..report(cluster, node) }));
+
             if is_periodic {
                 cluster.note("periodic checkpoints");
                 check_goes_on(attempt, &cluster.events[before..])?;
@@ -88,10 +89,13 @@ impl Nodes {
         &mut self,
         cluster: &Cluster,
         clients: &Clients,
-        (at, run): (&Assigned, &Run),
-        (attempt, live): (Attempt, &ActiveAttempt),
+        at: &Assigned,
+        run: &Run,
+        attempt: Attempt,
+        live: &ActiveAttempt,
     ) -> Option<Outcome> {
-        let (spec, work) = (&run.spec.tasks[0], &clients.work[&at.run]);
+        let spec = &run.spec.tasks[0];
+        let work = &clients.work[&at.run];
         let asked = live.stop.as_ref().map(|(cause, _)| cause.for_node());
         if live.succeeded.is_some() {
             return None;
@@ -102,6 +106,7 @@ impl Nodes {
             let returned = Outcome::from_ending(Ending::NotStarted(NotStarted::Withdrawn));
             return stopped.map(|_| Outcome { stopped, ..returned });
         }
+
         let ran_ms = cluster.now_ms - live.started_us / 1000;
         let all_ms = ran_ms + self.saved_ms.get(&attempt.element).copied().unwrap_or(0);
         let is_done = match work.lasts {
@@ -112,6 +117,7 @@ impl Nodes {
                 all_ms >= (least + mixed % (most - least + 1)) * SECOND
             }
         };
+
         let every_ms = spec.checkpoint.as_ref().map(|own| own.every_ms).filter(|ms| *ms > 0);
         let mut outcome = Outcome {
             started_us: live.started_us,
@@ -128,11 +134,13 @@ impl Nodes {
             .into();
             return Some(Outcome { ending: Ending::Signaled { signal: 9 }, ..outcome });
         }
+
         outcome.stopped = match asked {
             Some(cause) => Some(cause),
             None if is_done => return Some(outcome),
             None if spec.timeout_ms > 0 && all_ms >= spec.timeout_ms => Some(StopCause::Timeout),
-            None => Some(every_ms.filter(|ms| ran_ms >= *ms).map(|_| StopCause::Checkpoint)?),
+            None if every_ms.is_some_and(|ms| ran_ms >= ms) => Some(StopCause::Checkpoint),
+            None => return None,
         };
         if outcome.stopped == Some(StopCause::Checkpoint) {
             self.saved_ms.insert(attempt.element, all_ms);

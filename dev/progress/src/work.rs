@@ -51,6 +51,7 @@ pub(crate) fn finite(random: &mut Random) -> (TaskSpec, Work) {
     task.timeout_ms = random.pick(&[0, 0, 0, most_s + 1, 3_600]) * SECOND;
     task.preemptible = random.chance(200);
     work.starts_slowly = random.chance(100);
+
     if random.chance(150) {
         task.counted = counted(model::gpus::NAME, random.within(1, 2) * model::gpus::WHOLE);
     }
@@ -61,18 +62,21 @@ pub(crate) fn finite(random: &mut Random) -> (TaskSpec, Work) {
         let constraint = Constraint::parse(random.pick(&["kind=a", "kind=b", "pool", "!pool"]));
         task.nodes.constraints = vec![constraint.expect("it is a constraint")];
     }
+
     match random.within(0, 9) {
         0 | 1 => {
             task.array = Some(ArraySpec { last: random.within(1, 6) as u32, ..ArraySpec::SINGLE })
         }
         2 => {
-            let (size, share_nodes) = (random.within(2, 3) as u32, random.chance(500));
+            let size = random.within(2, 3) as u32;
+            let share_nodes = random.chance(500);
             task.gang = Some(Gang { size, share_nodes, first_only: false });
             task.resources.cpu_milli = task.resources.cpu_milli.min(4_000);
             task.fill_gang();
         }
         3 => {
-            (task.resources.memory_bytes, task.limits.memory_bytes) = (GIB, GIB);
+            task.resources.memory_bytes = GIB;
+            task.limits.memory_bytes = GIB;
             task.limits.on_oom = Some(model::OnOom::parse("x2,max=64GiB").expect("it is a rule"));
             task.array = Some(ArraySpec { last: random.within(0, 2) as u32, ..ArraySpec::SINGLE });
             work.memory_bytes = random.pick(&[2, 4, 8]) * GIB;

@@ -18,8 +18,10 @@ pub(crate) struct Checks {
     starts: starts::Starts,
     pools: pools::Pools,
     promises: why::Promises,
-    /// The CPUs that were reserved at the last check, in thousandths, and their sum over all seconds before.
-    reserved: (u64, u64),
+    /// The CPUs that were reserved at the last check, in thousandths.
+    reserved_cpu_milli: u64,
+    /// The sum of the reserved CPUs over all seconds before the last check.
+    reserved_cpu_ms: u64,
 }
 
 impl Checks {
@@ -33,11 +35,15 @@ impl Checks {
         cluster: &mut Cluster,
         clients: &Clients,
     ) -> Result<(), Fault> {
-        self.reserved = (reserved_cpu_milli(cluster), self.reserved.0 + self.reserved.1);
-        let (held, waiting) = (Held::by(cluster.state(), |_| true), room::waiting(cluster.state()));
+        self.reserved_cpu_ms += self.reserved_cpu_milli;
+        self.reserved_cpu_milli = reserved_cpu_milli(cluster);
+
+        let held = Held::by(cluster.state(), |_| true);
+        let waiting = room::waiting(cluster.state());
         self.starts.check(cluster, &held, &waiting)?;
         self.pools.check(cluster, &held, &waiting)?;
         self.promises.check(cluster, &waiting)?;
+
         if waiting.is_empty() || clients.is_disrupted() || !random.chance(300) {
             return Ok(());
         }
@@ -62,10 +68,11 @@ impl Checks {
     }
 
     pub(crate) fn check_usage(&self, cluster: &Cluster) -> Result<(), Fault> {
-        let (by, now_ms) = (query::sharing::GroupBy::Owner, cluster.now_ms);
+        let by = query::sharing::GroupBy::Owner;
+        let now_ms = cluster.now_ms;
         let usage = query::sharing::usage(&cluster.view, &cluster.history, 0..now_ms, by, now_ms);
         let told: f64 = usage.rows.iter().map(|row| row.cpu_hours_reserved * 3_600.0).sum();
-        let counted = self.reserved.1 as f64 / 1_000.0;
+        let counted = self.reserved_cpu_ms as f64 / 1_000.0;
         if (told - counted).abs() < 0.01 {
             Ok(())
         } else {
@@ -78,7 +85,7 @@ impl Checks {
 fn reserved_cpu_milli(cluster: &Cluster) -> u64 {
     let nodes = cluster.state().nodes().values();
     let all = nodes.flat_map(|node| node.assigned.keys().map(|seq| (node.id, *seq)));
-    all.filter_map(|place| find(cluster, place))
+    all.filter_map(|(node, seq)| find(cluster, node, seq))
         .filter(|(_, _, attempt, live)| {
             live.started_us > 0 || !cluster.in_advance.contains(attempt)
         })
@@ -88,7 +95,8 @@ fn reserved_cpu_milli(cluster: &Cluster) -> u64 {
 
 /// An element that has run out of memory is retried if twice as much could be had, and only then.
 pub(crate) fn gets_more_memory(cluster: &Cluster, run: &Run, at: &Assigned) -> Result<(), Fault> {
-    let (state, mut need) = (cluster.state(), Need::of(at.run, run));
+    let state = cluster.state();
+    let mut need = Need::of(at.run, run);
     need.each[room::MEMORY] = 2 * at.wants.memory_bytes;
     let nothing = Held::default();
     let mut nodes = state.nodes().values().chain(state.pools().open().map(|pool| &pool.template));

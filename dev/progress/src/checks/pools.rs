@@ -43,8 +43,20 @@ impl Pools {
         held: &Held,
         waiting: &[Need],
     ) -> Result<(), Fault> {
-        let (state, now_ms) = (cluster.state(), cluster.now_ms);
         let was_idle: Vec<(NodeId, u64)> = self.idle.keys().copied().collect();
+        self.check_idle_machines(cluster, &was_idle)?;
+        self.check_unserved_tasks(cluster, held, waiting)?;
+        check_own_nodes_first(cluster, held, &was_idle)
+    }
+
+    /// Idle machines end in time, and machines are not started again and again without getting work.
+    fn check_idle_machines(
+        &mut self,
+        cluster: &Cluster,
+        was_idle: &[(NodeId, u64)],
+    ) -> Result<(), Fault> {
+        let state = cluster.state();
+        let now_ms = cluster.now_ms;
         let idle = ready(cluster).filter(|node| is_machine(node) && node.assigned.is_empty());
         let idle =
             room::durations(&mut self.idle, idle.map(|node| (node.id, node.last_seq)), now_ms);
@@ -59,28 +71,46 @@ impl Pools {
                 ms / SECOND
             ));
         }
+
         let has_gone = |id: NodeId| state.node(id).is_none_or(|node| !node.takes_work());
         self.unused +=
             was_idle.iter().filter(|(id, seq)| *seq == 0 && has_gone(*id)).count() as u64;
-        self.unused *=
-            u64::from(!cluster.events.iter().any(|event| matches!(event, Event::Assigned { .. })));
+        if cluster.events.iter().any(|event| matches!(event, Event::Assigned { .. })) {
+            self.unused = 0;
+        }
         if self.unused > 6 {
             return Err(
                 "machines are started and ended again and again, and nothing runs".to_owned()
             );
         }
+        Ok(())
+    }
+
+    /// No task waits for long if a pool could start a machine for it.
+    fn check_unserved_tasks(
+        &mut self,
+        cluster: &Cluster,
+        held: &Held,
+        waiting: &[Need],
+    ) -> Result<(), Fault> {
+        let state = cluster.state();
         let free = || ready(cluster).filter(|node| !keeps_room(state, node));
         let unserved = waiting.iter().filter(|need| {
             // Another task may be ahead of it for its quota or its lock.
             let has_rival = need.is_limited(state) && waiting.len() > 1;
-            let machines = room::future_machines(state).filter(|_| !are_kept_from(state, need));
-            let nodes = free().chain(machines);
-            !has_rival && held.is_within_limits(state, need) && held.has_room(nodes, need)
+            if has_rival || !held.is_within_limits(state, need) {
+                return false;
+            }
+            if are_kept_from(state, need) {
+                return held.has_room(free(), need);
+            }
+            held.has_room(free().chain(room::future_machines(state)), need)
         });
+
         let unserved = room::durations(
             &mut self.unserved,
             unserved.map(|need| (need.run, need.ordinal)),
-            now_ms,
+            cluster.now_ms,
         );
         if let Some(((run, _), ms)) = unserved.iter().find(|(_, ms)| *ms > SLACK_MS) {
             return Err(format!(
@@ -88,7 +118,7 @@ impl Pools {
                 ms / SECOND
             ));
         }
-        check_own_nodes_first(cluster, held, &was_idle)
+        Ok(())
     }
 }
 
@@ -102,9 +132,18 @@ fn check_own_nodes_first(
     // Room may have been kept on any node earlier in this second.
     let is_alone =
         cluster.events.iter().filter(|event| matches!(event, Event::Assigned { .. })).count() == 1;
-    for event in cluster.events.iter().filter(|_| is_alone) {
+    if !is_alone {
+        return Ok(());
+    }
+
+    for event in &cluster.events {
         let Event::Assigned { node, run: id, items, .. } = event else { continue };
-        let Some(run) = state.run(*id).filter(|_| items[0].1 == 1) else { continue };
+        let Some(run) = state.run(*id) else { continue };
+        let (_, attempt_number) = items[0];
+        if attempt_number != 1 {
+            continue;
+        }
+
         let own = ready(cluster).filter(|node| !is_machine(node) && !keeps_room(state, node));
         let need = Need::of(*id, &run);
         if was_idle.iter().any(|(idle, _)| idle == node) && held.has_room(own, &need) {

@@ -34,7 +34,8 @@ fn amounts(resources: model::Resources, spec: &TaskSpec) -> Amounts {
 
 impl Need {
     pub(super) fn of(id: RunId, run: &Run) -> Need {
-        let (task, spec) = (&run.tasks[0], run.spec.tasks[0].clone());
+        let task = &run.tasks[0];
+        let spec = run.spec.tasks[0].clone();
         let ordinal = task.queued.first().unwrap_or(0);
         let each = amounts(spec.resources_at(task.raised_memory_bytes(ordinal)), &spec);
         Need { run: id, ordinal, owner: run.spec.owner.clone(), spec, each }
@@ -110,8 +111,8 @@ impl Held {
     }
 
     fn is_within(&self, need: &Need, at: usize, limit: Option<u64>) -> bool {
-        let (held, wanted) =
-            (self.owners.get(&need.owner).map_or(0, |held| held[at]), need.each[at]);
+        let held = self.owners.get(&need.owner).map_or(0, |held| held[at]);
+        let wanted = need.each[at];
         wanted == 0 || limit.is_none_or(|limit| held + wanted * need.spec.at_once() <= limit)
     }
 }

@@ -54,12 +54,14 @@ impl Starts {
         held: &Held,
         waiting: &[Need],
     ) -> Result<(), Fault> {
-        let (state, now_ms) = (cluster.state(), cluster.now_ms);
+        let state = cluster.state();
+        let now_ms = cluster.now_ms;
         for event in &cluster.events {
             if let Event::RunEnded { last, .. } = event {
                 self.longest_ms = self.longest_ms.max(now_ms - last.started_us / 1000);
             }
         }
+
         let allowed = || waiting.iter().filter(|need| held.is_within_limits(state, need));
         let unreserved = || ready(cluster).filter(|node| !keeps_room(state, node));
         let anywhere = allowed().filter(|need| held.has_room(ready(cluster), need));
@@ -70,6 +72,7 @@ impl Starts {
             room::durations(&mut self.fits[0], anywhere.map(key), now_ms),
             room::durations(&mut self.fits[1], freely.map(key), now_ms),
         ];
+
         // What blocks has to be as old as a guess is long, and a wrong guess may come in between.
         let bounds_ms = [
             4 * self.longest_ms.max(LONGEST_S * SECOND) + crate::BUSY_S * SECOND,
@@ -86,13 +89,18 @@ impl Starts {
                 ));
             }
         }
-        let parked = ready(cluster).flat_map(|node| &node.assigned).filter(|(_, at)| at.prefetched);
-        let parked =
-            parked.filter(|_| state.runs().len() > 1).map(|(seq, at)| (at.run, at.ordinal, *seq));
-        let parked = room::durations(&mut self.parked, parked, now_ms);
+
+        let mut parked = Vec::new();
+        if state.runs().len() > 1 {
+            let prefetched =
+                ready(cluster).flat_map(|node| &node.assigned).filter(|(_, at)| at.prefetched);
+            parked.extend(prefetched.map(|(seq, at)| (at.run, at.ordinal, *seq)));
+        }
+        let parked = room::durations(&mut self.parked, parked.into_iter(), now_ms);
         if let Some(((run, ..), _)) = parked.iter().find(|(_, ms)| *ms > IN_ADVANCE_MS_MAX) {
             return Err(format!("run {run} is parked on a node behind long tasks"));
         }
+
         if !waits[0].is_empty() {
             cluster.note("seconds with room kept");
         }
@@ -116,11 +124,14 @@ impl Starts {
             !clients.work[&need.run].is_stream
                 && (has_room(need) || fits_on_parent(cluster, &lasting, need))
         };
+
         let starved = room::waiting(state).into_iter().find(could_run);
-        if let Some(need) = starved.as_ref().filter(|_| last) {
-            let (run, task) = (need.run, describe(&need.spec));
+        if last && let Some(need) = &starved {
+            let run = need.run;
+            let task = describe(&need.spec);
             return Err(format!("run {run} has never started: {task}: {:?}", told(cluster, run)));
         }
+
         let mut placed = ready(cluster).flat_map(|node| node.assigned.values());
         let goes_on = placed.any(|at| ends(&at.run) && !clients.work[&at.run].is_stream);
         let is_quiet = starved.is_none() && !goes_on && !clients.is_disrupted();

@@ -58,13 +58,17 @@ pub(super) fn check(
             .or_insert((promise.until_ms, need.spec.priority));
         cluster.note("promises");
     }
+
     // There is nothing to take away from a task that no node could hold.
     if has(ReasonCode::BeingPlaced) || !Held::default().has_room(ready(cluster), need) {
         return Ok(());
     }
     cluster.note("answers of why");
     let mut state = cluster.state().clone();
-    reasons.iter().for_each(|reason| take_away(cluster, &mut state, need, reason));
+    for reason in &reasons {
+        take_away(cluster, &mut state, need, reason);
+    }
+
     // Others may be first for what has become free. But if nobody takes it, something else is in the way.
     let reserved = |state: &State| {
         Vec::from_iter(plan_now(cluster, state).expected.into_iter().map(|one| one.task.0))
@@ -73,6 +77,7 @@ pub(super) fn check(
     let is_kept_anew = reserved(&state).iter().any(|run| *run != need.run && !before.contains(run));
     let preempts = !plan_now(cluster, &state).preempted.is_empty();
     let moves = is_kept_anew || preempts || starts(cluster, state.clone(), |_| true);
+
     for other in state.runs().clone().ids().filter(|id| *id != need.run) {
         apply(
             &mut state,
@@ -80,6 +85,7 @@ pub(super) fn check(
             Kind::HoldRun(record::HoldRun { run: other.0, ..Default::default() }),
         );
     }
+
     let lacks_room = has(ReasonCode::NoRoom) || has(ReasonCode::Gang);
     // Without the quota or the lock, the tasks that are ahead claim more.
     let is_behind = (has(ReasonCode::Quota) || has(ReasonCode::Locked)) && has(ReasonCode::Behind);
@@ -149,8 +155,8 @@ fn take_away(cluster: &Cluster, state: &mut State, need: &Need, reason: &Reason)
 fn ends_of_victims(cluster: &Cluster, preemptor: RunId) -> Vec<Report> {
     let nodes = cluster.state().nodes().values();
     let places = nodes.flat_map(|node| node.assigned.keys().map(|seq| (node.id, *seq)));
-    let end = |place| {
-        let (_, _, attempt, live) = find(cluster, place)?;
+    let end = |(node, seq)| {
+        let (_, _, attempt, live) = find(cluster, node, seq)?;
         let (cause, _) = live.stop.filter(|(_, because)| because.actor == Actor::Run(preemptor))?;
         let ending = match live.started_us {
             0 => Ending::NotStarted(NotStarted::Withdrawn),
@@ -158,7 +164,7 @@ fn ends_of_victims(cluster: &Cluster, preemptor: RunId) -> Vec<Report> {
         };
         let outcome = Outcome { stopped: Some(cause.for_node()), ..Outcome::from_ending(ending) };
         let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
-        Some(Report { ends: vec![end], ..report(cluster, place.0) })
+        Some(Report { ends: vec![end], ..report(cluster, node) })
     };
     places.filter_map(end).collect()
 }

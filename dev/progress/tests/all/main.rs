@@ -16,7 +16,9 @@ fn all_work_that_can_run_does() {
         let one = progress::run(seed, false).unwrap_or_else(|fault| {
             panic!("{fault}\nreplay: cargo run -p progress -- --seed {seed} --trace")
         });
-        one.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count);
+        for (what, count) in one {
+            *seen.entry(what).or_default() += count;
+        }
     }
     // The checks are worth nothing if the worlds stay away from these.
     for what in [
