@@ -244,6 +244,18 @@ impl State {
                 .is_some_and(|rights| rights.may_author(&version.definition().job))
     }
 
+    /// The cluster's time when a node's wall clock shows `wall_ms`. Unlike [`State::time_ms`], it also
+    /// advances while nothing is committed.
+    pub fn time_at(&self, wall_ms: u64) -> u64 {
+        self.cluster_time.time_at(wall_ms).max(self.time_ms)
+    }
+
+    /// The hash of a token's text with this number, if that text works when a node's wall clock shows `wall_ms`.
+    pub fn token_hash(&self, id: &str, generation: u32, wall_ms: u64) -> Option<&[u8]> {
+        let now_ms = self.time_at(wall_ms);
+        self.valid_token(id, now_ms)?.hash_of(generation, now_ms)
+    }
+
     /// A token that is valid at the cluster's time `now_ms`, or at that of the state if that is later.
     /// An expired one is usually deleted at once, but is kept while the time may be wrong.
     pub fn valid_token(&self, id: &str, now_ms: u64) -> Option<&Arc<Token>> {

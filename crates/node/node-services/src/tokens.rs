@@ -217,21 +217,21 @@ impl Tokens<'_> {
         let id = id_of(text)?;
         let view = self.state.applied_view();
         let given = Sha256::digest(text);
-        let token = valid(&view.state, id)?;
-        let now_ms = now_ms().max(view.state.time_ms());
-        let is_it = |generation: &u32| {
-            token.hash_of(*generation, now_ms).is_some_and(|hash| constant_time_eq(&given, hash))
+        let current = view.state.tokens().get(id)?.generation();
+
+        let matches = |generation: &u32| {
+            let hash = view.state.token_hash(id, *generation, now_ms());
+            hash.is_some_and(|hash| constant_time_eq(&given, hash))
         };
-        let generation =
-            (token.generation().saturating_sub(1)..=token.generation()).rev().find(is_it)?;
+        let generation = (current.saturating_sub(1)..=current).rev().find(matches)?;
         Some(TokenText { id: id.to_owned(), generation })
     }
 
     /// The token of this text; `None` if the text no longer works.
     pub fn find(&self, TokenText { id, generation }: &TokenText) -> Option<Arc<Token>> {
         let view = self.state.applied_view();
-        let token = valid(&view.state, id)?;
-        token.hash_of(*generation, now_ms().max(view.state.time_ms())).map(|_| token.clone())
+        view.state.token_hash(id, *generation, now_ms())?;
+        view.state.tokens().get(id).cloned()
     }
 
     /// Notes that this node has accepted the token.
@@ -267,6 +267,7 @@ impl Tokens<'_> {
     }
 
     fn status(&self, token: &Token) -> api::Token {
+        let time_ms = self.state.applied_view().state.time_at(now_ms());
         api::Token {
             id: token.id.to_string(),
             name: token.name.clone(),
@@ -282,7 +283,7 @@ impl Tokens<'_> {
             details: Details::of(token.narrowing.is_own_details).to_string(),
             old_text_until_ms: (token.rotation.as_ref())
                 .map(|old| old.old_until_ms)
-                .filter(|at_ms| *at_ms > now_ms())
+                .filter(|at_ms| *at_ms > time_ms)
                 .unwrap_or(0),
             scheduled_jobs: Vec::new(),
         }
@@ -325,11 +326,6 @@ pub fn check_names(owner: &str, run_as: &[String]) -> Result<(), Refused> {
         return Err(Refused::Invalid(format!("run_as: takes at most {RUN_AS_MAX} names of users")));
     }
     Ok(())
-}
-
-/// The token with this id, unless it has expired. The time of an idle state is old, so this node's clock counts too.
-fn valid<'a>(state: &'a state_machine::State, id: &str) -> Option<&'a Arc<Token>> {
-    state.valid_token(id, state.cluster_time().time_at(now_ms()))
 }
 
 fn id_of(text: &[u8]) -> Option<&str> {

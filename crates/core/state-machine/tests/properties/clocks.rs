@@ -156,6 +156,27 @@ fn the_repair_brings_back_neither_a_revoked_token_nor_a_replaced_text() {
 }
 
 #[test]
+fn overlap_of_a_replaced_text_lasts_as_asked_while_clock_and_time_disagree() {
+    for ahead_ms in [YEAR_MS.cast_signed(), -YEAR_MS.cast_signed()] {
+        let mut world = World::in_2027();
+        world.create_token(0, 0);
+        world.clock.ahead_ms = ahead_ms;
+        let rotate = record::RotateToken {
+            id: "t0".into(),
+            hash: vec![9; 32],
+            overlap_ms: HOUR_MS,
+            ..Default::default()
+        };
+        world.apply(Kind::RotateToken(rotate), (1, 1));
+
+        let end_ms = world.state.time_ms().saturating_add_signed(ahead_ms) + HOUR_MS;
+        assert!(world.state.token_hash("t0", 0, end_ms - 100).is_some());
+        assert!(world.state.token_hash("t0", 0, end_ms + 100).is_none());
+        assert!(world.state.token_hash("t0", 1, end_ms + 100).is_some());
+    }
+}
+
+#[test]
 fn a_start_time_is_refused_while_the_time_is_ahead() {
     let mut world = World::in_2027();
     let tomorrow_ms = world.time_ms + 24 * HOUR_MS;

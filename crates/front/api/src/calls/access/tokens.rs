@@ -78,7 +78,8 @@ impl Service {
         let old = handle.tokens().named(&token).await?;
         require_rights(caller, &old.run_as, old.allow_exec)?;
         let (text, token) = handle.tokens().rotate(&old.id, overlap_ms, lasts_ms, cause).await?;
-        let had_two = old.hash_of(old.generation().wrapping_sub(1), system::now_ms()).is_some();
+        let time_ms = handle.state().applied_view().state.time_at(system::now_ms());
+        let had_two = old.hash_of(old.generation().wrapping_sub(1), time_ms).is_some();
         let warning = if had_two {
             "only two values of a token are valid at a time, so the value from before the last rotation has now expired"
         } else {
