@@ -350,4 +350,11 @@ mod tests {
         team  0123456789  submitter  bob    bob,eve  in 1d    2m    user:ann
         ");
     }
+
+    #[test]
+    fn expired_token_is_listed_as_expired() {
+        let tokens = [Token { name: "ci".into(), expires_ms: 60_000, ..Token::default() }];
+        assert!(table(&tokens, 0).contains("in 1m"));
+        assert!(table(&tokens, 60_000).contains("expired"));
+    }
 }

@@ -200,4 +200,21 @@ mod tests {
         sync:2 is paused (user:ann): moving
         ");
     }
+
+    #[test]
+    fn schedule_names_its_token_before_and_after_the_expiry() {
+        let schedules = [ScheduleStatus {
+            id: "nightly".into(),
+            expiring_token: "ci".into(),
+            token_expires_ms: 60_000,
+            ..ScheduleStatus::default()
+        }];
+        for (now_ms, words) in [
+            (0, "will pause in 1m, when the token `ci` expires"),
+            (60_000, "does not run, since the token `ci` has expired"),
+        ] {
+            let note = format!("nightly {words}; `windlass token rotate ci` renews it");
+            assert_eq!(table(&schedules, now_ms).lines().last(), Some(note.as_str()));
+        }
+    }
 }
