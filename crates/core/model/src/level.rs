@@ -158,5 +158,7 @@ levels! {
         CLOCKS,
         /// The cluster knows the key of each worker, with which it can renew a certificate that has expired.
         MEMBER_KEYS,
+        /// A run can wait for a time that counts from its submission.
+        START_DELAYS,
     }
 }

@@ -243,7 +243,7 @@ pub(crate) fn of_run(level: u32, id: RunId, run: &Run) -> impl Iterator<Item = T
         tasks.filter(|(spec, _)| spec.pending_timeout_ms > 0 || spec.total_timeout_ms > 0);
     let of_tasks = limited
         .filter_map(move |(spec, task)| Some(deadlines(spec, run.ready_ms(task)?, id, task)));
-    let at_ms = run.spec.graph.not_before_ms;
+    let at_ms = run.earliest_start_ms();
     let begin = Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Begin };
     let begin = (at_ms > run.submitted_ms).then_some(begin);
     let absences =

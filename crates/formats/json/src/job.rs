@@ -64,6 +64,9 @@ pub struct Job {
     /// The time before which none of its tasks starts. A registered job cannot have one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_before: Option<NotBefore>,
+    /// How long after its submission its tasks may start, in milliseconds. Not allowed in a registered job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_delay_ms: Option<u64>,
     /// Whether the run is on hold until it is released. Not allowed in a registered job.
     #[schema(default = false)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -93,6 +96,7 @@ impl Default for Job {
             max_parallel: None,
             after: Vec::new(),
             not_before: None,
+            start_delay_ms: None,
             hold: false,
             on: None,
         }
@@ -121,6 +125,7 @@ impl From<&JobSpec> for Job {
             max_parallel: (graph.parallel_max > 0).then_some(graph.parallel_max),
             after: graph.after.iter().map(After::from).collect(),
             not_before: (graph.not_before_ms > 0).then_some(NotBefore(graph.not_before_ms)),
+            start_delay_ms: (graph.start_delay_ms > 0).then_some(graph.start_delay_ms),
             hold: graph.starts_held,
             on: RunAlerts::public(&spec.alerts),
         }
@@ -166,6 +171,7 @@ impl Job {
                 parallel_max: self.max_parallel.unwrap_or_default(),
                 after: self.after.into_iter().map(Into::into).collect(),
                 not_before_ms: self.not_before.map_or(0, |at| at.0),
+                start_delay_ms: self.start_delay_ms.unwrap_or_default(),
                 starts_held: self.hold,
                 parent: None,
             }

@@ -263,6 +263,8 @@ pub struct StartJob {
     pub after: Vec<crate::dependencies::After>,
     /// The time before which none of its tasks starts.
     pub not_before: Option<crate::dependencies::NotBefore>,
+    /// How long after its submission its tasks may start, in milliseconds.
+    pub start_delay_ms: Option<u64>,
     /// Whether the run is held until it is released.
     pub hold: bool,
     /// Who is told when the run ends, in addition to the receivers of the job.

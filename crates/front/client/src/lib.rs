@@ -12,6 +12,7 @@ pub mod retry;
 mod run_end;
 pub mod sigterm;
 pub mod socket;
+mod start_time;
 mod target;
 pub mod terminal;
 pub mod token;
@@ -43,6 +44,7 @@ use addr::Address;
 pub use authorized_channel::AuthorizedChannel;
 use failure::{Failure, chain, exit};
 use other_nodes::{Discovery, OtherNodes};
+pub use start_time::StartTime;
 pub use target::{Notify, Target};
 use transport::{Connector, Transport, WatchedNode};
 

@@ -48,6 +48,7 @@ pub(super) fn draw(rng: &mut Rng, profile: &Profile) -> JobSpec {
         job.graph.finally_timeout_ms = FINALLY_TIMEOUT_MS;
     }
     job.graph.parallel_max = if rng.chance(200) { rng.within(1, 4) as u32 } else { 0 };
+    job.graph.start_delay_ms = if rng.chance(150) { rng.within(1, 5_000) } else { 0 };
     job
 }
 
@@ -114,6 +115,9 @@ impl Oracle {
             let placed: usize = live.tasks.iter().map(|task| task.live.len()).sum();
             if (1..placed).contains(&(run.spec.graph.parallel_max as usize)) {
                 return Some(format!("run {id} has placed {placed} elements, more than it may"));
+            }
+            if self.state.time_ms() < live.earliest_start_ms() {
+                continue;
             }
             for ((of, spec), task) in live.tasks.iter().zip(&run.spec.tasks).zip(0..) {
                 let mut blocked = of.blocked.iter().map(|at| Element {

@@ -68,6 +68,11 @@ impl Oracle {
                 "{attempt} is placed at {now:?}, within {wait_ms} ms of {since:?}"
             ));
         }
+        let delay_ms = run.spec.graph.start_delay_ms;
+        // A cancel lets the `finally` tasks run at once.
+        if delay_ms > 0 && !spec.graph.is_finally && now.is_early(run.submitted, delay_ms) {
+            return Some(format!("{attempt} is placed within the start delay of its run"));
+        }
         let pending_ms = spec.pending_timeout_ms;
         let too_late = pending_ms > 0
             && attempt.number == 1

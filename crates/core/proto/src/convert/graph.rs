@@ -74,6 +74,7 @@ impl From<&JobGraph> for job::JobGraph {
             parallel_max: graph.parallel_max,
             after: graph.after.iter().map(job::After::from).collect(),
             not_before_ms: graph.not_before_ms,
+            start_delay_ms: graph.start_delay_ms,
             starts_held: graph.starts_held,
             parent: graph.parent.map(|parent| parent.attempt.into()),
             parent_fence: graph.parent.map_or(0, |parent| parent.fence.0),
@@ -95,6 +96,7 @@ impl TryFrom<job::JobGraph> for JobGraph {
             parallel_max: graph.parallel_max,
             after: graph.after.iter().map(after).collect::<Result<_, _>>()?,
             not_before_ms: graph.not_before_ms,
+            start_delay_ms: graph.start_delay_ms,
             starts_held: graph.starts_held,
             parent: graph.parent.map(|attempt| Parent { attempt: attempt.into(), fence }),
         })

@@ -71,7 +71,7 @@ fn begin(state: &mut State, context: &mut Context, id: RunId) {
     let main = 0..run.spec.main_tasks() as TaskPosition;
     match decisive {
         Some((Decision::Wait, ..)) => return,
-        None | Some((Decision::Run, ..)) if context.now_ms < run.spec.graph.not_before_ms => return,
+        None | Some((Decision::Run, ..)) if context.now_ms < run.earliest_start_ms() => return,
         Some((decision @ (Decision::Fail | Decision::Skip), after, Some(end))) => {
             let outcome = decide::give_up(decision, after.rule, &format!("run {}", after.run), end);
             for task in main.clone() {

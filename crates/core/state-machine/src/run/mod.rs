@@ -290,6 +290,11 @@ impl Run {
         }
     }
 
+    /// The time before which none of its tasks starts, Unix milliseconds; 0 for none.
+    pub fn earliest_start_ms(&self) -> u64 {
+        self.spec.graph.earliest_start_ms(self.submitted_ms)
+    }
+
     /// Whether more elements of a task can be placed now.
     pub fn can_place_more(&self, task: TaskPosition) -> bool {
         let of = &self.tasks[task as usize];

@@ -44,6 +44,16 @@ impl World {
         assert_eq!(self.state.runs().len(), 0, "it has not ended");
     }
 
+    /// Checks that the task of the only run is queued after this time, and not before.
+    #[track_caller]
+    fn assert_starts_in(&mut self, left_ms: u64) {
+        let queued = |world: &World| world.state.run(RunId(1)).unwrap().tasks[0].queued.len();
+        self.pass(left_ms - 100);
+        assert_eq!(queued(self), 0, "it starts early");
+        self.pass(200);
+        assert_eq!(queued(self), 1, "it does not start");
+    }
+
     fn create_token(&mut self, which: u8, lasts_ms: u64) -> Answer {
         let Kind::CreateToken(create) = crate::steps::create_token(which, 0) else {
             unreachable!()
@@ -190,4 +200,37 @@ fn a_start_time_is_refused_while_the_time_is_ahead() {
     };
     assert!(why.contains("`windlass cluster reset-time`"), "{why}");
     assert!(matches!(world.submit_job(|_| ()), Answer::Submitted { .. }));
+}
+
+#[test]
+fn start_delay_keeps_its_time_left_through_a_shift() {
+    for by_ms in [YEAR_MS.cast_signed(), -YEAR_MS.cast_signed()] {
+        let mut world = World::in_2027();
+        world.submit_job(|job| job.graph.start_delay_ms = 2 * HOUR_MS);
+        world.pass(HOUR_MS);
+        world.shift(by_ms);
+        world.assert_starts_in(HOUR_MS);
+    }
+}
+
+#[test]
+fn start_delay_is_accepted_while_the_time_is_ahead() {
+    let mut world = World::in_2027();
+    world.leap(YEAR_MS);
+    world.clock = LeaderClock { ahead_ms: -YEAR_MS.cast_signed(), ..LeaderClock::default() };
+    world.submit_job(|job| job.graph.start_delay_ms = 2 * HOUR_MS);
+    world.shift(-YEAR_MS.cast_signed());
+    world.assert_starts_in(2 * HOUR_MS);
+}
+
+#[test]
+fn start_date_stays_through_a_shift_and_outlasts_a_shorter_delay() {
+    let mut world = World::in_2027();
+    let date_ms = world.time_ms + HOUR_MS;
+    world.submit_job(|job| {
+        job.graph.not_before_ms = date_ms;
+        job.graph.start_delay_ms = 2 * HOUR_MS;
+    });
+    world.shift(-5 * HOUR_MS.cast_signed());
+    world.assert_starts_in(6 * HOUR_MS);
 }

@@ -56,6 +56,13 @@ pub(crate) type Timers = BTreeMap<Timer, BTreeSet<u32>>;
 pub(crate) fn timers(state: &State) -> Timers {
     let mut timers = Timers::new();
     for (id, run) in state.runs().iter() {
+        let graph = &run.spec.graph;
+        let at_ms = graph.not_before_ms.max(run.submitted_ms + graph.start_delay_ms);
+        if at_ms > state.time_ms().max(run.submitted_ms) {
+            let begin = Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Begin };
+            timers.entry(begin).or_default();
+        }
+
         for ((task, spec), position) in run.tasks.iter().zip(&run.spec.tasks).zip(0..) {
             let timer = |at_ms, purpose| Timer::Task { at_ms, run: id, task: position, purpose };
             for (ordinal, retry_state) in

@@ -189,7 +189,9 @@ impl World {
             self.unsubmitted += 1;
             return;
         }
-        for ordinal in (0..count).filter(|ordinal| !made.tasks[0].queued.contains(*ordinal)) {
+        let task = &made.tasks[0];
+        let waits = |ordinal| task.queued.contains(ordinal) || task.blocked.contains(ordinal);
+        for ordinal in (0..count).filter(|ordinal| !waits(*ordinal)) {
             assert!(made.rerun_of.is_some(), "only a rerun carries elements over");
             self.ended.insert((run, ordinal));
             self.carried_over += 1;

@@ -236,6 +236,7 @@ pub(crate) fn server(
         tasks_running: handle.running(),
         tasks_queued: view.state.waiting(),
         level: info.level,
+        cluster_level: view.state.level(),
     }
 }
 

@@ -140,7 +140,8 @@ pub(super) async fn start(
     headers: HeaderMap,
     body: Body<StartJob>,
 ) -> Result<Response, Problem> {
-    let StartJob { params, not_before, hold, after, on, actor } = body.validated()?;
+    let StartJob { params, not_before, start_delay_ms, hold, after, on, actor } =
+        body.validated()?;
     let alerts = on.into_spec().map_err(Problem::faults)?;
     let params =
         params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });
@@ -150,6 +151,7 @@ pub(super) async fn start(
         actor: actor.unwrap_or_default(),
         origin: "rest".to_owned(),
         not_before_ms: not_before.map_or(0, |at| at.0),
+        start_delay_ms: start_delay_ms.unwrap_or_default(),
         starts_held: hold,
         alerts: alerts.iter().map(Into::into).collect(),
         after: after.into_iter().map(|after| (&model::After::from(after)).into()).collect(),

@@ -1,6 +1,7 @@
 //! Time limits, durations, and instants in the caller's zone.
 
 use calendar::Zone;
+use client::StartTime;
 use model::instant;
 
 const DAY_MS: u64 = 86_400_000;
@@ -61,6 +62,16 @@ pub(crate) fn date_line(ms: u64, zone: &Zone) -> String {
 
 fn local(ms: u64, zone: &Zone) -> u64 {
     ms.saturating_add_signed(i64::from(zone.offset_s(ms)) * 1_000)
+}
+
+/// Parses the value of `--begin`. What counts from `now` is a delay, and does not depend on `now_ms`.
+pub(crate) fn begin(text: &str, now_ms: u64, zone: &Zone) -> Result<StartTime, String> {
+    let at_ms = instant(text, now_ms, zone, true)?;
+    if text.to_ascii_lowercase().starts_with("now") {
+        Ok(StartTime::after(at_ms.saturating_sub(now_ms)))
+    } else {
+        Ok(StartTime::at(at_ms))
+    }
 }
 
 /// Parses `2026-12-25T11:00`, `16:00`, `now`, `now+1hour`, `today`, `tomorrow`, `midnight` or `noon`.
@@ -143,5 +154,14 @@ mod tests {
         check("00:10", false, "2026-12-26T00:10:00");
         check("00:10", true, "2026-12-27T00:10:00");
         check("2026-07-01T11:00", true, "2026-07-01T11:00:00");
+    }
+
+    #[test]
+    fn begin_from_now_is_a_delay() {
+        let parse = |text| begin(text, DAY_MS, &Zone::default()).unwrap();
+        assert_eq!(parse("NOW+90"), StartTime::after(90_000));
+        assert_eq!(parse("now"), StartTime::default());
+        assert_eq!(parse("now-90"), StartTime::default());
+        assert_eq!(parse("tomorrow"), StartTime::at(2 * DAY_MS));
     }
 }

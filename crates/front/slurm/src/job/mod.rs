@@ -27,10 +27,11 @@ use crate::forms::time;
 use crate::partitions;
 
 /// The flags that fields of a job come from, for errors.
-const FLAGS: [(&str, &str); 14] = [
+const FLAGS: [(&str, &str); 15] = [
     ("labels", "--job-name, or a flag that is recorded"),
     ("description", "--comment"),
     ("after", "--dependency"),
+    ("start_delay", "--begin"),
     ("on.", "--mail-user"),
     ("tasks[0].process.output", "--output"),
     ("tasks[0].process.error", "--error"),
@@ -93,8 +94,11 @@ pub(crate) async fn new(
     };
 
     if let Some(begin) = &flags.begin {
-        job.graph.not_before_ms = time::instant(begin, system::now_ms(), &context.zone, true)
+        let begin = time::begin(begin, system::now_ms(), &context.zone)
             .map_err(|why| Failure::new(format!("--begin: {why}")))?;
+        let begin = begin.for_cluster(client).await?;
+        job.graph.not_before_ms = begin.not_before_ms;
+        job.graph.start_delay_ms = begin.delay_ms;
     }
     let dependency = flags.dependency.as_deref().unwrap_or_default();
     job.graph.after = links::after(client, context, dependency, &name).await?;

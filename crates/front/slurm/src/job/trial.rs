@@ -32,8 +32,12 @@ pub(crate) async fn describe(
         Failure::new("allocation failure: Requested node configuration is not available")
     })?;
 
-    let start_ms =
-        if nodes.iter().all(has_room) { system::now_ms().max(job.graph.not_before_ms) } else { 0 };
+    let now_ms = system::now_ms();
+    let start_ms = if nodes.iter().all(has_room) {
+        now_ms.max(job.graph.earliest_start_ms(now_ms))
+    } else {
+        0
+    };
     Ok(format!(
         "Job 0 to start at {} using {} processors on nodes {} in partition {}",
         time::shown(start_ms, &context.zone),

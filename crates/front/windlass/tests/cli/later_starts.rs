@@ -11,12 +11,30 @@ fn a_run_waits_for_its_time_through_a_crash() {
     let node = node.crash().up();
     done(line(&node, "wait 2"));
     let status = line(&node, "status 2 --json").json();
-    assert!(
-        status["run"]["started_at"].as_str()
-            >= status["job"]["not_before"].as_str().map(|at| &at[..19]),
-        "{status}"
-    );
+    let time_ms = |field: &str| {
+        model::instant::parse_ms(&status["run"][field].as_str().unwrap()[..19]).unwrap()
+    };
+    assert!(time_ms("started_at") >= time_ms("submitted_at") + 1_000, "{status}");
     assert!(done(line(&node, "why 1")).contains("does not start before 2099-01-01 00:00:00 UTC"));
+    done(line(&node, "cancel 1"));
+    done(line(&node, "rerun 1"));
+    done(line(&node, "wait 3"));
+}
+
+#[test]
+fn relative_start_reaches_the_cluster_as_a_delay() {
+    let node = Home::new().up();
+    apply(&node, "name: nightly\ntasks: [{command: ['true']}]");
+    for (run, work) in [("1", "-- true"), ("2", "nightly")] {
+        let submit = format!("run -d --not-before 2h --idempotency-key key-{run} {work}");
+        done(line(&node, &submit));
+        assert_eq!(line(&node, &submit).stdout().trim(), run, "a repetition is the same request");
+
+        let status = line(&node, &format!("status {run} --json")).json();
+        assert_eq!(status["job"]["start_delay_ms"], 7_200_000, "{status}");
+        assert!(status["job"]["not_before"].is_null(), "{status}");
+    }
+
     done(line(&node, "cancel 1"));
     done(line(&node, "rerun 1"));
     done(line(&node, "wait 3"));

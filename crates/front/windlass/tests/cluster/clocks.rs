@@ -89,7 +89,8 @@ fn one_start_with_a_clock_that_is_ahead_deletes_nothing_and_one_command_repairs_
         "they have run, or are to come: {missed:?}"
     );
 
-    let later = ["run", "-d", "--not-before", "7d", "--", "true"];
+    let next_week = model::instant::rfc3339_seconds(system::now_ms() + 7 * 86_400_000);
+    let later = ["run", "-d", "--not-before", &next_week, "--", "true"];
     let refused = harness.ask(&node, &later);
     assert!(text(&refused.stderr).contains("`windlass cluster reset-time`"), "{refused:?}");
 

@@ -59,6 +59,7 @@ pub fn plan(
         after: Vec::new(),
         parent: None,
         not_before_ms: 0,
+        start_delay_ms: 0,
         starts_held: false,
         ..JobGraph::clone(&spec.graph)
     }

@@ -296,9 +296,7 @@ impl Listing {
             _ if (0..run.tasks.len() as u32).any(|task| run.awaits_approval(task)) => {
                 "JobHeldAdmin"
             }
-            _ if is_blocked && (waits_for_runs || run.spec.graph.not_before_ms == 0) => {
-                "Dependency"
-            }
+            _ if is_blocked && (waits_for_runs || run.earliest_start_ms() == 0) => "Dependency",
             _ if is_blocked || task.queued.is_empty() && !task.delayed.is_empty() => "BeginTime",
             _ if task.parallel_left(spec.indices().parallel_max()) == 0 => "JobArrayTaskLimit",
             None if !sharing.reservations().is_empty() => "Priority",

@@ -59,7 +59,7 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
         );
     }
     if graph.begun_ms.is_none() && graph.after.len() == run.spec.graph.after.len() {
-        return not_before(context, run.spec.graph.not_before_ms);
+        return not_before(context, run);
     }
     if graph.begun_ms.is_none() {
         return waits_for_runs(run, graph);
@@ -129,9 +129,17 @@ fn waits_for_parents(
     Reason::new(ReasonCode::Needs, text, format!("{}{values} (`{rule}`)", rule.describe()))
 }
 
-fn not_before(context: &Context<'_>, until_ms: u64) -> Reason {
-    let text = format!("its run does not start before {}", model::instant::human_utc_ms(until_ms));
-    let left = model::text::duration_ms(until_ms.saturating_sub(context.conditions.now_ms));
+fn not_before(context: &Context<'_>, run: &Run) -> Reason {
+    let until_ms = run.earliest_start_ms();
+    let mut text =
+        format!("its run does not start before {}", model::instant::human_utc_ms(until_ms));
+    if until_ms > run.spec.graph.not_before_ms {
+        let delay = model::text::exact_duration_ms(run.spec.graph.start_delay_ms);
+        text.push_str(&format!(", {delay} after its submission"));
+    }
+
+    let now_ms = context.view.state.time_at(context.conditions.now_ms);
+    let left = model::text::duration_ms(until_ms.saturating_sub(now_ms));
     Reason { until_ms, ..Reason::new(ReasonCode::NotBefore, text, format!("that is in {left}")) }
 }
 

@@ -40,9 +40,11 @@ fn approvers_fault(graph: &crate::TaskGraph, by: &[String]) -> Option<String> {
 
 impl Faults {
     pub(super) fn graph(&mut self, job: &JobSpec) {
-        for (field, ms) in
-            [("timeout", job.graph.timeout_ms), ("finally_timeout", job.graph.finally_timeout_ms)]
-        {
+        for (field, ms) in [
+            ("timeout", job.graph.timeout_ms),
+            ("finally_timeout", job.graph.finally_timeout_ms),
+            ("start_delay", job.graph.start_delay_ms),
+        ] {
             self.check(ms <= limits::DURATION_MS_MAX, field, "must be at most ten years");
         }
 

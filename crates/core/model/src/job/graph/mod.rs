@@ -102,6 +102,8 @@ pub struct JobGraph {
     pub after: Vec<After>,
     /// The time before which none of its tasks starts, Unix milliseconds; 0 for none.
     pub not_before_ms: u64,
+    /// How long after its submission none of its tasks starts, in milliseconds.
+    pub start_delay_ms: u64,
     /// Whether it is held from its submission on.
     pub starts_held: bool,
     /// The task that has submitted it, if it is a child.
@@ -116,9 +118,18 @@ impl JobGraph {
         let fields = [
             ("after", !self.after.is_empty()),
             ("not_before", self.not_before_ms > 0),
+            ("start_delay", self.start_delay_ms > 0),
             ("hold", self.starts_held),
         ];
         fields.into_iter().find_map(|(field, is_set)| is_set.then_some(field))
+    }
+
+    /// The earliest start of a run that was submitted at this time, Unix milliseconds; 0 for any time.
+    pub fn earliest_start_ms(&self, submitted_ms: u64) -> u64 {
+        if self.start_delay_ms == 0 {
+            return self.not_before_ms;
+        }
+        self.not_before_ms.max(submitted_ms.saturating_add(self.start_delay_ms))
     }
 
     /// How long the `finally` tasks may take, in milliseconds.

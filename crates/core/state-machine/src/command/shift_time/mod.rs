@@ -1,8 +1,8 @@
 //! `ShiftTime`: sets the cluster's time to the leader's wall clock.
 //!
-//! What counts from an instant, like a timeout, a backoff or a drain, moves with the time and keeps
-//! what it has left. Dates stay: the start time of a run, the expiry of a join token, and the ticks
-//! of schedules. Nothing that was revoked or deleted comes back.
+//! What counts from an instant, like a timeout, a backoff, a start delay or a drain, moves with the
+//! time and keeps what it has left. Dates stay: the start date of a run, the expiry of a join token,
+//! and the ticks of schedules. Nothing that was revoked or deleted comes back.
 
 mod runs;
 

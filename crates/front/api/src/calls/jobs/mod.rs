@@ -189,10 +189,11 @@ impl Service {
 
         let links = proto::job::JobGraph { after: request.after.clone(), ..Default::default() };
         let after = JobGraph::try_from(links).map_err(invalid)?.after;
-        let RegisteredRun { not_before_ms, starts_held, .. } = request;
+        let RegisteredRun { not_before_ms, start_delay_ms, starts_held, .. } = request;
         job.graph = JobGraph {
             after,
             not_before_ms,
+            start_delay_ms,
             starts_held,
             parent: caller.parent(),
             ..JobGraph::clone(&job.graph)

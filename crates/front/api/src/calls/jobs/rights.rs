@@ -75,7 +75,11 @@ fn assign_owner_and_user(
 /// The fault of a registered job that sets a field which only a single run may have.
 fn single_run_fault(job: &JobSpec) -> Option<Fault> {
     let field = job.graph.field_of_one_run()?;
-    let flag = if field == "after" { "after ID".to_owned() } else { field.replace('_', "-") };
+    let flag = match field {
+        "after" => "after ID",
+        "not_before" | "start_delay" => "not-before",
+        other => other,
+    };
     let problem =
         format!("is for one run, not for a registered job; use `windlass run NAME --{flag}`");
     Some(Fault { field: field.to_owned(), problem })
@@ -114,7 +118,8 @@ pub(super) fn instance_as_it_is(
     let has_options = !request.alerts.is_empty()
         || !request.after.is_empty()
         || request.starts_held
-        || request.not_before_ms > 0;
+        || request.not_before_ms > 0
+        || request.start_delay_ms > 0;
     if has_options {
         return Err(Refused::Forbidden(format!(
             "{who} may start `{id}` only now and as it is\nhint: give it nothing but parameters"

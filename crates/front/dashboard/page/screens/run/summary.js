@@ -1,7 +1,7 @@
 // What a run is and where it stands. What needs a person comes first.
 
 import { get } from "../../lib/api.js";
-import { cause, jobId, printable, shellLine, UNSUCCESSFUL } from "../../lib/format.js";
+import { cause, duration, jobId, printable, shellLine, UNSUCCESSFUL } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
 import { hasRole, isOnlyForJobs, login } from "../../lib/login.js";
 import { link, linkWith } from "../../lib/route.js";
@@ -34,6 +34,7 @@ function RunFacts({ detail: { run, job, source, parent, rerun_of, canceled } }) 
     "Runs as": job.run_as,
     Submitted: html`<${Time} at=${run.submitted_at} />`,
     "Not before": job.not_before && html`<${Time} at=${job.not_before} />`,
+    "Start delay": job.start_delay_ms && duration(job.start_delay_ms),
     Took: run.started_at && html`<${Took} from=${run.started_at} to=${run.ended_at} />`,
     "Exit code": run.exit_code,
     Elements: run.elements > 1 && html`<${Counts} counts=${run.counts} />`,

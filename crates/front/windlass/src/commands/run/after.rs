@@ -1,7 +1,8 @@
 //! `run --after` and `--not-before`: the runs and the time that a new run waits for.
 
-use client::Client;
+use client::{Client, StartTime};
 use model::Rule;
+use model::job::limits::DURATION_MS_MAX;
 use model::selector::RunSelector;
 
 use crate::failure::Failure;
@@ -46,12 +47,19 @@ pub(super) async fn resolve(
     Ok(resolved)
 }
 
-/// Parses a time, or how long it is until then, in Unix milliseconds.
-pub(super) fn not_before(text: &str) -> Result<u64, String> {
-    let from_now = || model::text::parse_duration_ms(text).ok()?.checked_add(system::now_ms());
-    timetable::parse_time(text, &calendar::Zone::default()).or_else(from_now).ok_or_else(|| {
-        "write a time such as `2026-12-24T18:00` or `2026-12-24T18:00+01:00`, or a duration such as `2h`".to_owned()
-    })
+/// Parses a date, or a delay after the submission.
+pub(super) fn not_before(text: &str) -> Result<StartTime, &'static str> {
+    if let Some(at_ms) = timetable::parse_time(text, &calendar::Zone::default()) {
+        return Ok(StartTime::at(at_ms));
+    }
+
+    match model::text::parse_duration_ms(text) {
+        Ok(delay_ms) if delay_ms <= DURATION_MS_MAX => Ok(StartTime::after(delay_ms)),
+        Ok(_) => Err("a delay is at most ten years; write a date instead"),
+        Err(_) => Err(
+            "write a time such as `2026-12-24T18:00` or `2026-12-24T18:00+01:00`, or a duration such as `2h`",
+        ),
+    }
 }
 
 #[cfg(test)]

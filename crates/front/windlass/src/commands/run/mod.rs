@@ -29,7 +29,7 @@ pub(crate) mod words;
 use std::path::{Path, PathBuf};
 
 use client::retry::Retry;
-use client::{Client, Target};
+use client::{Client, StartTime, Target};
 use json::Submitted;
 use model::job::Fault;
 use model::{JobSpec, TaskSpec, level};
@@ -118,7 +118,7 @@ pub(crate) struct Args {
     after: Vec<after::After>,
     /// Start no earlier than TIME: `2026-12-24T18:00` in UTC, or `2h` from now
     #[arg(long, value_name = "TIME", value_parser = after::not_before, conflicts_with = "timing", hide_short_help = true)]
-    not_before: Option<u64>,
+    not_before: Option<StartTime>,
     /// Submit the run on hold; `windlass release` lets it start
     #[arg(long, conflicts_with = "timing", hide_short_help = true)]
     hold: bool,
@@ -185,7 +185,8 @@ async fn registered(
         actor: user::actor(),
         origin: "cli".to_owned(),
         after: Vec::new(),
-        not_before_ms: args.not_before.unwrap_or(0),
+        not_before_ms: 0,
+        start_delay_ms: 0,
         starts_held: args.hold,
         alerts: args.alerts.alerts().iter().map(Into::into).collect(),
     };
@@ -258,12 +259,16 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
         args.idempotency_key.clone().unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let mut request = SubmitRequest { idempotency_key, ..SubmitRequest::default() };
     let after = after::resolve(&mut client, &args.after).await?;
+    let start_time = args.not_before.unwrap_or_default().for_cluster(&mut client).await?;
 
     let mut bar_wanted = false;
     match work {
         Work::Job(mut job) => {
             job.graph.after.extend(after);
-            job.graph.not_before_ms = args.not_before.unwrap_or(job.graph.not_before_ms);
+            if args.not_before.is_some() {
+                job.graph.not_before_ms = start_time.not_before_ms;
+                job.graph.start_delay_ms = start_time.delay_ms;
+            }
             job.graph.starts_held |= args.hold;
             client.require_level(job.level()).await?;
 
@@ -280,7 +285,9 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
             bar_wanted =
                 !args.raw && (tasks.len() > 1 || tasks.iter().any(|task| task.array.is_some()));
         }
-        Work::Registered(run) => {
+        Work::Registered(mut run) => {
+            run.not_before_ms = start_time.not_before_ms;
+            run.start_delay_ms = start_time.delay_ms;
             if !run.alerts.is_empty() || run.starts_held || run.not_before_ms > 0 {
                 client.require_level(level::ALERTS).await?;
             }

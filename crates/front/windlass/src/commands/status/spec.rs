@@ -141,10 +141,13 @@ fn of_run(graph: &JobGraph) -> Facts {
         (graph.parallel_max > 0).then(|| format!("{} elements at once", graph.parallel_max)),
     ];
     let parent = graph.parent.map(|parent| format!("run {}", parent.attempt.element.run));
+    let delay = (graph.start_delay_ms > 0)
+        .then(|| format!("{} after its submission", time(graph.start_delay_ms)));
     let not_before = Some(graph.not_before_ms).filter(|&at| at > 0);
     let facts = [
         ("child of", parent.unwrap_or_default()),
         ("not before", not_before.map(model::instant::human_utc_ms).unwrap_or_default()),
+        ("delay", delay.unwrap_or_default()),
         ("after", after.collect::<Vec<_>>().join(", ")),
         ("limits", limits.into_iter().flatten().collect::<Vec<_>>().join(", ")),
     ];

@@ -187,6 +187,20 @@ fn no_node_is_blamed_while_the_journal_is_away() {
 }
 
 #[test]
+fn start_delay_is_explained_with_its_time_left() {
+    let mut world = World::new(&[1]);
+    let mut spec = JobSpec { tasks: vec![task(1_000)], ..JobSpec::default() };
+    spec.graph.start_delay_ms = 7_200_000;
+    let job = proto::encode_job(&spec);
+    world.apply(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
+    world.conditions.now_ms += 1_800_000;
+
+    let reason = &world.why("1")[0].reasons[0];
+    assert!(reason.text.ends_with("02:00:01 UTC, 2h after its submission"), "{reason:?}");
+    assert_eq!(reason.change, "that is in 1h 30m");
+}
+
+#[test]
 fn a_drained_node_is_reported_with_the_actor() {
     let mut world = World::new(&[2]);
     world.submit(task(1000));
