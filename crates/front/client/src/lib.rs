@@ -333,6 +333,19 @@ fn unreachable(
     ca: Option<&Path>,
     error: &(dyn std::error::Error + 'static),
 ) -> Failure {
+    let failure = connection_failure(addr, ca, error);
+    // A node whose API uses TLS waits at its start for the clock, and cannot say so to a client.
+    if system::now_ms() < system::CLOCK_MS_MIN {
+        return failure.hint("this machine's clock shows a time before this version of Windlass was made; set it first, for example with `timedatectl set-ntp true`");
+    }
+    failure
+}
+
+fn connection_failure(
+    addr: &str,
+    ca: Option<&Path>,
+    error: &(dyn std::error::Error + 'static),
+) -> Failure {
     if let Some(failure) = transport::connection_error(error, addr, ca) {
         return failure;
     }

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::body::Body;
 
+use crate::clock_check;
 use crate::contacts::Contacts;
 
 /// How long a control node that has answered is assumed to be reachable.
@@ -82,6 +83,10 @@ impl ApiProxy {
 }
 
 fn no_control_node() -> Refused {
+    if let Some(fault) = clock_check::local_fault() {
+        return Refused::Unavailable(format!("no control node can be reached: {fault}"));
+    }
+
     Refused::Unavailable(
         "this node is a worker only, and no control node answers\nhint: try again; `windlass cluster status` on a control node shows which are available"
             .to_owned(),

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use model::NodeId;
 use proto::peer::Health;
 use reactor::clocks::voters::{Standing, VoterClock, is_wrong, reference};
+use state_machine::TimeFault;
 
 /// The result of one comparison.
 #[derive(Clone, Debug, Default)]
@@ -63,6 +64,12 @@ pub(crate) fn compare(
     };
     let is_confirmed = !is_wrong && (reference.is_majority || own.is_synchronized);
     ClockCheck { ahead_ms, is_wrong, is_confirmed, standing }
+}
+
+/// The fault of this machine's clock, if it is certainly wrong. No comparison finds that, since no
+/// certificate of a peer is valid at such a time.
+pub(crate) fn local_fault() -> Option<TimeFault> {
+    (system::now_ms() < system::CLOCK_MS_MIN).then_some(TimeFault::LocalClockUnset)
 }
 
 /// The clock of another voter, which showed `unix_ms`.

@@ -14,6 +14,7 @@ use peer::{CallError, Dialer, Lane, journal_number};
 use prost::Message;
 use proto::peer::{Placed, Request, Response, request, response};
 
+use super::clock_check;
 use super::contacts::Contacts;
 use super::store::JournalStore;
 use super::wire;
@@ -103,6 +104,10 @@ impl LeaderClient {
 
     /// The error for a request that finds no leader.
     pub(crate) fn no_leader(&self) -> Refused {
+        if let Some(fault) = clock_check::local_fault() {
+            return Refused::Unavailable(format!("no leader is known: {fault}"));
+        }
+
         let takes = match self.store {
             Some(_) => "until a control node has taken the lock in etcd",
             None => "which requires a majority of the voters",

@@ -32,6 +32,7 @@ mod listen;
 mod output;
 mod raft_stream;
 mod readmit;
+mod refusal_log;
 mod streams;
 mod threads;
 mod verify;

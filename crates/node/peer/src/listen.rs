@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustls::ServerConfig;
@@ -10,6 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
@@ -18,6 +19,7 @@ use crate::adapter;
 use crate::calls::CallLimit;
 use crate::connection::{Caller, EndSignal, GuardedConnection};
 use crate::credentials::Credentials;
+use crate::refusal_log::RefusalLog;
 use crate::service::Service;
 use crate::{CertificateInfo, threads, verify};
 
@@ -86,6 +88,7 @@ impl Listener {
             config,
             closing: closing.clone(),
             refusals: sender,
+            refusal_log: Mutex::default(),
             all: Arc::new(Semaphore::new(connections_max(system::limits::open_files()))),
             handshakes: Arc::new(Semaphore::new(HANDSHAKES_MAX)),
             uncertified: Arc::new(Semaphore::new(UNCERTIFIED_MAX)),
@@ -135,6 +138,7 @@ struct Acceptor {
     config: Arc<ServerConfig>,
     closing: Arc<watch::Sender<bool>>,
     refusals: watch::Sender<Option<(SocketAddr, String)>>,
+    refusal_log: Mutex<RefusalLog>,
     all: Arc<Semaphore>,
     handshakes: Arc<Semaphore>,
     uncertified: Arc<Semaphore>,
@@ -259,7 +263,12 @@ impl Acceptor {
     }
 
     fn refuse(&self, remote: SocketAddr, why: String) {
-        tracing::warn!(%remote, why, "a peer is refused");
+        let mut log = self.refusal_log.lock().expect("no holder of the lock panics");
+        if log.record(remote.ip(), &why, Instant::now()) {
+            tracing::warn!(%remote, why, "a peer is refused");
+        } else {
+            tracing::debug!(%remote, why, "a peer is refused");
+        }
         self.refusals.send_replace(Some((remote, why)));
     }
 }

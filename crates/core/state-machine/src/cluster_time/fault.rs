@@ -4,11 +4,13 @@ use std::fmt;
 
 use model::text::duration_ms;
 
-/// A disagreement between the cluster's time and the leader's wall clock.
+/// A clock that is certainly wrong, or a disagreement between the cluster's time and the leader's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeFault {
     /// The leader's clock shows a time that is certainly wrong.
     ClockUnset,
+    /// The same for the answering node, which therefore reaches no leader. It is never in the state.
+    LocalClockUnset,
     /// The cluster's time is ahead of the leader's clock.
     Ahead {
         /// How far, in milliseconds.
@@ -29,6 +31,9 @@ impl fmt::Display for TimeFault {
         match *self {
             TimeFault::ClockUnset => f.write_str(
                 "the leader's clock shows a time before this version of Windlass was made, so no schedule runs; set that clock",
+            ),
+            TimeFault::LocalClockUnset => f.write_str(
+                "this node's clock shows a time before this version of Windlass was made, so it accepts no other node's certificate; set the clocks of all nodes, for example with `timedatectl set-ntp true`",
             ),
             TimeFault::Ahead { by_ms } => {
                 let by = duration_ms(by_ms);

@@ -142,6 +142,44 @@ fn nodes_recover_from_wrong_clocks_without_a_restart() {
     assert!(harness.ask(&a, &["run", "--on", "w", "--", "true"]).status.success());
 }
 
+#[test]
+fn voters_that_all_boot_in_1970_name_the_clock_and_recover_when_it_is_set() {
+    let harness = Harness::new();
+    let clock = SetClock::new(&harness, "@1970-01-02 00:00:00");
+    let mut voters = harness.three();
+    for voter in &mut voters {
+        voter.end();
+    }
+
+    let boot = |name, peer: &str| {
+        let mut command = clock.command(&harness);
+        command.args(["up", "--peer", peer, "--name", name, "--api", "127.0.0.1:0"]);
+        harness.start_command(command, name)
+    };
+    // Each start waits some seconds for a leader, and calls the others meanwhile.
+    let booted = std::thread::scope(|scope| {
+        let starts = voters.each_ref().map(|voter| {
+            let name = voter.name;
+            let peer = voter.ready["peer"].as_str().unwrap();
+            scope.spawn(move || boot(name, peer))
+        });
+        starts.map(|start| start.join().unwrap())
+    });
+
+    let node = &booted[0];
+    let status = text(&harness.ask(node, &["cluster", "status"]).stdout);
+    assert!(status.contains("set the clocks of all nodes"), "{status}");
+    let error = text(&harness.ask(node, &["token", "ls"]).stderr);
+    assert!(error.contains("set the clocks of all nodes"), "{error}");
+    let log = harness.log(node.name);
+    assert!(log.matches("a peer is refused").count() < 10, "{log}");
+
+    clock.set("+0");
+    until("a job is accepted", || {
+        harness.ask(node, &["run", "-d", "--", "true"]).status.success().then_some(())
+    });
+}
+
 /// A clock for nodes, which can be set while they run.
 struct SetClock(PathBuf);
 

@@ -14,6 +14,7 @@ use reactor::voters::REACHABLE_MS;
 use state_machine::TimeFault;
 use tokio::sync::watch;
 
+use crate::clock_check;
 use crate::health::HealthReport;
 use crate::identity::NodeIdentity;
 use crate::leader::{LeaderClient, LeaderLocation};
@@ -210,6 +211,7 @@ impl Cluster<'_> {
             Default::default()
         };
 
+        let local_fault = if is_confirmed { None } else { clock_check::local_fault() };
         Ok(ClusterStatus {
             cluster: self.this_node.cluster(),
             incarnation: self.this_node.incarnation(),
@@ -220,7 +222,7 @@ impl Cluster<'_> {
             } else {
                 String::new()
             },
-            time_fault: view.state.cluster_time().fault(),
+            time_fault: local_fault.or(view.state.cluster_time().fault()),
             applied: view.state.applied(),
             changing: membership.changes_to().is_some(),
             members,
