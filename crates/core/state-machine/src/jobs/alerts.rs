@@ -8,6 +8,8 @@ use model::job::alerts::Trouble;
 use proto::job::MailServer;
 use proto::record::{EndedAlert, Webhook};
 
+use crate::cluster_time::Shift;
+
 /// The settings for alerts, and those that have ended last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Alerts {
@@ -59,7 +61,10 @@ impl Alerts {
     /// Keeps the outcome of an alert, but nothing that could be a credential.
     pub(crate) fn note_end(&mut self, webhook: &Webhook, error: &str, ended_ms: u64) {
         let receiver = receiver_of(webhook).to_string();
+        // An alert keeps its time through a shift while it waits, because that is part of its message id.
+        let raised_ms = webhook.raised_ms.min(ended_ms);
         let alert = Webhook {
+            raised_ms,
             url: String::new(),
             secret: None,
             receiver: None,
@@ -67,6 +72,17 @@ impl Alerts {
             ..webhook.clone()
         };
         self.push_ended(EndedAlert { alert: Some(alert), receiver, ended_ms });
+    }
+
+    /// Moves back the times of ended alerts that a shift would leave in the future, above all later alerts.
+    pub(crate) fn shift_back(&mut self, shift: Shift) {
+        let shift = Shift { right_until_ms: shift.to_ms, ..shift };
+        for ended in self.ended.iter_mut().map(Arc::make_mut) {
+            ended.ended_ms = shift.past(ended.ended_ms);
+            if let Some(alert) = &mut ended.alert {
+                alert.raised_ms = shift.past(alert.raised_ms).min(ended.ended_ms);
+            }
+        }
     }
 
     pub(crate) fn push_ended(&mut self, ended: EndedAlert) {

@@ -1,5 +1,6 @@
 //! What leaps and shifts of the cluster's time do to timers and credentials.
 
+use model::job::alerts::AlertTarget;
 use model::{JobSpec, RunId, TaskSpec};
 use proto::record::{self, Batch, Header, LeaderClock, command::Kind};
 use state_machine::cluster_time::KEEP_MS;
@@ -233,4 +234,27 @@ fn start_date_stays_through_a_shift_and_outlasts_a_shorter_delay() {
     });
     world.shift(-5 * HOUR_MS.cast_signed());
     world.assert_starts_in(6 * HOUR_MS);
+}
+
+#[test]
+fn no_ended_alert_is_dated_in_the_future_after_a_reset() {
+    let receiver = Some((&AlertTarget::webhook("https://example.org/")).into());
+    let raise = Kind::TestAlert(Box::new(record::TestAlert { receiver, ..Default::default() }));
+    let end = |id| Kind::EndWebhook(record::EndWebhook { id, error: String::new() });
+
+    let mut world = World::in_2027();
+    let right_ms = world.time_ms;
+    world.leap(YEAR_MS);
+    for command in [raise.clone(), raise, end(1)] {
+        world.apply(command, (1, 1));
+    }
+    world.shift(-YEAR_MS.cast_signed());
+    world.apply(end(2), (1, 1));
+
+    let right = right_ms..=world.state.time_ms();
+    assert_eq!(world.state.alerts().ended().count(), 2);
+    for ended in world.state.alerts().ended() {
+        let raised_ms = ended.alert.as_ref().unwrap().raised_ms;
+        assert!(right.contains(&raised_ms) && right.contains(&ended.ended_ms), "{ended:?}");
+    }
 }

@@ -38,6 +38,7 @@ pub(crate) fn apply(state: &mut State, context: &mut Context, command: &ShiftTim
     state.staged.shift(shift);
     if shift.is_back() {
         shift_tokens(state, shift);
+        state.alerts.shift_back(shift);
         scheduling::rewind(state, context, to_ms);
     }
 
