@@ -21,7 +21,7 @@ pub struct TickRecord {
     pub outcome: TickOutcome,
     /// The run that it started, or the run that was in its way.
     pub run: Option<RunId>,
-    /// Why it was refused; otherwise empty.
+    /// Why it was refused, or that a wrong clock has recorded it; otherwise empty.
     pub detail: String,
     /// When this was decided, Unix milliseconds.
     pub decided_ms: u64,

@@ -199,6 +199,9 @@ pub struct TickRecord {
     /// Why it did not run: `overlap`, `replaced` or `excluded` if it was skipped, `window`, `paused`
     /// or `max` if it was missed, `dst`, `restore`, or a sentence if it was refused.
     pub reason: Option<String>,
+    /// Says so if a clock that was ahead has recorded it. Otherwise left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
     /// The run that it started, or the run that was in its way.
     pub run: Option<u64>,
     /// The state of the run that it started, as long as history has that.
@@ -218,13 +221,15 @@ impl From<&api::TickStatus> for TickRecord {
         let record = status.record.clone().unwrap_or_default();
         let parts = record.outcome.parse().map(TickOutcome::parts);
         let (outcome, reason) = parts.unwrap_or((&record.outcome, ""));
+        let is_refused = record.outcome == TickOutcome::Refused.name();
         TickRecord {
             at: instant::rfc3339_seconds(record.tick_ms),
             local: instant::rfc3339_local(record.tick_ms, record.offset_s),
             last_at: instant::rfc3339_seconds(record.last_ms),
             count: record.count,
             outcome: outcome.to_owned(),
-            reason: text(reason).or(text(&record.detail)),
+            reason: if is_refused { text(&record.detail) } else { text(reason) },
+            note: if is_refused { None } else { text(&record.detail) },
             run: (record.run > 0).then_some(record.run),
             run_state: text(&status.run_state),
             run_waits_for: text(&status.run_waits_for),

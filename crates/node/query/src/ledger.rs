@@ -2,7 +2,8 @@
 //! paused schedules are still adding to, which are in the state.
 
 use history::{History, LogPage, Position, TickFilter};
-use model::TickRecord;
+use model::{TickOutcome, TickRecord};
+use state_machine::cluster_time::AGREEMENT_MS;
 
 use crate::view::View;
 
@@ -34,4 +35,55 @@ pub fn ledger_page(
     let page = history.ticks(filter, Some(before), limit - records.len());
     records.extend(page.records);
     LogPage { records, ..page }
+}
+
+/// Whether an entry has ticks that are still to come at `now_ms`, which only a wrong clock records.
+pub(crate) fn is_premature(record: &TickRecord, now_ms: u64) -> bool {
+    now_ms >= system::CLOCK_MS_MIN && record.last_ms > now_ms.saturating_add(AGREEMENT_MS)
+}
+
+/// Says in the detail of an entry that a wrong clock has made it, if that is so. Stored entries never change.
+pub fn mark_if_premature(record: &mut TickRecord, now_ms: u64) {
+    if !is_premature(record, now_ms) || !record.detail.is_empty() {
+        return;
+    }
+
+    record.detail.push_str("recorded by a clock that was ahead");
+    if matches!(record.outcome, TickOutcome::Window | TickOutcome::Max | TickOutcome::Paused) {
+        record.detail.push_str("; each tick is decided again when its time comes");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Moment, ScheduleId, Trigger};
+
+    use super::*;
+
+    const LAST_MS: u64 = 2 * system::CLOCK_MS_MIN;
+
+    fn detail(outcome: TickOutcome, now_ms: u64) -> String {
+        let mut record = TickRecord {
+            schedule: ScheduleId { job: "nightly".parse().unwrap(), name: "1".into() },
+            tick: Moment { at_ms: LAST_MS, offset_s: 0 },
+            last_ms: LAST_MS,
+            count: 1,
+            trigger: Trigger::CatchUp,
+            outcome,
+            run: None,
+            detail: String::new(),
+            decided_ms: LAST_MS,
+        };
+        mark_if_premature(&mut record, now_ms);
+        record.detail
+    }
+
+    #[test]
+    fn only_entries_with_future_ticks_are_marked() {
+        let earlier_ms = LAST_MS - 3_600_000;
+        assert!(detail(TickOutcome::Window, earlier_ms).ends_with("when its time comes"));
+        assert!(detail(TickOutcome::Ran, earlier_ms).ends_with("a clock that was ahead"));
+        assert_eq!(detail(TickOutcome::Window, LAST_MS - 5_000), "");
+        assert_eq!(detail(TickOutcome::Window, 0), "", "the reader's clock is the wrong one");
+    }
 }

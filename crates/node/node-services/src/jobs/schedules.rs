@@ -11,7 +11,7 @@ use proto::api;
 use proto::job::Variable;
 use proto::record::{self, DueTick, command::Kind};
 use query::jobs::{FoundJob, tick_status};
-use query::ledger::ledger_page;
+use query::ledger::{ledger_page, mark_if_premature};
 use query::{HistoryReader, View};
 use state_machine::{Answer, FailedTick, Schedule};
 use system::{now_ms, now_s};
@@ -83,7 +83,10 @@ impl Schedules<'_> {
         let view = self.state.view().await?;
         self.history.require_complete()?;
         let read = |history: &History| {
-            let page = ledger_page(&view, history, &filter, before, limit);
+            let mut page = ledger_page(&view, history, &filter, before, limit);
+            for (_, record) in &mut page.records {
+                mark_if_premature(record, now_ms());
+            }
             let ticks = page.records.iter().map(|(_, record)| tick_status(&view, history, record));
             (ticks.collect::<Vec<_>>(), page.next, page.damaged)
         };

@@ -11,6 +11,7 @@ use timetable::Zones;
 use super::attention::{Approval, FailingJob, Failures, approvals};
 use crate::Outline;
 use crate::jobs::{FoundJob, expiring_token, sight_of_job, tick_status};
+use crate::ledger::is_premature;
 use crate::view::View;
 
 /// An hour in milliseconds.
@@ -63,7 +64,7 @@ pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
     };
     day.count_paused_ticks(view, history);
     let runs = day.count_runs(view, history);
-    let ticks = day.count_ticks(view, history);
+    let ticks = day.count_ticks(view, history, now_ms);
     Day { is_complete: runs && ticks && !history.is_copy_pending(), ..day }
 }
 
@@ -127,12 +128,15 @@ impl Day {
     }
 
     /// Returns whether it has seen all ticks.
-    fn count_ticks(&mut self, view: &View, history: &History) -> bool {
+    fn count_ticks(&mut self, view: &View, history: &History, now_ms: u64) -> bool {
         let mut before = None;
         let mut damaged = 0;
         for _ in 0..TICK_PAGES_MAX {
             let page = history.missed_ticks(self.since_ms, before, PAGE);
             for (_, record) in &page.records {
+                if is_premature(record, now_ms) {
+                    continue;
+                }
                 if record.outcome == TickOutcome::Paused
                     && !has_paused_itself(view, &record.schedule)
                 {

@@ -50,10 +50,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         return out::json(&json::Ledger::from(&all)).map(|()| 0);
     }
 
-    // A tick that has waited is decided after later ones.
-    all.ticks
-        .sort_by_key(|tick| std::cmp::Reverse(tick.record.as_ref().map(|record| record.tick_ms)));
-    out::data(table(&all.ticks))?;
+    out::data(table(&latest_first(all.ticks, system::now_ms())))?;
     if all.damaged > 0 {
         out::note("parts of the ledger are damaged, so entries may be missing");
     }
@@ -61,6 +58,22 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         out::note("there may be earlier ticks; `--limit` shows more");
     }
     Ok(0)
+}
+
+/// Sorts entries by their ticks, since a tick that has waited is decided after later ones. An entry
+/// that a wrong clock has dated in the future stays above only those that were recorded before it.
+fn latest_first(ticks: Vec<TickStatus>, now_ms: u64) -> Vec<TickStatus> {
+    let mut latest_ms = 0;
+    let mut keyed = Vec::new();
+    for tick in ticks.into_iter().rev() {
+        let tick_ms = tick.record.as_ref().map_or(0, |record| record.tick_ms);
+        let key_ms = if tick_ms > now_ms { latest_ms } else { tick_ms };
+        latest_ms = latest_ms.max(key_ms);
+        keyed.push((key_ms, tick));
+    }
+
+    keyed.sort_by_key(|(key_ms, _)| *key_ms);
+    keyed.into_iter().rev().map(|(_, tick)| tick).collect()
 }
 
 fn table(ticks: &[TickStatus]) -> String {
@@ -160,5 +173,15 @@ mod tests {
         1970-01-01 01:30:00  02:30 +01:00  skipped(overlap), run 6 had not ended
         1970-01-01 01:30:00  02:30 +01:00  missed(window), 9 ticks until 1970-01-01 01:38:00
         ");
+    }
+
+    #[test]
+    fn future_ticks_stay_where_they_were_recorded() {
+        let tick = |tick_ms| TickStatus {
+            record: Some(TickRecord { tick_ms, ..TickRecord::default() }),
+            ..TickStatus::default()
+        };
+        let recorded = [3, 4, 901, 900, 1, 2].map(tick);
+        assert_eq!(latest_first(recorded.into(), 5), [4, 3, 901, 900, 2, 1].map(tick));
     }
 }
