@@ -193,7 +193,7 @@ fn bind_port(api: SocketAddr, data_dir: &Path) -> Result<TcpListener, Failure> {
 
     bound.map_err(|error| {
         if is_in_use(&error) {
-            let hint = "stop it (if it is a node: `windlass down`), or use any free port: `--api 127.0.0.1:0`";
+            let hint = "`ss -ltnp` shows which program; to start beside it, use any free port: `--api 127.0.0.1:0`";
             Failure::new(format!("cannot listen at {api}: another program uses this address"))
                 .hint(hint)
         } else {

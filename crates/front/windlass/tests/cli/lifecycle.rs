@@ -92,7 +92,7 @@ fn a_busy_port_is_reported() {
     exit code: 1
     --- stderr ---
     error: cannot listen at [API]: another program uses this address
-    hint: stop it (if it is a node: `windlass down`), or use any free port: `--api 127.0.0.1:0`
+    hint: `ss -ltnp` shows which program; to start beside it, use any free port: `--api 127.0.0.1:0`
     ");
     assert!(!exists(node.home().path().join("other/ready")));
 }
