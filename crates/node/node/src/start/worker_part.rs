@@ -152,7 +152,8 @@ pub(super) async fn wait_registered(
     mut stopped: watch::Receiver<Option<StopReason>>,
 ) -> Result<(), StartError> {
     tokio::select! {
-        _ = registered.wait_for(|registered| *registered) => {}
+        // A worker part that fails closes this channel before `stopped` has the reason.
+        Ok(_) = registered.wait_for(|registered| *registered) => {}
         () = tokio::time::sleep(SUPERVISOR_TIMEOUT) => {}
         why = stopped.wait_for(|why| why.is_some()) => {
             if let Ok(Some(StopReason::Failed(reason))) = why.as_deref() {
@@ -161,4 +162,23 @@ pub(super) async fn wait_registered(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn worker_part_that_ends_unregistered_fails_the_start() {
+        let (worker, registered) = watch::channel(false);
+        let (stop, stopped) = watch::channel(None);
+        let mut waiting = Box::pin(wait_registered(registered, stopped));
+
+        drop(worker);
+        assert!(waiting.as_mut().now_or_never().is_none());
+        stop.send_replace(Some(StopReason::Failed("it is a clone".to_owned())));
+        assert!(matches!(waiting.await, Err(StartError::Ended(_))));
+    }
 }
