@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::outcome::signal_name;
-use model::{Attempt, Cause, NodeId, RangeSet, StopCause, TaskPosition, TaskState, text};
+use model::{Attempt, Cause, NodeId, Outcome, RangeSet, StopCause, TaskPosition, TaskState, text};
 use state_machine::{ActiveAttempt, Progress, Run};
 
 use super::super::live::shown_state;
@@ -14,6 +14,7 @@ use super::holders::{self, Lack};
 use super::overdue::starting;
 use crate::facts::describe_stop;
 use crate::sharing::expected;
+use crate::status::AttemptStatus;
 
 /// Maximum length of an id quoted in a command.
 const ID_CHARS_MAX: usize = 60;
@@ -70,7 +71,7 @@ pub(super) fn groups(
                 context.pulls(node, &name, task).unwrap_or_else(|| starting(context, first, &name))
             }
             TaskState::Scheduled => unready(&name),
-            TaskState::Running => runs(context, run, first, progress, &name, task, &group.id),
+            TaskState::Running => runs(context, run, first, progress, &name, task, &group),
             TaskState::Stopping if !first.is_being_ended() => {
                 moving(context, first, progress, &name, task)
             }
@@ -228,6 +229,24 @@ fn unready(name: &str) -> Reason {
     )
 }
 
+/// Counts the attempts before the one with this number; empty unless all of them are listed.
+///
+/// The counters in the state would not do: they leave out what uses up no limit, such as an attempt
+/// that was lost to `windlass down`.
+fn earlier_attempts(attempts: &[AttemptStatus], number: u32) -> String {
+    if attempts.len() < number as usize {
+        return String::new();
+    }
+
+    let unsuccessful = attempts.iter().filter(|attempt| {
+        let is_continued = attempt.outcome.as_ref().is_some_and(Outcome::is_checkpointed);
+        attempt.state.is_failure() && !is_continued
+    });
+    let lost = unsuccessful.clone().filter(|attempt| attempt.state == TaskState::Lost).count();
+    let failed = unsuccessful.count() - lost;
+    format!(" ({failed} failed, {lost} lost before)")
+}
+
 fn runs(
     context: &Context<'_>,
     run: &Run,
@@ -235,7 +254,7 @@ fn runs(
     progress: Progress,
     name: &str,
     task: TaskPosition,
-    id: &str,
+    group: &Why,
 ) -> Reason {
     let started_ms = live.started_us / 1000;
     let since = |from: u64, to: u64| text::duration_ms(to.saturating_sub(from));
@@ -248,8 +267,8 @@ fn runs(
             since(run.submitted_ms, live.placed_ms)
         )),
         number => description.push_str(&format!(
-            ", as attempt {number} ({} failed, {} lost before), {start} after it got its node",
-            live.failures, live.losses
+            ", as attempt {number}{}, {start} after it got its node",
+            earlier_attempts(&group.attempts, number)
         )),
     }
     if let Some(checkpoint) = progress.checkpoint {
@@ -257,8 +276,8 @@ fn runs(
     }
 
     // An id with many ranges is too long to be copied.
-    let id = if context.spec(task).array.is_some() && id.len() <= ID_CHARS_MAX {
-        id.to_owned()
+    let id = if context.spec(task).array.is_some() && group.id.len() <= ID_CHARS_MAX {
+        group.id.clone()
     } else {
         context.resolved.run.to_string()
     };

@@ -447,6 +447,20 @@ fn a_loss_is_explained_by_its_own_rule_and_without_a_run_time() {
 }
 
 #[test]
+fn attempt_lost_to_a_shutdown_is_counted() {
+    let mut world = World::new(&[1]);
+    world.submit(task(1_000));
+    world.place();
+    let killed = Outcome::from_ending(Ending::Signaled { signal: 15 });
+    world.report(1, Some(Outcome { stopped: Some(StopCause::Down), ..killed }));
+    world.place();
+    world.report(1, None);
+
+    let text = &world.why("1")[0].reasons[0].text;
+    assert!(text.contains("as attempt 2 (0 failed, 1 lost before)"), "{text}");
+}
+
+#[test]
 fn every_outcome_is_explained() {
     let check = |outcome: Outcome, on_lost, state: TaskState, words: &str| {
         let mut world = World::new(&[1]);
