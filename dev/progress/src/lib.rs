@@ -32,6 +32,15 @@ type Fault = String;
 
 /// Runs the world of a seed. With `trace`, it prints each submission, start and end.
 pub fn run(seed: u64, trace: bool) -> Result<Seen, String> {
+    // A broken invariant of the planner panics, and must be reported with its seed like any fault.
+    std::panic::catch_unwind(|| run_world(seed, trace)).unwrap_or_else(|panic| {
+        let formatted = panic.downcast_ref::<String>().map(String::as_str);
+        let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
+        Err(format!("panicked: {}", message.unwrap_or("no message")))
+    })
+}
+
+fn run_world(seed: u64, trace: bool) -> Result<Seen, Fault> {
     let mut random = Random::new(seed);
     let mut cluster = Cluster::new(trace);
     let mut clients = Clients::new(&mut random, &mut cluster);
