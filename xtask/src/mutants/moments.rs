@@ -30,7 +30,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "ticks queue behind requests",
         file: "crates/core/reactor/src/control/batch.rs",
-        from: "match self.was_full {",
-        to: "match self.was_full || self.has_ticks {",
+        from: "if self.was_full {",
+        to: "if self.was_full || self.has_ticks {",
     },
 ];
