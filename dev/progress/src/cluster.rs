@@ -177,7 +177,7 @@ impl Cluster {
             }
             let input = self.input(true);
             let plan = self.planner.plan(&self.view.state, &input);
-            self.plan_again_ms = plan.again_ms;
+            self.plan_again_ms = plan.replan_at_ms;
             for command in plan.commands() {
                 let before = self.events.len();
                 self.note_in_advance(&command);

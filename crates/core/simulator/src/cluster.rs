@@ -69,7 +69,7 @@ pub fn simulate(workload: &Workload, policies: &Policies) -> Report {
         again_ms = loop {
             let plan = planner.plan(&cluster.state, &input);
             if plan.is_empty() {
-                break plan.again_ms.map(|at_ms| at_ms - AHEAD_MS);
+                break plan.replan_at_ms.map(|at_ms| at_ms - AHEAD_MS);
             }
             input.turn = plan.turn;
             cluster.commit(plan.commands().collect());

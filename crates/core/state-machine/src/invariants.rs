@@ -277,7 +277,8 @@ impl State {
     /// Reports a reservation whose task does not wait for a node.
     pub(crate) fn stale_reservation(&self) -> Option<&'static str> {
         let reserved = self.sharing.reservations().iter().map(|one| &one.task);
-        let are_queued = reserved.chain(&self.sharing.passed).all(|task| self.is_queued(*task));
+        let are_queued =
+            reserved.chain(&self.sharing.overtaken_at_lock).all(|task| self.is_queued(*task));
         (!are_queued).then_some("sharing: a reserved task is not queued")
     }
 

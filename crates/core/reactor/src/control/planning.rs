@@ -69,7 +69,7 @@ impl Control {
             self.needs_plan = true;
             return; // Leadership has changed, so the plan may be for an old state.
         }
-        self.plan_again_ms = plan.again_ms;
+        self.plan_again_ms = plan.replan_at_ms;
         if plan.is_empty() || self.closing || self.placement_paused {
             return;
         }

@@ -111,7 +111,8 @@ pub fn end(
     now_ms: u64,
     run: &Run,
     task: QueuedTask,
-    (ordinal, live): (u32, &ActiveAttempt),
+    ordinal: u32,
+    live: &ActiveAttempt,
 ) -> End {
     let (_, position) = task;
     let checkpointed_ms = run.tasks[position as usize].progress.get(ordinal).ran_ms;

@@ -49,8 +49,7 @@ mod parked;
 
 use state_machine::State;
 
-pub use estimate as guess;
-pub use explain::limits_in_the_way;
+pub use explain::quota_and_lock_obstacles;
 pub use input::{Backfill, NodeAvailability, PlacementInput};
 pub use make_room::{Needs, Supply};
 pub use order::standing;

@@ -28,7 +28,7 @@ pub struct Plan {
     /// explanations.
     pub obstacles: BTreeMap<Shape, Vec<Obstacle>>,
     /// When the leader should plan again even if the state has not changed, in Unix milliseconds.
-    pub again_ms: Option<u64>,
+    pub replan_at_ms: Option<u64>,
     /// Elements with `when_full: fail` that fit on no node.
     pub rejected: Vec<RejectUnplaceable>,
     /// The last node chosen by the `round_robin` policy.
@@ -51,7 +51,7 @@ pub struct Expected {
     pub is_certain: bool,
     /// Whether the task really has a reservation. If not, the start was computed only to answer a
     /// query.
-    pub is_kept: bool,
+    pub is_reserved: bool,
     /// The last run that must end before the task starts, and the basis of that run's end time.
     pub waits_for: Option<(TimeBasis, RunId)>,
     /// The runs that the task is going to preempt.
@@ -68,17 +68,17 @@ pub enum Obstacle {
         /// The resource whose quota would be exceeded, with the amounts.
         shortage: Shortage,
         /// If enough quota is unused, the task ahead in the queue that has claimed it.
-        kept_for: Option<QueuedTask>,
+        claimed_by: Option<QueuedTask>,
     },
     /// The task cannot acquire one of its locks.
     Lock {
         /// The name of the lock.
         name: String,
         /// If enough of the lock is free, the task ahead in the queue that has claimed it.
-        kept_for: Option<QueuedTask>,
+        claimed_by: Option<QueuedTask>,
     },
     /// The task would fit, but the capacity is reserved for another task.
-    Kept {
+    Reserved {
         /// The task that has the reservation.
         task: QueuedTask,
         /// The reserved nodes on which the waiting task would fit.

@@ -171,7 +171,7 @@ impl<'a> PlanBuilder<'a> {
 
     /// Whether the task was overtaken at a lock in an earlier plan, and so must get that lock next.
     fn is_owed_a_lock(&self, task: QueuedTask) -> bool {
-        self.state.sharing().was_passed(task) && self.draft.placed_count(task) == 0
+        self.state.sharing().was_overtaken_at_lock(task) && self.draft.placed_count(task) == 0
     }
 
     /// Tries to place up to `elements_max` elements of a task, and returns which task of the same
@@ -321,7 +321,8 @@ impl<'a> PlanBuilder<'a> {
 
     pub(super) fn into_plan(mut self) -> Plan {
         self.overtaken_at_lock.retain(|task| {
-            !self.state.sharing().was_passed(*task) && self.draft.placed_count(*task) == 0
+            !self.state.sharing().was_overtaken_at_lock(*task)
+                && self.draft.placed_count(*task) == 0
         });
 
         let mut plan = self.draft.into_plan();

@@ -62,8 +62,8 @@ impl Place {
 /// Lets the last assignment of a node lend what the one before it had lent.
 fn lend_again(state: &mut State, node: NodeId, borrower: u64, loan: Loan) -> Option<()> {
     let node = state.node_mut(node)?;
-    let own = node.set_loan(borrower, Loan { lender: node.last_seq, ..loan })?;
+    let (before, now) = node.set_loan(borrower, Loan { lender: node.last_seq, ..loan })?;
     let run = node.assigned.get(&borrower)?.run;
-    state.sharing.holdings.change_cpus(&state.runs.touched(run)?.spec.owner, own);
+    state.sharing.holdings.change_cpus(&state.runs.touched(run)?.spec.owner, before, now);
     Some(())
 }

@@ -83,7 +83,7 @@ pub struct Sharing {
     pub(crate) holdings: Holdings,
     pub(crate) reservations: Arc<Vec<Reservation>>,
     /// The queued tasks that a younger task of another owner has overtaken at a lock.
-    pub(crate) passed: OrdSet<QueuedTask>,
+    pub(crate) overtaken_at_lock: OrdSet<QueuedTask>,
     pub(crate) run_times: run_times::RunTimes,
 }
 
@@ -220,7 +220,7 @@ impl Holdings {
     }
 
     /// Updates the owner's CPUs after a loan has changed how many of them an element holds itself.
-    pub(crate) fn change_cpus(&mut self, owner: &str, (before, now): (u64, u64)) {
+    pub(crate) fn change_cpus(&mut self, owner: &str, before: u64, now: u64) {
         let Some(holding) = self.by_owner.get_mut(owner) else { return };
         let cpu_milli = &mut holding.amounts.resources.cpu_milli;
         *cpu_milli = cpu_milli.saturating_sub(before).saturating_add(now);

@@ -85,14 +85,14 @@ impl Sharing {
     }
 
     /// Whether a younger task of another owner has acquired a lock that the given task waits for.
-    pub fn was_passed(&self, task: QueuedTask) -> bool {
-        self.passed.contains(&task)
+    pub fn was_overtaken_at_lock(&self, task: QueuedTask) -> bool {
+        self.overtaken_at_lock.contains(&task)
     }
 
     /// Adds a reservation, or replaces the task's existing reservation.
     pub(crate) fn reserve(&mut self, new: Reservation) {
         if new.nodes.is_empty() {
-            self.passed.insert(new.task);
+            self.overtaken_at_lock.insert(new.task);
             return;
         }
 
@@ -109,8 +109,8 @@ impl Sharing {
     /// This happens when an element of the task is placed, and when the task leaves the queue: for
     /// example because its run is canceled or held, or is queued again with a new priority or timeout.
     pub(crate) fn end_reservation(&mut self, task: QueuedTask) {
-        if self.was_passed(task) {
-            self.passed.remove(&task);
+        if self.was_overtaken_at_lock(task) {
+            self.overtaken_at_lock.remove(&task);
         }
         if self.reservation(task).is_some() {
             Arc::make_mut(&mut self.reservations).retain(|stored| stored.task != task);

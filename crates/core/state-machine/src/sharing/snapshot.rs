@@ -64,7 +64,7 @@ fn account_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
 }
 
 fn reservation_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
-    let lock_markers = sharing.passed.iter().copied().map(Reservation::without_nodes);
+    let lock_markers = sharing.overtaken_at_lock.iter().copied().map(Reservation::without_nodes);
     sharing.reservations().iter().cloned().chain(lock_markers).map(|reservation| {
         Item::Reservation(SnapshotReservation {
             reserve: Some(reservation.to_message()),

@@ -2,7 +2,7 @@
 
 use model::{TimeBasis, text};
 use proto::api;
-use reactor::placement::{Expected, guess};
+use reactor::placement::{Expected, estimate};
 use state_machine::queue::QueuedTask;
 use state_machine::{ActiveAttempt, Run, State};
 
@@ -39,7 +39,7 @@ pub(crate) fn of_queued(
         );
     }
 
-    if let Some(guess) = guess::run_time(state, now_ms, run, task) {
+    if let Some(guess) = estimate::run_time(state, now_ms, run, task) {
         expected.run_ms = guess.ms;
         expected.end_basis = guess.basis.name().to_owned();
         expected.end_ms = start.map_or(0, |start| start.at_ms.saturating_add(guess.ms));
@@ -59,7 +59,9 @@ pub(crate) fn of_placed(
     task: QueuedTask,
     lives: &[(u32, &ActiveAttempt)],
 ) -> Option<api::Expected> {
-    let ends = lives.iter().map(|live| guess::end(state, now_ms, run, task, *live).expected);
+    let ends = lives
+        .iter()
+        .map(|&(ordinal, live)| estimate::end(state, now_ms, run, task, ordinal, live).expected);
     let last = ends
         .max_by_key(|end| end.ms)
         .filter(|end| state.has_guesses() || end.basis == TimeBasis::Timeout)?;

@@ -111,7 +111,7 @@ pub fn reservations(view: &View, now_ms: u64) -> Vec<api::Reservation> {
     plan(view, now_ms)
         .expected
         .into_iter()
-        .filter(|one| one.is_kept)
+        .filter(|one| one.is_reserved)
         .filter_map(reservation)
         .collect()
 }

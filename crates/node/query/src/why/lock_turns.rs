@@ -31,8 +31,9 @@ impl<'a> NextTasks<'a> {
 
     /// The other owners that wait, except those that have to let this task have a lock first.
     pub(super) fn rivals(&self, owner: &str, task: QueuedTask) -> impl Iterator<Item = &'a str> {
-        let was_passed = self.state.sharing().was_passed(task);
-        let passed = self.by_owner.get(owner).filter(|(next, _)| was_passed && *next == task);
+        let was_overtaken_at_lock = self.state.sharing().was_overtaken_at_lock(task);
+        let passed =
+            self.by_owner.get(owner).filter(|(next, _)| was_overtaken_at_lock && *next == task);
         let rivals = self.by_owner.iter().filter(move |(other, (next, shape))| {
             let yields = passed.is_some_and(|(_, passed_shape)| {
                 task < *next && common_lock(passed_shape, locks_of(shape)).is_some()
@@ -68,7 +69,9 @@ impl Context<'_> {
             .by_owner
             .into_iter()
             .filter(|(owner, (next, _))| *owner != self.resolved.spec.owner && *next < this_task)
-            .filter(|(_, (next, _))| state.sharing().was_passed(*next) && can_ever_start(*next))
+            .filter(|(_, (next, _))| {
+                state.sharing().was_overtaken_at_lock(*next) && can_ever_start(*next)
+            })
             .filter_map(|(_, (next, shape))| Some((next, common_lock(shape, &spec.locks)?)))
             .min()?;
         Some(locks::reason(state, spec, lock, Some(first)))

@@ -6,12 +6,12 @@ use state_machine::State;
 use super::answer::{Holder, Reason, ReasonCode};
 use crate::locks;
 
-/// Why an element cannot get one of its locks. What is free of it may be `kept_for` another run.
+/// Why an element cannot get one of its locks. What is free of it may be `claimed_by` another run.
 pub(super) fn reason(
     state: &State,
     spec: &TaskSpec,
     name: &str,
-    kept_for: Option<RunId>,
+    claimed_by: Option<RunId>,
 ) -> Reason {
     let size = state.locks().size(name);
     let held = state.locks().held(name);
@@ -22,7 +22,7 @@ pub(super) fn reason(
         let text = format!("it needs {amount} of the lock `{name}`, whose size is only {size}");
         return Reason::new(ReasonCode::Locked, text, raise(amount));
     }
-    if let Some(first) = kept_for {
+    if let Some(first) = claimed_by {
         let text = format!("run {first} is ahead of it in the queue for the lock `{name}`");
         return Reason::new(
             ReasonCode::Locked,

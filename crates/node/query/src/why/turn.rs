@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use model::quota::Shortage;
 use model::{NodeId, RunId, TaskSpec, TimeBasis, text};
-use reactor::placement::{Expected, Obstacle, Plan, limits_in_the_way};
+use reactor::placement::{Expected, Obstacle, Plan, quota_and_lock_obstacles};
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Run};
 
@@ -36,7 +36,7 @@ impl<'a> Turn<'a> {
             .obstacles
             .get(&shape)
             .cloned()
-            .unwrap_or_else(|| limits_in_the_way(&view.state, &shape));
+            .unwrap_or_else(|| quota_and_lock_obstacles(&view.state, &shape));
         Turn { view, now_ms, plan, run, task, obstacles }
     }
 
@@ -50,7 +50,7 @@ impl<'a> Turn<'a> {
         self.obstacles.iter().any(|obstacle| match obstacle {
             Obstacle::Quota { .. } | Obstacle::Lock { .. } => true,
             Obstacle::Gang { ever, .. } => *ever < self.spec().at_once(),
-            Obstacle::Kept { .. } => false,
+            Obstacle::Reserved { .. } => false,
         })
     }
 
@@ -58,11 +58,13 @@ impl<'a> Turn<'a> {
         let other =
             |task: &Option<QueuedTask>| task.filter(|task| *task != self.task).map(|(run, _)| run);
         let reason = |obstacle: &Obstacle| match obstacle {
-            Obstacle::Quota { shortage, kept_for } => Some(self.quota(shortage, other(kept_for))),
-            Obstacle::Lock { name, kept_for } => {
-                Some(super::locks::reason(&self.view.state, self.spec(), name, other(kept_for)))
+            Obstacle::Quota { shortage, claimed_by } => {
+                Some(self.quota(shortage, other(claimed_by)))
             }
-            Obstacle::Kept { task, nodes } => {
+            Obstacle::Lock { name, claimed_by } => {
+                Some(super::locks::reason(&self.view.state, self.spec(), name, other(claimed_by)))
+            }
+            Obstacle::Reserved { task, nodes } => {
                 (*task != self.task).then(|| self.kept_free(*task, nodes))
             }
             Obstacle::Gang { now, ever } => Some(self.gang(*now, *ever)),
@@ -80,10 +82,10 @@ impl<'a> Turn<'a> {
         self.plan.expected.iter().find(|expected| expected.task == task)
     }
 
-    fn quota(&self, shortage: &Shortage, kept_for: Option<RunId>) -> Reason {
+    fn quota(&self, shortage: &Shortage, claimed_by: Option<RunId>) -> Reason {
         let [limit, held, wanted] = [shortage.limit, shortage.held, shortage.wanted]
             .map(|amount| shortage.resource.describe(amount));
-        let (rest, change) = match kept_for {
+        let (rest, change) = match claimed_by {
             Some(run) => (
                 format!("the free part is reserved for run {run}, which is ahead"),
                 format!("run {run} starts or is canceled, or "),
@@ -192,7 +194,7 @@ impl<'a> Turn<'a> {
         } else {
             "it"
         };
-        let text = if start.is_kept {
+        let text = if start.is_reserved {
             format!("resources are reserved for {it} on {nodes}; expected start: {when}")
         } else {
             format!("{it} is next, and is expected to start on {nodes} {when}")
@@ -204,7 +206,7 @@ impl<'a> Turn<'a> {
         };
         let reason =
             Reason { until_ms: start.at_ms, ..Reason::new(ReasonCode::Next, text, change) };
-        (start.is_kept || start.is_next).then_some(reason)
+        (start.is_reserved || start.is_next).then_some(reason)
     }
 
     fn nodes(&self, nodes: &[NodeId]) -> String {

@@ -70,7 +70,8 @@ impl<'a> Allocation<'a> {
             now_ms,
             run,
             (assigned.run, assigned.task),
-            (assigned.ordinal, live),
+            assigned.ordinal,
+            live,
         );
         debug_assert!(end.expected.ms >= now_ms, "no attempt is expected to end in the past");
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{RunId, TimeBasis};
 use state_machine::{Demand, Shape};
 
-pub use obstacles::limits_in_the_way;
+pub use obstacles::quota_and_lock_obstacles;
 
 use super::capacity::{BackfillWindow, Candidates};
 use super::forecast::{AllowanceWait, Start, WaitingTask};
@@ -57,7 +57,7 @@ impl<'a> Explanations<'a> {
             && !self.shares_a_node_with_task_ahead(&draft.candidates, task);
 
         // A plan that answers a query is never committed, so only its stored reservations are real.
-        let is_kept = !draft.input.explains || task.stored_reservation(draft).is_some();
+        let is_reserved = !draft.input.explains || task.stored_reservation(draft).is_some();
 
         self.expected_starts.push(Expected {
             task: task.request.task(),
@@ -65,8 +65,8 @@ impl<'a> Explanations<'a> {
             at_ms: window.closes_ms,
             is_next,
             // Without a reservation, another owner's task or an older run's retry may start first.
-            is_certain: is_next && is_kept,
-            is_kept,
+            is_certain: is_next && is_reserved,
+            is_reserved,
             waits_for: last_blocker(start, allowance_wait),
             preempts,
             takes_guesses: window.accepts_guesses(draft.candidates.now_ms),

@@ -13,7 +13,7 @@ use crate::placement::place::{Draft, gang};
 use crate::placement::request::{Request, ReservationMode};
 
 /// Returns the quota and locks that would block a task of this shape even at the head of the queue.
-pub fn limits_in_the_way(state: &State, shape: &Shape) -> Vec<Obstacle> {
+pub fn quota_and_lock_obstacles(state: &State, shape: &Shape) -> Vec<Obstacle> {
     of_allowance(&mut Allowances::new(state), &Request::for_shape(shape), state.time_ms())
 }
 
@@ -36,21 +36,21 @@ fn of_allowance<'a>(
     let mut obstacles = Vec::new();
 
     if let Some(shortage) = after_claims.quota_shortage(request) {
-        let kept_for = decisive_claim(allowances, request, now_ms, |allowance| {
+        let claimed_by = decisive_claim(allowances, request, now_ms, |allowance| {
             allowance.quota_shortage(request).is_some()
         });
         // If the quota is exceeded even without claims, show the amounts that are really in use.
         let unclaimed = allowances.ignoring_claims(request);
         let real_shortage = unclaimed.and_then(|allowance| allowance.quota_shortage(request));
-        obstacles.push(Obstacle::Quota { shortage: real_shortage.unwrap_or(shortage), kept_for });
+        obstacles.push(Obstacle::Quota { shortage: real_shortage.unwrap_or(shortage), claimed_by });
     }
 
     for name in after_claims.unavailable_locks(request) {
         let claimant = decisive_claim(allowances, request, now_ms, |allowance| {
             allowance.unavailable_locks(request).any(|other| other == name)
         });
-        let kept_for = claimant.or_else(|| allowances.promised_to(request, name));
-        obstacles.push(Obstacle::Lock { name: name.to_owned(), kept_for });
+        let claimed_by = claimant.or_else(|| allowances.promised_to(request, name));
+        obstacles.push(Obstacle::Lock { name: name.to_owned(), claimed_by });
     }
     obstacles
 }
@@ -94,7 +94,7 @@ fn of_reservations(
 
     nodes_by_task.into_iter().map(|(task, mut nodes)| {
         nodes.sort_unstable();
-        Obstacle::Kept { task, nodes }
+        Obstacle::Reserved { task, nodes }
     })
 }
 

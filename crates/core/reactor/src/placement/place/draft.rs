@@ -83,7 +83,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn into_plan(self) -> Plan {
         let mut plan = Plan {
             rejected: self.rejected,
-            again_ms: self.candidates.replan.due_ms(),
+            replan_at_ms: self.candidates.replan.due_ms(),
             turn: self.candidates.round_robin_last,
             ..Plan::default()
         };

@@ -62,7 +62,7 @@ fn a_running_task_without_a_timeout_is_expected_to_run_as_long_again() {
     let expected = world.expected(2);
     assert_eq!((expected.at_ms - world.now_ms, expected.is_certain), (10 * SECOND, false));
     assert_eq!(
-        plan.again_ms,
+        plan.replan_at_ms,
         Some(world.now_ms + 5 * SECOND),
         "nothing else would wake the planner"
     );

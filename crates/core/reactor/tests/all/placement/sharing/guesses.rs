@@ -1,7 +1,7 @@
 //! Every task has an expected run time, and may pass a reservation by it.
 
 use model::TimeBasis;
-use reactor::placement::guess;
+use reactor::placement::estimate;
 
 use super::*;
 
@@ -18,7 +18,7 @@ fn beside_a_service() -> World {
 
 fn guess_s(world: &World, run: u64) -> (u64, TimeBasis) {
     let guess =
-        guess::run_time(&world.state, world.now_ms, &world.run(run), (RunId(run), 0)).unwrap();
+        estimate::run_time(&world.state, world.now_ms, &world.run(run), (RunId(run), 0)).unwrap();
     (guess.ms / SECOND, guess.basis)
 }
 

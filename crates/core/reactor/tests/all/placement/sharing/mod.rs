@@ -219,7 +219,7 @@ impl World {
         self.plan_that_explains()
             .expected
             .iter()
-            .filter(|one| one.is_kept)
+            .filter(|one| one.is_reserved)
             .map(|one| one.task.0.0)
             .collect()
     }

@@ -73,7 +73,10 @@ fn an_attempt_gets_its_minimum_run_time() {
     world.pass(29);
     world.submit("bob", urgent(1));
     world.place();
-    assert_eq!((world.stopping(), world.plan().again_ms), (vec![], Some(world.now_ms + SECOND)));
+    assert_eq!(
+        (world.stopping(), world.plan().replan_at_ms),
+        (vec![], Some(world.now_ms + SECOND))
+    );
     world.pass(1);
     world.place();
     assert_eq!(world.stopping(), [1]);

@@ -98,7 +98,7 @@ fn what_is_free_of_a_quota_is_kept_for_the_older_task() {
     let shape = world.state.shape(&world.run(narrow), (RunId(narrow), 0));
     let obstacles = &world.plan_that_explains().obstacles[&shape];
     assert!(
-        matches!(obstacles[..], [Obstacle::Quota { kept_for: Some((run, _)), .. }] if run.0 == wide)
+        matches!(obstacles[..], [Obstacle::Quota { claimed_by: Some((run, _)), .. }] if run.0 == wide)
     );
 }
 
