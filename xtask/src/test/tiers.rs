@@ -20,6 +20,7 @@ impl Tier {
 
 /// Packages whose tests only compute. All of their tests are basic.
 pub(super) const PURE_PACKAGES: &[&str] = &[
+    "background",
     "backoff",
     "calendar",
     "document",

@@ -89,8 +89,9 @@ fn invalid_filters_are_rejected() {
     assert!(!home.path().join("data").exists());
 }
 
-/// Crates that have moved or got a new name, each with the module that released versions have logged it under.
-const MOVED: [(&str, &str); 7] = [
+/// Crates that are new, have moved or got a new name, each with the module of released versions that it logs under.
+const MOVED: [(&str, &str); 8] = [
+    ("base/background", "node::"),
     ("exec/task-driver", "driver::"),
     ("front/daemon", "windlass::"),
     ("integrations/driver-ecs", "ecs::"),
