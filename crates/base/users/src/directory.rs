@@ -102,7 +102,7 @@ impl Directory {
             let (sender, result) = watch::channel(None);
             let own = self.clone();
             let key = key.clone();
-            tokio::spawn(async move {
+            background::Essential.spawn("user lookup", async move {
                 let _turn = own.lookups.acquire().await;
                 let at_ms = system::now_ms();
                 let with_names = own.with_names;

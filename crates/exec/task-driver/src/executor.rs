@@ -67,7 +67,11 @@ impl Executor {
         let now = calls.probe_now.clone();
         let news = calls.news.0.clone();
         let enforcement = driver.traits().enforcement;
-        calls.tasks.spawn(probe(driver, degraded.is_none(), now, news));
+        background::Essential.spawn_in(
+            &mut calls.tasks,
+            "driver probe",
+            probe(driver, degraded.is_none(), now, news),
+        );
         let attempts = Attempts::remote(node, adopted, enforcement, degraded.unwrap_or_default());
         Executor::greeted(attempts, capacity, Some(calls))
     }
@@ -124,7 +128,11 @@ impl Executor {
         let Some(calls) = &mut self.calls else { return };
         while calls.tasks.try_join_next().is_some() {}
         for follower in self.attempts.followers.drain(..) {
-            calls.tasks.spawn(follower.run(calls.driver.clone(), calls.news.0.clone()));
+            background::Essential.spawn_in(
+                &mut calls.tasks,
+                "job follower",
+                follower.run(calls.driver.clone(), calls.news.0.clone()),
+            );
         }
     }
 

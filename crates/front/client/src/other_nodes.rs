@@ -6,11 +6,11 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use background::AbortOnDrop;
 use backoff::Backoff;
 use model::MemberState;
 use proto::api::windlass_client::WindlassClient;
 use proto::api::{GetClusterRequest, GetClusterResponse, GetServerRequest};
-use tokio::task::JoinHandle;
 use tonic::Status;
 
 use super::addr;
@@ -62,7 +62,9 @@ impl OtherNodes {
 }
 
 /// Refreshes the addresses in the background until it is dropped.
-pub(crate) struct Discovery(JoinHandle<()>);
+pub(crate) struct Discovery {
+    _task: AbortOnDrop,
+}
 
 impl Discovery {
     pub(crate) fn begin(
@@ -70,7 +72,7 @@ impl Discovery {
         own: String,
         other_nodes: OtherNodes,
     ) -> Arc<Discovery> {
-        Arc::new(Discovery(tokio::spawn(async move {
+        let task = background::Isolated.spawn("node discovery", async move {
             let mut at_first = Backoff::new(FIRST_AFTER, REFRESH_INTERVAL);
             let mut pause = at_first.failed();
             loop {
@@ -85,7 +87,8 @@ impl Discovery {
                     Err(_) => pause,
                 };
             }
-        })))
+        });
+        Arc::new(Discovery { _task: AbortOnDrop(task) })
     }
 }
 
@@ -95,12 +98,6 @@ async fn fetch_cluster(
 ) -> Result<(String, GetClusterResponse), Status> {
     let server = rpc.get_server(GetServerRequest {}).await?.into_inner();
     Ok((server.node_id, rpc.get_cluster(GetClusterRequest {}).await?.into_inner()))
-}
-
-impl Drop for Discovery {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 #[cfg(test)]

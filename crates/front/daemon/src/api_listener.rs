@@ -125,12 +125,10 @@ impl ApiServer {
         };
 
         let task = match node.part() {
-            NodeHandle::Control(handle) => {
-                tokio::spawn(api::serve(listener, handle, config, Box::pin(stopped)))
-            }
-            NodeHandle::Worker(handle) => {
-                tokio::spawn(api::serve_worker(listener, handle, config, Box::pin(stopped)))
-            }
+            NodeHandle::Control(handle) => background::Lasting
+                .spawn("API", api::serve(listener, handle, config, Box::pin(stopped))),
+            NodeHandle::Worker(handle) => background::Lasting
+                .spawn("API", api::serve_worker(listener, handle, config, Box::pin(stopped))),
         };
 
         if published_tokens.is_empty() {

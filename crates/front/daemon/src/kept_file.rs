@@ -30,8 +30,8 @@ impl KeptFile {
         let content = content.to_vec();
         write_atomic(&path, &content)?;
         let (stop, stopped) = channel();
-        let thread = std::thread::Builder::new().name("kept-file".to_owned());
-        let thread = thread.spawn(move || restore(&path, &content, &stopped))?;
+        let thread = background::Essential
+            .spawn_thread("kept-file", move || restore(&path, &content, &stopped))?;
         Ok(KeptFile { stop, thread: Some(thread) })
     }
 }

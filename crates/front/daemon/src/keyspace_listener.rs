@@ -2,10 +2,10 @@
 
 use std::net::{SocketAddr, TcpListener};
 
+use background::AbortOnDrop;
 use client::failure::{Failure, chain};
 use keyspace::Keyspace;
 use node::{Node, NodeHandle};
-use tokio::task::JoinHandle;
 
 use crate::tls::{Tls, TlsMode};
 use crate::token::load_or_create;
@@ -31,11 +31,11 @@ pub(crate) struct KeyspaceListener {
     keyspace: Keyspace,
 }
 
-/// The server. It only reads, so it is simply ended on drop; if it fails, that is logged.
+/// The server. It only reads, so it is simply ended on drop.
 pub(crate) struct KeyspaceServer {
     /// Where clients reach it.
     pub(crate) url: String,
-    task: JoinHandle<()>,
+    _task: AbortOnDrop,
     _tls: Option<Tls>,
 }
 
@@ -71,19 +71,13 @@ impl KeyspaceListener {
             keyspace.routes(own_handle, keyspace::Listener { addr, speaks_tls, is_token })
         };
         let serving = api::serve_etcd(listener, handle, token, certificate, routes);
-        let task = tokio::spawn(async move {
+        let task = background::Lasting.spawn("keyspace listener", async move {
             if let Err(error) = serving.await {
                 tracing::error!(target: LOG_TARGET, error = chain(&error), "the keyspace can no longer be reached");
             }
         });
         let url = format!("{}://{addr}", if speaks_tls { "https" } else { "http" });
-        Ok(KeyspaceServer { url, task, _tls: tls })
-    }
-}
-
-impl Drop for KeyspaceServer {
-    fn drop(&mut self) {
-        self.task.abort();
+        Ok(KeyspaceServer { url, _task: AbortOnDrop(task), _tls: tls })
     }
 }
 

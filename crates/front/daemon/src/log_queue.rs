@@ -45,8 +45,7 @@ impl LogQueue {
     pub(crate) fn start(output: impl Write + Send + 'static) -> io::Result<Arc<LogQueue>> {
         let queue = Arc::new(LogQueue::default());
         let of_thread = queue.clone();
-        let thread = std::thread::Builder::new().name("log".to_owned());
-        thread.spawn(move || of_thread.write_to(output))?;
+        background::Lasting.spawn_thread("log", move || of_thread.write_to(output))?;
         Ok(queue)
     }
 

@@ -87,6 +87,7 @@ async fn run_node(
     let keyspace = keyspace.transpose()?;
     let mut node = tokio::select! {
         node = node::start(config.node) => node.map_err(|error| Failure::from_error(&error))?,
+        failure = background::failure() => return Err(Failure::new(format!("cannot start: {failure}"))),
         // A start may take long, for example with a slow disk or leftovers of an earlier supervisor.
         _ = signals.next() => return Ok(Ended::Stopped),
     };
@@ -114,7 +115,7 @@ async fn run_node(
 async fn until_shutdown(node: &Node, api: &mut ApiServer, signals: &mut Signals) -> ShutdownCause {
     let cause = tokio::select! {
         cause = signals.next() => cause,
-        why = node.stopped() => ShutdownCause::NodeStopped(why),
+        why = stopped_or_failed(node.stopped()) => ShutdownCause::NodeStopped(why),
         failure = api.failed() => ShutdownCause::ApiFailed(failure),
     };
     match cause {
@@ -123,6 +124,21 @@ async fn until_shutdown(node: &Node, api: &mut ApiServer, signals: &mut Signals)
         }
         cause => cause,
     }
+}
+
+/// Waits until the node has stopped by itself, or has to stop because a background task has failed.
+async fn stopped_or_failed(stopped: impl Future<Output = StopReason>) -> StopReason {
+    let failure = tokio::select! {
+        // Lasting tasks return when the node stops, which is no failure of theirs.
+        biased;
+        why = stopped => match background::first_panic() {
+            // The part that has stopped the node may only have seen a channel close.
+            Some(panic) => panic,
+            None => return why,
+        },
+        failure = background::failure() => failure,
+    };
+    StopReason::Failed(failure.to_string())
 }
 
 /// Closes the API and the node.
@@ -183,7 +199,7 @@ async fn end_tasks(node: &Node, signals: &mut Signals) -> ShutdownCause {
         }
     }
     tokio::select! {
-        why = node.stopped() => ShutdownCause::NodeStopped(why),
+        why = stopped_or_failed(node.stopped()) => ShutdownCause::NodeStopped(why),
         end = signals.next() => end,
     }
 }
@@ -250,5 +266,24 @@ impl Signals {
             _ = self.terminate.recv() => ShutdownCause::Signal,
             _ = self.hangup.recv() => ShutdownCause::Signal,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use super::*;
+
+    /// This is one test, because a process has one record of failures.
+    #[tokio::test]
+    async fn a_failed_task_stops_the_node_but_an_orderly_stop_is_no_failure() {
+        background::Lasting.spawn("gossip", async {}).await.unwrap();
+        assert_eq!(stopped_or_failed(ready(StopReason::Down)).await, StopReason::Down);
+
+        background::Lasting.spawn("voters", async { panic!("on purpose") });
+        let failed = StopReason::Failed("the background task `voters` has panicked".into());
+        assert_eq!(stopped_or_failed(pending()).await, failed);
+        assert_eq!(stopped_or_failed(ready(StopReason::Closed)).await, failed);
     }
 }

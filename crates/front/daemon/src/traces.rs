@@ -42,7 +42,7 @@ pub fn collector(given: Option<Endpoint>) -> Option<Endpoint> {
 pub(crate) struct Traces(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
 
 impl Traces {
-    /// Starts the export. If it fails, traces are dropped and counted, and the node continues.
+    /// Starts the export. If the collector fails, traces are dropped and counted, and the node continues.
     pub(crate) fn start(node: &mut Node, collector: Option<Endpoint>) -> Traces {
         let Some(records) = node.take_traces() else { return Traces(None) };
         let Some(endpoint) = collector else { return Traces(None) };
@@ -50,7 +50,7 @@ impl Traces {
 
         let (end, ended) = oneshot::channel();
         let exporter = Exporter::new(records, handle, endpoint, &machine_name());
-        Traces(Some((end, tokio::spawn(exporter.run(ended)))))
+        Traces(Some((end, background::Lasting.spawn("trace export", exporter.run(ended)))))
     }
 
     /// Gives the last spans a moment to be sent.

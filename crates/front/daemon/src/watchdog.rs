@@ -27,12 +27,12 @@ pub(crate) fn start(runtime: Handle) -> io::Result<()> {
             std::thread::sleep(interval);
         }
     };
-    std::thread::Builder::new().name("watchdog".to_owned()).spawn(watch).map(drop)
+    background::Lasting.spawn_thread("watchdog", watch).map(drop)
 }
 
 fn runs_tasks(runtime: &Handle, within: Duration) -> bool {
     let (answer, answered) = channel();
-    runtime.spawn(async move { answer.send(()) });
+    background::Isolated.spawn_on(runtime, "watchdog probe", async move { answer.send(()) });
     answered.recv_timeout(within).is_ok()
 }
 

@@ -50,11 +50,11 @@ impl Keyspace {
     /// Starts the follower, which keeps the keys of ended elements for `keep_ms` of journal time.
     /// The node has to start with the feed, so that the entries that it replays count too.
     ///
-    /// The thread ends when the feed is dropped. If it fails, calls are refused as unavailable.
+    /// The thread ends when the feed is dropped. If it fails, the node stops.
     pub fn start(keep_ms: u64) -> io::Result<(Keyspace, Feed)> {
         let (feed, reader) = feed::channel();
         let (published, revisions) = tokio::sync::watch::channel(Arc::default());
-        std::thread::Builder::new().name("keyspace".to_owned()).spawn(move || {
+        background::Lasting.spawn_thread("keyspace", move || {
             let mut follower = Follower::new(keep_ms);
             while let Some(entries) = reader.take() {
                 for entry in entries {

@@ -88,7 +88,7 @@ impl Watch for Service {
         let requires_leader = request.metadata().get("hasleader").is_some_and(|has| has == "true");
         let (responses, sent) = mpsc::channel(1);
         let stream = Stream::new(self.shared.clone(), responses, requires_leader);
-        tokio::spawn(async move {
+        background::Isolated.spawn("keyspace watch", async move {
             stream.run(request.into_inner()).await;
             drop(permit);
         });

@@ -55,7 +55,7 @@ pub(crate) fn catch_signals() -> io::Result<tokio::sync::mpsc::UnboundedReceiver
     {
         let mut caught = signal(SignalKind::from_raw(number))?;
         let sender = sender.clone();
-        tokio::spawn(async move {
+        background::Isolated.spawn("signal", async move {
             while caught.recv().await.is_some() && sender.send(number.unsigned_abs()).is_ok() {}
         });
     }

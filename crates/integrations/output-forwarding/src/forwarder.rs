@@ -57,9 +57,17 @@ impl Forwarder {
         let pumps: Vec<Arc<Pump>> = destinations.iter().map(pump).collect();
         let all = watch::Sender::new(pumps.iter().map(|pump| measure(pump)).collect());
         let status = Arc::new(Status { all, is_outdated: AtomicBool::new(false) });
-        let mut tasks: JoinSet<()> = pumps.iter().map(|pump| pump.clone().run()).collect();
-        tasks.spawn(store_names(source.clone()));
-        tasks.spawn(keep_measuring(source.clone(), pumps, status.clone()));
+
+        let mut tasks = JoinSet::new();
+        for pump in &pumps {
+            background::Essential.spawn_in(&mut tasks, "output forwarding", pump.clone().run());
+        }
+        background::Lasting.spawn_in(&mut tasks, "forwarding names", store_names(source.clone()));
+        background::Lasting.spawn_in(
+            &mut tasks,
+            "forwarding status",
+            keep_measuring(source.clone(), pumps, status.clone()),
+        );
         Some(Forwarder { source, status, tasks: Arc::new(Mutex::new(tasks)) })
     }
 

@@ -78,7 +78,7 @@ async fn detect(
     let current = choose(None, &Routes::read(bound, &targets));
     let (address, receiver) = watch::channel(text(with_port(current, bound)));
     let follower = Follower { bound, contacts: contacts.clone(), targets, current, text, address };
-    tokio::spawn(follower.run());
+    background::Essential.spawn("address detection", follower.run());
     receiver
 }
 

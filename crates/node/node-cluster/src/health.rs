@@ -264,7 +264,7 @@ impl HealthMonitor {
 
             let dialer = self.leader.dialer.clone();
             let clock = self.clock.clone();
-            calls.spawn(async move {
+            background::Isolated.spawn_in(&mut calls, "health call", async move {
                 let begun = Instant::now();
                 let request = request::Kind::Health(HealthRequest {});
                 let answer = tokio::time::timeout(timeout, ask_node(&dialer, node, request));

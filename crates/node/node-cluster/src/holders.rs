@@ -61,7 +61,10 @@ impl Holders {
             let copied = copy(node);
             async move { copied.await.map_err(|error| (name, error)) }
         };
-        let under_way = self.others().into_iter().map(named).collect();
+        let mut under_way = JoinSet::new();
+        for node in self.others() {
+            background::Isolated.spawn_in(&mut under_way, "copy", named(node));
+        }
         wait_for_copies(&*self.copies_needed, self.patience, under_way).await
     }
 }

@@ -81,7 +81,8 @@ impl PeerListener {
         let address = changes.borrow_and_update().clone();
         tracing::info!(%bound, address, "peers are listened to");
         self.address.send_replace(address);
-        let follower = tokio::spawn(pass_on(changes, self.address.clone()));
+        let follower =
+            background::Essential.spawn("peer address", pass_on(changes, self.address.clone()));
         *listener = Some((open, follower));
         Ok(())
     }

@@ -38,7 +38,7 @@ impl Marks {
             kept.len() < KEPT_MAX && kept.insert(mark, state.clone()).is_none()
         });
         let marks = self.clone();
-        tokio::spawn(async move {
+        background::Isolated.spawn("mark expiry", async move {
             tokio::time::sleep(KEPT_FOR).await;
             marks.0.send_modify(|kept| _ = kept.remove(&mark));
         });

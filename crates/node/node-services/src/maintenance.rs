@@ -203,7 +203,7 @@ impl Maintenance<'_> {
         let removed = node.clone();
         // Spawned so that the removal completes even if the caller disconnects before the lease
         // expires. Each new leader counts the lease from the beginning.
-        let removal = tokio::spawn(async move {
+        let removal = background::Isolated.spawn("node removal", async move {
             let maintenance = Maintenance {
                 state: &state,
                 committer: &committer,

@@ -96,7 +96,7 @@ async fn lead(parts: &Parts) {
                     let state = state.clone();
                     let secrets = parts.stores.secrets.clone();
                     let providers = providers.clone();
-                    calls.spawn(async move {
+                    background::Essential.spawn_in(&mut calls, "provider call", async move {
                         let result = ask(&state, &secrets, &providers, &pool, &call).await;
                         (pool, call, result)
                     });

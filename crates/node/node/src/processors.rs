@@ -71,7 +71,7 @@ impl Processors {
             for (_, (task, pruner)) in hosted.extract_if(|id, _| view.state.node(*id).is_none()) {
                 task.abort();
                 // A node that was removed by force may still run jobs.
-                tasks.spawn(async move {
+                background::Isolated.spawn_in(&mut tasks, "processor cleanup", async move {
                     let Some(pruner) = pruner else { return };
                     let _ = tokio::time::timeout(LAST_PRUNE, pruner.until_clean(false)).await;
                 });
@@ -94,7 +94,11 @@ impl Processors {
                         driver,
                         state: self.state.clone(),
                     });
-                    let task = tasks.spawn(self.worker_part(&view.state, node, pruner.clone()));
+                    let task = background::Essential.spawn_in(
+                        &mut tasks,
+                        "processor",
+                        self.worker_part(&view.state, node, pruner.clone()),
+                    );
                     hosted.insert(node.id, (task, pruner.ok()));
                 }
             }

@@ -99,7 +99,7 @@ impl Forwarded {
     ) -> OutputReader {
         let (pieces, receiver) = mpsc::channel(1);
         // The task ends when its reader is dropped.
-        tokio::spawn(async move {
+        background::Isolated.spawn("forwarded output", async move {
             tokio::select! {
                 _ = self.read_filled(ask_again, request, reader, &pieces) => {}
                 () = pieces.closed() => {}

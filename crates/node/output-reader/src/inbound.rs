@@ -82,7 +82,9 @@ impl Inbound {
                 Some(ToControl { kind: Some(to_control::Kind::Tails(tails)) }) => {
                     let replicator = self.replicator.clone();
                     let node = self.session.node();
-                    self.storing.spawn(async move { replicator.keep(node, tails).await });
+                    background::Isolated.spawn_in(&mut self.storing, "tail storage", async move {
+                        replicator.keep(node, tails).await
+                    });
                 }
                 Some(message) if may_overtake(&message, &self.held) => {
                     return Some(message);

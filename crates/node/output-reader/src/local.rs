@@ -70,7 +70,7 @@ impl LocalOutput {
             caught_up_reported: false,
         };
         // The task ends when its reader is dropped.
-        tokio::spawn(async move {
+        background::Isolated.spawn("local output", async move {
             if let Err(error) = reader.run(live.unwrap_or_default()).await {
                 let _ = sender.send(Err(error)).await; // The reader may have been dropped.
             }

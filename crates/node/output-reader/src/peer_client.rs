@@ -49,7 +49,7 @@ impl ControlPeers for PeerClient {
         let dialer = self.dialer.clone();
         let request = request.clone();
         // Ends when the reader is dropped, or with the connection.
-        tokio::spawn(async move {
+        background::Isolated.spawn("peer output", async move {
             let end = tokio::select! {
                 end = forward_output(&dialer, leader, node, request, &sender) => end,
                 () = sender.closed() => return,
@@ -72,7 +72,7 @@ impl ControlPeers for PeerClient {
             let dialer = self.dialer.clone();
             let request = request.clone();
             let sender = sender.clone();
-            tokio::spawn(async move {
+            background::Isolated.spawn("peer tails", async move {
                 tokio::select! {
                     () = forward_tails(&dialer, other, request, &sender) => {}
                     () = sender.closed() => {}
@@ -91,7 +91,7 @@ impl ControlPeers for PeerClient {
         for other in self.contacts.others() {
             let dialer = self.dialer.clone();
             let tails = tails.clone();
-            calls.spawn(async move {
+            background::Isolated.spawn_in(&mut calls, "tail copy", async move {
                 let tails = Tails::clone(&tails);
                 if let Err(error) = dialer.keep_tails(other, node, tails, KEEP_TIMEOUT).await {
                     tracing::debug!(target: crate::LOG_TARGET, %error, "tails of output are not kept there");

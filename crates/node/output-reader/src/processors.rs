@@ -57,7 +57,7 @@ pub(crate) fn read(
         has_stream: request.streams.includes(1),
         pieces,
     };
-    tokio::spawn(async move {
+    background::Isolated.spawn("processor output", async move {
         if let Err(error) = reading.all(request).await {
             let _ = reading.pieces.send(Err(error)).await;
         }

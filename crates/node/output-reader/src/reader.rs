@@ -59,7 +59,7 @@ impl OutputReader {
         if follow {
             let caught_up = Piece { chunks: Vec::new(), caught_up: true };
             let _ = sender.try_send(Ok(caught_up)); // The channel has capacity for one.
-            tokio::spawn(async move { sender.closed().await });
+            background::Isolated.spawn("empty output", async move { sender.closed().await });
         }
         OutputReader::new(pieces)
     }

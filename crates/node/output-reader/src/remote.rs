@@ -263,7 +263,8 @@ fn interrupt_readers(session: Option<Session>) {
         let pieces = reader.pieces;
         if let Err(mpsc::error::TrySendError::Full(error)) = pieces.try_send(Err(error)) {
             // The buffer is full: deliver the error once the reader has caught up.
-            tokio::spawn(async move { pieces.send(error).await });
+            background::Isolated
+                .spawn("read interruption", async move { pieces.send(error).await });
         }
     }
 }

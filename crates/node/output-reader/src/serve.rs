@@ -125,7 +125,7 @@ impl OutputServer {
         let mut reader = self.local.read(request);
         let out = self.out.clone();
         let limit = credit.clone();
-        let task = tokio::spawn(async move {
+        let task = background::Isolated.spawn("served output", async move {
             loop {
                 limit.wait_available().await;
                 let piece = reader.next().await;
@@ -165,7 +165,9 @@ impl OutputServer {
         let out = self.out.clone();
         // The number of these tasks is bounded, since control nodes wait for the refusal before
         // they retry.
-        tokio::spawn(async move { out.send(message(number, Some(Err(error)))).await });
+        background::Isolated.spawn("read refusal", async move {
+            out.send(message(number, Some(Err(error)))).await
+        });
         more.then_some(ReadState::Refused)
     }
 }

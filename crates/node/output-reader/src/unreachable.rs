@@ -46,7 +46,7 @@ pub(crate) fn read(
     mut request: ReadRequest,
 ) -> OutputReader {
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
-    tokio::spawn(async move {
+    background::Isolated.spawn("stored output", async move {
         if let Some(forwarded) = forwarded {
             let ended = request.ended.iter().map(|ended| ended.attempt);
             let attempts = ended.chain(unreachable.running.iter().copied()).collect();

@@ -75,7 +75,7 @@ impl Listener {
         let mut serve_on = |threads: &Handle| {
             let (connections, incoming) = mpsc::channel(16);
             let serving = adapter::serve(ReceiverStream::new(incoming), cluster, service.clone());
-            tasks.push(threads.spawn(async move {
+            tasks.push(background::Lasting.spawn_on(threads, "peer server", async move {
                 if let Err(error) = serving.await {
                     tracing::error!(%error, "peers are not served any more");
                 }
@@ -97,7 +97,11 @@ impl Listener {
             urgent: serve_on(&for_journal),
             for_journal,
         };
-        tasks.push(for_peers.spawn(Arc::new(accepting).run(socket)));
+        tasks.push(background::Lasting.spawn_on(
+            for_peers,
+            "peer listener",
+            Arc::new(accepting).run(socket),
+        ));
         Ok(Listener { local_addr, closing, refusals, tasks })
     }
 
@@ -168,7 +172,8 @@ impl Acceptor {
                 self.refuse(remote, "too many connections".to_owned());
                 continue;
             };
-            tokio::spawn(self.clone().admit(stream, remote, one, handshake));
+            background::Isolated
+                .spawn("peer handshake", self.clone().admit(stream, remote, one, handshake));
         }
     }
 

@@ -12,6 +12,7 @@ use model::NodeId;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::{RaftStreamAnswer, RaftStreamMessage};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::task::JoinError;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
@@ -42,8 +43,14 @@ impl RaftStream {
         let calls = Arc::<Mutex<PendingCalls>>::default();
         let room = Arc::new(Semaphore::new(UNANSWERED_MAX));
         let raft_stream = RaftStream { messages, room, calls: calls.clone() };
-        tokio::spawn(async move {
-            let ended = listen(node, client, outbound, &calls).await;
+
+        let pending = calls.clone();
+        let listening = background::Isolated
+            .spawn("raft stream", async move { listen(node, client, outbound, &pending).await });
+        // The stream must count as ended after a panic too, or no new one would be opened.
+        background::Isolated.spawn("raft stream end", async move {
+            let failed = |error: JoinError| CallError::Unreachable { node, why: error.to_string() };
+            let ended = listening.await.unwrap_or_else(failed);
             let mut calls = lock(&calls);
             calls.ended = Some(ended);
             calls.waiting.clear();

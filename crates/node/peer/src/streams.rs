@@ -65,7 +65,7 @@ where
     let (mut end, ended) = oneshot::channel();
     // The task belongs to the response stream: dropping that also drops `ended`, which the task notices.
     let serving = serve(sender);
-    tokio::spawn(async move {
+    background::Isolated.spawn("peer stream", async move {
         let ended = tokio::select! {
             ended = serving => ended,
             () = end.closed() => return,

@@ -71,7 +71,7 @@ impl Etcd {
                     ) => {}
                 written => written?,
             }
-            tokio::spawn(run(shared.clone(), proposed, file.clone()));
+            background::Essential.spawn("etcd health", run(shared.clone(), proposed, file.clone()));
         }
 
         driver::note(&shared, &look);
@@ -154,7 +154,8 @@ impl Etcd {
 
 /// Runs the driver. If that panics, the journal is dead.
 async fn run(shared: Arc<Shared>, proposals: mpsc::Receiver<Proposal>, file: SeenFile) {
-    let driver = tokio::spawn(Driver::new(shared.clone(), proposals).run(file));
+    let driver = background::Essential
+        .spawn("etcd writer", Driver::new(shared.clone(), proposals).run(file));
     tokio::select! {
         ended = driver => if let Err(error) = ended {
             shared.kill(&format!("the task that writes to etcd has failed: {error}"));
@@ -245,7 +246,7 @@ impl Journal for Etcd {
                 reason: reason.into(),
             };
             let shared = self.shared.clone();
-            let made = tokio::spawn(async move {
+            let made = background::Isolated.spawn("compaction", async move {
                 let _in_progress = in_progress;
                 tokio::select! {
                     reason = shared.dead() => Err(JournalError::Dead { reason }),

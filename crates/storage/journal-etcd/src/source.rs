@@ -26,7 +26,7 @@ impl EntrySource for Shared {
     }
 
     fn load(self: Arc<Self>, from: Index, to: Index, prefer_snapshot: bool) -> Loading {
-        tokio::spawn(async move {
+        background::Essential.spawn("journal read", async move {
             let loaded = tokio::select! {
                 _ = self.dead() => return None,
                 loaded = load(&self, from, to, prefer_snapshot) => loaded,

@@ -22,7 +22,7 @@ impl Blocking {
     ) -> JoinHandle<T> {
         match self {
             Self::OnThreads => tokio::task::spawn_blocking(work),
-            Self::InPlace => tokio::spawn(async move { work() }),
+            Self::InPlace => background::Isolated.spawn("blocking work", async move { work() }),
         }
     }
 }

@@ -157,7 +157,7 @@ impl EntrySource for Shared {
     }
 
     fn load(self: Arc<Self>, from: Index, to: Index, prefer_snapshot: bool) -> Loading {
-        tokio::spawn(async move {
+        background::Essential.spawn("journal read", async move {
             let entries = self.recent(from, to).map(LoadResult::Entries);
             let snapshot = self.log().snapshots.last().cloned().map(|(index, leader, content)| {
                 let reader = SnapshotReader::new(io::Cursor::new(content));

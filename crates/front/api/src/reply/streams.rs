@@ -61,7 +61,7 @@ where
 {
     let (sender, receiver) = mpsc::channel(QUEUED_MAX);
     let work = work(ResponseSender(sender.clone()));
-    tokio::spawn(async move {
+    background::Isolated.spawn("response stream", async move {
         tokio::select! {
             done = work => if let Err(status) = done {
                 // If the client has disconnected, nobody receives it.

@@ -103,8 +103,8 @@ impl Tls {
             pins,
             last_warning: String::new(),
         };
-        let thread = std::thread::Builder::new().name("certificate".to_owned());
-        let thread = thread.spawn(move || renewer.run(|pause| ended.recv_timeout(pause)));
+        let thread = background::Essential
+            .spawn_thread("certificate", move || renewer.run(|pause| ended.recv_timeout(pause)));
         let thread = thread.map_err(|error| Failure::new(format!("cannot start: {error}")))?;
         Ok(Some(Tls { certificate, _end: end, _thread: thread }))
     }

@@ -85,7 +85,7 @@ impl Link {
     ) -> Link {
         let (sender, mut frames) = unbounded_channel();
         let order = encode(to_step::Kind::Order(order));
-        tokio::spawn(async move {
+        background::Isolated.spawn("step link", async move {
             let begun = Instant::now();
             let mut pauses = PAUSES;
             let why = loop {

@@ -5,12 +5,12 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
+use background::AbortOnDrop;
 use client::Client;
 use model::TaskState;
 use model::words::shell_line;
 use proto::api::{Reason, Why, WhyRequest};
 use tokio::sync::mpsc::{self, Receiver};
-use tokio::task::JoinHandle;
 
 use crate::show::out;
 use crate::show::table::printable;
@@ -28,13 +28,7 @@ pub(crate) struct QueueReporter {
 
 struct Source {
     words: Receiver<String>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Source {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    _task: AbortOnDrop,
 }
 
 impl QueueReporter {
@@ -51,7 +45,7 @@ impl QueueReporter {
         let (sender, words) = mpsc::channel(1);
         let mut rpc = client.rpc.clone();
         let id = id.to_owned();
-        let task = tokio::spawn(async move {
+        let task = background::Isolated.spawn("queue reporter", async move {
             let mut pause = FIRST_AFTER;
             let mut last_kind = None;
             loop {
@@ -69,7 +63,7 @@ impl QueueReporter {
                 }
             }
         });
-        self.source = Some(Source { words, task });
+        self.source = Some(Source { words, _task: AbortOnDrop(task) });
     }
 
     /// Runs `work`, printing messages meanwhile.

@@ -36,7 +36,7 @@ impl ItemAttacher {
     /// Starts the task that reads items. It ends with the session, from either side.
     pub(crate) fn start(lists: Arc<ItemLists>, worker: mpsc::UnboundedSender<ToWorker>) -> Self {
         let (queue, messages) = mpsc::unbounded_channel();
-        tokio::spawn(attach(lists, messages, worker.clone()));
+        background::Essential.spawn("item attacher", attach(lists, messages, worker.clone()));
         ItemAttacher { worker, queue, in_queue: Arc::default() }
     }
 

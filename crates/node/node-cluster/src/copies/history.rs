@@ -65,7 +65,7 @@ impl HistoryCopier {
         let history = self.history.clone();
         let dialer = self.dialer.clone();
         let contacts = self.contacts.clone();
-        self.runtime.spawn(async move {
+        background::Essential.spawn_on(&self.runtime, "history copy", async move {
             let copied = fetch(&history, &dialer, &contacts, through).await;
             done(copied).await;
         });

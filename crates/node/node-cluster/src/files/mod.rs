@@ -61,7 +61,11 @@ fn wait<T: Send + 'static>(
     future: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, Error> {
     let (done, result) = mpsc::channel();
-    runtime.spawn(async move { _ = done.send(future.await) });
+    background::Isolated.spawn_on(
+        runtime,
+        "file transfer",
+        async move { _ = done.send(future.await) },
+    );
     result.recv().map_err(|_| Error::Unavailable("the node stops".to_owned()))
 }
 

@@ -80,7 +80,11 @@ impl Rounds {
                     connections.open(&call);
                     (Lane::Bulk, connections.dialer.clone())
                 };
-                calls.spawn(exchange(self.this_node.clone(), lane, dialer, call));
+                background::Isolated.spawn_in(
+                    &mut calls,
+                    "gossip call",
+                    exchange(self.this_node.clone(), lane, dialer, call),
+                );
             }
 
             if listeners != stored {

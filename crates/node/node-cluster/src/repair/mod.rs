@@ -102,7 +102,11 @@ impl Repair {
                 followed.entry(node).or_insert_with(|| {
                     let source = Source { node_id: node.to_bytes(), ..Source::default() };
                     self.progress().sources.insert(node, source);
-                    tasks.spawn(self.clone().follow(node))
+                    background::Lasting.spawn_in(
+                        &mut tasks,
+                        "repair source",
+                        self.clone().follow(node),
+                    )
                 });
             }
             for (node, task) in followed.extract_if(.., |node, _| !others.contains(node)) {

@@ -76,7 +76,7 @@ impl EntryReader {
         wanted: Wanted,
     ) -> EntryReader {
         let (sender, pieces) = mpsc::channel(1);
-        runtime.spawn(async move {
+        background::Isolated.spawn_on(runtime, "repair stream", async move {
             let mut stream = match dialer.copy(node, wanted).await {
                 Ok(stream) => stream,
                 Err(error) => {

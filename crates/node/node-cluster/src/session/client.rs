@@ -99,7 +99,8 @@ impl SessionClient {
     /// Starts the task that keeps a session open for the worker `node`, until it is dropped.
     pub fn start(node: NodeId, endpoints: ControlEndpoints) -> (WorkerSession, JoinHandle<()>) {
         let (out, events) = mpsc::channel(EVENTS_MAX);
-        (WorkerSession::new(events), tokio::spawn(SessionClient { node, endpoints, out }.run()))
+        let client = SessionClient { node, endpoints, out };
+        (WorkerSession::new(events), background::Essential.spawn("session client", client.run()))
     }
 
     /// Runs until the receiver of the events is gone.

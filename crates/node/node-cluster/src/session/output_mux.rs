@@ -24,7 +24,7 @@ impl OutputMux {
         let (output, pieces) = mpsc::channel(OUTPUT_MAX);
         let (out, merged) = mpsc::channel(MESSAGES_MAX);
         let mut outbound = Outbound::new(messages, pieces, local.store.clone());
-        tokio::spawn(async move {
+        background::Isolated.spawn("session output", async move {
             loop {
                 let message = tokio::select! {
                     message = outbound.next() => message,

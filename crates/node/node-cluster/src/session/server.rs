@@ -306,7 +306,8 @@ impl Drop for OpenSession {
         };
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let control = self.control.clone();
-            runtime.spawn(async move { control.send(closed).await });
+            background::Isolated
+                .spawn_on(&runtime, "session end", async move { control.send(closed).await });
         }
     }
 }

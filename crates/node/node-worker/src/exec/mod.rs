@@ -79,7 +79,7 @@ impl LocalExecs {
         let way = self.way.clone();
         let permit = room.clone().try_acquire_owned().ok();
 
-        tokio::spawn(async move {
+        background::Isolated.spawn("exec", async move {
             let Some(ends) = way.connect(&open).await else { return };
             let output = ends.1.clone();
             if let Err(error) = serve(attempt, open, permit, ends).await {
@@ -136,7 +136,7 @@ impl Way {
                 |error| tracing::warn!(%error, "the client of a command cannot be reached"),
             )
             .ok()?;
-        tokio::spawn(async move {
+        background::Isolated.spawn("exec input", async move {
             // The call must stay open until the last output has been taken.
             while let Some(Ok(input)) = inputs.next().await {
                 let _ = to_command.send(input).await;

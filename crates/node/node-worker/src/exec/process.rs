@@ -33,7 +33,7 @@ pub(super) async fn run(order: ExecOrder, ends: Ends) -> io::Result<()> {
     let mut child = command.stdin(other.try_clone()?).stdout(other).spawn()?;
     drop(command);
     let passed = pass(own, frame::encode(&order), ends).await;
-    tokio::spawn(async move {
+    background::Isolated.spawn("exec cleanup", async move {
         tokio::time::sleep(EXIT_TIMEOUT).await;
         let _ = child.kill();
         let _ = tokio::task::spawn_blocking(move || child.wait()).await;

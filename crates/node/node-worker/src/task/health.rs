@@ -11,7 +11,7 @@ const LINE_CHARS_MAX: usize = 200;
 pub fn watch(command: HookConfig) -> watch::Receiver<String> {
     let (sender, mut failures) = watch::channel("its health command has not ended yet".to_owned());
     failures.mark_changed();
-    tokio::spawn(async move {
+    background::Lasting.spawn("health command", async move {
         let mut ticks = tokio::time::interval(command.timeout);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

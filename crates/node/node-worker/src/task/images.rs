@@ -75,7 +75,7 @@ impl Images {
             turns: Mutex::default(),
             progress: watch::Sender::default(),
         });
-        tokio::spawn(upkeep(Arc::downgrade(&images), state, node));
+        background::Lasting.spawn("images upkeep", upkeep(Arc::downgrade(&images), state, node));
         images
     }
 

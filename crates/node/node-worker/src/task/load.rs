@@ -26,7 +26,7 @@ struct Ticks {
 /// Measures until the receiver is dropped.
 pub fn watch(data_dir: PathBuf) -> watch::Receiver<Load> {
     let (sender, loads) = watch::channel(Load::default());
-    tokio::spawn(async move {
+    background::Lasting.spawn("load", async move {
         let mut before = ticks();
         let mut interval = INTERVALS.0;
         let mut same = SAME_MAX;

@@ -85,12 +85,11 @@ impl Signals {
 /// Starts the task. When it ends, the reason is recorded unless there is one already.
 pub fn spawn<C: Connector>(task: Task<C>, stopped: watch::Sender<Option<StopReason>>) {
     let down = task.signals.down.clone();
-    tokio::spawn(async move {
-        let end = match tokio::spawn(task.run()).await {
-            Ok(Ok(())) if *down.borrow() => StopReason::Down,
-            Ok(Ok(())) => return, // The control part ended first and has recorded the reason.
-            Ok(Err(reason)) => StopReason::Failed(reason),
-            Err(error) => StopReason::Failed(format!("the worker part failed: {error}")),
+    background::Lasting.spawn("worker part", async move {
+        let end = match task.run().await {
+            Ok(()) if *down.borrow() => StopReason::Down,
+            Ok(()) => return, // The control part ended first and has recorded the reason.
+            Err(reason) => StopReason::Failed(reason),
         };
         node_base::stopping::stop(&stopped, end);
     });

@@ -229,7 +229,7 @@ impl Staging {
     fn watch_dumps(&mut self, attempt: Attempt) {
         let Some(turn) = self.turn(attempt, &self.ends) else { return };
         let mut task = JoinSet::new();
-        task.spawn(turn.store_dumps());
+        background::Essential.spawn_in(&mut task, "dumps", turn.store_dumps());
         self.dumped.insert(attempt, task);
     }
 
@@ -293,7 +293,7 @@ impl Staging {
                 .and_then(|secret| String::from_utf8(secret.value).ok()),
         });
 
-        self.work.spawn(async move {
+        background::Essential.spawn_in(&mut self.work, "staging", async move {
             let mut staged = Staged { attempt: Some(attempt), criu, ..Staged::default() };
             // An attempt that waited here would keep its room from the tasks of others.
             match users.find(&stage.run_as).await {
@@ -341,7 +341,7 @@ impl Staging {
         let Some(turn) = turn else { return Some(ended) };
         self.collecting.insert(turn.attempt);
         self.dumped.remove(&turn.attempt);
-        self.work.spawn(async move {
+        background::Essential.spawn_in(&mut self.work, "artifacts", async move {
             if let Some(outcome) = &mut ended.outcome {
                 turn.collect(outcome).await;
             }
@@ -373,10 +373,13 @@ impl Staging {
         self.attempts.remove(&attempt);
         self.wanted.remove(&attempt);
         self.dumped.remove(&attempt);
-        tokio::spawn(turn.run(|directories, attempt| {
-            directories.remove(attempt);
-            Ok(())
-        }));
+        background::Isolated.spawn(
+            "directory removal",
+            turn.run(|directories, attempt| {
+                directories.remove(attempt);
+                Ok(())
+            }),
+        );
     }
 }
 

@@ -86,7 +86,11 @@ impl Alerts {
                 last_id = webhook.id;
                 let queue = queues.entry(receiver(&webhook)).or_default();
                 if queue.is_empty() {
-                    deliveries.spawn(self.clone().deliver(webhook.clone()));
+                    background::Essential.spawn_in(
+                        &mut deliveries,
+                        "alert delivery",
+                        self.clone().deliver(webhook.clone()),
+                    );
                 }
                 queue.push_back(webhook);
             }
@@ -97,7 +101,10 @@ impl Alerts {
                     let queue = queues.entry(key.clone()).or_default();
                     queue.pop_front();
                     match queue.front() {
-                        Some(next) => _ = deliveries.spawn(self.clone().deliver(next.clone())),
+                        Some(next) => {
+                            let delivery = self.clone().deliver(next.clone());
+                            background::Essential.spawn_in(&mut deliveries, "alert delivery", delivery);
+                        }
                         None => _ = queues.remove(&key),
                     }
                 }

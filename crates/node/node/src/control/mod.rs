@@ -320,7 +320,7 @@ impl Task {
         let own_inputs = self.own_inputs.clone();
         let metrics = self.metrics.clone();
         metrics.leases.confirmations.inc();
-        tokio::spawn(async move {
+        background::Essential.spawn("confirmation", async move {
             let is_leader = journal.barrier().await.is_ok();
             if !is_leader {
                 metrics.leases.confirmation_failures.inc();
@@ -335,7 +335,7 @@ impl Task {
         let metrics = self.metrics.clone();
         let bytes = record.len() as u64;
 
-        tokio::spawn(async move {
+        background::Essential.spawn("proposal", async move {
             let begun = Instant::now();
             let retry = match journal.propose(leader, record).await {
                 Ok(_) => {

@@ -3,8 +3,6 @@
 //! Each has its own thread, so that none delays the control part. If one of them ends the node
 //! stops, and the reason must be recorded.
 
-use std::panic::AssertUnwindSafe;
-
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -32,18 +30,11 @@ fn spawn_planner(
     plans: mpsc::Receiver<control::PlanRequest>,
 ) -> Result<(), StartError> {
     let done = parts.inputs.clone();
-    let failed = parts.stopped.clone();
     let measured = parts.metrics.clone();
     let told = parts.traces.clone();
     let runtime = Handle::current();
     thread("planner", move || {
-        let plan = AssertUnwindSafe(|| {
-            let plans = control::planner(plans, done, &measured.placement, told.as_deref());
-            runtime.block_on(plans);
-        });
-        if std::panic::catch_unwind(plan).is_err() {
-            stop(&failed, StopReason::Failed("placement failed".to_owned()));
-        }
+        runtime.block_on(control::planner(plans, done, &measured.placement, told.as_deref()));
     })?;
     Ok(())
 }
@@ -73,10 +64,8 @@ fn spawn_publisher(
             Err(failed) => stop(&stopped, publishing_failed(&failed)),
         }
         publisher.history_writer.stop();
-        // The writer has recorded its reason, unless it panicked.
-        if history_writer.join().is_err() {
-            stop(&stopped, StopReason::Failed("the history writer failed".to_owned()));
-        }
+        // If the writer has failed, that is recorded already.
+        let _ = history_writer.join();
     })
 }
 
@@ -97,9 +86,9 @@ pub(super) fn history_failed(error: &history::Error) -> StopReason {
     StopReason::Failed(format!("{error}{}{hint}", source.unwrap_or_default()))
 }
 
-fn thread<T: Send + 'static>(
-    name: &str,
-    body: impl FnOnce() -> T + Send + 'static,
-) -> Result<std::thread::JoinHandle<T>, StartError> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(body).map_err(StartError::Thread)
+fn thread(
+    name: &'static str,
+    body: impl FnOnce() + Send + 'static,
+) -> Result<std::thread::JoinHandle<()>, StartError> {
+    background::Lasting.spawn_thread(name, body).map_err(StartError::Thread)
 }

@@ -35,7 +35,6 @@ use node_base::info::Info;
 use node_base::metrics::{Gauges, Metrics};
 use node_base::secrets::Secrets;
 use node_base::stopping::StopReason;
-use node_base::stopping::stop;
 use node_base::traces;
 use node_cluster::address::follow_task_host;
 use node_cluster::files::Needs;
@@ -144,7 +143,7 @@ pub(super) async fn start(
     spawn_upkeep(&config, &parts, info.node);
     spawn_files_upkeep(&parts);
     spawn_repair(&parts, publish);
-    spawn_until_stopped(&parts, crate::pools::run(parts.clone()));
+    spawn_until_stopped(&parts, "pools", crate::pools::run(parts.clone()));
     spawn_cluster(&config, data_dir, &parts, announcement());
     spawn_leader_hook(&config, &parts, &api);
     spawn_rescue(&parts, &handle, data_dir);
@@ -169,16 +168,24 @@ fn spawn_alerts_and_watches(
     api: &ApiAddress,
 ) {
     let alerts = Alerts::new(parts, handle.clone(), config.url(&api.best.borrow()));
-    spawn_until_stopped(parts, alerts.run(parts.journal.leadership()));
-    spawn_until_stopped(parts, troubles::run(parts.clone(), handle.clone(), config.lease_ms));
-    spawn_until_stopped(parts, crate::legacy_ticks::run(parts.clone()));
-    spawn_until_stopped(parts, Watches::new(parts, handle.clone()).run(parts.journal.leadership()));
+    spawn_until_stopped(parts, "alerts", alerts.run(parts.journal.leadership()));
+    spawn_until_stopped(
+        parts,
+        "troubles",
+        troubles::run(parts.clone(), handle.clone(), config.lease_ms),
+    );
+    spawn_until_stopped(parts, "legacy ticks", crate::legacy_ticks::run(parts.clone()));
+    spawn_until_stopped(
+        parts,
+        "watches",
+        Watches::new(parts, handle.clone()).run(parts.journal.leadership()),
+    );
 }
 
 fn spawn_access(parts: &Parts, handle: Handle) {
     let leadership = parts.journal.leadership();
     let age_clock = parts.stores.age_clock.clone();
-    spawn_until_stopped(parts, async move {
+    spawn_until_stopped(parts, "access", async move {
         let access = handle.access();
         tokio::join!(
             access.watch_authors(),
@@ -190,7 +197,11 @@ fn spawn_access(parts: &Parts, handle: Handle) {
 /// Only a journal in etcd can lose what this node still has.
 fn spawn_rescue(parts: &Arc<Parts>, handle: &Handle, data_dir: &DataDir) {
     if let Some(store) = parts.leader.store.clone() {
-        spawn_until_stopped(parts, rescue::run(store, handle.clone(), data_dir.path.clone()));
+        spawn_until_stopped(
+            parts,
+            "etcd rescue",
+            rescue::run(store, handle.clone(), data_dir.path.clone()),
+        );
     }
 }
 
@@ -214,7 +225,8 @@ async fn join_group(
     spawn_processors(parts);
     let leader = parts.leader.clone();
     let views = parts.views.clone();
-    tokio::spawn(announcement.find_leader(this_node.clone(), leader, views));
+    background::Essential
+        .spawn("leader search", announcement.find_leader(this_node.clone(), leader, views));
 
     // Other nodes that missed the new incarnation could form a majority of the old cluster and
     // continue it.
@@ -238,6 +250,7 @@ async fn join_group(
     let highest = highest.max(this_node.incarnation());
     spawn_until_stopped(
         parts,
+        "incarnation watch",
         watch_incarnation(this_node.clone(), highest, parts.stopped.clone()),
     );
     open_listener(config, parts, socket).await?;
@@ -250,7 +263,10 @@ fn spawn_processors(parts: &Parts) {
 
     let state = parts.peers.state.clone();
     let sessions = parts.peers.sessions.clone();
-    tokio::spawn(processors::Processors { state, sessions, logs }.run(parts.journal.leadership()));
+    background::Lasting.spawn(
+        "processors",
+        processors::Processors { state, sessions, logs }.run(parts.journal.leadership()),
+    );
 }
 
 fn warn_if_renamed(view: &View, node: NodeId, name: &str) {
@@ -307,12 +323,7 @@ pub(super) fn spawn_upkeep(config: &Config, parts: &Parts, node: NodeId) {
         control: parts.inputs.clone(),
         metrics: parts.metrics.clone(),
     };
-    let failed = parts.stopped.clone();
-    tokio::spawn(async move {
-        if let Err(error) = tokio::spawn(upkeep.run()).await {
-            stop(&failed, StopReason::Failed(format!("the upkeep failed: {error}")));
-        }
-    });
+    background::Lasting.spawn("upkeep", upkeep.run());
 }
 
 fn spawn_files_upkeep(parts: &Parts) {
@@ -323,11 +334,12 @@ fn spawn_files_upkeep(parts: &Parts) {
     };
     spawn_until_stopped(
         parts,
+        "files upkeep",
         parts.stores.files.clone().upkeep(Some(needs), parts.stores.age_clock.clone()),
     );
     let lists = parts.stores.lists.clone();
     let control = parts.inputs.clone();
-    spawn_until_stopped(parts, async move { lists.fetch_awaited(control).await });
+    spawn_until_stopped(parts, "awaited lists", async move { lists.fetch_awaited(control).await });
 }
 
 fn spawn_repair(parts: &Parts, publish: mpsc::WeakSender<Publish>) {
@@ -337,7 +349,7 @@ fn spawn_repair(parts: &Parts, publish: mpsc::WeakSender<Publish>) {
             let _ = publish.try_send(Publish::CopyHistory);
         }
     };
-    spawn_until_stopped(parts, parts.peers.copies.repair.clone().run(copy_history));
+    spawn_until_stopped(parts, "repair", parts.peers.copies.repair.clone().run(copy_history));
 }
 
 fn spawn_leader_hook(config: &Config, parts: &Parts, api: &ApiAddress) {
@@ -353,12 +365,17 @@ fn spawn_leader_hook(config: &Config, parts: &Parts, api: &ApiAddress) {
         clock: parts.peers.clock.clone(),
         failure: parts.peers.hook_failure.clone(),
     };
-    spawn_until_stopped(parts, hook.run());
+    spawn_until_stopped(parts, "leader hook", hook.run());
 }
 
-fn spawn_until_stopped(parts: &Parts, task: impl Future<Output = ()> + Send + 'static) {
+/// Starts a lasting task that must not act any more once the node has stopped.
+fn spawn_until_stopped(
+    parts: &Parts,
+    name: &'static str,
+    task: impl Future<Output = ()> + Send + 'static,
+) {
     let mut stopped = parts.stopped.subscribe();
-    tokio::spawn(async move {
+    background::Lasting.spawn(name, async move {
         tokio::select! {
             () = task => {}
             _ = stopped.wait_for(Option::is_some) => {}
@@ -376,8 +393,11 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, announcemen
         views: parts.views.clone(),
         has_others: this_node.identity.joined,
     };
-    tokio::spawn(follower.run());
-    tokio::spawn(announcement.run(parts.peers.committer.clone(), parts.views.clone()));
+    background::Lasting.spawn("member watcher", follower.run());
+    background::Lasting.spawn(
+        "announcement",
+        announcement.run(parts.peers.committer.clone(), parts.views.clone()),
+    );
     if let Some(journal) = parts.peers.consensus.clone() {
         let voters = VoterManager {
             node: this_node.node(),
@@ -386,9 +406,10 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, announcemen
             views: parts.views.clone(),
             voter_timeout: config.cluster_config.voter_timeout,
         };
-        tokio::spawn(voters.run());
+        background::Lasting.spawn("voters", voters.run());
     }
-    tokio::spawn(renewer(this_node, &config.cluster_config).run());
+    background::Lasting
+        .spawn("certificate renewal", renewer(this_node, &config.cluster_config).run());
 }
 
 fn announcement(config: &Config, parts: &Parts, api: &ApiAddress) -> Announcement {

@@ -33,7 +33,7 @@ pub(super) fn spawn(
     let search = search::run(this_node.clone(), session.clone());
     let rounds =
         Rounds { this_node, data_dir: data_dir.clone(), address: listener.address(), session };
-    tokio::spawn(async move {
+    background::Lasting.spawn("gossip", async move {
         let rounds = rounds.run(|| load::watch(data_dir));
         tokio::select! {
             _ = futures::future::join(rounds, search) => {}

@@ -40,7 +40,7 @@ pub(super) fn start(
         // Tells readers of output not to wait for this node.
         let silent = remote.silent(node);
         let endpoints = ControlEndpoints::Local(sessions.clone());
-        tokio::spawn(async move {
+        background::Essential.spawn("no-op worker", async move {
             run(worker, endpoints).await;
             drop(silent);
         });
@@ -69,20 +69,22 @@ pub(super) fn join(config: &Config, data_dir: &Path, life: u32) {
             let node = this_node.node();
             let address = watch::channel(String::new()).1;
 
-            tokio::spawn(refresh_contacts(
-                this_node.clone(),
-                name.clone(),
-                address.clone(),
-                session.clone(),
-            ));
+            background::Lasting.spawn(
+                "no-op contacts",
+                refresh_contacts(this_node.clone(), name.clone(), address.clone(), session.clone()),
+            );
             let rounds = Rounds { this_node, data_dir: dir.path.clone(), address, session };
-            tokio::spawn(rounds.run(|| watch::channel(Load::default()).1));
-            tokio::spawn(run(reactor::worker::Config { node, name, ..like.clone() }, endpoints));
+            background::Lasting
+                .spawn("no-op gossip", rounds.run(|| watch::channel(Load::default()).1));
+            background::Essential.spawn(
+                "no-op worker",
+                run(reactor::worker::Config { node, name, ..like.clone() }, endpoints),
+            );
         }
         Ok::<(), StartError>(())
     };
 
-    tokio::spawn(async move {
+    background::Essential.spawn("no-op joins", async move {
         if let Err(error) = all.await {
             tracing::warn!(%error, "a no-op worker cannot join");
         }

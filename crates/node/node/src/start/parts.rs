@@ -271,7 +271,7 @@ fn spawn_health_monitor(
         views: views.clone(),
         report,
     };
-    tokio::spawn(monitor.run());
+    background::Lasting.spawn("health monitor", monitor.run());
     (health, callers)
 }
 
@@ -378,16 +378,13 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, cl
             control: parts.inputs.clone(),
             views: parts.views.clone(),
         };
-        tokio::spawn(candidates.run());
+        background::Lasting.spawn("candidates", candidates.run());
     }
 
     let control = control.with_clock(clock);
     let stopped = parts.stopped.clone();
-    tokio::spawn(async move {
-        let reason = match tokio::spawn(control.run()).await {
-            Ok(reason) => reason,
-            Err(error) => format!("the control part failed: {error}"),
-        };
+    background::Lasting.spawn("control part", async move {
+        let reason = control.run().await;
         stop(&stopped, StopReason::Failed(reason));
     });
 }

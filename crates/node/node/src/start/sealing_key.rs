@@ -24,7 +24,8 @@ pub(super) async fn choose(this_node: &Arc<NodeIdentity>, secrets: &Arc<Secrets>
     tracing::warn!(
         "another control node lacks the last key in `secrets.key`, so secrets are encrypted with an older one; add the key there and restart that node"
     );
-    tokio::spawn(wait_until_shared(this_node.clone(), Arc::downgrade(secrets)));
+    background::Essential
+        .spawn("sealing key", wait_until_shared(this_node.clone(), Arc::downgrade(secrets)));
 }
 
 async fn wait_until_shared(this_node: Arc<NodeIdentity>, secrets: Weak<Secrets>) {

@@ -25,7 +25,7 @@ pub(super) fn spawn_shutdown(
     closed: watch::Sender<bool>,
     stopped: Option<watch::Sender<Option<StopReason>>>,
 ) {
-    tokio::spawn(async move {
+    background::Essential.spawn("shutdown", async move {
         if down.wait_for(|down| *down).await.is_err() {
             return;
         }
@@ -62,7 +62,7 @@ pub(super) fn spawn_removal_watch(
     stopped: watch::Sender<Option<StopReason>>,
 ) -> JoinHandle<()> {
     let this_node = this_node.clone();
-    tokio::spawn(async move {
+    background::Lasting.spawn("removal watch", async move {
         let mut ended = stopped.subscribe();
         tokio::select! {
             () = this_node.credentials.removed() => stop(&stopped, StopReason::Failed(REMOVED.to_owned())),

@@ -217,16 +217,17 @@ fn config(setup: &Setup) -> Config {
 fn spawn_tasks(background: BackgroundTasks, parts: &Parts) {
     let BackgroundTasks { publisher, mut inbox, history_thread, plans } = background;
     let stopped = parts.stopped.clone();
-    tokio::spawn(async move {
+    background::Lasting.spawn("publisher", async move {
         if let Err(failed) = publisher.run(&mut inbox).await {
             stop(&stopped, publishing_failed(&failed));
         }
     });
     let inputs = parts.inputs.clone();
     let metrics = parts.metrics.clone();
-    tokio::spawn(async move { planner(plans, inputs, &metrics.placement, None).await });
+    background::Lasting
+        .spawn("planner", async move { planner(plans, inputs, &metrics.placement, None).await });
     let stopped = parts.stopped.clone();
-    tokio::spawn(async move {
+    background::Lasting.spawn("history", async move {
         if let Err(error) = history_thread.run_as_task().await {
             stop(&stopped, history_failed(&error));
         }

@@ -122,15 +122,19 @@ pub(super) async fn start(
         removal_watch,
         session_client,
         gossip::spawn(this_node.clone(), &data_dir.path, &peer_listener, session, stopped.clone()),
-        tokio::spawn(renewer(&this_node, &config.cluster_config).run()),
-        tokio::spawn(files.upkeep(None, age_clock.clone())),
-        tokio::spawn(refresh),
-        tokio::spawn(prune(output, this_node.clone(), config.storage.output_bytes, age_clock)),
+        background::Lasting
+            .spawn("certificate renewal", renewer(&this_node, &config.cluster_config).run()),
+        background::Lasting.spawn("files upkeep", files.upkeep(None, age_clock.clone())),
+        background::Lasting.spawn("contacts", refresh),
+        background::Lasting.spawn(
+            "output pruning",
+            prune(output, this_node.clone(), config.storage.output_bytes, age_clock),
+        ),
     ];
     if let Some(limit) = config.exit_when_alone {
         let ending =
             super::alone::end_after(limit, registered.clone(), running.clone(), down.clone());
-        tasks.push(tokio::spawn(ending));
+        tasks.push(background::Essential.spawn("exit when alone", ending));
     }
 
     let handle = WorkerHandle {

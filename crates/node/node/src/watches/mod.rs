@@ -71,7 +71,11 @@ impl Watches {
                 let Some(due_ms) = due_ms else { continue };
                 if due_ms <= now_ms {
                     busy.insert(id.clone());
-                    looks.spawn(self.clone().look(id.clone()));
+                    background::Essential.spawn_in(
+                        &mut looks,
+                        "watch check",
+                        self.clone().look(id.clone()),
+                    );
                 } else if next_ms.is_none_or(|next_ms| due_ms < next_ms) {
                     next_ms = Some(due_ms);
                 }

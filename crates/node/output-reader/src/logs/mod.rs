@@ -84,7 +84,7 @@ pub fn start(context: ReaderContext, resolved: Resolved, options: LogsRequest) -
     let merged =
         selected > 1 || (resolved.indices.is_none() && resolved.tasks.iter().any(fans_out));
     let reader = Reader::new(context, resolved, options, sender.clone());
-    tokio::spawn(async move {
+    background::Isolated.spawn("logs", async move {
         if let Err(refused) = reader.run().await {
             let _ = sender.send(Err(refused)).await; // The client may have disconnected.
         }

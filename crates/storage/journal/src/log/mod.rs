@@ -92,13 +92,13 @@ impl Log {
         );
         let wakeup = Arc::new(Notify::new());
         let thread = match disk.blocking() {
-            Blocking::OnThreads => std::thread::Builder::new()
-                .name("journal-writer".to_owned())
-                .spawn(move || writer.run(queue))
+            Blocking::OnThreads => background::Essential
+                .spawn_thread("journal-writer", move || writer.run(queue))
                 .map(Some)
                 .map_err(OpenError::Thread)?,
             Blocking::InPlace => {
-                tokio::spawn(writer.run_in_place(queue, wakeup.clone()));
+                background::Essential
+                    .spawn("journal-writer", writer.run_in_place(queue, wakeup.clone()));
                 None
             }
         };

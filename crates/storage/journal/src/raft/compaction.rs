@@ -39,7 +39,9 @@ impl Compactions {
         if upto <= newest || upto > committed {
             return Err(JournalError::CompactionOutside { requested: upto, newest, committed });
         }
-        let made = tokio::spawn(self.clone().run(upto, snapshot, in_progress)).await;
+        let made = background::Isolated
+            .spawn("compaction", self.clone().run(upto, snapshot, in_progress))
+            .await;
         let made = made.map_err(|error| failed(upto, error.to_string()))?;
         if let Err(error @ JournalError::Compaction { .. }) = &made {
             self.alive()?;

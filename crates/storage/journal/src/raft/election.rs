@@ -201,7 +201,7 @@ impl Elections {
             let target = Member::decode(number, address);
             let link = self.core.link.clone();
             let deadline = self.core.link.timing.election_min;
-            pre_votes.spawn(async move {
+            background::Isolated.spawn_in(&mut pre_votes, "pre-vote", async move {
                 (number, link.call(target, &Message::PreVote(pre_vote), deadline).await)
             });
         }

@@ -174,7 +174,7 @@ impl Raft {
         }
         // Wait for an answer of the core, so that it runs before the membership is read.
         journal.core.raft.is_initialized().await.map_err(|error| refused(&error))?;
-        tokio::spawn(journal.elections.clone().run());
+        background::Essential.spawn("elections", journal.elections.clone().run());
         Ok(journal)
     }
 
@@ -322,7 +322,11 @@ impl Drop for Raft {
         if !self.ended.load(Ordering::Relaxed)
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
-            runtime.spawn(end(self.compactions.clone()));
+            background::Isolated.spawn_on(
+                &runtime,
+                "journal shutdown",
+                end(self.compactions.clone()),
+            );
         }
     }
 }

@@ -59,7 +59,7 @@ impl Core {
             failure: log.failure(),
             applied,
         };
-        tokio::spawn(watcher.run());
+        background::Essential.spawn("leadership", watcher.run());
         Ok(Self { raft, log, snapshots, shared, link })
     }
 }

@@ -178,7 +178,7 @@ async fn accept(listener: TcpListener, client: Client, start: ForwardStart) -> F
         };
         let client = client.clone();
         let start = start.clone();
-        tokio::spawn(async move {
+        background::Isolated.spawn("forwarded connection", async move {
             if let Err(failure) = serve(stream, &client, start).await {
                 out::note(printable(&failure.message));
             }

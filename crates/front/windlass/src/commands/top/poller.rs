@@ -55,7 +55,7 @@ impl NodePoller {
         let mut client = self.client.clone();
         let sender = self.sender.clone();
         let filter = RunFilter { owner: self.owner.clone(), ..RunFilter::default() };
-        self.poll = Some(tokio::spawn(async move {
+        self.poll = Some(background::Isolated.spawn("poll", async move {
             let input = match poll(&mut client, filter, run).await {
                 Ok(poll) => Input::Polled(Box::new(poll)),
                 Err(status) => Input::Lost(client.failure("look", &status).message),
@@ -70,7 +70,7 @@ impl NodePoller {
 
         let mut client = self.client.clone();
         let sender = self.sender.clone();
-        self.follow = Some(tokio::spawn(async move {
+        self.follow = Some(background::Isolated.spawn("output", async move {
             let request = LogsRequest { id: id.clone(), follow: true, ..LogsRequest::default() };
             let ended = match client.rpc.logs(request).await {
                 Err(status) => Err(status),
@@ -104,7 +104,7 @@ impl NodePoller {
     fn cancel(&self, id: String) {
         let mut client = self.client.clone();
         let sender = self.sender.clone();
-        tokio::spawn(async move {
+        background::Isolated.spawn("cancel", async move {
             let reason = "asked for in top".to_owned();
             let actor = user::actor();
             let request = CancelRequest { ids: vec![id.clone()], reason, actor, force: false };

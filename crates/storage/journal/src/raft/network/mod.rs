@@ -11,6 +11,7 @@ mod tests;
 
 use std::time::Duration;
 
+use background::AbortOnDrop;
 use openraft::error::{
     Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError,
     Unreachable as RaftUnreachable,
@@ -21,7 +22,6 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, LogId, RaftLogId, Snapshot, Vote};
 use std::sync::Arc;
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::transport::{Link, Unreachable, unreachable};
@@ -54,13 +54,7 @@ struct InFlightAppend {
     /// The other member had acknowledged `prev` before this was sent.
     was_acknowledged: bool,
     at: Instant,
-    task: JoinHandle<Result<Reply, Unreachable>>,
-}
-
-impl Drop for InFlightAppend {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    task: AbortOnDrop<Result<Reply, Unreachable>>,
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -99,7 +93,7 @@ impl RaftNetwork<Types> for Connection {
         }
         let sent = self.in_flight.as_mut().expect("it was set above");
         // Openraft may drop this future here. The task continues, and the next call waits for it.
-        let reply = (&mut sent.task).await;
+        let reply = (&mut sent.task.0).await;
         let upto = Some(sent.last);
         let was_acknowledged = sent.was_acknowledged;
         let at = sent.at;
@@ -182,8 +176,9 @@ impl Connection {
         let was_acknowledged = self.was_acknowledged(&vote, prev);
         let at = Instant::now();
         let message = Message::Append(request);
-        let task = tokio::spawn(async move { link.call(target, &message, deadline).await });
-        InFlightAppend { vote, prev, last, was_acknowledged, at, task }
+        let task = background::Isolated
+            .spawn("append", async move { link.call(target, &message, deadline).await });
+        InFlightAppend { vote, prev, last, was_acknowledged, at, task: AbortOnDrop(task) }
     }
 
     /// Every answer to an append, except for a higher vote, means that the member follows this leader.

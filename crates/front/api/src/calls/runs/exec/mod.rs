@@ -92,7 +92,7 @@ impl Exec for Service {
         };
         let ExecStreams { input, output } =
             self.start_exec(&caller, start).await.map_err(|refused| refusal::status(&refused))?;
-        tokio::spawn(async move {
+        background::Isolated.spawn("exec input", async move {
             let pass = async {
                 while let Some(Ok(ExecRequest { kind: Some(Kind::Input(message)) })) =
                     requests.next().await

@@ -69,7 +69,7 @@ impl Service {
         let (opened, ExecStreams { input, output }) =
             self.handle_for(caller).execs().forward(&id, wanted, cause).await?;
 
-        tokio::spawn(async move {
+        background::Isolated.spawn("port input", async move {
             let pass = async {
                 let mut sent = std::pin::pin!(sent);
                 while let Some(data) = sent.next().await {

@@ -29,7 +29,7 @@ impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         let Some((handle, run, cause)) = self.run.take() else { return };
         let streams = self.streams.take();
-        tokio::spawn(async move {
+        background::Isolated.spawn("terminal hang-up", async move {
             // If this fails, the task ends by itself: it is hung up on, or nobody attaches to it.
             let _ = handle.run_control().cancel(&run.to_string(), cause, false).await;
             let Some(mut streams) = streams else { return };

@@ -1,10 +1,10 @@
 //! The progress of an array, queried next to its output and only for users at a terminal.
 
+use background::AbortOnDrop;
 use client::Client;
 use proto::api::wait_event::Kind;
 use proto::api::{WaitProgress, WaitRequest};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 use crate::show::progress::Progress;
 
@@ -17,13 +17,7 @@ pub(super) struct Bar {
 
 struct Source {
     latest: watch::Receiver<WaitProgress>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Source {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    _task: AbortOnDrop,
 }
 
 impl Bar {
@@ -39,7 +33,7 @@ impl Bar {
         }
         let (sender, latest) = watch::channel(WaitProgress::default());
         let mut rpc = client.rpc.clone();
-        let task = tokio::spawn(async move {
+        let task = background::Isolated.spawn("progress bar", async move {
             let request = WaitRequest { ids: vec![run.to_string()] };
             let Ok(answer) = rpc.wait(request).await else { return };
             let mut events = answer.into_inner();
@@ -49,7 +43,7 @@ impl Bar {
                 }
             }
         });
-        self.source = Some(Source { latest, task });
+        self.source = Some(Source { latest, _task: AbortOnDrop(task) });
     }
 
     /// Waits for the next update and shows it. Never returns if there are no more updates.
