@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -53,7 +54,8 @@ impl Writer {
             syncer.finish();
             for_thread.finish();
         };
-        let thread = std::thread::Builder::new().name("writer".to_owned()).spawn(run)?;
+        let thread = std::thread::Builder::new().name("writer".to_owned());
+        let thread = thread.spawn(move || abort_on_panic(run))?;
         Ok(Writer { queue, thread: Some(thread), own_files, live: HashMap::new() })
     }
 
@@ -124,5 +126,13 @@ impl Drop for Writer {
             // A panic of the thread has already been printed.
             let _ = thread.join();
         }
+    }
+}
+
+/// Without the writer, the supervisor would go on starting tasks and never report an end. A half-written batch cannot
+/// be repeated, so the process ends, and the daemon replaces it as after any crash.
+fn abort_on_panic(work: impl FnOnce()) {
+    if catch_unwind(AssertUnwindSafe(work)).is_err() {
+        std::process::abort();
     }
 }
