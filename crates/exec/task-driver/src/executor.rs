@@ -22,6 +22,8 @@ use crate::interface::Driver;
 /// The pause between two probes while the service answers, and the pauses while it does not.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 const PROBES_WHILE_DOWN: Backoff = Backoff::ms(250, 5_000);
+/// With this much unread news, followers wait. The executor never waits for a particular one, so that cannot deadlock.
+const NEWS_MAX: usize = 4096;
 
 /// A node whose tasks run elsewhere.
 #[derive(Clone)]
@@ -46,7 +48,7 @@ struct Calls {
     driver: Arc<dyn Driver>,
     /// A follower for each job, and the probe.
     tasks: JoinSet<()>,
-    news: (mpsc::UnboundedSender<News>, mpsc::UnboundedReceiver<News>),
+    news: (mpsc::Sender<News>, mpsc::Receiver<News>),
     /// The attempts for which the service does not answer, and `None` if it does not answer the probe.
     silent: BTreeSet<Option<Attempt>>,
     probe_now: Arc<Notify>,
@@ -60,7 +62,7 @@ impl Executor {
         let mut calls = Box::new(Calls {
             driver: driver.clone(),
             tasks: JoinSet::new(),
-            news: mpsc::unbounded_channel(),
+            news: mpsc::channel(NEWS_MAX),
             silent: degraded.iter().map(|_| None).collect(),
             probe_now: Arc::default(),
         });
@@ -181,12 +183,7 @@ fn now() -> Now {
     Now { unix_us: system::now_us(), steady_ms }
 }
 
-async fn probe(
-    driver: Arc<dyn Driver>,
-    is_up: bool,
-    now: Arc<Notify>,
-    news: mpsc::UnboundedSender<News>,
-) {
+async fn probe(driver: Arc<dyn Driver>, is_up: bool, now: Arc<Notify>, news: mpsc::Sender<News>) {
     let mut while_down = PROBES_WHILE_DOWN;
     let mut pause = if is_up { PROBE_INTERVAL } else { while_down.failed() };
     loop {
@@ -196,6 +193,6 @@ async fn probe(
             while_down.reset();
         }
         pause = if answer.is_ok() { PROBE_INTERVAL } else { while_down.failed() };
-        let _ = news.send(News::Answer(None, answer));
+        let _ = news.send(News::Answer(None, answer)).await;
     }
 }

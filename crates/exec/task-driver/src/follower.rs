@@ -99,7 +99,7 @@ impl Follower {
     }
 
     /// Runs until the job has ended.
-    pub(super) async fn run(mut self, driver: Arc<dyn Driver>, news: mpsc::UnboundedSender<News>) {
+    pub(super) async fn run(mut self, driver: Arc<dyn Driver>, news: mpsc::Sender<News>) {
         let attempt = self.attempt;
         let mut stop = self.stop.subscribe();
         let mut changed = Instant::now();
@@ -123,12 +123,12 @@ impl Follower {
             };
 
             if let Some(why) = self.no_room.take() {
-                let _ = news.send(News::Full(why));
+                let _ = news.send(News::Full(why)).await;
             }
             if is_silent != step.is_err() {
                 is_silent = step.is_err();
                 let answer = step.as_ref().map(drop).map_err(ToString::to_string);
-                let _ = news.send(News::Answer(Some(attempt), answer));
+                let _ = news.send(News::Answer(Some(attempt), answer)).await;
                 changed = Instant::now();
             }
 
@@ -140,7 +140,7 @@ impl Follower {
                 step => step.ok().flatten(),
             };
             if let Some(outcome) = outcome {
-                let _ = news.send(News::Ended(attempt, Box::new(outcome)));
+                let _ = news.send(News::Ended(attempt, Box::new(outcome))).await;
                 return;
             }
 
@@ -150,7 +150,7 @@ impl Follower {
             if self.knowledge != knowledge_before
                 && let Knowledge::Started(at_us) = self.knowledge
             {
-                let _ = news.send(News::Started(attempt, at_us));
+                let _ = news.send(News::Started(attempt, at_us)).await;
             }
 
             let pause = (changed.elapsed() / 8).clamp(PAUSE_MIN, PAUSE_MAX);

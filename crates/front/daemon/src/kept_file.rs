@@ -6,7 +6,7 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 ///
 /// Each has a thread, because a home directory may be on a file server that does not answer.
 pub(crate) struct KeptFile {
-    stop: Sender<()>,
+    stop: SyncSender<()>,
     /// Only `None` while it is dropped.
     thread: Option<JoinHandle<()>>,
 }
@@ -29,7 +29,7 @@ impl KeptFile {
         let path = std::path::absolute(path)?;
         let content = content.to_vec();
         write_atomic(&path, &content)?;
-        let (stop, stopped) = channel();
+        let (stop, stopped) = sync_channel(1);
         let thread = background::Essential
             .spawn_thread("kept-file", move || restore(&path, &content, &stopped))?;
         Ok(KeptFile { stop, thread: Some(thread) })

@@ -4,7 +4,7 @@
 //! leader or a slow disk, so neither may look like that: the daemon counts as alive if its runtime
 //! still runs tasks, or if one of its threads waits for a device or a file server.
 
-use std::sync::mpsc::channel;
+use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -31,7 +31,7 @@ pub(crate) fn start(runtime: Handle) -> io::Result<()> {
 }
 
 fn runs_tasks(runtime: &Handle, within: Duration) -> bool {
-    let (answer, answered) = channel();
+    let (answer, answered) = sync_channel(1);
     background::Isolated.spawn_on(runtime, "watchdog probe", async move { answer.send(()) });
     answered.recv_timeout(within).is_ok()
 }
@@ -52,8 +52,8 @@ mod tests {
     fn a_runtime_whose_threads_are_all_blocked_does_not_count_as_alive() {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
-        let (blocks, is_blocked) = channel();
-        let (release, released) = channel::<()>();
+        let (blocks, is_blocked) = sync_channel(1);
+        let (release, released) = sync_channel::<()>(1);
         runtime.spawn(async move { (blocks.send(()), released.recv()) });
         is_blocked.recv().unwrap();
         assert!(!runs_tasks(runtime.handle(), Duration::from_millis(50)));

@@ -40,8 +40,9 @@ pub(crate) fn name_process() {
 }
 
 /// Keeps the usual signals from ending this process, and reports them instead.
-pub(crate) fn catch_signals() -> io::Result<tokio::sync::mpsc::UnboundedReceiver<u32>> {
-    let (sender, signals) = tokio::sync::mpsc::unbounded_channel();
+pub(crate) fn catch_signals() -> io::Result<tokio::sync::mpsc::Receiver<u32>> {
+    // While it is full, repeated signals of one kind are merged, as the kernel does.
+    let (sender, signals) = tokio::sync::mpsc::channel(16);
     for number in [
         Signal::HUP,
         Signal::INT,
@@ -56,7 +57,9 @@ pub(crate) fn catch_signals() -> io::Result<tokio::sync::mpsc::UnboundedReceiver
         let mut caught = signal(SignalKind::from_raw(number))?;
         let sender = sender.clone();
         background::Isolated.spawn("signal", async move {
-            while caught.recv().await.is_some() && sender.send(number.unsigned_abs()).is_ok() {}
+            while caught.recv().await.is_some() && sender.send(number.unsigned_abs()).await.is_ok()
+            {
+            }
         });
     }
     Ok(signals)

@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(lock_holder(dir.path()), Some(own));
         // No process can have this id, so the lock counts as left over from a dead one.
         std::fs::write(&file, format!("{}\n", u32::MAX)).unwrap();
-        let (sender, receiver) = std::sync::mpsc::channel();
+        let (sender, receiver) = std::sync::mpsc::sync_channel(1);
         let dir = dir.path().to_owned();
         std::thread::spawn(move || sender.send(lock_holder(&dir)).unwrap());
         assert!(

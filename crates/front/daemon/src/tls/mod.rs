@@ -12,7 +12,7 @@ mod pins;
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ impl Source {
 pub(super) struct Tls {
     pub(super) certificate: SharedCertificate,
     /// Ends the thread on drop.
-    _end: Sender<()>,
+    _end: SyncSender<()>,
     _thread: JoinHandle<()>,
 }
 
@@ -96,7 +96,7 @@ impl Tls {
         pin(&mut pins, &first);
         let certificate = SharedCertificate::new(first);
 
-        let (end, ended) = channel();
+        let (end, ended) = sync_channel(1);
         let renewer = CertificateRenewer {
             source,
             certificate: certificate.clone(),

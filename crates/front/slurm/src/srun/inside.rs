@@ -151,7 +151,7 @@ impl Tasks {
         flags: &Flags,
         place: &str,
         events: &mut mpsc::Receiver<Event>,
-        signals: &mut mpsc::UnboundedReceiver<u32>,
+        signals: &mut mpsc::Receiver<u32>,
     ) {
         let mut stdin = read_stdin(flags.input.as_deref() != Some("none"));
         let count = self.running();

@@ -60,7 +60,7 @@ fn wait<T: Send + 'static>(
     runtime: &tokio::runtime::Handle,
     future: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, Error> {
-    let (done, result) = mpsc::channel();
+    let (done, result) = mpsc::sync_channel(1);
     background::Isolated.spawn_on(
         runtime,
         "file transfer",

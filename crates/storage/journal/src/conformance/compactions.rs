@@ -62,7 +62,7 @@ async fn what_is_not_possible_is_refused(journal: &impl Journal) {
 }
 
 async fn one_at_a_time(journal: &impl Journal, upto: Index) {
-    let (go, gone) = mpsc::channel::<()>();
+    let (go, gone) = mpsc::sync_channel::<()>(1);
     let (begin, begun) = tokio::sync::oneshot::channel();
     let slow: Snapshot = Box::new(move |out| {
         begin.send(()).unwrap();

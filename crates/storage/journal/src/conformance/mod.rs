@@ -108,7 +108,7 @@ async fn follow_waits(journal: &impl Journal, leader: LeaderId) {
     let end = with_timeout(journal.barrier()).await.unwrap();
     let mut follow = journal.follow(end);
     assert_eq!(follow.try_next(), None);
-    let next = tokio::spawn(async move { next_entry(&mut follow).await });
+    let next = background::Isolated.spawn("follower", async move { next_entry(&mut follow).await });
     let proposed = with_timeout(journal.propose(leader, "late".into())).await.unwrap();
     let next = with_timeout(next).await.unwrap();
     assert_eq!((next.index, &next.record[..]), (proposed, &b"late"[..]));

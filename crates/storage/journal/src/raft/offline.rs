@@ -172,7 +172,7 @@ pub fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
 type Callback = Box<dyn FnOnce(Result<(), Arc<str>>) + Send>;
 
 fn wait(start: impl FnOnce(Callback)) -> Result<(), Arc<str>> {
-    let (sender, receiver) = mpsc::channel();
+    let (sender, receiver) = mpsc::sync_channel(1);
     // The receiver is gone only if this thread is.
     start(Box::new(move |result| drop(sender.send(result))));
     receiver.recv().unwrap_or_else(|_| Err("the journal's writer has ended".into()))
