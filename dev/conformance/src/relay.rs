@@ -1,5 +1,7 @@
 //! Offers an executor of the crate `task-driver` on streams, as the checks expect it.
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
+
 use std::io;
 use std::os::unix::net::UnixStream as BlockingStream;
 

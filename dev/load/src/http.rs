@@ -3,6 +3,8 @@
 //! The time of a request is measured from the moment it was due, not from when it was sent. Requests that are due while
 //! the node stalls therefore count in full. Connections are kept open, with one request in flight on each.
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
+
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};

@@ -10,6 +10,8 @@
 //! The `safety` crate tests the workers' side on a modelled journal. What only the real node has (its
 //! transport, disk and processes) is tested with the real binary.
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
+
 mod client;
 mod clock;
 mod command;

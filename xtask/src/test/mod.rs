@@ -3,6 +3,8 @@
 //! Without arguments it needs only cargo, and must never install anything. For the other tiers it installs what tests
 //! need, below the target directory if possible, and a test that still lacks something is skipped by name.
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
+
 mod lanes;
 mod summary;
 mod targets;

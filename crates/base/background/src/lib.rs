@@ -34,6 +34,7 @@ pub enum Policy {
     Isolated,
 }
 
+#[expect(clippy::disallowed_methods, reason = "this is what replaces them")]
 impl Policy {
     /// Starts a task. Dropping the handle does not cancel it.
     pub fn spawn<T: Send + 'static>(

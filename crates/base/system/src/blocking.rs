@@ -7,6 +7,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
 
 /// Starts blocking work. Dropping the handle does not cancel it.
+#[expect(clippy::disallowed_methods, reason = "it stands in for `spawn_blocking`")]
 pub fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     if is_alone() { tokio::spawn(async move { work() }) } else { tokio::task::spawn_blocking(work) }
 }

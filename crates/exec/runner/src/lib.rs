@@ -3,6 +3,8 @@
 //! Tasks must outlive the daemon, so the supervisor in this crate runs as a process of its own. It
 //! must never know of journals, placement, or more of a job than a single attempt.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no policies or bounds"))]
+
 pub mod args;
 pub mod client;
 pub mod exec;

@@ -6,6 +6,8 @@
 //! It must never make decisions that belong to the node, hold state of jobs, or let an
 //! unauthenticated call through. Only the files of the dashboard and single sign-on are public.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no policies or bounds"))]
+
 #[doc(hidden)]
 pub mod fuzz;
 

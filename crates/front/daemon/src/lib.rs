@@ -4,6 +4,8 @@
 //! `up` and `join` turn their flags into a [`Config`] and call [`serve`]. This crate must never know a flag, or print
 //! anything but the log.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no policies or bounds"))]
+
 mod serving;
 
 mod api_listener;

@@ -113,6 +113,7 @@ fn start(order: &Order) -> mpsc::Sender<Vec<u8>> {
         }
     }
 
+    #[expect(clippy::disallowed_methods, reason = "`srun` sends one piece per `WantsStdin`")]
     let (sender, pieces) = mpsc::channel::<Vec<u8>>();
     thread::spawn(move || {
         send(0, Kind::WantsStdin(true));

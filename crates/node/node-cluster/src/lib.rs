@@ -34,6 +34,7 @@
 //!
 //! It must never take an address for an identity, or know that Raft is behind the journal.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no policies or bounds"))]
 #![expect(
     missing_docs,
     reason = "`node` wires the parts field by field; their types say what they are"

@@ -6,6 +6,8 @@
 //! This crate must not decide anything: placement, changes of state and retries come from the
 //! reactors. It must not serve state that is not applied: a node whose journal has failed stops.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no policies or bounds"))]
+
 mod alerts;
 mod config;
 mod control;

@@ -14,6 +14,8 @@
 //! never delay the messages that the cluster depends on: it is sent only when nothing else is
 //! waiting, and a slow reader delays no other.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no policies or bounds"))]
+
 mod budget;
 mod chunk;
 mod control_peers;

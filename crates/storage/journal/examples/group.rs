@@ -3,6 +3,8 @@
 //!
 //! `cargo run --release -p journal --example group -- DIR`
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
+
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::Path;

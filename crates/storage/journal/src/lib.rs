@@ -11,6 +11,7 @@
 //! index. After its disk or its Raft core has failed it stops for good and reports [`Leadership::Dead`] with
 //! the reason.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no policies or bounds"))]
 #![deny(unsafe_code)]
 
 mod age;

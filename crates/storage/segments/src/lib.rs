@@ -8,6 +8,8 @@
 //! counted, and replaced by a mark. A reader must never show a byte that the task did not write at
 //! that place.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests need no policies or bounds"))]
+
 mod extents;
 mod frame;
 #[doc(hidden)]

@@ -49,6 +49,7 @@ impl Link {
         let mut input = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let mut output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
 
+        #[expect(clippy::disallowed_methods, reason = "signals, and one piece of input")]
         let (sender, mut frames) = unbounded_channel::<Vec<u8>>();
         std::thread::Builder::new().name("to-step".to_owned()).spawn(move || {
             while frames.blocking_recv().is_some_and(|frame| input.write_all(&frame).is_ok()) {}
@@ -83,6 +84,7 @@ impl Link {
         client: Client,
         member: String,
     ) -> Link {
+        #[expect(clippy::disallowed_methods, reason = "signals, and one piece of input")]
         let (sender, mut frames) = unbounded_channel();
         let order = encode(to_step::Kind::Order(order));
         background::Isolated.spawn("step link", async move {
@@ -116,6 +118,7 @@ async fn exec(
     at: usize,
     events: &Sender<Event>,
 ) -> End {
+    #[expect(clippy::disallowed_methods, reason = "the order, signals, and one piece of input")]
     let (requests, sent) = unbounded_channel();
     let request = |kind| _ = requests.send(ExecRequest { kind: Some(kind) });
     let command =

@@ -5,6 +5,7 @@
 //! required; without it the tests fail, because skipping them would prove nothing. `cargo xtask chaos` runs them for
 //! longer.
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
 // The lint also applies to helpers outside of `#[test]` functions.
 #![allow(clippy::unwrap_used)]
 

@@ -3,6 +3,7 @@
 //! `testkit` starts real nodes and runs commands, `node` compares their output with snapshots, and `scripted` is a
 //! fake node with scripted responses.
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
 // The lint also applies to helpers outside of `#[test]` functions.
 #![allow(clippy::unwrap_used)]
 

@@ -4,6 +4,7 @@
 //! know, and holds a lock that an overlapping attempt would find taken. Tests here must never be skipped: they fail on
 //! a machine that cannot run them.
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
 // The lint also applies to helpers outside of `#[test]` functions.
 #![allow(clippy::unwrap_used)]
 

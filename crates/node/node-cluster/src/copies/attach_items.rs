@@ -35,6 +35,8 @@ type Queued = (ToWorker, Arc<()>);
 impl ItemAttacher {
     /// Starts the task that reads items. It ends with the session, from either side.
     pub(crate) fn start(lists: Arc<ItemLists>, worker: mpsc::UnboundedSender<ToWorker>) -> Self {
+        // The task never waits for the worker: only for the disk, and a short time for a missing list.
+        #[expect(clippy::disallowed_methods, reason = "bounded by the attempts of the node")]
         let (queue, messages) = mpsc::unbounded_channel();
         background::Essential.spawn("item attacher", attach(lists, messages, worker.clone()));
         ItemAttacher { worker, queue, in_queue: Arc::default() }

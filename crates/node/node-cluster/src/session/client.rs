@@ -211,6 +211,8 @@ impl SessionClient {
         answers: impl Stream<Item = ToWorker>,
         served: impl Future<Output = ()>,
     ) -> Result<(), ()> {
+        // Heartbeats and offers are paced by timers, and the worker leaves a session that does not answer.
+        #[expect(clippy::disallowed_methods, reason = "a worker has one report in flight")]
         let (outgoing, mut outgoing_rx) = mpsc::unbounded_channel();
         self.out.send(SessionEvent::Opened(Link::Forwarded(outgoing))).await.map_err(drop)?;
 

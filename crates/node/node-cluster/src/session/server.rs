@@ -86,6 +86,8 @@ impl SessionServer {
         if is_own && !others.borrow().is_empty() {
             return None;
         }
+        // The control part must not wait. It sends messages about placed attempts, and answers to the worker.
+        #[expect(clippy::disallowed_methods, reason = "bounded by the attempts of the node")]
         let (messages, from_control) = mpsc::unbounded_channel();
         self.route_execs(node, messages.downgrade());
         let (session, opened) = self.open(messages);
@@ -177,6 +179,8 @@ impl SessionServer {
         to_worker: mpsc::Sender<ToWorker>,
     ) -> Result<(), ServiceRefusal> {
         let deposed = self.deposed().ok_or_else(|| unavailable("this node is not the leader"))?;
+        // The control part must not wait for a worker, so the session of a slow one is closed instead.
+        #[expect(clippy::disallowed_methods, reason = "`WAITING_MAX` and `SEND_TIMEOUT`")]
         let (messages, inbox) = mpsc::unbounded_channel();
         let mut outbox = Outbox::new(&self.window, inbox);
         let answers = Notify::new();

@@ -204,6 +204,8 @@ fn session_server(
     control: &mpsc::Sender<Input>,
     stores: &Stores,
 ) -> (SessionServer, mpsc::UnboundedReceiver<Input>) {
+    // Only workers in this process send here. Their heartbeats and offers are paced by timers.
+    #[expect(clippy::disallowed_methods, reason = "a worker has one report in flight")]
     let (local_sessions, received) = mpsc::unbounded_channel();
     let outputs = stores.outputs.clone();
     let server = SessionServer {

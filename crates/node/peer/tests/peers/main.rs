@@ -1,5 +1,6 @@
 //! Tests of nodes that communicate over real sockets on loopback.
 
+#![allow(clippy::disallowed_methods, reason = "this is no part of the product")]
 #![allow(clippy::unwrap_used)]
 
 mod api_proxy;

@@ -76,6 +76,8 @@ impl Log {
         let recovered = recover::open(&options)?;
         let member = Member { node: options.node, life: recovered.files.state.life };
         let memory = Arc::new(Mutex::new(recovered.memory));
+        // Openraft too waits until an append is on disk before it makes the next one.
+        #[expect(clippy::disallowed_methods, reason = "each caller waits for its write")]
         let (requests, queue) = mpsc::channel();
         let failure = watch::Sender::new(None);
         let disk = options.disk.clone();
