@@ -12,11 +12,11 @@ use model::{NodeId, Refused};
 use output_reader::{Inbound, TailReplicator};
 use peer::service::Refused as ServiceRefusal;
 use proto::session::{OpenExec, ToControl, ToWorker, to_control, to_worker};
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::link::DirectLink;
+use super::link::{DirectLink, ExecRoute};
 use super::output_mux::OutputMux;
 use super::window::{Outbox, Window};
 use crate::contacts::Contacts;
@@ -29,6 +29,8 @@ use node_base::secrets::Secrets;
 
 /// Messages that may wait for a slow worker before its session is closed.
 const WAITING_MAX: usize = 100_000;
+/// Requests for commands that may wait for a worker in this process, also after their clients have left.
+const UNREAD_EXECS_MAX: usize = 1024;
 /// How long sending one message may take.
 const SEND_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -63,7 +65,7 @@ pub struct SessionServer {
     /// Ids of sessions are increasing.
     pub last_session: AtomicU64,
     /// The session that each node was last welcomed in, while this one leads.
-    pub workers: Mutex<HashMap<NodeId, mpsc::WeakUnboundedSender<ToWorker>>>,
+    pub workers: Mutex<HashMap<NodeId, ExecRoute>>,
     /// The clients that wait here for a command inside of a task.
     pub tickets: Arc<Tickets>,
     pub refusals: RefusalPace,
@@ -87,9 +89,11 @@ impl SessionServer {
             return None;
         }
         // The control part must not wait. It sends messages about placed attempts, and answers to the worker.
-        #[expect(clippy::disallowed_methods, reason = "bounded by the attempts of the node")]
+        #[expect(clippy::disallowed_methods, reason = "its attempts, and `UNREAD_EXECS_MAX`")]
         let (messages, from_control) = mpsc::unbounded_channel();
-        self.route_execs(node, messages.downgrade());
+        let exec_permits = Arc::new(Semaphore::new(UNREAD_EXECS_MAX));
+        let permits = Some(exec_permits.clone());
+        self.route_execs(node, ExecRoute { messages: messages.downgrade(), permits });
         let (session, opened) = self.open(messages);
         self.local_sessions.send(opened).ok()?;
         let (_in_use, dropped) = oneshot::channel();
@@ -102,7 +106,7 @@ impl SessionServer {
             }
         };
         let to_control = self.local_sessions.clone();
-        Some((DirectLink { session, to_control, from_control, _in_use }, ended))
+        Some((DirectLink { session, to_control, from_control, exec_permits, _in_use }, ended))
     }
 
     /// The id of a new session, and the input that announces it to the control part. Messages arrive
@@ -119,22 +123,19 @@ impl SessionServer {
         (session, Input::SessionOpened { session, send })
     }
 
-    fn route_execs(&self, node: NodeId, session: mpsc::WeakUnboundedSender<ToWorker>) {
-        self.workers.lock().unwrap_or_else(PoisonError::into_inner).insert(node, session);
+    fn route_execs(&self, node: NodeId, route: ExecRoute) {
+        self.workers.lock().unwrap_or_else(PoisonError::into_inner).insert(node, route);
     }
 
     /// Asks a node for a command inside of one of its attempts.
     pub fn open_exec(&self, node: NodeId, open: OpenExec) -> Result<(), Refused> {
-        let session = self
-            .workers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&node)
-            .and_then(|weak| weak.upgrade());
-        let sent = session.and_then(|session| {
-            session.send(ToWorker { kind: Some(to_worker::Kind::OpenExec(open)) }).ok()
-        });
-        sent.ok_or_else(|| Refused::Unavailable("its node is not connected".to_owned()))
+        let workers = self.workers.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(route) = workers.get(&node)
+            && route.send(open)?
+        {
+            return Ok(());
+        }
+        Err(Refused::Unavailable("its node is not connected".to_owned()))
     }
 
     /// Completes when this node no longer leads; `None` if it does not lead now.
@@ -219,7 +220,10 @@ impl SessionServer {
                     return Err(unavailable("the worker is too slow"));
                 }
                 if matches!(message.kind, Some(to_worker::Kind::Welcome(_))) {
-                    self.route_execs(node, for_execs.clone());
+                    self.route_execs(
+                        node,
+                        ExecRoute { messages: for_execs.clone(), permits: None },
+                    );
                     if let Some(takeover) = takeover.take() {
                         takeover.complete();
                     }
