@@ -327,7 +327,8 @@ mod tests {
     fn a_removed_voter_is_replaced_and_then_removed() {
         let mut gone = group(&[1, 2, 9], vec![healthy(1), healthy(2), healthy(3)]);
         assert_eq!(next_step(&gone), promote(&[1, 2, 3]));
-        (gone.voters, gone.learners) = ([1, 2, 3].into(), [9].into());
+        gone.voters = [1, 2, 3].into();
+        gone.learners = [9].into();
         assert_eq!(next_step(&gone), Some(Step::Remove(9)));
         // A voter that an operator has removed is not waited for, even if fewer remain.
         let fewer = group(&[1, 2, 9], vec![healthy(1), healthy(2)]);

@@ -124,7 +124,8 @@ fn with_fields<'a>(
 /// Keeps what other tasks will read of the last attempt of an element.
 pub(crate) fn keep(
     run: &mut Run,
-    (task, ordinal): (TaskPosition, u32),
+    task: TaskPosition,
+    ordinal: u32,
     outcome: &Outcome,
     list: Option<ItemList>,
 ) {

@@ -56,7 +56,7 @@ fn without_room(state: &State, node: NodeId) -> BTreeSet<u64> {
 
     let mut staying = BTreeSet::new();
     for (seq, assigned) in state.node(node).into_iter().flat_map(|node| &node.assigned) {
-        let Some(run) = state.runs.touched(assigned.run) else { continue };
+        let Some(run) = state.runs.get_if_decoded(assigned.run) else { continue };
         let spec = &run.spec.tasks[assigned.task as usize];
         if spec.checkpoint.is_none() {
             continue;
@@ -134,7 +134,7 @@ fn attempts(
 ) -> Vec<Attempt> {
     let assigned = state.node(node).into_iter().flat_map(|node_entry| node_entry.assigned.values());
     let attempt = |at: &Assigned| {
-        let run = state.runs.touched(at.run)?;
+        let run = state.runs.get_if_decoded(at.run)?;
         let of = &run.tasks[at.task as usize];
         let spec = &run.spec.tasks[at.task as usize];
         let live = of.live.get(&at.ordinal).filter(|live| filter(spec, live))?;

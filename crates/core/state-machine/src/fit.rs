@@ -248,13 +248,13 @@ impl<'a> Room<'a> {
     }
 
     /// What has to be unallocated beside a task when it is placed: its headroom, and other load if it counts that.
-    pub fn margin(&self, demand: &Demand<'_>) -> Resources {
+    pub fn headroom_and_load(&self, demand: &Demand<'_>) -> Resources {
         let capacity = self.node.capacity;
-        let mut margin = capacity.beyond(demand.placement.limit(capacity));
+        let mut headroom_and_load = capacity.beyond(demand.placement.limit(capacity));
         if demand.placement.by == By::Measured {
-            margin.add(self.limits.foreign);
+            headroom_and_load.add(self.limits.foreign);
         }
-        margin
+        headroom_and_load
     }
 
     /// How many elements fit, at most `most`, or why none does.

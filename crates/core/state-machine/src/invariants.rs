@@ -115,7 +115,7 @@ impl State {
         let mut after = run.spec.graph.after.iter().map(|after| after.run);
         let mut children = graph.children.live().iter().map(|(.., child)| *child);
         let parent_of =
-            |child| Some(self.runs.touched(child)?.spec.graph.parent?.attempt.element.run);
+            |child| Some(self.runs.get_if_decoded(child)?.spec.graph.parent?.attempt.element.run);
         let after = after.find(|run| graph.after.contains_key(run) == self.runs.contains(*run));
         after.or_else(|| children.find(|child| parent_of(*child) != Some(id)))
     }
@@ -286,7 +286,7 @@ impl State {
     pub(crate) fn count_holdings(&self) -> Holdings {
         let mut holdings = Holdings::default();
         for at in self.nodes.values().flat_map(|node| node.assigned.values()) {
-            let Some(run) = self.runs.touched(at.run) else { continue };
+            let Some(run) = self.runs.get_if_decoded(at.run) else { continue };
             let owner = &run.spec.owner;
             let task = at.task as usize;
             holdings.place(owner, 1, &Amounts { resources: at.own(), counted: at.counted.clone() });
@@ -311,7 +311,7 @@ impl State {
     /// deadline.
     pub(crate) fn unstopped_after_drain(&self, node: &Node) -> Option<&'static str> {
         let stops = |at: &Assigned| {
-            let run = self.runs.touched(at.run);
+            let run = self.runs.get_if_decoded(at.run);
             let live = run.and_then(|run| run.tasks[at.task as usize].live.get(&at.ordinal));
             live.is_some_and(|live| live.is_being_ended())
         };

@@ -13,7 +13,11 @@ impl State {
         let times = self.sharing.times_of_task(task).with(ran_ms);
         let account = self.sharing.open_account(&job.owner, self.time_ms);
         account.last = account.last.with(ran_ms);
-        if !self.runs.touched(task.0).is_some_and(|run| run.tasks[task.1 as usize].has_ended()) {
+        if !self
+            .runs
+            .get_if_decoded(task.0)
+            .is_some_and(|run| run.tasks[task.1 as usize].has_ended())
+        {
             self.set_run_times(task, times);
         } else if let Some(name) = name(job, task.1) {
             self.sharing.run_times.remember(&name, times, self.time_ms);
@@ -52,8 +56,8 @@ impl State {
         }
     }
 
-    /// Whether the planner may go by guesses.
-    pub fn has_guesses(&self) -> bool {
+    /// Whether the planner may use guessed run times: the setting is on, and the cluster supports it.
+    pub fn guesses_enabled(&self) -> bool {
         self.level >= level::GUESSES && self.sharing.settings().guesses
     }
 }

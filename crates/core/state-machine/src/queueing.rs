@@ -14,14 +14,16 @@ impl State {
     }
 
     /// Whether a task exists, and has elements that can be placed.
-    pub(crate) fn is_queued(&self, (id, task): QueuedTask) -> bool {
-        self.run(id)
-            .is_some_and(|run| (task as usize) < run.tasks.len() && run.can_place_more(task))
+    pub(crate) fn is_queued(&self, task: QueuedTask) -> bool {
+        let (id, position) = task;
+        self.run(id).is_some_and(|run| {
+            (position as usize) < run.tasks.len() && run.can_place_more(position)
+        })
     }
 
     /// Updates the place of all tasks of a run in the queue.
     pub(crate) fn update_queue_of_run(&mut self, run: RunId) {
-        let tasks = self.runs.touched(run).map_or(0, |run| run.tasks.len());
+        let tasks = self.runs.get_if_decoded(run).map_or(0, |run| run.tasks.len());
         for task in 0..tasks as TaskPosition {
             self.update_queue(run, task);
         }
@@ -29,7 +31,7 @@ impl State {
 
     /// Removes all tasks of a run from the queue.
     pub(crate) fn remove_from_queue(&mut self, id: RunId) {
-        let Some(run) = self.runs.touched(id) else { return };
+        let Some(run) = self.runs.get_if_decoded(id) else { return };
         for task in (0..run.tasks.len() as TaskPosition).map(|task| (id, task)) {
             let shape = self.shape(run, task);
             self.queue.remove(&shape, task);
@@ -40,7 +42,7 @@ impl State {
     /// Adds a task to the queue or removes it, depending on whether more of its elements can be
     /// placed.
     pub(crate) fn update_queue(&mut self, id: RunId, task: TaskPosition) {
-        let Some(run) = self.runs.touched(id) else { return };
+        let Some(run) = self.runs.get_if_decoded(id) else { return };
         let shape = self.shape(run, (id, task));
         if run.can_place_more(task) {
             self.queue.insert(shape, (id, task), timeout_ms(&run.spec.tasks[task as usize]));

@@ -121,7 +121,7 @@ impl Runs {
     }
 
     /// Returns a run if it has changed since its submission, which needs no decoding.
-    pub fn touched(&self, run: RunId) -> Option<&Run> {
+    pub fn get_if_decoded(&self, run: RunId) -> Option<&Run> {
         match self.by_id.get(&run)? {
             StoredRun::Touched(run, _) => Some(run),
             StoredRun::Fresh(_) => None,

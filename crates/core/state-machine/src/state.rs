@@ -180,7 +180,7 @@ impl State {
     /// An attempt that has a token, with its ordinal, if it is the current one of its element.
     pub fn current_attempt(&self, parent: Parent) -> Option<(u32, &ActiveAttempt)> {
         let element = parent.attempt.element;
-        let run = self.runs.touched(element.run)?;
+        let run = self.runs.get_if_decoded(element.run)?;
         let spec = run.spec.tasks.get(element.task as usize);
         let spec = spec.filter(|spec| spec.has_token())?;
         let ordinal = spec.indices().ordinal(element.index)?;

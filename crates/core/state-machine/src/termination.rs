@@ -112,9 +112,11 @@ fn stop_placed(run: &mut Run, termination: &Termination<'_>) -> (u64, Vec<(NodeI
 pub(crate) fn interrupt(
     state: &mut State,
     context: &mut Context,
-    (id, task): (RunId, TaskPosition),
+    id: RunId,
+    task: TaskPosition,
     ordinals: &RangeSet,
-    (cause, because): (StopCause, &Arc<Cause>),
+    cause: StopCause,
+    because: &Arc<Cause>,
 ) -> bool {
     let Some(run) = state.runs.get_mut(id) else { return false };
     let mut stops = Vec::new();
@@ -136,7 +138,8 @@ pub(crate) fn interrupt(
 pub(crate) fn cancel_elements(
     state: &mut State,
     context: &mut Context,
-    (run, task): (RunId, TaskPosition),
+    run: RunId,
+    task: TaskPosition,
     wanted: &RangeSet,
     because: &Arc<Cause>,
 ) -> (u64, u64) {
@@ -177,7 +180,7 @@ pub(crate) fn cancel_run(
     {
         let all = task.ordinals(None);
         let (ended_now, stopping_now) =
-            cancel_elements(state, context, (id, position), &all, because);
+            cancel_elements(state, context, id, position, &all, because);
         ended += ended_now;
         stopping += stopping_now;
         selected += all.len();

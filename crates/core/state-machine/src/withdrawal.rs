@@ -20,7 +20,7 @@ pub(crate) fn may_withdraw(live: &ActiveAttempt) -> bool {
 
 /// Withdraws the attempts of a run, wherever they are placed.
 pub(crate) fn of_run(state: &State, context: &mut Context, id: RunId) {
-    let Some(run) = state.runs.touched(id) else { return };
+    let Some(run) = state.runs.get_if_decoded(id) else { return };
     let mut by_node: BTreeMap<NodeId, Vec<Attempt>> = BTreeMap::new();
     // A gang that has its room goes on, since some of its members may have started.
     let tasks = run.tasks.iter().zip(0..);

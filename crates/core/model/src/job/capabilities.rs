@@ -286,8 +286,10 @@ mod tests {
     fn a_command_needs_nothing() {
         let needed = needs(|job| {
             let task = &mut job.tasks[0];
-            (task.cwd, task.timeout_ms) = ("/tmp".into(), 1);
-            (task.process.merge_output, task.process.replace) = (true, "{}".into());
+            task.cwd = "/tmp".into();
+            task.timeout_ms = 1;
+            task.process.merge_output = true;
+            task.process.replace = "{}".into();
         });
         assert_eq!(needed, "");
     }

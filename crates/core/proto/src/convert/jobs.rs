@@ -411,12 +411,15 @@ mod tests {
         task.env = vec![("A".into(), "1".into())];
         task.set_indices(model::Indices::parse("1,3,5-7%3").unwrap());
         task.sweep.matrix = vec![("a".into(), vec!["1".into()])];
-        (task.sweep.list, task.sweep.fields) = (vec!["b".into()], vec!["c".into()]);
+        task.sweep.list = vec!["b".into()];
+        task.sweep.fields = vec!["c".into()];
         task.on_lost = OnLost::Wait;
         task.success_codes = vec![3];
         task.warn = Some(Warn { signal: 10, before_ms: 5_000, to: model::SignalTarget::Main });
-        (task.pending_timeout_ms, task.start_timeout_ms) = (1, 2);
-        (task.timeout_ms, task.total_timeout_ms) = (3, 4);
+        task.pending_timeout_ms = 1;
+        task.start_timeout_ms = 2;
+        task.timeout_ms = 3;
+        task.total_timeout_ms = 4;
         task.retries = Retries {
             attempts: 3,
             jitter_percent: 0,
@@ -437,7 +440,8 @@ mod tests {
             tree: Some([3; 32]),
             attributes: Some([4; 32]),
         }];
-        (task.files.artifacts, task.files.has_directory) = (vec!["out".into(), "log".into()], true);
+        task.files.artifacts = vec!["out".into(), "log".into()];
+        task.files.has_directory = true;
         task.files.optional_count = 1;
         task.limits.io = vec![model::IoLimit { device: "8:0".into(), rates: [2, 3, 4, 5] }];
         task.counted = [("license".to_owned(), 2)].into_iter().collect();
@@ -475,7 +479,8 @@ mod tests {
         .into();
         let mut spec = JobSpec { owner: "ann".into(), tasks: vec![task], ..JobSpec::default() };
         spec.labels = vec![("team".into(), "a".into())];
-        (spec.retention, spec.description) = (Some(Retention::default()), "for tests".into());
+        spec.retention = Some(Retention::default());
+        spec.description = "for tests".into();
         assert_eq!(JobSpec::try_from(job::Job::from(&spec)), Ok(spec));
     }
 

@@ -1,7 +1,8 @@
 //! Estimates how long a queued task will run, and when a running attempt will end.
 //!
-//! An estimate is either the task's timeout, which is enforced, or a *guess* from earlier run times,
-//! which may be wrong. Estimates only steer reservations and backfill. They never stop a task.
+//! An estimate is either the task's timeout, which is enforced, or a *guess* from earlier run
+//! times, which may be wrong. Estimates only steer reservations and backfill. They never stop a
+//! task.
 
 use model::{RunId, TaskPosition, TimeBasis};
 use state_machine::queue::{self, NO_TIMEOUT, QueuedTask};
@@ -22,21 +23,25 @@ pub struct Estimate {
 pub struct End {
     /// The expected end time, which is never after the deadline.
     pub expected: Estimate,
-    /// The time at which a timeout or a stop request ends the attempt, if it has either.
+    /// The latest time at which the attempt ends. `None` if the attempt has no timeout and is not
+    /// being stopped.
     pub deadline_ms: Option<u64>,
 }
 
-/// The run time of a queued task, with the other facts that decide whether the task may backfill.
+/// The facts that decide whether a queued task may backfill, above all its estimated run time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RunTime {
     pub(crate) timeout_ms: u64,
-    /// The guessed run time, capped at the timeout. Equals the timeout if guesses are off.
+    /// The task's guessed run time, capped at `timeout_ms`. If guessing is disabled, the value is
+    /// `timeout_ms`.
     pub(crate) estimate_ms: u64,
     /// The run that submitted the task as a child, and may be waiting for the task to end.
     pub(crate) parent: Option<RunId>,
-    /// Whether the task may submit children, which can keep its CPUs beyond its timeout.
+    /// Whether the task may submit children. A child can borrow the task's CPUs, and keep them
+    /// after the task has timed out.
     pub(crate) may_have_children: bool,
-    /// Whether backfill may refuse this task, yet accept another with the same shape and timeout.
+    /// Whether the task may hold resources longer than other tasks with the same shape and timeout.
+    /// Those other tasks may be able to backfill even if this task cannot.
     pub(crate) is_atypical: bool,
 }
 
@@ -59,7 +64,7 @@ impl RunTime {
         timeout_ms: u64,
     ) -> RunTime {
         let (run_id, position) = task;
-        let run = state.runs().touched(run_id);
+        let run = state.runs().get_if_decoded(run_id);
 
         let guess_ms = guess_for_shape(state, shape).map_or(NO_TIMEOUT, |guess| guess.ms);
         let lower_bound_ms = match run {
@@ -81,8 +86,8 @@ impl RunTime {
     }
 }
 
-/// Estimates the run time of a queued task's next attempt, for display. Returns `None` if guesses
-/// are off and the task has no timeout.
+/// Estimates the run time of a queued task's next attempt, for display. Returns `None` if guessing
+/// is disabled and the task has no timeout.
 pub fn run_time(state: &State, now_ms: u64, run: &Run, task: QueuedTask) -> Option<Estimate> {
     let (_, position) = task;
     let task_history_ms = state.sharing().times_of_task(task).longest_ms();
@@ -95,7 +100,7 @@ pub fn run_time(state: &State, now_ms: u64, run: &Run, task: QueuedTask) -> Opti
     }
 
     let timeout_ms = queue::timeout_ms(&run.spec.tasks[position as usize]);
-    if state.has_guesses() && guess.ms < timeout_ms {
+    if state.guesses_enabled() && guess.ms < timeout_ms {
         Some(guess)
     } else if timeout_ms != NO_TIMEOUT {
         Some(Estimate { ms: timeout_ms, basis: TimeBasis::Timeout })
@@ -104,8 +109,8 @@ pub fn run_time(state: &State, now_ms: u64, run: &Run, task: QueuedTask) -> Opti
     }
 }
 
-/// Estimates when a placed attempt ends. An attempt that has outlived its guess is expected to run
-/// for twice its current age in total.
+/// Estimates when a placed attempt will end. An attempt that has exceeded its guessed run time is
+/// assumed to be half done.
 pub fn end(
     state: &State,
     now_ms: u64,
@@ -118,16 +123,17 @@ pub fn end(
     let checkpointed_ms = run.tasks[position as usize].progress.get(ordinal).ran_ms;
     let deadline_ms = deadline_ms(run, position, live, checkpointed_ms, now_ms);
     let at_deadline = Estimate { ms: deadline_ms.unwrap_or(u64::MAX), basis: TimeBasis::Timeout };
-    if !state.has_guesses() && deadline_ms.is_some() {
+    if !state.guesses_enabled() && deadline_ms.is_some() {
         return End { expected: at_deadline, deadline_ms };
     }
 
-    // A node reports the start of a short attempt only with its end, so fall back to the placement.
+    // Use the placement time if the start time is unknown. A node does not report the start of a
+    // short attempt until the attempt has ended.
     let started_ms = live.started_ms(now_ms).unwrap_or(live.placed_ms);
     let age_ms = now_ms.saturating_sub(started_ms).saturating_add(checkpointed_ms);
 
     let mut remaining = Estimate { ms: age_ms, basis: TimeBasis::Age };
-    if state.has_guesses() {
+    if state.guesses_enabled() {
         let task_history_ms = state.sharing().times_of_task(task).longest_ms();
         let guess = guess_from_history(state, &run.spec.owner, task_history_ms);
         if guess.ms > age_ms {
@@ -140,8 +146,9 @@ pub fn end(
     End { expected, deadline_ms }
 }
 
-/// Returns when a stop request, the timeout or the total timeout ends an attempt, whichever is
-/// first. The result is never in the past.
+/// Returns the latest time at which the attempt `live` ends, never before `now_ms`. An attempt that
+/// is being stopped counts as ending now. Otherwise the timeout or the total timeout applies,
+/// whichever expires first.
 fn deadline_ms(
     run: &Run,
     position: TaskPosition,
@@ -170,12 +177,14 @@ fn deadline_ms(
     Some(earliest_ms.max(now_ms))
 }
 
-/// Guesses the run time of the tasks of a shape, ignoring timeouts. `None` if guesses are off.
+/// Guesses the run time of a task with this `shape`, ignoring timeouts. Returns `None` if guessing
+/// is disabled.
 pub(crate) fn guess_for_shape(state: &State, shape: &Shape) -> Option<Estimate> {
-    state.has_guesses().then(|| guess_from_history(state, &shape.owner, shape.ran_ms))
+    state.guesses_enabled().then(|| guess_from_history(state, &shape.owner, shape.ran_ms))
 }
 
-/// Guesses a run time from the task's own history, else from its owner's, else uses a default.
+/// Guesses a task's run time. Uses the first value that exists: `task_history_ms`, the longest
+/// recorded run time of `owner`, or a default.
 fn guess_from_history(state: &State, owner: &str, task_history_ms: Option<u64>) -> Estimate {
     if let Some(ms) = task_history_ms {
         return Estimate { ms, basis: TimeBasis::Task };
@@ -186,8 +195,10 @@ fn guess_from_history(state: &State, owner: &str, task_history_ms: Option<u64>) 
     Estimate { ms: UNKNOWN_RUN_TIME_MS, basis: TimeBasis::Default }
 }
 
-/// Returns the minimum guess for an array without history: half the age of its first running
-/// element. With the full age, one hanging element would keep all the others from backfilling.
+/// Returns a lower bound for the guessed run time of `task`, for use while no run time is recorded.
+///
+/// The bound is half the time for which the task's first active element has run. Using the full
+/// time would let one hanging element keep all the others from backfilling.
 fn lower_bound_ms(task: &TaskRun, now_ms: u64) -> u64 {
     let started_ms = task.live.get_min().and_then(|(_, live)| live.started_ms(now_ms));
     started_ms.map_or(0, |started_ms| (now_ms - started_ms) / 2)

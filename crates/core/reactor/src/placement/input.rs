@@ -1,4 +1,4 @@
-//! The planner's input beside the replicated state: facts that only the leader knows, and options.
+//! The planner's options, and the facts that the leader knows but the replicated state lacks.
 
 use imbl::{OrdMap, OrdSet};
 use model::{Items, NodeId, TaskSpec};
@@ -7,8 +7,8 @@ use state_machine::NodeLimits;
 /// The facts and options that a plan needs in addition to the replicated state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlacementInput {
-    /// The nodes that are connected and not leaving. The map is persistent, so the planner can
-    /// cheaply clone it and find the differences from the previous plan's map.
+    /// The nodes that are connected and not leaving. An `OrdMap` is cheap to clone, and cheap to
+    /// compare with the previous plan's copy.
     pub nodes: OrdMap<NodeId, NodeAvailability>,
     /// The last node chosen by the `round_robin` policy.
     pub turn: Option<NodeId>,
@@ -19,20 +19,21 @@ pub struct PlacementInput {
     pub backfill: Backfill,
     /// The current time in Unix milliseconds. The planner uses the state's time if that is later.
     pub now_ms: u64,
-    /// Asks the planner to record why tasks wait, and to estimate start times even for tasks that
-    /// need no reservation. Such a plan answers a query, and is not committed.
+    /// Whether the plan is made for a query such as `windlass why`. Such a plan is never committed.
+    /// It records why tasks wait, and estimates start times even for tasks without a reservation.
     pub explains: bool,
 }
 
-/// The order in which tasks may overtake a waiting task that they do not delay.
+/// The order in which tasks are tried for backfill. To backfill is to start ahead of a waiting task
+/// without delaying that task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Backfill {
-    /// The task with the shortest estimated run time overtakes first.
+    /// Tasks are tried for backfill shortest first, by their estimated run time.
     #[default]
     Shortest,
-    /// The oldest task overtakes first.
+    /// Tasks are tried for backfill oldest first.
     Arrival,
-    /// No task overtakes: the plan ends at the first reservation.
+    /// Backfill is disabled. Planning stops as soon as one task gets a reservation.
     Off,
 }
 

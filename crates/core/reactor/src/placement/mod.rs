@@ -13,15 +13,15 @@
 //!               └─> explain      describe these decisions for `windlass why`
 //! ```
 //!
-//! Queued tasks with the same priority, owner and requirements have the same *shape*. If one task
-//! does not fit, the plan skips its whole shape. The cost of a plan therefore depends on the number
-//! of shapes and of placed elements, not on the length of the queue.
+//! The cost of a plan depends on the number of shapes and of placed elements, not on the length of
+//! the queue. Queued tasks with the same priority, owner and requirements have the same *shape*. If
+//! one task does not fit, the plan skips all tasks with that shape.
 //!
 //! A plan is only a proposal: the planner never changes the state, and the state machine checks
 //! every placement again. Pools, `windlass why` and `windlass plan` call the planner too, so that
 //! the scheduling rules exist only once.
 
-// The interface.
+// The planner's input and output types.
 mod input;
 mod output;
 
@@ -29,7 +29,7 @@ mod output;
 mod phases;
 mod waiting;
 
-// The steps that the phases call for each task.
+// The steps of planning one task.
 mod explain;
 mod forecast;
 mod make_room;
@@ -38,13 +38,13 @@ mod place;
 mod policies;
 mod reserve;
 
-// The data that the steps share.
+// The data that the planning steps share.
 mod capacity;
 pub mod estimate;
 mod nodes;
 mod request;
 
-// A check that the leader runs between plans.
+// The search for elements that are stuck on a busy node. The leader runs it between plans.
 mod parked;
 
 use state_machine::State;
@@ -89,8 +89,8 @@ pub fn plan(state: &State, input: &PlacementInput) -> Plan {
     Planner::default().plan(state, input)
 }
 
-/// Returns the machines that would get work if pools started them. Pools are tried in the order of
-/// `supplies`.
+/// Returns the machines that pools should start or keep for the queued tasks. Pools are tried in
+/// the order of `supplies`.
 pub fn needs(state: &State, input: &PlacementInput, supplies: Vec<Supply>) -> Needs {
     if state.queue().is_empty() || supplies.is_empty() {
         return Needs::default();

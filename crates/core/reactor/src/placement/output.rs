@@ -11,21 +11,23 @@ use state_machine::queue::QueuedTask;
 /// The commands that the leader should commit, and the explanations for tasks that wait.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
-    /// The elements to place, in one command per node. Elements that must be committed before a
-    /// gang on the same node are in separate commands at the front.
+    /// The commands that place elements, normally one per node. The list begins with the commands
+    /// that must be committed before a gang is placed on the same node.
     pub places: Vec<Place>,
     /// The gangs to place.
     pub gangs: Vec<PlaceGang>,
-    /// For each gang, the number of `places` to commit between the previous gang and this gang.
+    /// The commit order of `places` and `gangs`. Entry `i` says how many more commands of `places`
+    /// to commit before `gangs[i]`.
     pub places_before_gangs: Vec<usize>,
-    /// The attempts to stop for tasks with a higher priority.
+    /// The attempts to stop, so that tasks with a higher priority can start.
     pub preempted: Vec<Preempt>,
     /// The reservations that are new or have changed.
     pub reserve: Vec<Reserve>,
-    /// The expected starts of the tasks with a reservation, in the order of their turns.
+    /// The expected starts of the tasks with a reservation, in the order in which they were
+    /// planned.
     pub expected: Vec<Expected>,
-    /// The obstacles of the first waiting task of each shape. Empty unless the input asks for
-    /// explanations.
+    /// For each shape, the reasons why its first waiting task cannot start. Empty unless
+    /// `PlacementInput::explains` is set.
     pub obstacles: BTreeMap<Shape, Vec<Obstacle>>,
     /// When the leader should plan again even if the state has not changed, in Unix milliseconds.
     pub replan_at_ms: Option<u64>,
@@ -44,44 +46,48 @@ pub struct Expected {
     pub nodes: Vec<NodeId>,
     /// The expected start time, in Unix milliseconds.
     pub at_ms: u64,
-    /// Whether timeouts free enough capacity by the start time, and no task that is queued now
-    /// could take that capacity first.
+    /// Whether the waiting task is next in line for its nodes. For that, the attempts that block
+    /// the task must time out by `at_ms`. No task ahead in the queue may compete for its nodes.
     pub is_next: bool,
-    /// Whether the start time is guaranteed, unless a task with a higher priority arrives.
+    /// Whether the task is guaranteed to start by `at_ms`. A new task with a higher priority can
+    /// still delay the start.
     pub is_certain: bool,
-    /// Whether the task really has a reservation. If not, the start was computed only to answer a
-    /// query.
+    /// Whether the waiting task has a reservation. If it has none, `at_ms` was computed only to
+    /// answer a query such as `windlass why`.
     pub is_reserved: bool,
-    /// The last run that must end before the task starts, and the basis of that run's end time.
+    /// The last run that must end before the task starts, and how its end was estimated.
     pub waits_for: Option<(TimeBasis, RunId)>,
     /// The runs that the task is going to preempt.
     pub preempts: Vec<RunId>,
-    /// Whether other tasks may currently overtake on a guessed run time, without a timeout.
+    /// Whether other tasks may currently backfill ahead of the waiting task based on their guessed
+    /// run times. If `false`, the planner assumes that they run until their timeouts.
     pub takes_guesses: bool,
 }
 
-/// A reason why a task cannot start, other than a lack of capacity on a single node.
+/// A reason why a task cannot start. There is no variant for a simple lack of free capacity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     /// The task would exceed its owner's quota.
     Quota {
         /// The resource whose quota would be exceeded, with the amounts.
         shortage: Shortage,
-        /// If enough quota is unused, the task ahead in the queue that has claimed it.
+        /// The task ahead in the queue for which the missing quota is kept. `None` if the quota
+        /// would be exceeded even with nothing kept for other tasks.
         claimed_by: Option<QueuedTask>,
     },
     /// The task cannot acquire one of its locks.
     Lock {
         /// The name of the lock.
         name: String,
-        /// If enough of the lock is free, the task ahead in the queue that has claimed it.
+        /// The task ahead in the queue for which the lock is kept. `None` if the lock is
+        /// unavailable for another reason.
         claimed_by: Option<QueuedTask>,
     },
     /// The task would fit, but the capacity is reserved for another task.
     Reserved {
         /// The task that has the reservation.
         task: QueuedTask,
-        /// The reserved nodes on which the waiting task would fit.
+        /// The nodes that are reserved for `task`, and on which the blocked task would fit.
         nodes: Vec<NodeId>,
     },
     /// The task is a gang, and not all of its members fit.

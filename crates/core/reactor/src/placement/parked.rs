@@ -1,4 +1,4 @@
-//! Finds *parked* elements: prefetched elements that are stuck on their node behind long tasks.
+//! Finds *parked* elements: those that were sent to a node, and wait there behind long tasks.
 //!
 //! The planner cannot help an element that waits on a node. The leader therefore takes parked
 //! elements back into the queue, where they can go to another node, reserve or preempt.
@@ -11,7 +11,8 @@ const PARKED_MS: u64 = 5_000;
 
 /// Returns, for each node, the attempts that have waited there for too long without starting.
 pub fn parked(state: &State, now_ms: u64) -> Vec<(NodeId, Vec<Attempt>)> {
-    // With only one node and one task, the elements would wait just as long in the queue.
+    // Take no elements back if the cluster has only one node and one task. They would wait just as
+    // long in the queue.
     let has_one_node = state.nodes().len() == 1 && state.pools().is_empty();
     if has_one_node
         && state.runs().len() == 1
@@ -30,7 +31,7 @@ pub fn parked(state: &State, now_ms: u64) -> Vec<(NodeId, Vec<Attempt>)> {
 fn parked_on(state: &State, node: &Node, now_ms: u64) -> Vec<Attempt> {
     let oldest_first = || {
         node.assigned.values().filter_map(|assigned| {
-            let run = state.runs().touched(assigned.run)?;
+            let run = state.runs().get_if_decoded(assigned.run)?;
             let live = run.tasks[assigned.task as usize].live.get(&assigned.ordinal)?;
             Some((assigned, run, live))
         })
@@ -45,8 +46,8 @@ fn parked_on(state: &State, node: &Node, now_ms: u64) -> Vec<Attempt> {
         return Vec::new();
     }
 
-    // A node starts its most urgent element first. If it has started an element that the state
-    // still lists as prefetched, an element that the state lists as allocated may be waiting instead.
+    // An element can be stuck even if it was not prefetched. A node starts higher priorities first,
+    // so a prefetched element may have taken the resources that were allocated to the stuck one.
     let is_reordered =
         oldest_first().any(|(assigned, _, live)| assigned.prefetched && live.started_us > 0);
 

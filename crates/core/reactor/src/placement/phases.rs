@@ -1,7 +1,7 @@
 //! The main loop of the planner: the phases of a plan, and the turn of a single task.
 //!
-//! Unreserved capacity is handed out in queue order. Capacity that is reserved for a waiting task is
-//! handed out afterwards, to the shortest tasks that do not delay the waiting task (backfill).
+//! Unreserved capacity is handed out in queue order. Capacity that is reserved for a waiting task
+//! is handed out afterwards, to the shortest tasks that do not delay the waiting task (backfill).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ pub(super) struct PlanBuilder<'a> {
     overtaken_at_lock: BTreeSet<QueuedTask>,
 }
 
-/// The phases in which a task can get a turn.
+/// The phases of a plan in which a task can place elements.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Reserved,
@@ -88,15 +88,15 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    /// Gives the first turns to tasks with a stored reservation, regardless of fair share. A
-    /// reservation covers one element or one gang, so further elements wait for their normal turn.
+    /// Tries to start the tasks that have a reservation from an earlier plan, ignoring fair share.
+    /// A reservation covers one element or one gang. Further elements wait for their normal turn.
     fn place_reserved_tasks(&mut self, reserved_tasks: &[QueueEntry<'a>], priority: u32) {
         for &entry in reserved_tasks.iter().filter(|entry| entry.shape.priority.0 == priority) {
             if self.loans.possible_loan(self.state, entry).is_some() {
                 self.try_borrow(entry);
             }
 
-            while self.draft.placed_count(entry.task) == 0 {
+            while self.draft.placed_in_plan(entry.task) == 0 {
                 if self.take_turn(entry, 1, Phase::Reserved) != NextTurn::SameTask {
                     break;
                 }
@@ -132,8 +132,8 @@ impl<'a> PlanBuilder<'a> {
         self.take_turns(turns, Phase::Backfill)
     }
 
-    /// Treats the deferred tasks that did not start as waiting tasks. Without a reservation, a
-    /// stream of shorter tasks could overtake them in every plan.
+    /// Tries to reserve capacity for the tasks in `deferred` that still wait after the backfill
+    /// phase. Without a reservation, shorter tasks could overtake them in every plan.
     fn reserve_for_deferred(&mut self, has_backfilled: bool) {
         for entry in std::mem::take(&mut self.deferred) {
             if self.draft.has_nothing_to_place(entry) {
@@ -147,19 +147,21 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    /// Takes all turns of one phase. Returns `Break` if the whole plan has to end early.
+    /// Tries each task of one phase in order. Returns `Break` if the whole plan has to end early.
     fn take_turns(&mut self, turns: &mut Turns<'a>, phase: Phase) -> ControlFlow<()> {
         let in_queue_order = phase == Phase::QueueOrder;
         let is_backfill_off = self.draft.input.backfill == Backfill::Off;
 
-        while let Some(turn) = turns.next(|task| in_queue_order && self.is_owed_a_lock(task)) {
+        while let Some(turn) =
+            turns.next(|task| in_queue_order && self.is_still_overtaken_at_lock(task))
+        {
             if self.draft.is_full() || (is_backfill_off && self.waiting.has_reservation()) {
                 return ControlFlow::Break(());
             }
 
-            let placed_before = self.draft.placed_count(turn.entry.task);
+            let placed_before = self.draft.placed_in_plan(turn.entry.task);
             let next = self.take_turn(turn.entry, turn.elements_max, phase);
-            let placed = self.draft.placed_count(turn.entry.task) - placed_before;
+            let placed = self.draft.placed_in_plan(turn.entry.task) - placed_before;
 
             if placed > 0 && in_queue_order && self.state.level() >= level::GUESSES {
                 self.overtaken_at_lock.extend(turns.overtaken_at_lock(turn));
@@ -169,13 +171,14 @@ impl<'a> PlanBuilder<'a> {
         ControlFlow::Continue(())
     }
 
-    /// Whether the task was overtaken at a lock in an earlier plan, and so must get that lock next.
-    fn is_owed_a_lock(&self, task: QueuedTask) -> bool {
-        self.state.sharing().was_overtaken_at_lock(task) && self.draft.placed_count(task) == 0
+    /// Whether `task` is first in line for a lock. A task becomes first in line when a plan gives
+    /// the lock to a younger task. It stays first until one of its elements is placed.
+    fn is_still_overtaken_at_lock(&self, task: QueuedTask) -> bool {
+        self.state.sharing().was_overtaken_at_lock(task) && self.draft.placed_in_plan(task) == 0
     }
 
-    /// Tries to place up to `elements_max` elements of a task, and returns which task of the same
-    /// shape should be tried next.
+    /// Tries to place up to `elements_max` elements of the task in `entry`. Returns which task with
+    /// the same shape to try next.
     fn take_turn(&mut self, entry: QueueEntry<'a>, elements_max: u64, phase: Phase) -> NextTurn {
         if self.draft.has_nothing_to_place(entry) {
             return self.next_task_or_run(entry);
@@ -212,8 +215,8 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    /// Returns why no task of the shape can start even if reservations are ignored, or `None` if a
-    /// task might start. In a full cluster, most turns end with this cheap check.
+    /// Returns the reason why no task with this `shape` can start, or `None` if one might start.
+    /// The check is cheap and ignores reservations. In a full cluster, it rules out most tasks.
     fn refusal_of_shape(&mut self, shape: &'a Shape) -> Option<PlaceOutcome> {
         let request = Request::for_shape(shape);
 
@@ -239,7 +242,8 @@ impl<'a> PlanBuilder<'a> {
             return false;
         }
 
-        // A deferred task could lose its locks to younger tasks, or be rejected as unplaceable.
+        // Never defer a task that needs locks, because younger tasks could take them. Never defer a
+        // task with `when_full: fail`, because it could be rejected.
         let request = self.draft.next_request(entry);
         if !request.locks().is_empty() || entry.shape.placement.when_full != WhenFull::Wait {
             return false;
@@ -248,16 +252,16 @@ impl<'a> PlanBuilder<'a> {
             return true;
         }
 
-        // A deferred task could also lose its owner's quota to younger tasks. That is accepted
-        // only until the task has waited for as long as it is expected to run.
+        // Stop deferring the task once it has waited longer than its estimated run time. While the
+        // task is deferred, younger tasks can use up its owner's quota.
         let ready_ms = self.state.run(request.run).and_then(|run| run.ready_ms(request.position));
         ready_ms.is_none_or(|ready_ms| {
             ready_ms.saturating_add(request.run_time.estimate_ms) >= self.draft.candidates.now_ms
         })
     }
 
-    /// Treats the deferred tasks that no longer fit as waiting tasks. A younger task that could not
-    /// be deferred has just taken the capacity that they wanted to backfill.
+    /// Tries to reserve capacity for the tasks in `deferred` that no longer fit. Call this after
+    /// placing a task that is behind them in the queue.
     fn reserve_for_displaced(&mut self) {
         for entry in std::mem::take(&mut self.deferred) {
             let request = self.draft.next_request(entry);
@@ -270,7 +274,7 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Handles a task that cannot start: rejects it, makes room for it, or lets it wait. `request`
-    /// is the refused request, or `None` if the task's whole shape was refused.
+    /// is the refused request, or `None` if `refusal_of_shape` ruled out the task's whole shape.
     fn handle_refusal(
         &mut self,
         entry: QueueEntry<'a>,
@@ -292,7 +296,8 @@ impl<'a> PlanBuilder<'a> {
             return NextTurn::SameTask;
         }
 
-        // Reservations are granted in queue order, which the backfill phase does not follow.
+        // No task may reserve in the backfill phase. Reservations must be granted in queue order,
+        // and that phase tries tasks in a different order.
         if phase != Phase::Backfill {
             self.waiting.add(&mut self.draft, &self.loans, entry, request);
         }
@@ -303,7 +308,8 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
-    /// Decides whether other elements or tasks of the refused request's shape are worth trying.
+    /// Decides what to try after `request` was refused: other elements of the same task, other
+    /// tasks with the same shape, or neither.
     fn next_turn_after_refusal(&mut self, request: &Request<'a>, phase: Phase) -> NextTurn {
         if request.has_raised_memory() && self.draft.start_skipping_raised(request.task()) {
             return NextTurn::SameTask;
@@ -315,22 +321,23 @@ impl<'a> PlanBuilder<'a> {
             return NextTurn::NextTask;
         }
 
-        // The shape's remaining tasks run at least as long as the refused task, so none can backfill.
+        // No remaining task with this shape can backfill either: tasks are tried shortest first.
         NextTurn::SkipShape
     }
 
     pub(super) fn into_plan(mut self) -> Plan {
         self.overtaken_at_lock.retain(|task| {
             !self.state.sharing().was_overtaken_at_lock(*task)
-                && self.draft.placed_count(*task) == 0
+                && self.draft.placed_in_plan(*task) == 0
         });
 
         let mut plan = self.draft.into_plan();
         self.waiting.add_to_plan(&mut plan);
 
-        // A reservation without nodes tells later plans that the task must get its lock next.
+        // Record the tasks that lost a lock to a younger task. Later plans put them first in line
+        // for that lock.
         for task in self.overtaken_at_lock {
-            plan.reserve.push(Reservation::without_nodes(task).to_message());
+            plan.reserve.push(Reservation::lock_turn_marker(task).to_message());
         }
         plan
     }
@@ -340,7 +347,7 @@ impl<'a> PlanBuilder<'a> {
     }
 }
 
-/// Groups the shapes in the queue by priority, the highest priority first.
+/// Returns the queued tasks, grouped by priority and then by shape. The highest priority is first.
 fn shapes_by_priority(state: &State) -> impl Iterator<Item = (u32, Vec<(&Shape, &QueuedTasks)>)> {
     let mut shapes = state.queue().shapes().peekable();
     std::iter::from_fn(move || {

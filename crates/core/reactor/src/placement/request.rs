@@ -29,9 +29,10 @@ pub(crate) struct Request<'a> {
     pub(crate) shape: &'a Shape,
     pub(crate) run_time: RunTime,
     pub(crate) mode: ReservationMode,
-    /// Restricts the search to nodes of one kind.
+    /// Restricts the search to permanent nodes, to busy pool machines, or to idle pool machines.
     pub(crate) node_kind: Option<NodeKind>,
-    /// Excludes one node from the search. A retry first excludes the node of its previous attempt.
+    /// A node to exclude from the search. For a retry, this is the node of the previous attempt.
+    /// The exclusion is dropped if the retry fits on no other node.
     pub(crate) avoid: Option<NodeId>,
     /// Restricts the search to nodes that match the task's `--prefer` conditions.
     pub(crate) preferred_only: bool,
@@ -44,12 +45,13 @@ pub(crate) struct Request<'a> {
 /// How a request treats capacity that is reserved for other tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReservationMode {
-    /// The request takes none of the resources that a reservation waits for. This leaves them to
-    /// the shortest tasks in the backfill phase.
+    /// The request leaves the scarce resources of a reserved node for the backfill phase. A
+    /// resource is scarce if the task that has the reservation is waiting for it.
     Avoid,
     /// The request may use reserved capacity if it does not delay the reservation's task.
     Backfill,
-    /// The request sees reserved capacity as free. Only for checks, never for placing elements.
+    /// The request treats reserved capacity as free. Use this mode only to check whether elements
+    /// would fit, never to place them.
     Ignore,
 }
 
@@ -64,8 +66,8 @@ impl<'a> QueueEntry<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// Returns the most permissive request for one element of the shape. If this request does not
-    /// fit, no task of the shape fits.
+    /// Returns the least restricted request for one element with this `shape`. If that request does
+    /// not fit, no task with this `shape` fits.
     pub(crate) fn for_shape(shape: &'a Shape) -> Request<'a> {
         Request {
             run: RunId(0),
@@ -103,7 +105,7 @@ impl<'a> Request<'a> {
         self.demand.requirements.map_or(&NONE, |requirements| &requirements.locks)
     }
 
-    /// How many of the elements that must start together may share a node: 1, except in a gang.
+    /// Returns how many members of the task's gang may share a node, or 1 if it is not a gang.
     pub(crate) fn per_node_max(&self) -> u64 {
         self.shape.gang.map_or(1, |gang| gang.per_node_max())
     }
@@ -136,8 +138,8 @@ impl<'a> Request<'a> {
         self.may_overflow || !node.is_overflow() || node.is_asked_for(requirements)
     }
 
-    /// Returns variants of the request to try in order, from the best nodes to all nodes. Avoiding
-    /// the node of the previous attempt matters more than the task's `--prefer` conditions.
+    /// Returns variants of the request to try in order, the most restrictive first. Avoiding the
+    /// node of the previous attempt matters more than the task's `--prefer` conditions.
     pub(crate) fn by_preference(self) -> impl Iterator<Item = Request<'a>> {
         let requirements = self.demand.requirements;
         let has_preference = requirements.is_some_and(|wanted| !wanted.nodes.prefer.is_empty());

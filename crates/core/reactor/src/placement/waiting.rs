@@ -1,5 +1,5 @@
-//! Handles the tasks that cannot start: makes room for them, or reserves capacity and claims quota
-//! and locks for them.
+//! Handles the tasks that cannot start. The planner first tries to make room for such a task. If
+//! that fails, it may keep capacity, quota and locks for the task.
 //!
 //! A reservation needs a forecast of every suitable node, which is expensive. Waiting tasks are
 //! therefore collected in a list, and most get their reservation only when a later task could
@@ -22,7 +22,8 @@ use super::place::{Draft, Loans};
 use super::request::{QueueEntry, Request};
 use super::reserve::{Reservations, claims};
 
-/// The maximum number of tasks per plan that may reserve before another task tries to overtake them.
+/// The maximum number of tasks per plan that may reserve *eagerly*, that is, at once. Other tasks
+/// normally reserve only when a later task could overtake them.
 const EAGER_RESERVATIONS_MAX: usize = 8;
 
 /// Identifies tasks that ask the nodes for the same resources, regardless of owner and priority.
@@ -31,20 +32,21 @@ type DemandKey<'a> = (Demand<'a>, Option<Gang>);
 /// The tasks that cannot start in this plan, and everything that the plan does for them.
 #[derive(Default)]
 pub(super) struct WaitingTasks<'a> {
-    /// All tasks that were added, so that no task reserves twice.
+    /// All tasks recorded as waiting in this plan, so that no task reserves twice.
     added: BTreeSet<QueuedTask>,
-    /// The added tasks whose reservations and claims have not been computed yet, in queue order.
+    /// The waiting tasks for which no capacity, quota or locks have been kept yet, in queue order.
     pending: Vec<PendingTask<'a>>,
-    /// The shapes that were considered for an eager reservation: one for each combination of node
-    /// constraints and counted resources.
+    /// The shapes of the tasks that this plan has considered for an immediate reservation. Any two
+    /// of them differ in their node constraints or in their need for resources such as GPUs.
     eager_shapes: Vec<&'a Shape>,
-    /// The demands for which a reservation was tried. Among tasks with equal demands, only the
-    /// first may reserve.
+    /// The resource needs of the tasks that have tried to reserve in this plan. A later task with
+    /// the same needs may not reserve.
     tried_demands: BTreeSet<DemandKey<'a>>,
-    /// The demands of the deferred tasks that were overtaken in this plan.
+    /// A deferred task that is overtaken gets one more try to reserve. These are the demands that
+    /// have had that try in this plan.
     overtaken_demands: BTreeSet<DemandKey<'a>>,
     preemption: Preemption<'a>,
-    /// The machines that pools could add. Set only in the trial plans that are made for pools.
+    /// The machines that pools could add. Set only when planning which machines to start.
     scale_up: Option<ScaleUp>,
     reservations: Reservations<'a>,
     explanations: Explanations<'a>,
@@ -52,7 +54,8 @@ pub(super) struct WaitingTasks<'a> {
 
 struct PendingTask<'a> {
     entry: QueueEntry<'a>,
-    /// The request that was refused. `None` stands for the request of the task's next element.
+    /// The task's request that could not be placed. If `None`, `reserve_pending` builds a request
+    /// for the task's next element.
     request: Option<Box<Request<'a>>>,
 }
 
@@ -61,8 +64,8 @@ impl<'a> WaitingTasks<'a> {
         WaitingTasks { scale_up, ..WaitingTasks::default() }
     }
 
-    /// Records a task that cannot start. The task gets its reservation, if any, by the next call of
-    /// [`Self::reserve_pending`] at the latest.
+    /// Records a task that cannot start. The task may try to reserve capacity, either at once or in
+    /// the next call of [`Self::reserve_pending`].
     pub(super) fn add(
         &mut self,
         draft: &mut Draft<'a>,
@@ -77,13 +80,14 @@ impl<'a> WaitingTasks<'a> {
 
         if draft.input.explains
             || draft.input.backfill == Backfill::Off
-            || self.should_reserve_eagerly(draft, entry)
+            || self.try_take_eager_slot(draft, entry)
         {
             self.reserve_pending(draft, loans);
         }
     }
 
-    /// Records a task that was deferred to the backfill phase, and lost the capacity to other tasks.
+    /// Records a task that was overtaken while waiting for the backfill phase. The task may try to
+    /// reserve capacity at once.
     pub(super) fn add_overtaken(
         &mut self,
         draft: &mut Draft<'a>,
@@ -92,8 +96,8 @@ impl<'a> WaitingTasks<'a> {
     ) {
         self.reserve_pending(draft, loans);
 
-        // A younger task with the same demand may have tried to reserve while this task was
-        // deferred. The first overtaken task is ahead of it in the queue, and so gets its own try.
+        // Allow one extra try to reserve. Tasks with equal resource needs normally share one try
+        // per plan. A younger task may have used that try while this task waited for backfill.
         let demand = (Demand::of(entry.shape), entry.shape.gang);
         if self.overtaken_demands.insert(demand) {
             self.tried_demands.remove(&demand);
@@ -103,9 +107,13 @@ impl<'a> WaitingTasks<'a> {
         self.reserve_pending(draft, loans);
     }
 
-    /// Whether the task should reserve although no task has tried to overtake it yet. Users can
-    /// then see the reservation, and `windlass move` respects it.
-    fn should_reserve_eagerly(&mut self, draft: &Draft<'a>, entry: QueueEntry<'a>) -> bool {
+    /// Returns whether the task in `entry` should reserve at once, before any task tries to
+    /// overtake it. Users then see the reservation, and `windlass move` respects it.
+    ///
+    /// A plan considers at most `EAGER_RESERVATIONS_MAX` tasks, including those that it turns down.
+    /// It skips a task that has the same node constraints and counted resources (such as GPUs) as a
+    /// task already considered.
+    fn try_take_eager_slot(&mut self, draft: &Draft<'a>, entry: QueueEntry<'a>) -> bool {
         let QueueEntry { task, shape, .. } = entry;
         let constraints = |shape: &'a Shape| {
             shape.requirements.as_ref().map(|required| (&required.nodes, &required.counted))
@@ -124,13 +132,14 @@ impl<'a> WaitingTasks<'a> {
             return true;
         }
 
-        // A reservation costs a journal entry. That is wasted on a task that fits as soon as one of
-        // its own elements ends, or as soon as any attempt ends.
+        // A reservation costs a journal entry, which would be wasted in two cases:
+        // - The task has placed elements, so it fits again when one of them ends.
+        // - The task fits on the emptiest suitable node after one attempt ends, whichever it is.
         !draft.has_placed_elements(task) && !draft.candidates.fits_after_any_end(&Demand::of(shape))
     }
 
-    /// Makes the reservations and claims of all pending tasks. Call this before placing any
-    /// element, or the element could take resources that a task ahead of it is waiting for.
+    /// Keeps capacity, quota and locks for the waiting tasks recorded so far. Call this before
+    /// placing any element. Otherwise the element could take resources that those tasks need.
     pub(super) fn reserve_pending(&mut self, draft: &mut Draft<'a>, loans: &Loans<'a>) {
         let mut pending = std::mem::take(&mut self.pending);
         for PendingTask { entry, request } in pending.drain(..) {
@@ -152,7 +161,8 @@ impl<'a> WaitingTasks<'a> {
         self.pending = pending;
     }
 
-    /// Whether a waiting task of this shape has nothing to explain, to reserve or to claim.
+    /// Whether there is nothing to do for a waiting task with this `shape`: nothing to explain, no
+    /// reservation to try, and no quota or locks to keep.
     fn can_skip(&self, draft: &mut Draft<'a>, shape: &'a Shape) -> bool {
         !draft.input.explains
             && self.tried_demands.contains(&(Demand::of(shape), shape.gang))
@@ -160,7 +170,7 @@ impl<'a> WaitingTasks<'a> {
     }
 
     /// Protects a waiting task from the tasks behind it in the queue: reserves capacity on nodes,
-    /// and claims the task's quota and locks.
+    /// and keeps quota and locks for it.
     fn reserve_and_claim(&mut self, draft: &mut Draft<'a>, task: &WaitingTask<'a>) {
         let request = task.request_with_loan();
         let allowance = draft.allowances.ignoring_claims(&request);
@@ -184,15 +194,17 @@ impl<'a> WaitingTasks<'a> {
         }
     }
 
-    /// Tries to reserve capacity for the task, and returns the reservation's backfill window.
+    /// Tries to reserve capacity for `task`. On success, returns the period in which other tasks
+    /// may still use that capacity.
     fn reserve_if_eligible(
         &mut self,
         draft: &mut Draft<'a>,
         task: &WaitingTask<'a>,
         allowance_wait: Option<&AllowanceWait>,
     ) -> Option<Rc<BackfillWindow>> {
-        // No node should idle for a task that waits for a quota or a lock, so such a task gets no
-        // new reservation. It keeps a reservation that it already has.
+        // A task that waits for quota or a lock gets no new reservation, because the reserved node
+        // would sit idle. The exception is a task that can get the quota or lock by preemption.
+        // An existing reservation may still be renewed.
         let is_stored = task.stored_reservation(draft).is_some();
         if !is_stored && allowance_wait.is_some_and(|wait| !wait.needs_only_preemption) {
             return None;
@@ -247,8 +259,8 @@ impl<'a> WaitingTasks<'a> {
 
         let Some(scale_up) = &mut self.scale_up else { return false };
 
-        // A task that lacks quota or locks gets a machine only if it can preempt to obtain them.
-        // The machine has to come first, because a task preempts only when it has a node to run on.
+        // Add no machine for a task that lacks quota or locks. The exception is a task that can get
+        // them by preemption: that task needs a node to run on before it can preempt.
         let task = WaitingTask::new(draft.state, request, None);
         let will_preempt = may_preempt
             && !draft.has_capacity(&request)
@@ -283,7 +295,7 @@ impl<'a> WaitingTasks<'a> {
         plan.obstacles = self.explanations.obstacles;
     }
 
-    /// Returns the machines that the pools should start or keep, according to this trial plan.
+    /// Returns the machines that the pools should start or keep, according to this plan.
     pub(super) fn into_needs(self, draft: &Draft<'_>) -> Needs {
         let Some(scale_up) = self.scale_up else { return Needs::default() };
         scale_up.into_needs(draft, &self.preemption.promised_nodes())

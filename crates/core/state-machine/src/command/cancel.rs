@@ -64,7 +64,7 @@ fn cancel_tasks(
         };
 
         let (ended_now, stopping_now) =
-            termination::cancel_elements(state, context, (id, task), &wanted, because);
+            termination::cancel_elements(state, context, id, task, &wanted, because);
         ended += ended_now;
         stopping += stopping_now;
         // One member of a gang takes the others with it.

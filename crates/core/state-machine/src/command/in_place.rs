@@ -64,6 +64,6 @@ fn lend_again(state: &mut State, node: NodeId, borrower: u64, loan: Loan) -> Opt
     let node = state.node_mut(node)?;
     let (before, now) = node.set_loan(borrower, Loan { lender: node.last_seq, ..loan })?;
     let run = node.assigned.get(&borrower)?.run;
-    state.sharing.holdings.change_cpus(&state.runs.touched(run)?.spec.owner, before, now);
+    state.sharing.holdings.change_cpus(&state.runs.get_if_decoded(run)?.spec.owner, before, now);
     Some(())
 }

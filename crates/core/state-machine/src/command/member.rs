@@ -79,14 +79,21 @@ pub(crate) fn set(
     set: &SetMember,
 ) -> Result<Answer, Refusal> {
     let (node, mut member) = read(proto::required(set.member.as_ref(), "member")?)?;
-    (member.joined_ms, member.drain, member.key_hash) = match state.members.get(node) {
+    match state.members.get(node) {
         Some(known) if known.roles == member.roles => {
-            (known.joined_ms, known.drain.clone(), known.key_hash)
+            member.joined_ms = known.joined_ms;
+            member.drain = known.drain.clone();
+            member.key_hash = known.key_hash;
         }
         Some(known) => return Err(Refusal::JoinTokenRoles { allowed: known.roles }),
-        None if state.members.is_empty() => (context.now_ms, None, None),
+        None if state.members.is_empty() => {
+            member.joined_ms = context.now_ms;
+            member.drain = None;
+            member.key_hash = None;
+        }
         None => return Err(Refusal::UnknownNode { node }),
-    };
+    }
+
     state.members.set(node, member);
     Ok(Answer::MemberSet)
 }

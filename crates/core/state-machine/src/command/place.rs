@@ -42,7 +42,7 @@ pub(crate) fn apply(
         match check_alone(state, context, node, pick) {
             Ok(CheckedPick { count, loan, .. }) => {
                 assign(state, context, node, place.epoch, pick, loan);
-                leave_queue(state, RunId(pick.run), pick.task, count);
+                record_placed(state, RunId(pick.run), pick.task, count);
                 placed += count;
             }
             Err(reason) => context.events.push(refused(pick, reason)),
@@ -59,7 +59,7 @@ pub(crate) fn apply(
 }
 
 /// Places one queued element without a plan, unless a plan would be refused or the room is reserved for another task.
-pub(super) fn at_once(
+pub(super) fn without_plan(
     state: &mut State,
     context: &mut Context,
     node: NodeId,
@@ -75,7 +75,7 @@ pub(super) fn at_once(
         && conflicting_reservation(state, node, run, task, ordinal).is_some();
     if !state.is_recovering && !is_reserved && check_alone(state, context, node, &pick).is_ok() {
         assign(state, context, node, epoch, &pick, None);
-        leave_queue(state, run, task, 1);
+        record_placed(state, run, task, 1);
     }
 }
 
@@ -87,7 +87,7 @@ fn conflicting_reservation(
     task: TaskPosition,
     ordinal: u32,
 ) -> Option<QueuedTask> {
-    let run = state.runs.touched(id)?;
+    let run = state.runs.get_if_decoded(id)?;
     let spec = &run.spec.tasks[task as usize];
     let raised = run.tasks[task as usize].raised_memory_bytes(ordinal);
     let requirements = spec.requirements();
@@ -97,8 +97,8 @@ fn conflicting_reservation(
         .filter(|other| *other != (id, task))
 }
 
-/// Notes that elements of a task are placed.
-fn leave_queue(state: &mut State, run: RunId, task: TaskPosition, count: u64) {
+/// Updates the queue and the task's reservation after `count` of its elements were placed.
+fn record_placed(state: &mut State, run: RunId, task: TaskPosition, count: u64) {
     state.waiting -= count;
 
     // The reservation stays if the next queued element needs more memory than the others.
@@ -106,7 +106,7 @@ fn leave_queue(state: &mut State, run: RunId, task: TaskPosition, count: u64) {
         let task_run = &run.tasks[task as usize];
         task_run.queued.first().is_some_and(|first| task_run.raised_memory_bytes(first) > 0)
     };
-    if state.level < level::GUESSES || !state.runs.touched(run).is_some_and(is_raised) {
+    if state.level < level::GUESSES || !state.runs.get_if_decoded(run).is_some_and(is_raised) {
         state.sharing.end_reservation((run, task));
     }
     state.update_queue(run, task);
@@ -114,8 +114,10 @@ fn leave_queue(state: &mut State, run: RunId, task: TaskPosition, count: u64) {
 
 /// Whether all elements of a pick wait, and may have their next attempt in this batch.
 pub(super) fn is_queued(state: &State, context: &Context, pick: &Pick) -> bool {
-    let task =
-        state.runs.touched(RunId(pick.run)).and_then(|run| run.tasks.get(pick.task as usize));
+    let task = state
+        .runs
+        .get_if_decoded(RunId(pick.run))
+        .and_then(|run| run.tasks.get(pick.task as usize));
     task.is_some_and(|task| count(task, pick, fence(state, context.index)).is_ok())
 }
 
@@ -138,7 +140,7 @@ pub(crate) fn gang(
         assign(state, context, *node, *epoch, pick, None);
     }
     let count = gang.nodes.iter().map(|node| u64::from(node.members)).sum();
-    leave_queue(state, run, gang.task, count);
+    record_placed(state, run, gang.task, count);
     Ok(Answer::Placed { count })
 }
 

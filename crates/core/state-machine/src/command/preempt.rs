@@ -38,9 +38,17 @@ pub(crate) fn apply(
     let reason = format!("it has the higher priority {priority}, and needs the room");
     let because = Arc::new(Cause::new(Actor::Run(id), reason));
     for (victim, ordinals, name) in victims {
-        let task = (victim.element.run, victim.element.task);
-        let stop = (StopCause::Preemption, &because);
-        if termination::interrupt(state, context, task, &ordinals, stop) {
+        let element = victim.element;
+        let stop = StopCause::Preemption;
+        if termination::interrupt(
+            state,
+            context,
+            element.run,
+            element.task,
+            &ordinals,
+            stop,
+            &because,
+        ) {
             let because = Cause::clone(&because).into();
             context.record_change(Change::new(Action::Preempt, name, &because, None));
         }
@@ -51,7 +59,7 @@ pub(crate) fn apply(
 /// The attempt with the elements that have to stop with it and their name, if it may be preempted.
 fn check(state: &State, priority: u32, attempt: Attempt) -> Option<(Attempt, RangeSet, String)> {
     let element = attempt.element;
-    let run = state.runs.touched(element.run)?;
+    let run = state.runs.get_if_decoded(element.run)?;
     let spec = run.spec.tasks.get(element.task as usize).filter(|spec| spec.priority < priority)?;
     let ordinal = spec.indices().ordinal(element.index)?;
     let live = run.tasks[element.task as usize].live.get(&ordinal)?;

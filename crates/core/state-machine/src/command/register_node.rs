@@ -112,7 +112,7 @@ pub(super) fn lose_attempts(
         .unwrap_or_default();
     let because = Arc::new(because);
     for at in assigned {
-        let Some(run) = state.runs.touched(at.run) else { continue };
+        let Some(run) = state.runs.get_if_decoded(at.run) else { continue };
         let Some(live) = run.tasks[at.task as usize].live.get(&at.ordinal) else { continue };
         let spec = &run.spec.tasks[at.task as usize];
         if !filter(spec) {

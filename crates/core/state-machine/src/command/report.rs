@@ -75,7 +75,7 @@ pub(super) fn apply_end(
 /// Finds the live attempt if it is the element's current one, placed on this node, and not known to
 /// have succeeded.
 fn current(state: &State, node: NodeId, attempt: Attempt) -> Option<(u32, &ActiveAttempt)> {
-    let run = state.runs.touched(attempt.element.run)?;
+    let run = state.runs.get_if_decoded(attempt.element.run)?;
     let task = attempt.element.task as usize;
     let ordinal = run.spec.tasks.get(task)?.indices().ordinal(attempt.element.index)?;
     let live = run.tasks.get(task)?.live.get(&ordinal)?;
@@ -117,7 +117,7 @@ fn withdrawn(state: &State, level: u32, node: NodeId, run: RunId) -> Option<Arc<
     if let Some(drain) = &node_entry.drain {
         return Some(Arc::new(drain.because(&node_entry.name)));
     }
-    if let Some(Run { held: Some(because), .. }) = state.runs.touched(run) {
+    if let Some(Run { held: Some(because), .. }) = state.runs.get_if_decoded(run) {
         let reason = format!("the run is held by {}", because.actor);
         return Some(Arc::new(Cause::new(Actor::Hold, reason)));
     }
@@ -138,7 +138,7 @@ fn ended(
     next: Next,
 ) -> bool {
     // A member of a gang may wait for the others after its end, and must not look as if it had yet to start.
-    let run = state.runs.touched(attempt.element.run);
+    let run = state.runs.get_if_decoded(attempt.element.run);
     let spec = run.and_then(|run| run.spec.tasks.get(attempt.element.task as usize));
     if spec.is_some_and(|spec| spec.gang.is_some()) && outcome.started_us > 0 {
         started(state, context, node, attempt, outcome.started_us);
@@ -167,7 +167,7 @@ fn ended(
             if is_checkpointed && context.level >= level::IN_PLACE {
                 same_place = in_place::Place::of(state, node, live.seq);
             }
-        } else if let Some(run) = state.runs.touched(run) {
+        } else if let Some(run) = state.runs.get_if_decoded(run) {
             next_node = run.tasks[task as usize].progress.get(ordinal).moves_to;
         }
     }
@@ -177,7 +177,7 @@ fn ended(
     if let Some(same_place) = same_place {
         same_place.take(state, context, run, task, ordinal);
     } else if let Some(next_node) = next_node {
-        place::at_once(state, context, next_node, run, task, ordinal);
+        place::without_plan(state, context, next_node, run, task, ordinal);
     }
     if is_checkpointed && let Some(node) = state.node_mut(node) {
         node.allocate();

@@ -80,6 +80,8 @@ pub(crate) fn reserve(
     let since_ms = state.sharing.reservation(task).map_or(context.now_ms, |before| before.since_ms);
     let reservation =
         Reservation::new(reserve, since_ms, context.now_ms).ok_or(InvalidField("node_ids"))?;
+
+    // Older versions store only one reservation, and their journal entries must replay unchanged.
     if context.level < level::GUESSES {
         state.sharing.reservations = Arc::default();
     }

@@ -80,7 +80,7 @@ pub(crate) fn requeue(
     drop(run);
     let asked = command.because.clone().unwrap_or_default();
     let because = Arc::new(Cause::from(asked.clone()));
-    termination::interrupt(state, context, (id, task), &ordinals, (StopCause::Requeue, &because));
+    termination::interrupt(state, context, id, task, &ordinals, StopCause::Requeue, &because);
     context.record_change(Change::new(Action::Requeue, name, &asked, command.from.as_ref()));
     Ok(Answer::Reached { count: ordinals.len() })
 }

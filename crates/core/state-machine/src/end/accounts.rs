@@ -9,7 +9,7 @@ use crate::sharing::{Dominant, dominant};
 use crate::state::State;
 
 /// Returns how long the attempt has held its resources, for usage reports. Call this before
-/// [`release`], which removes the attempt's loans.
+/// [`release`], which forgets the CPUs that the attempt has lent or borrowed.
 pub(super) fn occupancy(
     state: &State,
     context: &Context,
@@ -36,7 +36,8 @@ pub(super) fn occupancy(
     }
 }
 
-/// Frees the attempt's locks, its capacity on the node and its quota, and charges its owner's usage.
+/// Frees the locks, node capacity and quota that the attempt held. Charges the attempt's usage to
+/// the job's owner.
 pub(super) fn release(
     state: &mut State,
     context: &Context,
@@ -56,7 +57,8 @@ pub(super) fn release(
         }
     }
 
-    // An attempt is charged continuously once its start is reported. Otherwise it is charged now.
+    // Charge the attempt's whole usage now if its start was never reported. An attempt with a
+    // reported start was already charged while it ran.
     let is_start_reported = live.started_us > 0;
     let has_run = is_start_reported || !matches!(outcome.ending, Ending::NotStarted(_));
     if context.level >= level::SHARING && has_run {
@@ -69,8 +71,8 @@ pub(super) fn release(
     state.sharing.holdings.release(&job.owner, &amounts, counted);
 }
 
-/// Adds the attempt to the run-time history, from which the planner guesses. `checkpointed_ms` is the
-/// time that the element had run before this attempt resumed it.
+/// Records the attempt's run time, from which the planner guesses future ones. If the attempt
+/// resumed from a checkpoint, `checkpointed_ms` is the element's run time up to that checkpoint.
 pub(super) fn note_run_time(
     state: &mut State,
     context: &Context,
@@ -106,8 +108,11 @@ fn ran_ms(context: &Context, live: &ActiveAttempt, outcome: &Outcome) -> u64 {
     outcome.ended_us.checked_sub(outcome.started_us).map_or(most_ms, |us| most_ms.min(us / 1000))
 }
 
-/// Removes an assignment from its node. If the node has loans, returns how many CPUs that really
-/// frees: borrowed CPUs return to the parent, and lent CPUs stay with the children.
+/// Removes the attempt `seq` from `node`, and returns the freed CPUs in thousandths. The result is
+/// `None` if no child borrows CPUs on `node`; all the attempt's CPUs are then freed.
+///
+/// Borrowed and lent CPUs do not count as freed. Borrowed CPUs return to the attempt's parent, and
+/// lent CPUs stay with its children.
 fn remove_from(node: &mut Node, seq: u64, context: &Context) -> Option<u64> {
     if node.borrowers.is_empty() {
         node.remove(seq, context);

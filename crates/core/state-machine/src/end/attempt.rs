@@ -20,7 +20,7 @@ use crate::termination;
 
 /// How an attempt has ended.
 pub(super) struct End {
-    /// The attempt's outcome, with the results that the run has accepted.
+    /// The attempt's outcome. [`attempt_results::accept`] has already checked the results in it.
     pub(super) outcome: Outcome,
     /// The list of items that the attempt has written for a later array task.
     pub(super) list: Option<ItemList>,
@@ -28,7 +28,8 @@ pub(super) struct End {
     pub(super) because: Option<Arc<Cause>>,
 }
 
-/// Ends a live attempt. A gang member gets `gang_verdict` instead of a verdict on its own outcome.
+/// Ends a placed attempt. The attempt's outcome normally decides whether its element is retried.
+/// For a gang member, `gang_verdict` decides instead.
 pub(super) fn end(
     state: &mut State,
     context: &mut Context,
@@ -69,7 +70,7 @@ pub(super) fn end(
     };
     let final_state = if let Verdict::Final(state) = verdict { Some(state) } else { None };
 
-    // Apply the verdict to the element.
+    // Give the element its final state, or queue its retry.
     let checkpointed_ms = task.progress.get(ordinal).ran_ms;
     if spec.checkpoint.is_some() {
         update_checkpoint(task, ordinal, &live, verdict, &outcome);
@@ -133,7 +134,8 @@ fn finish_element(
     }
 }
 
-/// Updates the checkpoint from which the element's retry resumes, or drops it if the element has ended.
+/// Updates the checkpoint from which the element's retry resumes. The checkpoint is dropped if the
+/// element is not retried.
 fn update_checkpoint(
     task: &mut TaskRun,
     ordinal: u32,
@@ -150,7 +152,8 @@ fn update_checkpoint(
     task.progress.set(ordinal, progress);
 }
 
-/// Passes the attempt's end and results to its children and dependent tasks, if the run has a graph.
+/// Records the attempt's end and results for its children and for dependent tasks. Does nothing if
+/// `run` has no graph.
 fn update_graph(
     run: &mut Run,
     context: &mut Context,
@@ -167,9 +170,9 @@ fn update_graph(
     }
 
     let has_succeeded = final_state == Some(TaskState::Succeeded);
-    run.note_attempt_ended((task, ordinal), attempt.number, has_succeeded);
+    run.note_attempt_ended(task, ordinal, attempt.number, has_succeeded);
     if let Some(state) = final_state {
-        attempt_results::keep(run, (task, ordinal), outcome, list);
+        attempt_results::keep(run, task, ordinal, outcome, list);
         run.note_ended(task, &RangeSet::from_iter([ordinal]), state);
     }
     context.unsettled.insert(attempt.element.run);
@@ -185,7 +188,7 @@ fn follow_up(
 ) {
     match verdict {
         Verdict::Retry { .. } => state.waiting += 1,
-        // The queue depends on ended elements only through the parallel limit.
+        // A success changes the queue only if a parallel limit was holding other elements back.
         Verdict::Final(TaskState::Succeeded) if !limits_parallel => return,
         Verdict::Final(TaskState::Succeeded | TaskState::Canceled) => {}
         // `max_failed` is checked only on a new failure, not for failures that a rerun has inherited.
@@ -198,7 +201,7 @@ fn follow_up(
 
 /// Removes a run from the state if all its elements and children have ended.
 pub(crate) fn remove_run_if_ended(state: &mut State, context: &mut Context, run: RunId) {
-    if state.runs.touched(run).is_some_and(Run::has_ended)
+    if state.runs.get_if_decoded(run).is_some_and(Run::has_ended)
         && let Some(last) = state.remove_run(run)
     {
         if state.has_graphs() {
@@ -227,7 +230,7 @@ fn notify_dependents(state: &mut State, context: &mut Context, id: RunId, last: 
 
     let child = last.spec.graph.parent.and_then(|parent| {
         let Element { run, task, index } = parent.attempt.element;
-        let parent_run = state.runs.touched(run)?;
+        let parent_run = state.runs.get_if_decoded(run)?;
         let ordinal = parent_run.spec.tasks.get(task as usize)?.indices().ordinal(index)?;
         let key = (task, ordinal, id);
         Some((run, key, parent_run.graph.as_ref()?.children.all().get(&key)?.clone()))
@@ -245,10 +248,10 @@ pub(crate) fn record_start(run: &mut Run, started_us: u64) {
     }
 }
 
-/// Retries become due at multiples of this, in milliseconds, so that many of them share one timer.
+/// The granularity of retry times. They are rounded up, so that many retries share one timer.
 const DUE_STEP_MS: u64 = 10;
 
-/// When a retry with this delay is due; 0 for one without a delay.
+/// Returns the time at which a retry may start, in Unix milliseconds. Returns 0 if `delay_ms` is 0.
 fn due_ms(now_ms: u64, delay_ms: u64) -> u64 {
     match delay_ms {
         0 => 0,

@@ -1,8 +1,9 @@
 //! Ends the members of a gang together, so that either all of them are retried or none is.
 //!
 //! A member that succeeds keeps its resources and waits for the others. The first member that does
-//! not succeed decides the verdict, and the other members are stopped. The verdict is not stored
-//! separately: later members read it from the first member's retry or failure record.
+//! not succeed decides whether the gang is retried, and the other members are stopped. That
+//! decision is not stored separately. When another member ends, the decision is read from the first
+//! member's retry or failure record.
 //!
 //! The gang is placed again only when all members are queued, which proves that none still runs.
 
@@ -21,7 +22,8 @@ use crate::termination;
 
 const SUCCEEDED: Verdict = Verdict::Final(TaskState::Succeeded);
 
-/// Handles the end of one gang member. A member's rank is both its index and its ordinal.
+/// Handles the end of one gang member. Members are numbered from 0, so a member's rank is both its
+/// element's index and its position in the task.
 pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attempt, end: End) {
     let outcome = &end.outcome;
     let Element { run: id, task: position, index: rank } = member.element;
@@ -67,15 +69,22 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
 
     // Stop the members that are still running.
     let for_others = Arc::new(Cause::new(Actor::Gang, reason));
-    let task = (id, position);
     let all = spec.ordinals(None);
     match decided {
         Verdict::Retry { .. } | SUCCEEDED if !is_first => {}
         Verdict::Retry { .. } | SUCCEEDED => {
-            termination::interrupt(state, context, task, &all, (StopCause::Gang, &for_others));
+            termination::interrupt(
+                state,
+                context,
+                id,
+                position,
+                &all,
+                StopCause::Gang,
+                &for_others,
+            );
         }
         Verdict::Final(_) => {
-            _ = termination::cancel_elements(state, context, task, &all, &for_others)
+            _ = termination::cancel_elements(state, context, id, position, &all, &for_others)
         }
     }
     attempt::remove_run_if_ended(state, context, id);
@@ -89,10 +98,12 @@ fn wait_for_others(run: &mut Run, member: Attempt, outcome: Outcome) {
     }
 }
 
-/// Returns the verdict for the whole gang, from the verdict that its first member would get alone.
+/// Decides whether the whole gang is retried. `live` is the member that ends first. `alone` is the
+/// verdict that this member would get outside a gang.
 fn verdict_of_first(spec: &TaskSpec, live: &ActiveAttempt, alone: Verdict) -> Verdict {
     match alone {
-        // This member never started, but others may have, so a retry could break `at_most_once`.
+        // Even if this member never started, others may have. A retry could run them a second time,
+        // which `at_most_once` forbids.
         Verdict::Retry { failures, .. } if spec.at_most_once && failures == live.failures => {
             Verdict::Final(TaskState::Lost)
         }
@@ -100,7 +111,8 @@ fn verdict_of_first(spec: &TaskSpec, live: &ActiveAttempt, alone: Verdict) -> Ve
     }
 }
 
-/// Returns the verdict for a member that ends after the first member has decided for the gang.
+/// Returns the verdict for a member that is not the first to end. The gang's verdict is already
+/// recorded in `task`. `alone` is the verdict that this member would get outside a gang.
 fn verdict_of_later(spec: &TaskSpec, task: &TaskRun, alone: Verdict, outcome: &Outcome) -> Verdict {
     if let Some((_, retry)) = task.retry_state.get_min() {
         let must_not_repeat = spec.at_most_once || spec.on_lost == OnLost::Fail;
@@ -110,7 +122,8 @@ fn verdict_of_later(spec: &TaskSpec, task: &TaskRun, alone: Verdict, outcome: &O
         return Verdict::Retry { failures: retry.failures, losses: retry.losses, delay_ms: 0 };
     }
 
-    // With `first_only`, member 0 has run the command successfully. This member only held resources.
+    // This member succeeds because the gang has succeeded. That happens with `first_only`, where
+    // member 0 runs the command and the other members only hold resources.
     if task.first_failure.is_none() {
         return SUCCEEDED;
     }
@@ -121,10 +134,11 @@ fn verdict_of_later(spec: &TaskSpec, task: &TaskRun, alone: Verdict, outcome: &O
     }
 }
 
-/// Ends the members that succeeded earlier and were waiting. If the gang is retried, so are they.
+/// Ends the gang members that have succeeded and were waiting for the others. These members are
+/// retried too if the gang is retried.
 fn end_succeeded(state: &mut State, context: &mut Context, member: Attempt, decided: Verdict) {
     let Element { run: id, task, .. } = member.element;
-    let Some(run) = state.runs.touched(id) else { return };
+    let Some(run) = state.runs.get_if_decoded(id) else { return };
     let succeeded = run.tasks[task as usize].live.iter().filter_map(|(rank, live)| {
         Some((run.attempt(id, task, *rank, live.number), live.succeeded.clone()?))
     });

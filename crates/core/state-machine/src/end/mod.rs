@@ -22,8 +22,9 @@ use crate::state::State;
 
 /// Ends a live attempt, which must be the current one of its element.
 ///
-/// If the attempt ends with a checkpoint, its element may resume on the same node. The freed
-/// resources are then not given to prefetched elements; the caller must do that afterwards.
+/// The caller must call `Node::allocate` after an attempt that ends with a checkpoint. In that case
+/// this function does not give the freed resources to prefetched elements. That lets the caller
+/// first place the element on the same node again.
 pub(crate) fn attempt(
     state: &mut State,
     context: &mut Context,

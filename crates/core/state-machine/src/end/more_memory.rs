@@ -19,7 +19,7 @@ pub(super) fn next_limit(
     }
 
     let element = attempt.element;
-    let run = state.runs.touched(element.run)?;
+    let run = state.runs.get_if_decoded(element.run)?;
     let spec = &run.spec.tasks[element.task as usize];
     let ordinal = spec.indices().ordinal(element.index)?;
     let live = run.tasks[element.task as usize].live.get(&ordinal)?;
@@ -31,7 +31,8 @@ pub(super) fn next_limit(
     could_ever_start(state, level, &run.spec.owner, &demand).then_some(raised)
 }
 
-/// Whether the demand fits on an idle node or pool machine, and within the owner's memory quota.
+/// Whether an element that needs `demand` could start in an idle cluster. It must fit on some node
+/// or pool machine, and within the memory quota of `owner`.
 fn could_ever_start(state: &State, level: u32, owner: &str, demand: &Demand<'_>) -> bool {
     let fits = |node| Room::empty(node).fit(demand, 1).is_ok();
     let fits_on_a_node = state.nodes.values().any(|node| fits(node));

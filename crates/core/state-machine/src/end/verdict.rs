@@ -1,6 +1,6 @@
 //! Decides whether an element is retried after its attempt has ended. This module changes no state.
 //!
-//! An element has two separate budgets for retries. *Failures* are the task's own fault, such as a
+//! An element has two separate limits on retries. *Failures* are the task's own fault, such as a
 //! non-zero exit code. *Losses* are the cluster's fault, such as a lost node. Retries after a
 //! checkpoint or a preemption count as neither.
 
@@ -14,8 +14,10 @@ use crate::run::{ActiveAttempt, TaskRun};
 const TRANSIENT_DELAY_MS_BASE: u64 = 1_000;
 /// The longest retry delay after a node could not start an attempt for a temporary reason.
 const TRANSIENT_DELAY_MS_MAX: u64 = 60_000;
-/// The longest retry delay while a node's user directory, such as LDAP, does not answer. The node
-/// caches a late answer for longer than this, so the retry can use that answer.
+/// The longest retry delay after a node's lookup of a user, for example in LDAP, got no answer.
+///
+/// The node caches an answer that arrives late. This delay is shorter than the cache's lifetime, so
+/// that the retry finds the answer there.
 const POSTPONED_DELAY_MS_MAX: u64 = 15_000;
 
 /// The decision about an element whose attempt has ended.
@@ -23,11 +25,12 @@ const POSTPONED_DELAY_MS_MAX: u64 = 15_000;
 pub(super) enum Verdict {
     /// The element ends in this state.
     Final(TaskState),
-    /// The element is queued again after the delay, with these totals of failures and losses.
+    /// The element is queued again after `delay_ms`. `failures` and `losses` count its failed and
+    /// lost attempts so far.
     Retry { failures: u32, losses: u32, delay_ms: u64 },
 }
 
-/// The facts about an ended attempt that determine its verdict.
+/// The facts about an ended attempt that determine whether its element is retried.
 pub(super) struct EndedAttempt<'a> {
     pub(super) attempt: Attempt,
     pub(super) spec: &'a TaskSpec,
@@ -40,9 +43,11 @@ pub(super) struct EndedAttempt<'a> {
 }
 
 impl EndedAttempt<'_> {
-    /// Decides the element's fate, by the rules of the given feature level of the cluster.
+    /// Decides whether the element is retried or ends. `level` is the cluster's feature level,
+    /// which selects the version of the rules.
     pub(super) fn verdict(&self, level: u32) -> Verdict {
-        // A task that requeues itself may exit before the stop reaches it, so its outcome is ignored.
+        // A task that asks to be requeued may exit before its node stops it. The retry therefore
+        // depends on the request, not on the attempt's outcome.
         let is_requeued = self.requested_stop() == Some(StopCause::Requeue);
         if (self.gets_more_memory || is_requeued) && self.may_continue() {
             return self.free_retry(0);
@@ -62,7 +67,7 @@ impl EndedAttempt<'_> {
         }
     }
 
-    /// The verdict for an attempt that its node could not start for a temporary reason.
+    /// Decides whether to retry an attempt that its node could not start for a temporary reason.
     fn after_transient_error(&self, level: u32) -> Verdict {
         let ActiveAttempt { failures, losses, number, .. } = *self.live;
         let backoff =
@@ -81,7 +86,7 @@ impl EndedAttempt<'_> {
         Verdict::Retry { failures, losses: losses + 1, delay_ms }
     }
 
-    /// The verdict for an attempt with a definite result, such as success, failure or a timeout.
+    /// Decides whether to retry an attempt with a definite outcome, such as failure or a timeout.
     fn after_result(&self, state: TaskState) -> Verdict {
         let ActiveAttempt { failures, losses, .. } = *self.live;
 
@@ -108,8 +113,11 @@ impl EndedAttempt<'_> {
         Verdict::Retry { failures: failures + 1, losses, delay_ms }
     }
 
-    /// The verdict for an attempt without a result: it wrote a checkpoint, was preempted or withdrawn,
-    /// or its node was lost, drained or shut down.
+    /// Decides whether to retry an interrupted attempt. Interruptions include:
+    ///
+    /// - The attempt stopped for a checkpoint, or was preempted.
+    /// - The attempt was withdrawn from its node before it started.
+    /// - The attempt's node was lost, drained or shut down.
     fn after_interruption(&self) -> Verdict {
         if self.is_terminated() {
             let state =
@@ -125,7 +133,8 @@ impl EndedAttempt<'_> {
         }
 
         let is_loss = match outcome.stopped {
-            // A checkpoint that was not stored is a loss, or the task could repeat its work forever.
+            // A stop for a checkpoint counts as a lost attempt here, because no checkpoint was
+            // stored. If it did not count, the task could repeat the same work forever.
             Some(StopCause::Lease | StopCause::Drain | StopCause::Checkpoint) => true,
             _ => self.is_drain_reported_as_cancel() || outcome.ending == Ending::Gone,
         };
@@ -137,7 +146,7 @@ impl EndedAttempt<'_> {
         Verdict::Retry { failures: self.live.failures, losses, delay_ms: 0 }
     }
 
-    /// A retry that counts as neither a failure nor a loss.
+    /// A retry that counts against neither the limit on failed attempts nor that on lost ones.
     fn free_retry(&self, delay_ms: u64) -> Verdict {
         Verdict::Retry { failures: self.live.failures, losses: self.live.losses, delay_ms }
     }
@@ -146,7 +155,8 @@ impl EndedAttempt<'_> {
         !self.is_terminated() && !self.task.max_failed_exceeded
     }
 
-    /// Whether the element was stopped for good. A `finally` task survives the cancel of its run.
+    /// Whether the element was told to stop without a retry. Canceling a run stops all its tasks in
+    /// this way, except `finally` tasks.
     fn is_terminated(&self) -> bool {
         (self.is_run_canceled && !self.spec.graph.is_finally)
             || self.requested_stop().is_some_and(|cause| !cause.is_interruption())

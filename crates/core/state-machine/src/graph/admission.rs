@@ -88,7 +88,7 @@ fn waits_for_ancestor(state: &State, spec: &JobSpec, parent: Parent) -> bool {
         if id == parent.attempt.element.run {
             return true;
         }
-        let Some(run) = state.runs.touched(id) else { continue };
+        let Some(run) = state.runs.get_if_decoded(id) else { continue };
         if !seen.insert(id) {
             continue;
         }

@@ -40,7 +40,7 @@ impl State {
             return Some(self.current_attempt(parent)?.1);
         }
         let Element { run, task, index } = parent.attempt.element;
-        let run = self.runs.touched(run)?;
+        let run = self.runs.get_if_decoded(run)?;
         let ordinal = run.spec.tasks.get(task as usize)?.indices().ordinal(index)?;
         run.tasks[task as usize].live.get(&ordinal)
     }

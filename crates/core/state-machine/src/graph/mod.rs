@@ -40,7 +40,7 @@ pub(crate) fn note_start(state: &State, context: &mut Context, id: RunId) {
     let waits = |follower: &RunId| {
         let run = state
             .runs
-            .touched(*follower)
+            .get_if_decoded(*follower)
             .filter(|run| run.graph.as_ref().is_some_and(|graph| graph.begun_ms.is_none()));
         run.is_some_and(|run| {
             run.spec.graph.after.iter().any(|after| after.run == id && after.or_start)
@@ -52,12 +52,13 @@ pub(crate) fn note_start(state: &State, context: &mut Context, id: RunId) {
 
 /// Lets the tasks of a run be considered, or ends them, once the runs that it waits for allow it.
 fn begin(state: &mut State, context: &mut Context, id: RunId) {
-    let Some(run) = state.runs.touched(id) else { return };
+    let Some(run) = state.runs.get_if_decoded(id) else { return };
     let Some(graph) = run.graph.as_ref().filter(|graph| graph.begun_ms.is_none()) else { return };
 
     let decisions = run.spec.graph.after.iter().map(|after| {
         let end = graph.after.get(&after.run).copied();
-        if after.or_start && state.runs.touched(after.run).is_some_and(|other| other.started_us > 0)
+        if after.or_start
+            && state.runs.get_if_decoded(after.run).is_some_and(|other| other.started_us > 0)
         {
             return (Decision::Run, after, end);
         }
@@ -116,7 +117,7 @@ fn cancel_abandoned(state: &mut State, context: &mut Context, id: RunId) {
 /// Lets the `finally` tasks be considered once all others and their children have ended. Returns
 /// whether that was now.
 fn begin_finally(state: &mut State, context: &mut Context, id: RunId) -> bool {
-    let Some(run) = state.runs.touched(id) else { return false };
+    let Some(run) = state.runs.get_if_decoded(id) else { return false };
     let is_due = run.graph.as_ref().is_some_and(|graph| {
         graph.finally_ms.is_none()
             && graph.counts.main_tasks_left == 0

@@ -18,7 +18,7 @@ pub(super) fn consider(
     task: TaskPosition,
     ordinals: &RangeSet,
 ) {
-    let Some(run) = state.runs.touched(id) else { return };
+    let Some(run) = state.runs.get_if_decoded(id) else { return };
     let Some(graph) = &run.graph else { return };
     let is_finally = run.spec.tasks[task as usize].graph.is_finally;
     let since_ms = if is_finally { graph.finally_ms } else { graph.begun_ms };
@@ -27,7 +27,7 @@ pub(super) fn consider(
     }
 
     fan_out(state, id, task);
-    let Some(run) = state.runs.touched(id) else { return };
+    let Some(run) = state.runs.get_if_decoded(id) else { return };
     let Some(graph) = &run.graph else { return };
     let mut blocked = RangeSet::new();
     for range in ordinals.ranges() {
@@ -116,7 +116,7 @@ pub(super) fn end_blocked(
     outcome: &Outcome,
 ) {
     let Outcome::End(end, actor, why) = outcome else { return };
-    let Some(run) = state.runs.touched(id) else { return };
+    let Some(run) = state.runs.get_if_decoded(id) else { return };
 
     let wanted = ordinals.unwrap_or(&run.tasks[task as usize].blocked).clone();
     let termination = Termination {

@@ -166,7 +166,8 @@ impl Run {
     /// Children that existed at a checkpoint stay.
     pub(crate) fn note_attempt_ended(
         &mut self,
-        (task, ordinal): (TaskPosition, u32),
+        task: TaskPosition,
+        ordinal: u32,
         number: u32,
         succeeded: bool,
     ) {

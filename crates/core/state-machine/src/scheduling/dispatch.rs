@@ -49,7 +49,7 @@ pub(super) fn approval_waits(
     run: RunId,
     task: TaskPosition,
 ) {
-    let asking = state.runs.touched(run).filter(|of| of.awaits_approval(task));
+    let asking = state.runs.get_if_decoded(run).filter(|of| of.awaits_approval(task));
     let Some(job) = asking.map(|of| of.spec.clone()) else { return };
     let TaskSpec { name, graph, .. } = &job.tasks[task as usize];
     let question = graph.approval.as_deref().unwrap_or_default();

@@ -6,8 +6,8 @@ use model::{Counted, Resources, gpus};
 
 use super::run_times::LastTimes;
 
-/// The three resources that can be an owner's dominant one: thousandths of CPUs, MiB of memory and
-/// thousandths of GPUs. To express usage, each amount is multiplied by milliseconds.
+/// The three resources that fair share counts: thousandths of CPUs, MiB of memory and thousandths
+/// of GPUs. [`Account::used`] has the same type, but its amounts are multiplied by milliseconds.
 pub type Dominant = [u64; 3];
 
 /// The number of decay steps in one half-life.
@@ -25,7 +25,7 @@ pub fn dominant(resources: Resources, counted: &Counted) -> Dominant {
 /// The recent usage and run times of one owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// The owner's resources multiplied by the time that it held them, after decay.
+    /// The owner's usage after decay. Usage is a resource's amount times the milliseconds held.
     pub used: Dominant,
     /// The time up to which the usage is counted, in Unix milliseconds.
     pub at_ms: u64,
@@ -36,7 +36,8 @@ pub struct Account {
 }
 
 impl Account {
-    /// Adds usage and applies decay up to `now_ms`, given that the owner held `running` throughout.
+    /// Brings the owner's usage up to `now_ms`, adding new usage and decaying old usage. `running`
+    /// is the resources that the owner has held since `self.at_ms`.
     pub(super) fn advance(&mut self, now_ms: u64, running: Dominant, half_life_ms: u64) {
         let step_ms = (half_life_ms / STEPS).max(1);
         let forgotten_ms = now_ms.saturating_sub(step_ms.saturating_mul(STEPS * HALF_LIVES_MAX));
@@ -94,7 +95,7 @@ mod tests {
         once.advance(5 * HOUR_MS, [1_000, 2, 0], HOUR_MS);
         (1..=500).for_each(|at| often.advance(at * HOUR_MS / 100, [1_000, 2, 0], HOUR_MS));
         assert_eq!(once, often);
-        // A steady use levels off at about one half-life over ln 2.
+        // Under constant load, usage levels off at about the load times the half-life divided by ln 2.
         assert_eq!(once.used[0] * 10 / (1_000 * HOUR_MS), 13);
     }
 }

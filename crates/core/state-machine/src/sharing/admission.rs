@@ -1,6 +1,6 @@
 //! Checks a new run against its owner's quota, and applies the quota's default timeout.
 //!
-//! A run that only has to wait for resources is accepted here, and the planner holds it back.
+//! A run may exceed the currently unused part of the quota. It is accepted and waits in the queue.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use model::{Amounts, JobSpec, Quota, TaskSpec};
 use super::Sharing;
 
 impl Sharing {
-    /// Returns the reason if the owner's quota rejects a new run of the job. `runs` is the number of
-    /// the owner's unfinished runs.
+    /// Checks a new run of `job` against its owner's quota. Returns an error message if the quota
+    /// rejects the run. `runs` is the number of the owner's unfinished runs.
     pub fn refuses(&self, job: &JobSpec, runs: u64) -> Option<String> {
         let quota = self.quota(&job.owner)?;
         let why = match quota.runs.filter(|most| runs >= *most) {
@@ -46,14 +46,15 @@ impl Sharing {
         true
     }
 
-    /// Returns the reason if the owner's quota does not allow the priority.
+    /// Checks `priority` against the owner's quota. Returns an error message if it is too high.
     pub(crate) fn refuses_priority(&self, owner: &str, priority: u32) -> Option<String> {
         let why = priority_violation(&*self.quota(owner)?, priority)?;
         Some(format!("the quota of `{owner}` allows {why}"))
     }
 }
 
-/// Describes the first limit that a task of the job exceeds, to complete "the quota allows …".
+/// Describes the first limit of `quota` that a task of `job` exceeds. The caller puts this text
+/// after "the quota of … allows" in an error message.
 fn task_violation(quota: &Quota, job: &JobSpec) -> Option<String> {
     job.tasks.iter().filter(|task| !task.is_gate()).find_map(|task| {
         resource_violation(quota, task)

@@ -25,19 +25,20 @@ use crate::queue::QueuedTask;
 
 /// The guessed run time of a task if neither the task nor its owner has any history.
 pub const UNKNOWN_RUN_TIME_MS: u64 = 10_000;
-/// Expired accounts are removed whenever the number of accounts reaches a multiple of this value.
+/// Sets how often expired usage records are removed. They are removed before a new record is added,
+/// if the number of records is a multiple of this value.
 const ACCOUNTS_PRUNED_AT: usize = 1024;
 
 /// The cluster-wide settings for fair share, preemption and backfill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Whether owners take turns among equal priorities. Otherwise the older run goes first.
+    /// Whether fair share orders runs of equal priority. If false, older runs go first.
     pub fair_share: bool,
     /// The time in which an owner's recorded usage halves, in milliseconds.
     pub half_life_ms: u64,
     /// How long an attempt runs before it may be preempted, in milliseconds.
     pub min_run_time_ms: u64,
-    /// Whether a task may overtake a reservation on a guessed run time. Otherwise it needs a timeout.
+    /// Whether backfill may rely on guessed run times. If not, it relies only on timeouts.
     pub guesses: bool,
 }
 
@@ -57,9 +58,10 @@ impl Default for Settings {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Holding {
     elements: u64,
-    /// The resources that count against the quota: with prefetched elements, without borrowed CPUs.
+    /// The resources that count against the quota. Prefetched elements count; borrowed CPUs do not.
     amounts: Amounts,
-    /// The resources of the elements whose start was reported. The owner's usage grows at this rate.
+    /// The resources of the owner's elements that are reported as started. Each millisecond adds
+    /// these amounts to the owner's usage.
     running: Dominant,
 }
 
@@ -82,13 +84,13 @@ pub struct Sharing {
     accounts: OrdMap<Arc<str>, Account>,
     pub(crate) holdings: Holdings,
     pub(crate) reservations: Arc<Vec<Reservation>>,
-    /// The queued tasks that a younger task of another owner has overtaken at a lock.
+    /// The queued tasks that were overtaken: a younger task of another owner got their lock first.
     pub(crate) overtaken_at_lock: OrdSet<QueuedTask>,
     pub(crate) run_times: run_times::RunTimes,
 }
 
 impl Sharing {
-    /// The maximum number of owners with a weight, and of those with a quota.
+    /// The maximum number of stored weights. The same limit applies separately to quotas.
     pub const OWNERS_MAX: usize = 10_000;
 
     /// Returns the cluster-wide settings for fair share, preemption and backfill.
@@ -134,7 +136,7 @@ impl Sharing {
         self.quota(owner).map_or(Ok(()), |quota| quota.fit_count(&self.held(owner), more).map(drop))
     }
 
-    /// Adjusts the times in accounts and reservations after the cluster's clock was corrected.
+    /// Adjusts the times in usage records and reservations after the cluster's clock was corrected.
     pub(crate) fn shift(&mut self, shift: Shift) {
         for (owner, account) in self.accounts.clone() {
             self.accounts.insert(owner, Account { at_ms: shift.past(account.at_ms), ..account });
@@ -145,7 +147,7 @@ impl Sharing {
         }
     }
 
-    /// Returns the owner's account as of `now_ms`, including the usage of its running attempts.
+    /// Returns the owner's recent usage as of `now_ms`, including that of its running attempts.
     pub fn account(&self, owner: &str, now_ms: u64) -> Account {
         let Some(mut account) = self.accounts.get(owner).copied() else {
             return Account::default();
@@ -159,17 +161,17 @@ impl Sharing {
         &self.holdings.preemptible
     }
 
-    /// How long the last attempts of a task have run, in its run or in earlier ones with the same name.
+    /// Returns the last two run times of `task`. They may come from earlier runs of the same job.
     pub fn times_of_task(&self, task: QueuedTask) -> LastTimes {
         self.run_times.of_tasks.get(&task).copied().unwrap_or_default()
     }
 
-    /// How long the last attempts of an owner have run.
+    /// Returns the run times of the owner's last two attempts that exited or timed out.
     pub fn times_of_owner(&self, owner: &str) -> LastTimes {
         self.accounts.get(owner).map(|account| account.last).unwrap_or_default()
     }
 
-    /// Brings the account of an owner up to date. Call it before the owner's running attempts change.
+    /// Brings an owner's usage record up to date. Call it before the owner's running attempts change.
     pub(crate) fn open_account(&mut self, owner: &str, now_ms: u64) -> &mut Account {
         let running = self.running(owner);
         let half_life_ms = self.settings.half_life_ms;
@@ -184,8 +186,10 @@ impl Sharing {
         account
     }
 
-    /// Charges the owner for an attempt that has ended. `uncounted` is the attempt's resources if its
-    /// start was never reported, and otherwise zero, because running attempts are charged continuously.
+    /// Charges `owner` for an attempt that has ended.
+    ///
+    /// If the attempt's start was reported, its usage is already counted: `uncounted` must be zero.
+    /// Otherwise `uncounted` must be the attempt's resources.
     pub(crate) fn charge(&mut self, owner: &str, now_ms: u64, uncounted: Dominant, ran_ms: u64) {
         // Charge at least 1 ms, so that owners of instant tasks also build up usage and take turns.
         let ran_ms = ran_ms.max(1);
@@ -219,7 +223,8 @@ impl Holdings {
         holding.amounts.add(amounts);
     }
 
-    /// Updates the owner's CPUs after a loan has changed how many of them an element holds itself.
+    /// Updates the CPUs that count against the owner's quota. One element held `before` and now
+    /// holds `now`, in thousandths of CPUs. Neither value includes CPUs borrowed from a parent.
     pub(crate) fn change_cpus(&mut self, owner: &str, before: u64, now: u64) {
         let Some(holding) = self.by_owner.get_mut(owner) else { return };
         let cpu_milli = &mut holding.amounts.resources.cpu_milli;

@@ -1,8 +1,10 @@
 //! Stores the reservations that the planner makes for waiting tasks, and ends them.
 //!
-//! Start times are not stored: the planner computes them from the running attempts in each plan.
-//! A reservation without nodes keeps no capacity. It marks a task that was overtaken at a lock, and
-//! therefore gets that lock next.
+//! The predicted start of a waiting task is not stored. Each plan computes it from the running
+//! attempts.
+//!
+//! If a younger task takes a lock ahead of a waiting task, the waiting task gets that lock next.
+//! A reservation without nodes records this right, and keeps no capacity.
 
 use std::sync::Arc;
 
@@ -12,8 +14,10 @@ use proto::record::Reserve;
 use super::Sharing;
 use crate::queue::QueuedTask;
 
-/// The maximum number of stored reservations; beyond it, the oldest is dropped. This is more than
-/// one plan makes, because reservations that give way to a higher priority stay stored.
+/// The maximum number of stored reservations; beyond it, the oldest is dropped.
+///
+/// This limit is higher than the limit on the reservations of one plan. The reason is that a
+/// reservation stays stored even while plans give its capacity to a task with a higher priority.
 pub(super) const STORED_MAX: usize = 64;
 
 /// The nodes on which capacity is kept for a waiting task.
@@ -25,11 +29,13 @@ pub struct Reservation {
     pub nodes: Vec<NodeId>,
     /// When the task first got the reservation, in Unix milliseconds.
     pub since_ms: u64,
-    /// When the reservation last changed, by getting other nodes or by counting a wrong guess.
+    /// When the nodes were last chosen, or `wrong_guesses` last increased, in Unix milliseconds.
     pub chosen_ms: u64,
-    /// How often the task was blocked on these nodes only by attempts that had overtaken it.
+    /// How often wrongly guessed run times have delayed `task`. The planner counts a delay when
+    /// `task` is blocked only by attempts that overtook it.
     pub wrong_guesses: u32,
-    /// For how long after `chosen_ms` other tasks need a timeout to overtake, instead of a guess.
+    /// The length of the strict period, which begins at `chosen_ms`. During that period, backfill
+    /// ahead of `task` relies only on timeouts, not on guessed run times.
     pub strict_ms: u64,
 }
 
@@ -48,8 +54,8 @@ impl Reservation {
         })
     }
 
-    /// Returns the marker for a task that was overtaken at a lock. The marker keeps no capacity.
-    pub fn without_nodes(task: QueuedTask) -> Reservation {
+    /// Returns a marker that gives the task the next turn at its locks. It keeps no capacity.
+    pub fn lock_turn_marker(task: QueuedTask) -> Reservation {
         Reservation {
             task,
             nodes: Vec::new(),
@@ -60,7 +66,7 @@ impl Reservation {
         }
     }
 
-    /// Returns the time until which other tasks need a timeout to overtake, in Unix milliseconds.
+    /// Returns the end of the strict period (see `strict_ms`), in Unix milliseconds.
     pub fn strict_until_ms(&self) -> u64 {
         self.chosen_ms.saturating_add(self.strict_ms)
     }
@@ -74,12 +80,12 @@ impl Reservation {
 }
 
 impl Sharing {
-    /// The reservations with nodes, the oldest first. Their tasks are in the queue.
+    /// Returns all reservations of capacity, oldest first. Each belongs to a queued task.
     pub fn reservations(&self) -> &[Reservation] {
         &self.reservations
     }
 
-    /// Returns the task's stored reservation, if it has one with nodes.
+    /// Returns the task's reservation of capacity, if it has one.
     pub fn reservation(&self, task: QueuedTask) -> Option<&Reservation> {
         self.reservations.iter().find(|stored| stored.task == task)
     }
@@ -106,8 +112,12 @@ impl Sharing {
 
     /// Ends the task's reservation and its right to the next turn at a lock.
     ///
-    /// This happens when an element of the task is placed, and when the task leaves the queue: for
-    /// example because its run is canceled or held, or is queued again with a new priority or timeout.
+    /// This function is called in two cases:
+    ///
+    /// - An element of the task is placed. As an exception, if the task's next queued element is a
+    ///   retry with raised memory, the reservation stays.
+    /// - The task leaves the queue, for example because its run is canceled or held. A change of
+    ///   priority or timeout also takes the task out of the queue, before it is queued again.
     pub(crate) fn end_reservation(&mut self, task: QueuedTask) {
         if self.was_overtaken_at_lock(task) {
             self.overtaken_at_lock.remove(&task);

@@ -10,9 +10,11 @@ use model::{JobSpec, RunId, TaskPosition};
 
 use crate::queue::QueuedTask;
 
-/// The most tasks that are remembered by name. Beyond that, the older half is forgotten.
+/// The maximum number of tasks whose run times are kept for later runs. Exceeding it evicts the
+/// least recently updated half of the tasks.
 const NAMES_MAX: usize = 10_000;
-/// Jobs with more tasks than this are not remembered by name, since they would evict all other jobs.
+/// The size, in tasks, of the largest job whose run times are kept for later runs. A larger job is
+/// left out entirely, because it would evict the run times of other jobs.
 const TASKS_OF_JOB_MAX: usize = 1_000;
 
 /// The run times of the last two attempts in whole seconds, the latest first; 0 for none.
@@ -20,7 +22,8 @@ const TASKS_OF_JOB_MAX: usize = 1_000;
 pub struct LastTimes([u32; 2]);
 
 impl LastTimes {
-    /// Returns the longer of the two run times. Their mean would underestimate half of all attempts.
+    /// Returns the longer run time of the last two attempts. The mean would be too short a guess
+    /// for half of all attempts.
     pub fn longest_ms(self) -> Option<u64> {
         Some(u64::from(self.0[0].max(self.0[1])) * 1000).filter(|ms| *ms > 0)
     }
@@ -37,8 +40,10 @@ impl LastTimes {
         LastTimes([0, 1].map(|at| seconds.get(at).copied().unwrap_or(0)))
     }
 
-    /// Returns the longer run time, rounded up to one of four values per doubling. The queue groups
-    /// tasks by this value, so rounding keeps the number of groups (shapes) small.
+    /// Returns the longer run time of the last two attempts, rounded up. There are four possible
+    /// results from one power of two to the next, such as 8, 10, 12 and 14 seconds.
+    ///
+    /// The queue groups tasks by this value, so rounding keeps the number of groups small.
     pub(crate) fn rounded_ms(self) -> Option<u64> {
         let seconds = self.longest_ms()? / 1000;
         Some(seconds.next_multiple_of(1 << seconds.ilog2().saturating_sub(2)) * 1000)
@@ -49,7 +54,8 @@ impl LastTimes {
 pub(crate) struct RunTimes {
     /// The run times of the tasks of unfinished runs.
     pub(crate) of_tasks: OrdMap<QueuedTask, LastTimes>,
-    /// The run times of the tasks of named jobs, each with the time of its last update, for eviction.
+    /// The run times that are kept for later runs of named jobs, by task. Each entry also has the
+    /// time of its last update, so that the oldest entries can be evicted.
     pub(super) of_names: OrdMap<Arc<str>, (LastTimes, u64)>,
 }
 

@@ -1,4 +1,4 @@
-//! Writes and reads the snapshot items for settings, quotas, accounts, reservations and run times.
+//! Writes and reads the snapshot items for settings, quotas, usage, reservations and run times.
 
 use std::sync::Arc;
 
@@ -12,8 +12,10 @@ use proto::record::{
 use super::{Account, LastTimes, Reservation, Settings, Sharing};
 use crate::queue::QueuedTask;
 
-/// Returns the snapshot items of the sharing state. Defaults produce no item, so that versions without
-/// sharing can read the snapshot until the cluster is upgraded.
+/// Returns the snapshot items for `sharing`.
+///
+/// Older versions cannot read these items. Default values therefore produce no item, which keeps
+/// the snapshots of a cluster that is not yet upgraded readable for those versions.
 pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
     settings_item(sharing)
         .into_iter()
@@ -64,7 +66,7 @@ fn account_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
 }
 
 fn reservation_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
-    let lock_markers = sharing.overtaken_at_lock.iter().copied().map(Reservation::without_nodes);
+    let lock_markers = sharing.overtaken_at_lock.iter().copied().map(Reservation::lock_turn_marker);
     sharing.reservations().iter().cloned().chain(lock_markers).map(|reservation| {
         Item::Reservation(SnapshotReservation {
             reserve: Some(reservation.to_message()),
@@ -88,8 +90,10 @@ fn run_time_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
     of_tasks.chain(of_names).map(Item::RunTimes)
 }
 
-/// Restores one snapshot item. The run times of a task are returned instead, because they change the
-/// task's position in the queue, which the caller has to update.
+/// Restores `item` into `sharing`.
+///
+/// The run times of a task in an unfinished run are returned instead of restored. The caller must
+/// store them and update the queue, because they affect the task's position there.
 pub(crate) fn add(
     sharing: &mut Sharing,
     item: SnapshotSharing,

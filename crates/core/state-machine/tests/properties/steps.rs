@@ -395,7 +395,8 @@ pub(crate) fn report(state: &State, node: u8, which: u8, how: u8, stale: bool) -
     let mut outcome =
         Outcome { ending: Some(ending), stopped: stopped as i32, ..Outcome::default() };
     if how >= 13 {
-        (outcome.started_us, outcome.ended_us) = (7, 5_007);
+        outcome.started_us = 7;
+        outcome.ended_us = 5_007;
         // The first could not be stored. Each of the others has the number of its attempt as its hash.
         let stored = proto::job::Artifacts { tree: vec![number as u8; 32], ..Default::default() };
         outcome.results.get_or_insert_default().checkpoint = (how > 13).then(|| Box::new(stored));

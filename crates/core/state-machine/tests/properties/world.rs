@@ -97,7 +97,8 @@ impl World {
     pub(crate) fn shift(&mut self, by_ms: i64) {
         let to_ms = (self.time_ms + 1).saturating_add_signed(by_ms).max(1);
         self.apply(Kind::ShiftTime(record::ShiftTime { to_ms, ..Default::default() }), (1, 1));
-        (self.time_ms, self.clock) = (to_ms, LeaderClock::default());
+        self.time_ms = to_ms;
+        self.clock = LeaderClock::default();
     }
 
     /// A state restored from a snapshot equals the original.

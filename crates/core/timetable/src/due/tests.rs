@@ -40,7 +40,8 @@ fn followed(timetable: &Timetable, from: &str, to: &str) -> Vec<String> {
     while now_ms <= ms(to) {
         let due = timetable.due(progress, LEADING, now_ms);
         all.extend(shown(&due));
-        (progress.until_ms, progress.local_s) = (due.until_ms, due.local_s);
+        progress.until_ms = due.until_ms;
+        progress.local_s = due.local_s;
         now_ms = due.next_ms.unwrap();
     }
     all
@@ -138,7 +139,8 @@ fn ticks_before_a_restore_do_not_run() {
 fn a_deadline_is_the_next_such_time_of_day() {
     let check = |tick, expected| {
         let by_six = timetable("@daily", |spec| {
-            (spec.zone, spec.deadline) = ("Europe/Berlin".into(), Some(Deadline::TimeOfDay(360)));
+            spec.zone = "Europe/Berlin".into();
+            spec.deadline = Some(Deadline::TimeOfDay(360));
         });
         assert_eq!(by_six.deadline_ms(ms(tick)), Some(ms(expected)), "{tick}");
     };
@@ -151,7 +153,8 @@ fn a_deadline_is_the_next_such_time_of_day() {
 fn missed_ticks_have_one_deadline_that_has_passed_and_those_to_come() {
     let deadlines = |expression, deadline, now| {
         let timetable = timetable(expression, |spec| {
-            (spec.deadline, spec.catch_up.policy) = (deadline, CatchUpPolicy::Skip);
+            spec.deadline = deadline;
+            spec.catch_up.policy = CatchUpPolicy::Skip;
             spec.exclude = vec!["2026-06-02".into()];
         });
         let due = timetable.due(after("06-01T00:00"), LEADING, ms(now));
@@ -207,7 +210,8 @@ proptest! {
             }
             prop_assert!(expected.at_ms > now_ms && due.next_ms == Some(expected.at_ms));
             prop_assert!(due.ticks.iter().filter(|entry| entry.outcome.is_none()).count() <= max as usize);
-            (progress.until_ms, progress.local_s) = (due.until_ms, due.local_s);
+            progress.until_ms = due.until_ms;
+            progress.local_s = due.local_s;
         }
     }
 }

@@ -64,7 +64,7 @@ pub(crate) fn of_placed(
         .map(|&(ordinal, live)| estimate::end(state, now_ms, run, task, ordinal, live).expected);
     let last = ends
         .max_by_key(|end| end.ms)
-        .filter(|end| state.has_guesses() || end.basis == TimeBasis::Timeout)?;
+        .filter(|end| state.guesses_enabled() || end.basis == TimeBasis::Timeout)?;
     let within = if last.basis == TimeBasis::Timeout { "within" } else { "in about" };
     let time = text::duration_ms(last.ms.saturating_sub(now_ms));
     Some(api::Expected {

@@ -64,7 +64,7 @@ pub fn shares(state: &State, now_ms: u64) -> api::Shares {
         fair_share,
         half_life_ms,
         min_run_time_ms,
-        guesses: state.has_guesses(),
+        guesses: state.guesses_enabled(),
         owners: standings.into_iter().map(share).collect(),
     }
 }

@@ -127,7 +127,8 @@ mod tests {
     fn a_part_of_the_directory_stays_within_it() {
         let is_valid = |part: &str, has_directory| {
             let mut task = TaskSpec::new(Vec::new());
-            (task.container.image, task.files.has_directory) = ("tool".into(), has_directory);
+            task.container.image = "tool".into();
+            task.files.has_directory = has_directory;
             let volume = Volume::parse(&format!("$WINDLASS_WORKDIR/{part}:/a")).unwrap();
             task.container.volumes.push(volume);
             assert_eq!(task.level(), level::MOUNTED_PARTS);

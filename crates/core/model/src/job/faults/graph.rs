@@ -349,7 +349,8 @@ mod tests {
         check(|tasks| tasks[1].graph.each = each(), "");
         check(|tasks| tasks[2].graph.each = each(), "finally[0].each: `a` is not a task that");
         let array = |tasks: &mut [TaskSpec]| {
-            (tasks[0].array, tasks[1].graph.each) = (ArraySpec::parse("1-2").ok(), each());
+            tasks[0].array = ArraySpec::parse("1-2").ok();
+            tasks[1].graph.each = each();
         };
         check(array, "tasks[1].each: `a` is an array");
         check(|tasks| tasks[1].graph.condition = "tasks.a.result > 1".into(), "");

@@ -85,7 +85,8 @@ mod tests {
         check(|task| task.process.output.stdout = "100%".into(), &["tasks[0].process.output"]);
         check(|task| task.process.output.append = true, &["tasks[0].process.append"]);
         let in_container = |task: &mut TaskSpec| {
-            (task.process.output.stderr, task.container.image) = ("err".into(), "alpine".into());
+            task.process.output.stderr = "err".into();
+            task.container.image = "alpine".into();
         };
         check(in_container, &["tasks[0].process.error"]);
     }

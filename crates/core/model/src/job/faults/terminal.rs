@@ -49,7 +49,8 @@ mod tests {
         check(|task| task.process.terminal = true, &[]);
         check(
             |task| {
-                (task.process.terminal, task.retries.attempts) = (true, 1);
+                task.process.terminal = true;
+                task.retries.attempts = 1;
                 task.set_indices(crate::Indices::parse("1-2").unwrap());
             },
             &["tasks[0].process.terminal"; 2],

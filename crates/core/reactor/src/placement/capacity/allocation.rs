@@ -11,19 +11,22 @@ use crate::placement::request::Request;
 #[derive(Clone, Debug)]
 pub(crate) struct Allocation<'a> {
     pub(crate) expected_end: Estimate,
-    /// The latest end of the attempt, or `u64::MAX` if no timeout or stop request ends it.
+    /// The time by which a timeout or stop request ends the attempt. `u64::MAX` if it has neither.
     pub(crate) deadline_ms: u64,
-    /// When the attempt was placed, moved back by the time that its element ran before a checkpoint.
+    /// The time at which the attempt was placed. For an attempt that resumes from a checkpoint, the
+    /// element's earlier run time is subtracted.
     pub(crate) since_ms: u64,
     pub(crate) run: RunId,
     pub(crate) owner: &'a str,
     pub(crate) priority: u32,
-    /// The resources that the attempt releases. CPUs that it has lent count for its children instead.
+    /// The resources that the attempt will release when it ends. CPUs that it has lent to a child
+    /// are part of the child's allocation instead.
     pub(crate) amounts: Amounts,
     pub(crate) gpus: GpuSet,
     pub(crate) locks: &'a Counted,
     pub(crate) is_stopping: bool,
-    /// Whether the attempt may submit children, which could keep its CPUs after it ends.
+    /// Whether the attempt may submit children. A child can borrow the attempt's CPUs, and keep
+    /// them after the attempt has ended.
     pub(crate) may_have_children: bool,
     pub(crate) preemptible: Option<Preemptible>,
 }
@@ -32,15 +35,15 @@ pub(crate) struct Allocation<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Preemptible {
     pub(crate) attempt: Attempt,
-    /// When the attempt has run long enough to be preempted, in Unix milliseconds.
+    /// The earliest time at which the attempt may be preempted, in Unix milliseconds.
     pub(crate) from_ms: u64,
     pub(crate) started_ms: u64,
-    /// The number of attempts that preempting this attempt stops: its gang's size, or else 1.
+    /// The size of the attempt's gang, or 1 without a gang. Preemption stops the whole gang.
     pub(crate) gang_size: u64,
 }
 
 impl<'a> Allocation<'a> {
-    /// Returns the allocations of all attempts that hold resources on the node in the state.
+    /// Returns the resources that each attempt on the node held before this plan.
     pub(super) fn all_on(state: &'a State, now_ms: u64, node: &Node) -> Vec<Allocation<'a>> {
         let lender_of = |assigned: &Assigned| node.assigned.get(&assigned.loan?.lender);
         let allocations = allocated_assignments(node).filter_map(|assigned| {
@@ -60,7 +63,7 @@ impl<'a> Allocation<'a> {
         node: &Node,
         assigned: &Assigned,
     ) -> Option<Allocation<'a>> {
-        let run = state.runs().touched(assigned.run)?;
+        let run = state.runs().get_if_decoded(assigned.run)?;
         let task = &run.tasks[assigned.task as usize];
         let spec = &run.spec.tasks[assigned.task as usize];
         let live = task.live.get(&assigned.ordinal)?;
@@ -99,8 +102,8 @@ impl<'a> Allocation<'a> {
         })
     }
 
-    /// Makes a child's allocation last at least as long as its lender's. Borrowed CPUs return to the
-    /// lender, so other tasks get them only when both attempts have ended.
+    /// Makes this allocation last at least as long as `lender`. This attempt borrows CPUs from
+    /// `lender`, so other tasks get those CPUs only after both attempts have ended.
     fn extend_to_lender(&mut self, lender: &Allocation<'_>) {
         self.since_ms = self.since_ms.min(lender.since_ms);
         self.deadline_ms = self.deadline_ms.max(lender.deadline_ms);
@@ -118,7 +121,8 @@ impl<'a> Allocation<'a> {
         let run_time = request.run_time;
         let end_ms = now_ms.saturating_add(run_time.estimate_ms);
         let expected_end = if run_time.estimate_ms == u64::MAX {
-            // Without a guess or a timeout, the remaining time is the attempt's age, which is zero.
+            // Predict that the attempt ends now. Without a guess or a timeout, an attempt is
+            // expected to run as long again as it has run so far. A new attempt has not run at all.
             Estimate { ms: now_ms, basis: TimeBasis::Age }
         } else if run_time.estimate_ms == run_time.timeout_ms {
             Estimate { ms: end_ms, basis: TimeBasis::Timeout }
@@ -143,8 +147,9 @@ impl<'a> Allocation<'a> {
         }
     }
 
-    /// Returns the allocation as seen by a task that may preempt priorities below `preempts_below`.
-    /// If that task can preempt the attempt, the attempt ends as soon as preemption is allowed.
+    /// Returns a copy of this allocation that ends as soon as it may be preempted, for forecasts.
+    /// Only priorities below `preempts_below` may be preempted. If preemption is impossible before
+    /// `deadline_ms`, the copy keeps the original end and is not preemptible.
     pub(crate) fn assuming_preemption(&self, preempts_below: u32, now_ms: u64) -> Allocation<'a> {
         if let Some(preemptible) = self.preemptible
             && self.priority < preempts_below
@@ -158,8 +163,9 @@ impl<'a> Allocation<'a> {
         Allocation { preemptible: None, ..self.clone() }
     }
 
-    /// Returns the basis to show for a start time that depends on this attempt's end. A guaranteed
-    /// start relies on the attempt's timeout, even if the attempt is expected to end earlier.
+    /// Returns the source of this attempt's predicted end, such as its timeout, to show to users.
+    /// `is_guaranteed` means that the attempt blocks a task whose start is guaranteed. The source
+    /// is then the timeout, unless the attempt can be preempted.
     pub(crate) fn end_basis(&self, is_guaranteed: bool) -> TimeBasis {
         if is_guaranteed && self.preemptible.is_none() {
             TimeBasis::Timeout
@@ -190,8 +196,8 @@ impl Preemptible {
             return None;
         }
 
-        // The state machine preempts only attempts whose start was reported. For any other attempt,
-        // assume that its whole minimum run time is still ahead.
+        // An attempt cannot be preempted until its node has reported its start. Until then, count
+        // its minimum run time from now.
         let if_unstarted_ms = now_ms + state.sharing().settings().min_run_time_ms + 1;
         Some(Preemptible {
             attempt: run.attempt(assigned.run, task, ordinal, live.number),
@@ -201,7 +207,8 @@ impl Preemptible {
         })
     }
 
-    /// Whether preempting `other` stops this attempt: they are the same, or members of one gang.
+    /// Whether preempting `other` stops this attempt. That is the case if both are the same
+    /// attempt, or members of the same gang.
     pub(crate) fn ends_with(&self, other: &Preemptible) -> bool {
         let task_of = |attempt: Attempt| (attempt.element.run, attempt.element.task);
         self.attempt == other.attempt

@@ -1,8 +1,9 @@
 //! Tracks quotas and locks during one plan. Together they form a task's *allowance*: the number of
 //! elements that the task may start, regardless of free capacity on the nodes.
 //!
-//! A waiting task *claims* the quota and locks for its next element. Otherwise a stream of tasks that
-//! need less could overtake it forever. Other tasks may backfill a claim like a reservation.
+//! A waiting task *claims* the quota and locks for its next element. Otherwise a stream of smaller
+//! tasks could overtake it forever. Other tasks may still use claimed quota and locks if they
+//! qualify as backfill. The rule is the same as for reserved capacity.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -17,19 +18,21 @@ use super::allocation::Allocation;
 use super::window::BackfillWindow;
 use crate::placement::request::Request;
 
-/// The use of all quotas and locks, including the current plan's placements and claims.
+/// Tracks how much of each quota and lock is in use. This includes what the current plan has given
+/// to new elements or keeps for waiting tasks.
 pub(crate) struct Allowances<'a> {
     state: &'a State,
     /// The quota of each owner that the plan has looked up so far, or `None` if the owner has none.
     quotas: BTreeMap<&'a str, Option<QuotaUse>>,
     locks: Locks,
     claims: Vec<Claim<'a>>,
-    /// The requests that have taken locks in advance, while attempts are being preempted for them.
+    /// The preempting tasks for which this plan keeps locks. These tasks have not started yet, but
+    /// their locks already count as taken.
     promised: Vec<Request<'a>>,
 }
 
-/// A copy of the use of one owner's quota and of all locks. Forecasts change the copy to find out
-/// which attempts must end before a task may start.
+/// A working copy of how much of one owner's quota, and of every lock, is in use. Forecasts change
+/// the copy to find out which attempts must end before a task may start.
 #[derive(Clone, Debug)]
 pub(crate) struct Allowance<'a> {
     owner: &'a str,
@@ -60,8 +63,8 @@ impl<'a> Allowances<'a> {
         }
     }
 
-    /// Returns the request's allowance as if no waiting task had a claim. `None` means unlimited:
-    /// the owner has no quota, and the task needs no locks.
+    /// Returns the quota and locks available to the request, as if none were kept for waiting
+    /// tasks. `None` means unlimited: the owner has no quota, and the task needs no locks.
     pub(crate) fn ignoring_claims(&mut self, request: &Request<'a>) -> Option<Allowance<'a>> {
         let quota = self.quota_of(&request.shape.owner).cloned();
         if quota.is_none() && request.locks().is_empty() {
@@ -70,8 +73,8 @@ impl<'a> Allowances<'a> {
         Some(Allowance { owner: &request.shape.owner, quota, locks: self.locks.clone() })
     }
 
-    /// Returns the request's allowance, reduced by the claims that the request may not overtake.
-    /// `None` means unlimited.
+    /// Returns the quota and locks available to `request`, after deducting the claims that it must
+    /// respect (see `claims_against`). `None` means unlimited.
     pub(crate) fn after_claims(
         &mut self,
         request: &Request<'a>,
@@ -84,7 +87,8 @@ impl<'a> Allowances<'a> {
         Some(allowance)
     }
 
-    /// Returns other elements' claims on the request's quota or locks that it may not overtake.
+    /// Returns the claims that compete with `request`, except those that it may backfill. A claim
+    /// keeps quota or locks for another waiting element.
     pub(crate) fn claims_against<'s>(
         &'s self,
         request: &'s Request<'a>,
@@ -112,15 +116,16 @@ impl<'a> Allowances<'a> {
         self.claims.push(Claim { request, window });
     }
 
-    /// Records that a preempting task has taken its locks in advance, so that `why` can name it.
+    /// Records that locks are kept for `request` while it waits for preempted attempts to end.
+    /// `windlass why` uses this record to name the task that a lock is kept for.
     pub(crate) fn record_promise(&mut self, request: &Request<'a>) {
         if !request.locks().is_empty() {
             self.promised.push(*request);
         }
     }
 
-    /// Returns the first preempting task that has taken the lock in advance, provided that enough
-    /// of the lock would otherwise be free for the request.
+    /// Returns the first preempting task for which this plan keeps `lock`. The result is `None` if
+    /// `request` could not have taken `lock` even before this plan.
     pub(crate) fn promised_to(&self, request: &Request<'_>, lock: &str) -> Option<QueuedTask> {
         let first = self.promised.iter().find(|other| other.locks().get(lock) > 0)?;
         let wanted = request.locks().get(lock).saturating_mul(request.shape.at_once());
@@ -148,7 +153,8 @@ impl Allowance<'_> {
         by_quota.min(by_locks)
     }
 
-    /// Whether the request would be allowed if the quota and the locks were completely unused.
+    /// Whether one element of `request` could ever get its quota and locks. This assumes that no
+    /// other task uses them. A gang needs them for all of its members.
     pub(crate) fn could_ever_fit(mut self, state: &State, request: &Request<'_>) -> bool {
         self.locks = state.locks().unheld();
         if let Some(quota) = &mut self.quota {
@@ -157,7 +163,8 @@ impl Allowance<'_> {
         self.fit_count(request) > 0
     }
 
-    /// Returns the resource whose quota the next element, or the whole gang, would exceed.
+    /// Returns the resource for which the owner has too little quota left to start the next element
+    /// of `request`. A gang needs quota for all of its members.
     pub(crate) fn quota_shortage(&self, request: &Request<'_>) -> Option<Shortage> {
         self.starts_within_quota(request).err()
     }
@@ -199,7 +206,7 @@ impl Allowance<'_> {
         }
     }
 
-    /// Counts the quota and locks of another task's claim as used.
+    /// Counts the quota and locks that are kept for another waiting task as used.
     pub(crate) fn deduct(&mut self, claim: &Claim<'_>) {
         let request = &claim.request;
         let count = request.shape.at_once();

@@ -6,11 +6,11 @@
 use model::Amounts;
 use state_machine::{Demand, Misfit, Room};
 
-/// The kinds of resources of which a node has too little free for a task. The default is none.
+/// The kinds of resources that a waiting task lacks on one node. The default value is empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Bottleneck<'a> {
-    /// Set if no single resource is short, as when the node is at its task limit. The waiting task
-    /// then competes with every other task.
+    /// Whether the waiting task competes with every other task. This is set when the task lacks no
+    /// particular resource, for example because the node is at its task limit.
     is_everything: bool,
     cpus: bool,
     memory: bool,

@@ -23,19 +23,21 @@ pub(crate) struct Candidates<'a> {
     pub(crate) state: &'a State,
     /// The time of the plan, in Unix milliseconds.
     pub(crate) now_ms: u64,
-    /// The capacity that is kept for waiting tasks which have already had their turn.
+    /// The capacity that this plan has reserved for waiting tasks so far.
     pub(crate) reserved: ReservedNodes<'a>,
     pub(crate) replan: ReplanTimer,
-    /// The allocations that this plan has made, each with its number of identical elements.
+    /// The allocations that this plan has made, by node. Identical allocations can share one entry,
+    /// which includes their count.
     planned: BTreeMap<NodeId, Vec<(Allocation<'a>, u64)>>,
     /// Caches the allocations that existed before this plan, for the nodes examined so far.
     running: RefCell<BTreeMap<NodeId, Rc<[Allocation<'a>]>>>,
     /// The number of waiting elements in the cluster that this plan has not placed yet.
     pub(crate) waiting_elements: u64,
-    /// The most elements that `pull` prefetches on one node: an equal share of the waiting elements.
+    /// The most elements that the `pull` policy may prefetch to one node in this plan. It is the
+    /// number of waiting elements divided by the number of nodes.
     prefetch_share: u64,
-    /// For each demand, how many elements fit on nodes that have not asked for work yet. Those nodes
-    /// will ask soon, so that many elements should not be prefetched on busy nodes.
+    /// The number of elements that fit on nodes that have not asked for work yet, by demand. The
+    /// plan leaves this number of elements in the queue, because those nodes will ask soon.
     unoffered_capacity: BTreeMap<Demand<'a>, u64>,
     /// The last node chosen by the `round_robin` policy.
     pub(crate) round_robin_last: Option<NodeId>,
@@ -77,8 +79,8 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// Prepares for the tasks of the next priority. A priority is urgent if lower ones are queued,
-    /// and its elements may then be prefetched beyond the normal limit.
+    /// Prepares for the tasks of the next priority. `is_urgent` lets their elements exceed a node's
+    /// normal prefetch limit. The caller sets it if tasks with a lower priority are queued too.
     pub(crate) fn begin_priority(&mut self, is_urgent: bool) {
         self.is_urgent = is_urgent;
         self.unoffered_capacity.clear();
@@ -93,14 +95,15 @@ impl<'a> Candidates<'a> {
         self.nodes.ids.iter().map(|(_, slot)| (*slot, self.get(*slot)))
     }
 
-    /// Returns whether the request may go to all nodes, or only to nodes that have asked for work.
+    /// Returns which nodes `request` may use: all nodes, or only those that have asked for work.
     pub(crate) fn node_filter(&self, request: &Request<'_>) -> NodeFilter {
-        // Offers only balance work between nodes, so a single node need not ask.
+        // A cluster's only candidate node gets work without asking: there is no load to balance.
         let is_single = self.nodes.ids.len() == 1;
         if request.is_pull() && !is_single { NodeFilter::Offering } else { NodeFilter::All }
     }
 
-    /// Whether one element can start on any node, even on one that has not asked for work.
+    /// Whether at least one node can start an element of `request` now. Nodes that have not asked
+    /// for work count too.
     pub(crate) fn can_allocate(&self, request: &Request<'_>) -> bool {
         self.fits(request, NodeFilter::All).next().is_some()
     }
@@ -137,8 +140,8 @@ impl<'a> Candidates<'a> {
         count
     }
 
-    /// Returns how many of `count` elements one reservation allows on its node. If the elements are
-    /// refused for running too long, this also requests a new plan for when that might change.
+    /// Returns how many of `count` elements may start on the node despite `reserved`. It also
+    /// requests another plan if no element may start now, but one might qualify as backfill later.
     pub(crate) fn count_allowed_by(
         &self,
         reserved: &ReservedCapacity<'_>,
@@ -165,8 +168,8 @@ impl<'a> Candidates<'a> {
         spare_count
     }
 
-    /// Whether the demand fits on the emptiest suitable node as soon as any single attempt there
-    /// ends, using only that attempt's CPUs. Such a task does not need CPUs to be saved up for it.
+    /// Whether an element with this `demand` can do without a reservation: whichever attempt ends
+    /// next on the emptiest suitable node frees all the CPUs that it needs, and makes it fit.
     pub(crate) fn fits_after_any_end(&self, demand: &Demand<'_>) -> bool {
         let mut emptiest_first =
             self.nodes.by_free.nodes(NodeFilter::All).map(|(.., slot)| self.get(*slot));
@@ -221,7 +224,8 @@ impl<'a> Candidates<'a> {
         })
     }
 
-    /// Adds elements that were allocated or prefetched on the node to its `Place` command.
+    /// Adds the elements of `pick` to the node's `Place` command. They must already be allocated or
+    /// prefetched on the node.
     pub(crate) fn push_pick(&mut self, slot: Slot, pick: Pick) {
         debug_assert!(
             self.get(slot).changed_in_plan == self.nodes.plan_number,
@@ -231,7 +235,7 @@ impl<'a> Candidates<'a> {
     }
 }
 
-/// Lists of allocations, which forecasts and preemption examine.
+/// Methods that list the allocations on the nodes, for forecasts and for preemption.
 impl<'a> Candidates<'a> {
     /// Returns the allocations that existed on the node before this plan.
     pub(crate) fn running_on(&self, node: &Node) -> Rc<[Allocation<'a>]> {
@@ -261,8 +265,8 @@ impl<'a> Candidates<'a> {
 
 /// Prefetching: sending elements to a busy node, where they wait for short tasks to end.
 impl<'a> Candidates<'a> {
-    /// Counts how many elements of the shape fit on nodes that have not asked for work yet. The
-    /// count only limits prefetching, so it is skipped if no node accepts prefetched elements.
+    /// Records how many elements with this `shape` fit on nodes that have not asked for work yet.
+    /// The number only limits prefetching, so it is not recorded if no node accepts prefetching.
     pub(crate) fn count_unoffered_capacity(&mut self, shape: &'a Shape) {
         let request = Request {
             count: self.waiting_elements,
@@ -296,7 +300,8 @@ impl<'a> Candidates<'a> {
             &self.nodes.by_prefetched
         };
 
-        // `pull` prefetches nothing while all waiting elements fit on nodes that will ask soon.
+        // The `pull` policy prefetches only those elements that do not fit on the nodes that will
+        // soon ask for work.
         let all_fit_elsewhere = request.is_pull() && self.excess_elements(&request.demand) == 0;
         let nodes_max = if all_fit_elsewhere { 0 } else { usize::MAX };
         ranking.nodes(self.node_filter(request)).take(nodes_max).map(|(.., slot)| *slot)
@@ -337,8 +342,8 @@ impl<'a> Candidates<'a> {
     }
 
     fn may_wait_on(&self, candidate: &Candidate, request: &Request<'_>) -> bool {
-        // Elements must not wait on a cloud node: a new leader would launch all of them at once,
-        // regardless of the node's task limit.
+        // Never prefetch to a cloud node. After a change of leader, all of its prefetched elements
+        // would be launched at once, regardless of the node's task limit.
         request.may_use(candidate)
             && candidate.node.cloud().is_none()
             && candidate.can_start_more()

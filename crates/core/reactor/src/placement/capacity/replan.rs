@@ -1,21 +1,23 @@
 //! Tracks when the leader should plan again although the state has not changed.
 //!
-//! Time alone can let a task start: a backfill window grows, or an attempt becomes old enough to be
-//! preempted. No command would wake the planner in these cases.
+//! A waiting task can become able to start without any change of the state. For example, a running
+//! attempt becomes old enough to be preempted. Or an attempt runs longer than estimated, which
+//! leaves more time for backfill. Only a timer can wake the planner in these cases.
 
 use std::cell::Cell;
 
 use super::window::BackfillWindow;
 use crate::placement::estimate::RunTime;
 
-/// The minimum delay before a plan is repeated only because time has passed.
+/// The shortest delay after which `ReplanTimer` may trigger another plan.
 const DELAY_MS_MIN: u64 = 1_000;
 
-/// The earliest time at which a task that this plan has refused might be able to start.
+/// A timer that triggers another plan. It is due at the earliest time at which a task that cannot
+/// start now might be able to start.
 #[derive(Debug)]
 pub(crate) struct ReplanTimer {
     now_ms: u64,
-    /// The requested time. It is a `Cell` because read-only searches for nodes set it.
+    /// When to plan again. It is a `Cell` because read-only searches for nodes set it.
     due_ms: Cell<Option<u64>>,
 }
 
@@ -31,7 +33,9 @@ impl ReplanTimer {
         self.due_ms.set(Some(earliest_ms));
     }
 
-    /// Requests a new plan for the time when the window might admit a task that it has just refused.
+    /// Requests a new plan for the time at which a task with this `run_time` might qualify as
+    /// backfill. If there is no such time, no plan is requested. Call this after `window` has
+    /// refused the task.
     pub(crate) fn request_after_refusal(&self, window: &BackfillWindow, run_time: RunTime) {
         if let Some(at_ms) = window.next_chance_ms(self.now_ms, run_time) {
             self.request_at(at_ms);

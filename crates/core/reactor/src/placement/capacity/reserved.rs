@@ -1,7 +1,7 @@
 //! The capacity that one plan keeps on each node for waiting tasks.
 //!
-//! Another task may use a reserved node in two cases: it ends before the waiting task starts, or it
-//! leaves enough capacity for the waiting task. `Candidates::count_allowed_by` applies this rule.
+//! Other tasks may still use a reserved node. They must either end before the waiting task starts,
+//! or leave enough capacity for it. `Candidates::count_allowed_by` applies this rule.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -15,17 +15,21 @@ use super::window::BackfillWindow;
 use crate::placement::nodes::{Candidate, Slot};
 use crate::placement::request::Request;
 
-/// Capacity on one node that is kept for a task, which has a reservation or is preempting there.
+/// The capacity that is kept for one waiting task on one node. The task either has a reservation on
+/// the node, or is preempting attempts there.
 #[derive(Clone, Debug)]
 pub(crate) struct ReservedCapacity<'a> {
     pub(crate) task: QueuedTask,
     pub(crate) window: Rc<BackfillWindow>,
-    /// The resources that will be in use on the node once the task has started, including its own.
+    /// The resources expected to be in use on the node when `task` starts, including those of
+    /// `task` itself.
     pub(crate) taken_at_start: Taken,
-    /// The resources that must also be free at the task's start, for its headroom and for measured
-    /// load. They do not count as taken, because several tasks can share the same headroom.
-    pub(crate) margin: Resources,
-    /// The resources that the task needs in addition to those that its blocking attempts release.
+    /// The resources that must stay unallocated when `task` starts. They are the task's `headroom`
+    /// setting plus what programs outside Windlass use. Several tasks can share this margin, so it
+    /// is not part of `taken_at_start`.
+    pub(crate) headroom_and_load: Resources,
+    /// The resources that `task` needs in addition to those that the blocking attempts will
+    /// release.
     pub(crate) needed_beyond_blockers: Resources,
     pub(crate) bottleneck: Bottleneck<'a>,
 }
@@ -37,8 +41,8 @@ pub(crate) struct ReservedNodes<'a> {
 }
 
 impl ReservedCapacity<'_> {
-    /// Returns how many of `count` elements could still be running when the waiting task starts,
-    /// without taking capacity that the task needs.
+    /// Returns how many of `count` elements fit into the spare capacity. That is the capacity which
+    /// is expected to remain free on the node after the waiting task has started.
     pub(super) fn spare_count(
         &self,
         candidate: &Candidate,
@@ -48,7 +52,7 @@ impl ReservedCapacity<'_> {
         let Ok(count) = candidate.room_with(&self.taken_at_start).fit(demand, count) else {
             return 0;
         };
-        let usable = candidate.node.capacity.beyond(self.margin);
+        let usable = candidate.node.capacity.beyond(self.headroom_and_load);
         usable.fit_count(self.taken_at_start.allocated, demand.wants, count)
     }
 }
@@ -70,8 +74,8 @@ impl<'a> ReservedNodes<'a> {
         self.by_node.iter().flat_map(|(slot, all)| all.iter().map(|reserved| (*slot, reserved)))
     }
 
-    /// Subtracts newly allocated elements from the spare capacity of each reservation on the node,
-    /// unless the reservation's backfill window admits them.
+    /// Adds `count` newly placed elements to `taken_at_start` of each reservation on the node. A
+    /// reservation is skipped if the elements qualify as backfill for it.
     pub(super) fn record_allocation(
         &mut self,
         slot: Slot,

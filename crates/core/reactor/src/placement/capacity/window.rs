@@ -6,28 +6,33 @@ use state_machine::State;
 use super::allocation::Allocation;
 use crate::placement::estimate::RunTime;
 
-/// If timeouts let a waiting task start within this time, the planner guarantees that start, and
-/// lets no task overtake on a guessed run time.
+/// The longest wait for which the planner guarantees a task's start. The wait is computed from the
+/// timeouts of running attempts. This limit applies only if guessed run times are enabled. A
+/// guessed run time never lets another task overtake a task with a guaranteed start.
 const GUARANTEE_MS_MAX: u64 = 10 * 60_000;
 
 /// The period until a waiting task starts, during which shorter tasks may use the resources that
 /// are kept for it. All times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BackfillWindow {
-    /// The expected start of the waiting task, at which the window closes.
+    /// The expected start of the waiting task, by which backfilled tasks should have ended.
     pub(crate) closes_ms: u64,
-    /// The latest start of the waiting task, if timeouts end enough of the attempts that block it.
+    /// The latest start of the waiting task, as enforced by the timeouts of running attempts.
+    /// `None` if those timeouts never free enough resources.
     pub(crate) deadline_ms: Option<u64>,
-    /// The time from which tasks may overtake on a guessed run time. Until then they need a timeout.
+    /// The time from which a guessed run time can qualify a task as backfill. Before this time, a
+    /// task's run time is judged only by its timeout.
     pub(crate) guesses_from_ms: u64,
-    /// Whether the waiting task's start is guaranteed, so that no task may overtake on a guess.
+    /// Whether the waiting task's start is guaranteed. If so, other tasks qualify as backfill only
+    /// by their timeouts, not by guessed run times.
     pub(crate) is_guaranteed: bool,
-    /// The runs that block the waiting task, and those of their descendants that have children.
+    /// The runs whose children may overtake the waiting task. These are the runs that block it, and
+    /// their descendants that have children. The list is ignored if `is_guaranteed` is set.
     pub(crate) blocking_runs: Vec<RunId>,
 }
 
 impl BackfillWindow {
-    /// Returns a window that admits no task, for a waiting task that may start at any moment.
+    /// Returns a window that allows no backfill. It suits a task that may start at any moment.
     pub(crate) fn closed(now_ms: u64) -> BackfillWindow {
         BackfillWindow {
             closes_ms: now_ms,
@@ -63,12 +68,13 @@ impl BackfillWindow {
         run_time.parent.is_some_and(|parent| self.blocking_runs.contains(&parent))
     }
 
-    /// Whether a task that starts at `at_ms` may overtake on a guessed run time.
+    /// Whether a guessed run time can qualify a task as backfill at `at_ms`.
     pub(crate) fn accepts_guesses(&self, at_ms: u64) -> bool {
         !self.is_guaranteed && at_ms >= self.guesses_from_ms
     }
 
-    /// Returns when a task that the window refuses now might be admitted, just because time passes.
+    /// Returns the next time at which a task with this `run_time` might qualify as backfill. `None`
+    /// if the task cannot qualify until the cluster's state changes.
     pub(super) fn next_chance_ms(&self, now_ms: u64, run_time: RunTime) -> Option<u64> {
         if self.is_guaranteed {
             return None;
@@ -81,8 +87,8 @@ impl BackfillWindow {
         by_growth.into_iter().chain(by_guesses).min()
     }
 
-    /// Returns when the window may have grown long enough for a task. A window grows while the
-    /// blocking attempts outlive their estimates, because their expected ends move further out.
+    /// Returns the time at which to check again whether `run_time` fits into this window. The
+    /// window grows when blocking attempts run longer than estimated.
     fn may_be_long_enough_at_ms(&self, now_ms: u64, run_time: RunTime) -> Option<u64> {
         let needed_ms =
             if self.accepts_guesses(now_ms) { run_time.estimate_ms } else { run_time.timeout_ms };
@@ -96,15 +102,16 @@ impl BackfillWindow {
     }
 }
 
-/// Whether the planner should guarantee a start at `deadline_ms`, which timeouts enforce, instead of
-/// aiming for the possibly earlier estimate `expected_ms`.
+/// Whether the planner should guarantee that a waiting task starts by `deadline_ms`. By then, the
+/// timeouts of running attempts have freed enough resources. Without a guarantee, the planner aims
+/// for `expected_ms`, the estimated start, which may be earlier.
 pub(crate) fn is_start_guaranteed(
-    has_guesses: bool,
+    guesses_enabled: bool,
     now_ms: u64,
     expected_ms: u64,
     deadline_ms: u64,
 ) -> bool {
-    if has_guesses {
+    if guesses_enabled {
         deadline_ms <= now_ms.saturating_add(GUARANTEE_MS_MAX)
     } else {
         deadline_ms == expected_ms
@@ -128,5 +135,5 @@ pub(crate) fn blocking_runs(state: &State, blockers: &[&Allocation<'_>]) -> Vec<
 }
 
 fn parent_of(state: &State, run: RunId) -> Option<RunId> {
-    Some(state.runs().touched(run)?.spec.graph.parent?.attempt.element.run)
+    Some(state.runs().get_if_decoded(run)?.spec.graph.parent?.attempt.element.run)
 }

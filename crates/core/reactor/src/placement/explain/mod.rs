@@ -22,12 +22,13 @@ use super::place::Draft;
 pub(crate) struct Explanations<'a> {
     pub(super) expected_starts: Vec<Expected>,
     pub(super) obstacles: BTreeMap<Shape, Vec<Obstacle>>,
-    /// The demands of the tasks seen so far that have a reservation, and so go first in later plans.
+    /// The resource needs of the tasks planned so far that have a reservation. Later plans try
+    /// those tasks first.
     demands_ahead: Vec<Demand<'a>>,
 }
 
 impl<'a> Explanations<'a> {
-    /// Records why the task cannot start, unless an earlier task of its shape is already explained.
+    /// Records why `task` cannot start, unless a task with the same `Shape` is already explained.
     pub(super) fn record_obstacles(&mut self, draft: &mut Draft<'a>, task: &WaitingTask<'a>) {
         let shape = task.request.shape;
         if !self.obstacles.contains_key(shape) {
@@ -35,8 +36,8 @@ impl<'a> Explanations<'a> {
         }
     }
 
-    /// Records the demand of a task with a reservation. That task could take any node that suits
-    /// it, so later tasks that could use the same nodes are promised no start time.
+    /// Records the resource needs of a task that has a reservation. Later tasks get no guaranteed
+    /// start time if they compete with this task for any node, whether reserved or not.
     pub(super) fn record_task_ahead(&mut self, demand: Demand<'a>) {
         self.demands_ahead.push(demand);
     }
@@ -56,7 +57,8 @@ impl<'a> Explanations<'a> {
             && !depends_on_pools(task, start)
             && !self.shares_a_node_with_task_ahead(&draft.candidates, task);
 
-        // A plan that answers a query is never committed, so only its stored reservations are real.
+        // Only reservations from earlier plans count in a plan for a query such as `windlass why`.
+        // Such a plan is never committed, so its new reservations never take effect.
         let is_reserved = !draft.input.explains || task.stored_reservation(draft).is_some();
 
         self.expected_starts.push(Expected {
@@ -64,7 +66,8 @@ impl<'a> Explanations<'a> {
             nodes: start.node_ids(),
             at_ms: window.closes_ms,
             is_next,
-            // Without a reservation, another owner's task or an older run's retry may start first.
+            // The start time is certain only with a reservation. Without one, another owner's task
+            // or an older run's retry may start first.
             is_certain: is_next && is_reserved,
             is_reserved,
             waits_for: last_blocker(start, allowance_wait),
@@ -84,7 +87,8 @@ impl<'a> Explanations<'a> {
     }
 }
 
-/// Whether timeouts free the task's capacity, quota and locks by the predicted start.
+/// Whether timeouts guarantee the predicted `start` of a waiting task. For that, every attempt that
+/// blocks the task must time out by then, and so release its capacity, quota and locks.
 fn is_enforced_by_timeouts(start: &Start<'_, '_>, allowance_wait: Option<&AllowanceWait>) -> bool {
     start.time.is_guaranteed
         && !start.blockers.iter().any(|blocker| blocker.may_have_children)
@@ -100,7 +104,8 @@ fn depends_on_pools(task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
         || (start.nodes.len() > 1 && labels.any(|labels| labels.contains_key(model::pool::LABEL)))
 }
 
-/// Returns the last run that must end before the task starts, and the basis of that run's end time.
+/// Returns the last run that must end before the waiting task starts. Also returns how the end of
+/// that run was estimated.
 fn last_blocker(
     start: &Start<'_, '_>,
     allowance_wait: Option<&AllowanceWait>,

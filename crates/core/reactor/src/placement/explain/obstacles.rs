@@ -12,12 +12,13 @@ use crate::placement::output::Obstacle;
 use crate::placement::place::{Draft, gang};
 use crate::placement::request::{Request, ReservationMode};
 
-/// Returns the quota and locks that would block a task of this shape even at the head of the queue.
+/// Returns the quota and locks that block a task with this `shape`. Assumes that the task is first
+/// in the queue.
 pub fn quota_and_lock_obstacles(state: &State, shape: &Shape) -> Vec<Obstacle> {
     of_allowance(&mut Allowances::new(state), &Request::for_shape(shape), state.time_ms())
 }
 
-/// Returns all obstacles that the task faces at its turn in the plan.
+/// Returns all reasons why the task cannot start at this point in the plan.
 pub(super) fn of_task<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>) -> Vec<Obstacle> {
     let candidates = &draft.candidates;
     let mut obstacles = of_allowance(&mut draft.allowances, &task.request, candidates.now_ms);
@@ -39,7 +40,8 @@ fn of_allowance<'a>(
         let claimed_by = decisive_claim(allowances, request, now_ms, |allowance| {
             allowance.quota_shortage(request).is_some()
         });
-        // If the quota is exceeded even without claims, show the amounts that are really in use.
+        // Prefer to report `real_shortage`, which counts only the quota that is in use. `shortage`
+        // also counts the quota that is kept for waiting tasks.
         let unclaimed = allowances.ignoring_claims(request);
         let real_shortage = unclaimed.and_then(|allowance| allowance.quota_shortage(request));
         obstacles.push(Obstacle::Quota { shortage: real_shortage.unwrap_or(shortage), claimed_by });
@@ -55,8 +57,11 @@ fn of_allowance<'a>(
     obstacles
 }
 
-/// Deducts the claims against a request in queue order, and returns the task whose claim makes the
-/// allowance too small. Returns `None` if the allowance is too small even without claims.
+/// Returns the waiting task that keeps `request` from getting quota or a lock.
+///
+/// Starts with the unused quota and locks, and deducts what is kept for each waiting task in turn.
+/// The result is the first task whose deduction makes `is_too_small` true. The result is `None` if
+/// `is_too_small` is true before any deduction, or never becomes true.
 fn decisive_claim<'a>(
     allowances: &mut Allowances<'a>,
     request: &Request<'a>,
@@ -98,7 +103,8 @@ fn of_reservations(
     })
 }
 
-/// Returns an obstacle if the task is a gang whose members do not all fit, even ignoring reservations.
+/// Returns an obstacle if the task is a gang whose members do not all fit, even ignoring
+/// reservations.
 fn of_gang(candidates: &Candidates<'_>, task: &WaitingTask<'_>) -> Option<Obstacle> {
     let gang = task.request.shape.gang?;
     let anywhere = Request { mode: ReservationMode::Ignore, may_overflow: true, ..task.request };

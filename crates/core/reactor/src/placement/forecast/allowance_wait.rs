@@ -13,11 +13,13 @@ use crate::placement::request::Request;
 
 /// The predicted wait of a task for its quota or its locks.
 pub(crate) struct AllowanceWait {
-    /// The backfill window that closes when the quota and the locks are expected to be free.
+    /// The period until the waiting task is expected to get its quota and locks. Other tasks may
+    /// use them for backfill during this period.
     pub(crate) window: Rc<BackfillWindow>,
     /// Whether the task could get its quota and locks by preempting attempts that hold them.
     pub(crate) needs_only_preemption: bool,
-    /// The last run that must end, and the basis of its end time. Used only for explanations.
+    /// The last run that must release quota or locks before the waiting task can start. The
+    /// `TimeBasis` says how the time of that release was predicted. Used only by `windlass why`.
     pub(crate) last_blocker: Option<(TimeBasis, RunId)>,
 }
 
@@ -31,7 +33,8 @@ impl AllowanceWait {
             return None;
         }
 
-        // In the worst case, the attempts that hold the quota or locks run until their deadlines.
+        // Compute the worst-case wait. Assume that each attempt holds its quota and locks until its
+        // timeout stops it.
         let mut holders = find_holders(&draft.candidates, task, &allowance);
         holders.sort_by_key(|holder| holder.deadline_ms);
         let deadline_ms =
@@ -42,7 +45,7 @@ impl AllowanceWait {
         let needs_only_preemption =
             task.preempts_below > 0 && !find_blockers(&allowance, &request, stoppable).is_empty();
 
-        // In the expected case, the attempts that hold the quota or locks end as estimated.
+        // Compute the expected wait. Assume that each attempt ends at its estimated time.
         holders.sort_by_key(|holder| holder.expected_end.ms);
         let blockers = find_blockers(&allowance, &request, &holders);
         let Some((last, deadline_ms)) = blockers.last().zip(deadline_ms) else {
@@ -52,7 +55,7 @@ impl AllowanceWait {
 
         let expected_ms = last.expected_end.ms;
         let is_guaranteed =
-            is_start_guaranteed(draft.state.has_guesses(), now_ms, expected_ms, deadline_ms);
+            is_start_guaranteed(draft.state.guesses_enabled(), now_ms, expected_ms, deadline_ms);
         let guesses_from_ms = task.claim_accepts_guesses_from_ms(&draft.candidates, |time_ms| {
             let recent = holders.iter().filter(|holder| holder.since_ms > time_ms);
             !find_blockers(&allowance, &request, recent).is_empty()
@@ -92,8 +95,8 @@ fn find_holders<'a>(
         .collect()
 }
 
-/// Releases `holders` in order until the request is allowed, and returns the released attempts. The
-/// result is empty if releasing all of them is not enough.
+/// Returns the shortest prefix of `holders` that would free enough quota and locks for `request`.
+/// Returns an empty list if all of `holders` together would free too little.
 fn find_blockers<'h, 'a>(
     allowance: &Allowance<'_>,
     request: &Request<'_>,
@@ -111,9 +114,12 @@ fn find_blockers<'h, 'a>(
     Vec::new()
 }
 
-/// Returns the window of a task that would lack quota or locks even if all running attempts ended.
-/// Either other tasks have claimed them, and the task shares the latest of their windows, or
-/// elements that are about to start hold them, and the window is closed.
+/// Returns the period in which other tasks may backfill ahead of `request`. Call this only if
+/// `request` would lack quota or locks even after all running attempts ended.
+///
+/// The missing quota or locks may be kept for other waiting tasks. The period then ends when the
+/// last of those tasks is expected to start. Otherwise the quota or locks belong to elements that
+/// are about to start, and the period is empty.
 fn window_behind_claims<'a>(draft: &Draft<'a>, request: &Request<'a>) -> Rc<BackfillWindow> {
     let now_ms = draft.candidates.now_ms;
     let claims = draft.allowances.claims_against(request, now_ms);

@@ -1,4 +1,5 @@
-//! Predicts when and where a waiting task can start, from the expected ends of the running attempts.
+//! Predicts when and where a waiting task can start, from the expected ends of the running
+//! attempts.
 //!
 //! An *opening* is a node and a time at which one more element of the task fits. The attempts that
 //! must end before then are the task's *blockers*. This module never reserves anything.
@@ -9,6 +10,6 @@ mod openings;
 mod waiting_task;
 
 pub(super) use allowance_wait::AllowanceWait;
-pub(super) use node::{NodeAtStart, NodeForecast, Opening};
-pub(super) use openings::{Openings, Start, StartTime};
+pub(super) use node::{NodeAtStart, NodeForecast, Opening, StartTime};
+pub(super) use openings::{Openings, Start};
 pub(super) use waiting_task::WaitingTask;

@@ -14,22 +14,34 @@ pub(crate) struct NodeForecast<'c, 'a> {
     /// The resources that one element of the waiting task needs on this node.
     pub(crate) demand: Demand<'a>,
     now_ms: u64,
-    has_guesses: bool,
+    guesses_enabled: bool,
     /// The node's allocations, including those of the current plan, sorted by expected end.
     pub(super) allocations: Vec<Allocation<'a>>,
 }
 
-/// A time at which one more element of a waiting task fits on a node. Openings sort by time, with
-/// guaranteed openings before guessed ones. All times are Unix milliseconds.
+/// A time at which one more element of a waiting task is expected to fit on a node. Openings sort
+/// by `at_ms`. In a tie, a guaranteed opening comes first. All times are Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Opening {
     pub(crate) at_ms: u64,
-    /// Whether the opening's time is only estimated, rather than guaranteed by timeouts.
+    /// Whether `at_ms` is only estimated, rather than guaranteed by timeouts.
     pub(crate) is_guess: bool,
     pub(crate) node: NodeId,
     pub(crate) slot: Slot,
-    /// The time by which timeouts free enough capacity, if enough attempts have a timeout.
+    /// The worst-case time at which the element fits, as enforced by the timeouts of the node's
+    /// attempts. `None` if timeouts guarantee no such time.
     pub(super) deadline_ms: Option<u64>,
+}
+
+/// The time at which a waiting task can start, in Unix milliseconds, and how certain that time is.
+#[derive(Clone, Copy)]
+pub(crate) struct StartTime {
+    pub(crate) at_ms: u64,
+    /// Whether timeouts guarantee the start time. Otherwise the time is an estimate.
+    pub(crate) is_guaranteed: bool,
+    /// The waiting task's worst-case start time, as enforced by the timeouts of other attempts.
+    /// `None` unless timeouts free enough capacity on each of the task's nodes.
+    pub(crate) deadline_ms: Option<u64>,
 }
 
 /// The predicted state of a node just before a waiting task starts on it.
@@ -65,12 +77,12 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
             candidate,
             demand: task.demand_on(candidate.id),
             now_ms,
-            has_guesses: candidates.state.has_guesses(),
+            guesses_enabled: candidates.state.guesses_enabled(),
             allocations,
         }
     }
 
-    /// Returns the node's openings for the first, second and further elements, up to `count_max`.
+    /// Returns a predicted start time on this node for each of up to `count_max` elements.
     pub(super) fn openings(&self, count_max: u64) -> impl Iterator<Item = Opening> {
         let expected_ends =
             self.allocations.iter().map(|allocation| (allocation.expected_end.ms, allocation));
@@ -80,7 +92,7 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
         expected_times.into_iter().enumerate().map(move |(index, expected_ms)| {
             let deadline_ms = deadlines.get(index).copied();
             let guaranteed_ms = deadline_ms.filter(|deadline_ms| {
-                is_start_guaranteed(self.has_guesses, self.now_ms, expected_ms, *deadline_ms)
+                is_start_guaranteed(self.guesses_enabled, self.now_ms, expected_ms, *deadline_ms)
             });
             Opening {
                 at_ms: guaranteed_ms.unwrap_or(expected_ms),
@@ -92,10 +104,11 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
         })
     }
 
-    /// Returns when each further element fits in the worst case: attempts run until their deadlines,
-    /// and attempts without a deadline never end.
+    /// Returns a worst-case start time for each of up to `count_max` elements. Assumes that
+    /// attempts run until their deadlines, and that attempts without a deadline never end.
     fn fit_times_by_timeouts(&self, count_max: u64) -> Vec<u64> {
-        // Prefetched elements take freed capacity first, so nothing is certain on their node.
+        // No start time is guaranteed on a node with prefetched elements, because those elements
+        // take freed capacity first.
         if self.candidate.prefetched > 0 {
             return Vec::new();
         }
@@ -106,7 +119,8 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
         self.fit_times(ends.into_iter(), count_max)
     }
 
-    /// Releases allocations at the given ascending times, and returns when each further element fits.
+    /// Returns a predicted start time for each of up to `count_max` elements. `ends` gives the
+    /// assumed end times of allocations, and must be sorted with the earliest first.
     fn fit_times<'e>(
         &self,
         mut ends: impl Iterator<Item = (u64, &'e Allocation<'e>)>,
@@ -131,13 +145,9 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
         }
     }
 
-    /// Predicts the node's state when `count` elements of the waiting task start at `start_ms`.
-    pub(crate) fn at_start(
-        &self,
-        start_ms: u64,
-        is_guaranteed: bool,
-        count: u64,
-    ) -> NodeAtStart<'_, 'a> {
+    /// Predicts the node's state when `count` elements of the waiting task start at the given time.
+    pub(crate) fn at_start(&self, time: StartTime, count: u64) -> NodeAtStart<'_, 'a> {
+        let StartTime { at_ms: start_ms, is_guaranteed, .. } = time;
         let mut taken = self.candidate.taken.clone();
         let mut blockers = Vec::new();
         let surely_ends = |allocation: &Allocation<'_>| {
@@ -152,8 +162,8 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
             taken.remove(&allocation.amounts, allocation.gpus);
         }
 
-        // Other attempts count as ended only if the task needs their resources. They may well keep
-        // running, so their resources must not look like spare capacity for other tasks.
+        // Count each remaining attempt as ended only if it blocks the waiting task. The other
+        // attempts may still run at `start_ms`, so backfill must not treat their resources as free.
         for allocation in self.allocations.iter().filter(|allocation| !surely_ends(allocation)) {
             let may_end = allocation.expected_end.ms <= start_ms
                 && (!is_guaranteed || allocation.preemptible.is_some());
@@ -166,14 +176,15 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
         NodeAtStart { forecast: self, count, taken, blockers }
     }
 
-    /// Whether `count` elements do not fit beside `taken`, and lack a resource of the allocation.
+    /// Whether `allocation` holds a resource that the waiting task lacks on this node. The task
+    /// needs room for `count` elements. `taken` gives the resources that are assumed to be in use.
     fn is_blocker(&self, allocation: &Allocation<'_>, taken: &Taken, count: u64) -> bool {
         let room = self.candidate.room_with(taken);
         room.fit(&self.demand, count) != Ok(count)
             && Bottleneck::of(room, &self.demand, count).is_used_by(&allocation.amounts)
     }
 
-    /// Whether `count` elements would fit now without the attempts that were placed after `time_ms`.
+    /// Whether `count` elements would fit now if all attempts placed after `time_ms` ended.
     pub(super) fn is_blocked_only_since(&self, time_ms: u64, count: u64) -> bool {
         let mut taken = self.candidate.taken.clone();
         for allocation in &self.allocations {
@@ -182,5 +193,23 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
             }
         }
         self.candidate.room_with(&taken).fit(&self.demand, count) == Ok(count)
+    }
+}
+
+impl StartTime {
+    /// Returns the earliest time at which all of the selected nodes have room for the task.
+    pub(crate) fn of(openings: &[Opening]) -> StartTime {
+        debug_assert!(!openings.is_empty(), "a task starts on at least one node");
+        let at_ms = openings.iter().map(|opening| opening.at_ms).max().unwrap_or(0);
+        let is_guaranteed = openings.iter().all(|opening| !opening.is_guess);
+        let deadline_ms = openings
+            .iter()
+            .try_fold(0, |latest_ms, opening| Some(opening.deadline_ms?.max(latest_ms)));
+
+        debug_assert!(
+            !is_guaranteed || deadline_ms == Some(at_ms),
+            "a guaranteed start follows from deadlines alone"
+        );
+        StartTime { at_ms, is_guaranteed, deadline_ms }
     }
 }

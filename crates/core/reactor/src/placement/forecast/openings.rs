@@ -1,12 +1,14 @@
-//! Collects a waiting task's openings on all nodes, and predicts its start in a selection of them.
+//! Predicts a waiting task's start from its *openings*. An opening is a node and a time at which
+//! one of the task's elements is expected to fit.
 //!
-//! An ordinary task needs one opening. A gang needs one for each member, and starts at the last.
+//! An ordinary task needs one opening. A gang needs one for each member, and starts at the time of
+//! the latest of these openings.
 
 use std::collections::BTreeMap;
 
 use model::NodeId;
 
-use super::node::{NodeAtStart, NodeForecast, Opening};
+use super::node::{NodeAtStart, NodeForecast, Opening, StartTime};
 use super::waiting_task::WaitingTask;
 use crate::placement::capacity::{Allocation, Candidates};
 use crate::placement::nodes::Slot;
@@ -24,16 +26,6 @@ pub(crate) struct Start<'f, 'a> {
     pub(crate) nodes: Vec<NodeAtStart<'f, 'a>>,
     /// The attempts on all of the task's nodes that must end before the task fits.
     pub(crate) blockers: Vec<&'f Allocation<'a>>,
-}
-
-/// The time at which a waiting task can start, in Unix milliseconds, and how certain that time is.
-#[derive(Clone, Copy)]
-pub(crate) struct StartTime {
-    pub(crate) at_ms: u64,
-    /// Whether timeouts guarantee the start time. Otherwise the time is an estimate.
-    pub(crate) is_guaranteed: bool,
-    /// The latest start, if timeouts free enough capacity on all of the task's nodes.
-    pub(crate) deadline_ms: Option<u64>,
 }
 
 impl<'c, 'a> Openings<'c, 'a> {
@@ -58,7 +50,7 @@ impl<'c, 'a> Openings<'c, 'a> {
         Openings { forecasts, earliest_first }
     }
 
-    /// Returns the number of nodes and attempts that were examined to find the openings.
+    /// Returns the number of nodes and attempts that this forecast has examined.
     pub(crate) fn cost(&self) -> usize {
         self.forecasts.values().map(|forecast| 1 + forecast.allocations.len()).sum()
     }
@@ -67,25 +59,25 @@ impl<'c, 'a> Openings<'c, 'a> {
         self.earliest_first.retain(|opening| keep(opening, &self.forecasts[&opening.slot]));
     }
 
-    /// Returns the number of openings at or before `time_ms`.
+    /// Returns how many of the task's elements are expected to fit by `time_ms`.
     pub(crate) fn count_until(&self, time_ms: u64) -> u64 {
         self.earliest_first.partition_point(|opening| opening.at_ms <= time_ms) as u64
     }
 
-    /// Selects `count` openings that give the earliest start. `None` if there are too few openings,
-    /// or if `count` is zero.
+    /// Selects a node and a time for each of `count` elements, so that all can start as early as
+    /// possible. Returns `None` if fewer than `count` would ever fit, or if `count` is zero.
     pub(crate) fn select_earliest(&self, count: usize) -> Option<Vec<Opening>> {
         let time_of = |opening: &Opening| (opening.at_ms, opening.is_guess);
         let start = time_of(self.earliest_first.get(count.checked_sub(1)?)?);
 
-        // If more openings than needed exist by the start, take the latest ones. Capacity that is
-        // free earlier would idle for longer, and is better left to other tasks.
+        // Select the `count` latest openings that are no later than `start`. Reserving nodes that
+        // become free earlier would leave them idle for longer.
         let available = self.earliest_first.partition_point(|opening| time_of(opening) <= start);
         Some(self.earliest_first[available - count..available].to_vec())
     }
 
-    /// Selects `count` openings, in this order of preference: openings up to `take_any_until_ms`,
-    /// one opening for each entry of `nodes`, and the earliest of the remaining openings.
+    /// Selects a node and a time for each of `count` elements. Prefers any node that is free by
+    /// `take_any_until_ms`, then the given `nodes`, then the nodes that are free first.
     pub(crate) fn select_on(
         &self,
         nodes: &[NodeId],
@@ -114,7 +106,7 @@ impl<'c, 'a> Openings<'c, 'a> {
         ranked.into_iter().take(count).map(|(.., opening)| opening).collect()
     }
 
-    /// Predicts the task's start in the selected openings.
+    /// Predicts when the task starts on the selected nodes, and which attempts must end first.
     pub(crate) fn start_in(&self, selected: &[Opening]) -> Start<'_, 'a> {
         let time = StartTime::of(selected);
 
@@ -126,7 +118,7 @@ impl<'c, 'a> Openings<'c, 'a> {
         let mut nodes = Vec::with_capacity(count_by_node.len());
         let mut blockers = Vec::new();
         for ((_, slot), count) in count_by_node {
-            let node = self.forecasts[&slot].at_start(time.at_ms, time.is_guaranteed, count);
+            let node = self.forecasts[&slot].at_start(time, count);
             blockers.extend_from_slice(&node.blockers);
             nodes.push(node);
         }
@@ -143,7 +135,7 @@ impl Start<'_, '_> {
             .collect()
     }
 
-    /// Whether the task is a gang of which some members are left to machines that pools must start.
+    /// Whether the task is a gang that needs new pool machines for some of its members.
     pub(crate) fn needs_new_machines(&self, task: &WaitingTask<'_>) -> bool {
         self.nodes.iter().map(|node| node.count).sum::<u64>() < task.request.shape.at_once()
     }
@@ -151,23 +143,5 @@ impl Start<'_, '_> {
     /// Whether the task could start now without the attempts that were placed after `time_ms`.
     pub(crate) fn is_blocked_only_since(&self, time_ms: u64) -> bool {
         self.nodes.iter().all(|node| node.forecast.is_blocked_only_since(time_ms, node.count))
-    }
-}
-
-impl StartTime {
-    /// Returns the earliest time at which all of the openings are available.
-    pub(crate) fn of(openings: &[Opening]) -> StartTime {
-        debug_assert!(!openings.is_empty(), "a task starts on at least one node");
-        let at_ms = openings.iter().map(|opening| opening.at_ms).max().unwrap_or(0);
-        let is_guaranteed = openings.iter().all(|opening| !opening.is_guess);
-        let deadline_ms = openings
-            .iter()
-            .try_fold(0, |latest_ms, opening| Some(opening.deadline_ms?.max(latest_ms)));
-
-        debug_assert!(
-            !is_guaranteed || deadline_ms == Some(at_ms),
-            "a guaranteed start follows from deadlines alone"
-        );
-        StartTime { at_ms, is_guaranteed, deadline_ms }
     }
 }

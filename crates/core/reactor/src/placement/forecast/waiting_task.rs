@@ -9,7 +9,8 @@ use crate::placement::nodes::Candidate;
 use crate::placement::place::{Draft, PossibleLoan};
 use crate::placement::request::Request;
 
-/// How long a task must have waited before others may use its claimed quota or locks on a guess.
+/// How long a newly waiting task is protected from being overtaken based on guessed run times.
+/// During this period, only tasks with a timeout may use the quota and locks kept for that task.
 const STRICT_ORDER_MS: u64 = 10_000;
 
 /// A task whose next element, or whose whole gang, cannot start in this plan.
@@ -17,7 +18,8 @@ const STRICT_ORDER_MS: u64 = 10_000;
 pub(crate) struct WaitingTask<'a> {
     pub(crate) request: Request<'a>,
     loan: Option<PossibleLoan>,
-    /// The task may preempt attempts whose priority is below this value. Zero if it may not preempt.
+    /// The task may preempt attempts whose priority is below this value. Zero if it may not
+    /// preempt.
     pub(super) preempts_below: u32,
 }
 
@@ -27,7 +29,7 @@ impl<'a> WaitingTask<'a> {
         request: Request<'a>,
         loan: Option<PossibleLoan>,
     ) -> WaitingTask<'a> {
-        // A loan is useless if the task could never run on its parent's node.
+        // The task cannot borrow its parent's CPUs if it could never run on the parent's node.
         let suits_task = |node| Room::empty(node).fit(&request.demand, 1).is_ok();
         let loan = loan.filter(|loan| state.node(loan.node).is_some_and(suits_task));
 
@@ -38,12 +40,13 @@ impl<'a> WaitingTask<'a> {
         WaitingTask { request, loan, preempts_below }
     }
 
-    /// Returns the task's reservation from an earlier plan, unless this plan has fulfilled it by
-    /// placing an element. A waiting retry with raised memory keeps the reservation even then.
+    /// Returns the task's reservation from an earlier plan, if it still applies. A reservation ends
+    /// once this plan places one of the task's elements. However, it continues if the task's next
+    /// element is a retry that needs extra memory.
     pub(crate) fn stored_reservation(&self, draft: &Draft<'a>) -> Option<&'a Reservation> {
         let task = self.request.task();
         let stored = draft.state.sharing().reservation(task)?;
-        let is_fulfilled = draft.placed_count(task) > 0 && !self.request.has_raised_memory();
+        let is_fulfilled = draft.placed_in_plan(task) > 0 && !self.request.has_raised_memory();
         if is_fulfilled { None } else { Some(stored) }
     }
 
@@ -57,14 +60,15 @@ impl<'a> WaitingTask<'a> {
         self.loan.map(|loan| loan.node)
     }
 
-    /// Whether the task could borrow CPUs, and its quota or locks refuse it without the loan. Such a
-    /// task can start only on its parent's node.
+    /// Whether the task can borrow CPUs from its parent, and lacks quota or locks without that
+    /// loan. Such a task can start only on its parent's node.
     pub(crate) fn needs_loan(&self, draft: &mut Draft<'a>) -> bool {
         let can_borrow = self.request_with_loan().demand != self.request.demand;
         can_borrow && draft.allowed_count(&self.request) == 0
     }
 
-    /// Returns the task's demand on a node, which is smaller on the node where it can borrow CPUs.
+    /// Returns the resources that one element needs on `node`. CPUs that the task can borrow there
+    /// from its parent are subtracted.
     pub(crate) fn demand_on(&self, node: NodeId) -> Demand<'a> {
         if self.lender_node() == Some(node) {
             self.request_with_loan().demand
@@ -85,16 +89,18 @@ impl<'a> WaitingTask<'a> {
         ready_ms.map_or(0, |ready_ms| candidates.now_ms.saturating_sub(ready_ms))
     }
 
-    /// Returns the end of the initial period in which no task may use this task's claim on a guess.
+    /// Returns the time at which this task's wait reaches `STRICT_ORDER_MS`.
     pub(crate) fn strict_order_until_ms(&self, candidates: &Candidates<'_>) -> u64 {
         candidates.now_ms - self.waited_ms(candidates) + STRICT_ORDER_MS
     }
 
-    /// Returns from when other tasks may use this task's claimed quota and locks on a guess.
+    /// Returns the time from which other tasks may overtake this task based on a guessed run time.
+    /// Before that time, they need a timeout to use the quota and locks kept for this task.
     ///
-    /// Claims are not stored, so they cannot count wrong guesses as reservations do. Instead, guesses
-    /// are accepted only while a blocker has run for at least half of the task's waiting time. An
-    /// attempt that never ends reaches that age, but a stream of short overtaking attempts does not.
+    /// Guesses are accepted only while an old attempt blocks this task anyway. An attempt is *old*
+    /// if it has run for at least half of this task's waiting time. An endless attempt becomes old,
+    /// but short overtaking attempts do not. This rule keeps wrong guesses from starving this task.
+    /// Reservations count wrong guesses instead, but no such count exists for quota and locks.
     ///
     /// `is_blocked_only_since` tells whether the task could start without the attempts that were
     /// placed after a given time.
@@ -103,7 +109,7 @@ impl<'a> WaitingTask<'a> {
         candidates: &Candidates<'_>,
         is_blocked_only_since: impl Fn(u64) -> bool,
     ) -> u64 {
-        if !candidates.state.has_guesses() {
+        if !candidates.state.guesses_enabled() {
             return u64::MAX;
         }
 
@@ -113,13 +119,14 @@ impl<'a> WaitingTask<'a> {
             return now_ms + (STRICT_ORDER_MS - waited_ms);
         }
         if is_blocked_only_since(now_ms - waited_ms / 2) {
-            // Any future time refuses guesses in this plan. The value sets when to check again.
+            // Return a future time, so that this plan accepts no guessed run times. The exact value
+            // only tells the planner when to check again.
             return now_ms + waited_ms / 8;
         }
         0
     }
 
-    /// Counts the elements or gang members that would fit if the connected nodes ran no tasks.
+    /// Counts the elements or gang members that would fit if the nodes that accept work were idle.
     /// Counting stops as soon as there are enough for the task to start.
     pub(crate) fn count_on_idle_nodes(&self, candidates: &Candidates<'_>) -> u64 {
         let nothing = Taken::default();
@@ -133,8 +140,9 @@ impl<'a> WaitingTask<'a> {
         count
     }
 
-    /// Whether the connected nodes can never run the task, but could together with the nodes that
-    /// are disconnected and not yet lost.
+    /// Whether the task needs disconnected nodes to return. That is the case if the connected nodes
+    /// are not enough even when idle, and the disconnected nodes would make up the difference.
+    /// Lost nodes do not count.
     pub(crate) fn needs_disconnected_nodes(&self, candidates: &Candidates<'_>) -> bool {
         if candidates.nodes.all_connected() {
             return false;
@@ -160,8 +168,8 @@ impl<'a> WaitingTask<'a> {
         healthy.map(|pool| self.count_in_pool(pool, joined_nodes(state, pool))).sum()
     }
 
-    /// Counts the elements or gang members that would fit on the machines that pools could ever add.
-    /// This includes failing pools, and replacements for machines that no longer accept work.
+    /// Counts the elements or gang members that would fit on the machines that pools could ever
+    /// add. This includes failing pools, and replacements for machines that no longer accept work.
     pub(crate) fn count_on_possible_machines(&self, state: &State) -> u64 {
         let counts = state.pools().open().map(|pool| {
             self.count_in_pool(pool, joined_nodes(state, pool).filter(|node| node.takes_work()))
@@ -169,7 +177,8 @@ impl<'a> WaitingTask<'a> {
         counts.sum()
     }
 
-    /// Counts the elements that would fit on the machines that a pool may have beyond `existing`.
+    /// Counts the elements that would fit on the machines that a pool may add to its `existing`
+    /// ones.
     fn count_in_pool<'s>(&self, pool: &Pool, existing: impl Iterator<Item = &'s Node>) -> u64 {
         let per_machine = self.count_in(Room::empty(&pool.template));
         if per_machine == 0 {

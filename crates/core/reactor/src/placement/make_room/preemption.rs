@@ -1,8 +1,9 @@
-//! Stops attempts so that a task with a higher priority gets its quota, its locks and capacity.
+//! Stops attempts, the *victims*, to free quota, locks and capacity for a higher-priority task.
 //!
 //! Victims take time to exit, so a later plan places the task. Until then, each plan counts the
 //! resources of stopping attempts as free, and so stops no further attempts for the same element.
-//! Each plan also *promises* these resources to the task, or requeued victims would take them back.
+//! Each plan also *promises* these resources to the task: no other task may use them. Without the
+//! promise, the requeued victims would take the resources back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -23,7 +24,8 @@ use crate::placement::request::{QueueEntry, Request};
 
 /// The maximum number of elements for which one plan preempts. Later plans preempt for the others.
 const ELEMENTS_MAX: u64 = 256;
-/// Preempting for quota or locks examines all running attempts, so it counts as this many elements.
+/// The minimum that one preemption for quota or locks counts towards `ELEMENTS_MAX`. Such a
+/// preemption is expensive, because it examines all running attempts.
 const ALLOWANCE_SEARCH_COST: u64 = 16;
 
 /// The preemptions of one plan.
@@ -31,27 +33,28 @@ const ALLOWANCE_SEARCH_COST: u64 = 16;
 pub(crate) struct Preemption<'a> {
     /// Caches the lowest priority of all preemptible tasks that have placed elements.
     lowest_priority: Option<u32>,
-    /// Caches the projected nodes, with the draft's element budget at that time. A different budget
-    /// means that the plan has placed more elements, so that the cache is stale.
+    /// The cached result of `project_nodes`, and the `Draft::element_budget` for which it is valid.
+    /// Placing an element changes that budget, and so invalidates the cache.
     cached_nodes: Option<(u64, ProjectedNodes<'a>)>,
     /// The attempts that this plan preempts.
     stopped: Vec<Preemptible>,
-    /// For each node, the elements that will start there once their victims have exited.
+    /// The elements that will start once preempted attempts have exited, by node.
     promised: BTreeMap<Slot, Vec<(QueuedTask, Demand<'a>)>>,
-    /// The nodes on which this plan has preempted for a child that borrows its parent's CPUs.
+    /// The nodes on which this plan has preempted attempts to make room for a child task. The child
+    /// will also borrow its parent's CPUs there.
     lender_nodes: BTreeSet<NodeId>,
     /// The number of elements for which this plan has preempted, counted against `ELEMENTS_MAX`.
     element_count: u64,
     pub(crate) commands: Vec<Preempt>,
 }
 
-/// The result of a preemption that would not free enough for the task to start.
+/// The error of `try_preempt`: preempting would not free enough for the task to start.
 pub(crate) struct Shortfall {
     /// The number of elements or gang members that still could not start.
     pub(crate) elements: u64,
 }
 
-/// A node as it will be when its stopping attempts have exited and its promised elements have started.
+/// A node as it will be once its stopping attempts have exited and the preempting tasks have started.
 #[derive(Clone, Debug)]
 struct ProjectedNode<'a> {
     taken: Taken,
@@ -70,7 +73,9 @@ struct NodeOption {
 }
 
 impl<'a> Preemption<'a> {
-    /// Whether tasks of the shape may preempt, and a preemptible task with a lower priority is placed.
+    /// Whether preemption is worth trying for tasks with this `shape`. Their owner must be allowed
+    /// to preempt, and a preemptible task with a lower priority must be on some node. Always false
+    /// once this plan has reached `ELEMENTS_MAX`.
     pub(crate) fn is_possible_for(&mut self, state: &State, shape: &Shape) -> bool {
         if self.element_count >= ELEMENTS_MAX {
             return false;
@@ -89,7 +94,7 @@ impl<'a> Preemption<'a> {
         self.promised.keys().copied().collect()
     }
 
-    /// Preempts for as many of a task's elements as possible. Stops no attempt unless at least one
+    /// Stops running attempts to make room for a task's elements. Stops none unless at least one
     /// element, or the whole gang, can start afterwards.
     pub(crate) fn try_preempt(
         &mut self,
@@ -116,7 +121,8 @@ impl<'a> Preemption<'a> {
         let slots = self.choose_nodes(&draft.candidates, &mut nodes, request, wanted, &mut victims);
         let found = slots.len() as u64;
         if found < required {
-            // The projected nodes can be reused only if the failed search cannot have changed them.
+            // Put `nodes` back into the cache only if it is unchanged. Choosing a victim changes
+            // `nodes`, and so does choosing a node for a gang member.
             if required == 1 && victims.is_empty() {
                 self.cached_nodes = Some((draft.element_budget, nodes));
             }
@@ -130,8 +136,8 @@ impl<'a> Preemption<'a> {
         Ok(())
     }
 
-    /// Preempts on the node of a child task's parent, for the resources that the child needs beyond
-    /// the CPUs that it can borrow. Returns whether that succeeded.
+    /// Preempts attempts so that a child task can start on its parent's node. The child borrows the
+    /// parent's CPUs, so only the rest of its demand must be freed. Returns true on success.
     pub(crate) fn try_preempt_on_parent_node(
         &mut self,
         draft: &mut Draft<'a>,
@@ -142,7 +148,7 @@ impl<'a> Preemption<'a> {
         let task = WaitingTask::new(draft.state, draft.next_request(entry), Some(loan));
         let Some(node) = task.lender_node() else { return false };
 
-        // A parent lends to only one element per plan, so a second child could not count on the loan.
+        // Preempt for only one child per node. A parent lends CPUs to only one element per plan.
         if self.lender_nodes.contains(&node) {
             return false;
         }
@@ -157,12 +163,12 @@ impl<'a> Preemption<'a> {
         true
     }
 
-    /// Returns for how many elements to preempt, given that the quota and locks allow `allowed`.
+    /// Returns the number of elements to preempt for. `allowed` is how many the quota and locks permit.
     fn wanted_count(&self, draft: &mut Draft<'a>, request: &Request<'a>, allowed: u64) -> u64 {
         let run = draft.state.run(request.run);
         let placeable = run.map_or(0, |run| draft.placeable_count(&run, request.task()));
 
-        // A demand with raised memory or borrowed CPUs applies to only one of the task's elements.
+        // A request with extra memory for a retry, or with borrowed CPUs, applies to only one element.
         if request.demand.wants != request.shape.wants {
             return 1;
         }
@@ -210,8 +216,9 @@ impl<'a> Preemption<'a> {
         Some(chosen.indices.into_iter().map(|index| possible[index].preemptible).collect())
     }
 
-    /// Returns a node for each of up to `wanted` elements, always taking the node with the cheapest
-    /// victims. Appends these victims to `all_victims`, and applies the changes to `nodes`.
+    /// Returns a node for each of up to `wanted` elements. Each element gets the node with the
+    /// cheapest `VictimSet`. Appends the victims to `all_victims`, and updates `nodes` as if the
+    /// victims had exited and the elements had started.
     fn choose_nodes(
         &self,
         candidates: &Candidates<'a>,
@@ -267,8 +274,8 @@ impl<'a> Preemption<'a> {
             return None;
         }
 
-        // Preempting is pointless if the freed capacity would go to another task's reservation.
-        // Capacity that is promised to preempting tasks is already part of the projected node.
+        // Skip this node if the freed capacity would go to another task's reservation. Capacity
+        // kept for other preempting tasks needs no check, because `node.taken` includes it.
         for reserved in candidates.reserved.on(slot) {
             let is_promise = self.promised_on(slot).iter().any(|(task, _)| *task == reserved.task);
             if !is_promise && candidates.count_allowed_by(reserved, slot, request, count) != count {
@@ -288,7 +295,8 @@ impl<'a> Preemption<'a> {
         Some(NodeOption { victims, node: candidate.id, slot })
     }
 
-    /// Keeps capacity, quota and locks for one element on each of `slots`, and allows no backfill.
+    /// Keeps capacity, quota and locks for the preempting task. `slots` gives the node of each of
+    /// its elements. No other task may use the kept capacity, even for backfill.
     fn promise_capacity(
         &mut self,
         draft: &mut Draft<'a>,
@@ -308,7 +316,11 @@ impl<'a> Preemption<'a> {
                 task,
                 window: window.clone(),
                 taken_at_start: nodes[&slot].taken.clone(),
-                margin: draft.candidates.get(slot).room().margin(&request.demand),
+                headroom_and_load: draft
+                    .candidates
+                    .get(slot)
+                    .room()
+                    .headroom_and_load(&request.demand),
                 needed_beyond_blockers: Resources::default(),
                 bottleneck: Bottleneck::default(),
             };
@@ -316,8 +328,8 @@ impl<'a> Preemption<'a> {
         }
     }
 
-    /// Adds the command that stops the victims. There are no victims if attempts that are already
-    /// stopping will free enough.
+    /// Adds a `Preempt` command for the attempts in `victims`. That list is empty if the attempts
+    /// that are already stopping free enough resources.
     fn stop(&mut self, request: &Request<'_>, victims: Vec<Preemptible>) {
         if victims.is_empty() {
             return;
@@ -335,8 +347,8 @@ impl<'a> Preemption<'a> {
         self.stopped.extend(victims);
     }
 
-    /// Projects each node past the stops and promises made so far. Nodes with prefetched elements are
-    /// left out, because those elements would take the freed capacity.
+    /// Returns each node as it will be after the preemptions so far. Nodes with prefetched elements
+    /// are left out, because those elements would take the freed capacity.
     fn project_nodes(&self, candidates: &Candidates<'a>) -> ProjectedNodes<'a> {
         let usable = candidates.all().filter(|(_, candidate)| candidate.prefetched == 0);
         usable.map(|(slot, _)| (slot, self.project_node(candidates, slot))).collect()
@@ -372,7 +384,8 @@ impl<'a> Preemption<'a> {
 }
 
 impl ProjectedNode<'_> {
-    /// Frees the resources that the stopped attempts, and other members of their gangs, hold here.
+    /// Removes the `stopped` attempts and the other members of their gangs from this node, and
+    /// frees their resources.
     fn remove(&mut self, stopped: &[Preemptible]) {
         let ending = self.victims.extract_if(.., |victim| {
             stopped.iter().any(|attempt| victim.preemptible.ends_with(attempt))

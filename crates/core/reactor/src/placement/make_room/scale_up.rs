@@ -27,18 +27,19 @@ pub struct Supply {
     pub starting: u64,
     /// The number of additional machines that the pool may start now.
     pub allowed: u64,
-    /// The pool's idle nodes with their reported limits, which show what a real machine can run.
+    /// The pool's idle nodes, with the limits that they report. A new machine is assumed to be
+    /// unable to run a task that none of these nodes can run.
     pub empty: Vec<(Arc<Node>, NodeLimits)>,
 }
 
-/// The result of a trial plan: the machines that the queued tasks need.
+/// The pool machines that the queued tasks need, found by planning with hypothetical machines.
 #[derive(Debug, Default)]
 pub struct Needs {
     /// The number of machines to start, by pool.
     pub new: BTreeMap<String, u64>,
-    /// The nodes that receive work in the trial plan, and so should not be shut down.
+    /// The nodes that would receive work, and so should not be shut down.
     pub nodes: BTreeSet<NodeId>,
-    /// The number of elements of each task that the trial plan places.
+    /// The number of elements of each task that would be placed if the new machines existed.
     pub placed: BTreeMap<QueuedTask, u64>,
     /// The tasks for which machines were added, including tasks that must also preempt to start.
     pub served: BTreeSet<QueuedTask>,
@@ -50,12 +51,13 @@ pub(crate) struct GangAwaitingMachines<'a> {
     pub(crate) window: Rc<BackfillWindow>,
 }
 
-/// Adds hypothetical pool machines to a trial plan, and counts them.
+/// Adds hypothetical pool machines to a plan that is never committed, and counts them.
 pub(crate) struct ScaleUp {
     /// The machines that each pool can still add, with the preferred pool first.
     supplies: Vec<Supply>,
     needs: Needs,
-    /// The last task that got machines, and how many of its elements were placed at that point.
+    /// The task for which machines were last added, and how many of its elements this plan had
+    /// placed before that. Used to detect that adding machines did not help.
     last_progress: Option<(QueuedTask, u64)>,
 }
 
@@ -86,7 +88,8 @@ impl ScaleUp {
         };
         let mut missing = unplaced.min(unplaced_after_preemption);
 
-        // A machine does not help this task if a gang ahead in the queue would reserve it on arrival.
+        // Leave out machines that a gang in `gangs_ahead` would reserve when they join. Such a
+        // machine is still usable if `request` may backfill ahead of that gang.
         let now_ms = draft.candidates.now_ms;
         let usable_per_machine = |supply: &Supply| {
             let goes_to_gang = gangs_ahead.iter().any(|gang| {
@@ -104,8 +107,8 @@ impl ScaleUp {
             return false;
         }
 
-        // If the task has placed nothing on the machines that it just got, more will not help.
-        let progress = Some((request.task(), draft.placed_count(request.task())));
+        // Stop adding machines if the ones just added for this task received none of its elements.
+        let progress = Some((request.task(), draft.placed_in_plan(request.task())));
         if self.last_progress == progress {
             return false;
         }
@@ -129,15 +132,15 @@ impl ScaleUp {
         true
     }
 
-    /// Returns the result of the trial plan. `promised` lists the nodes that tasks will use after
-    /// preempting, which are needed although the plan places nothing on them.
+    /// Returns the machines to start and the nodes to keep. `promised` lists the nodes that tasks
+    /// will use after preempting. Those nodes are kept even if the plan places nothing on them.
     pub(crate) fn into_needs(self, draft: &Draft<'_>, promised: &BTreeSet<Slot>) -> Needs {
         let plan_number = draft.candidates.nodes.plan_number;
         let used = draft.candidates.all().filter(|(slot, candidate)| {
             candidate.changed_in_plan == plan_number || promised.contains(slot)
         });
         let nodes = used.map(|(_, candidate)| candidate.id).collect();
-        Needs { nodes, placed: draft.placed_counts(), ..self.needs }
+        Needs { nodes, placed: draft.placed_in_plan_by_task(), ..self.needs }
     }
 }
 
@@ -146,15 +149,16 @@ impl Supply {
         self.starting + self.allowed
     }
 
-    /// Returns how many gang members fit on one machine of the pool; at most 1 for other tasks.
+    /// Returns how many elements of `request` one new machine of the pool could take. Unless the
+    /// task is a gang, the result is capped at 1.
     fn count_per_machine(&self, request: &Request<'_>) -> u64 {
         let demand = &request.demand;
         if demand.placement.when_full != WhenFull::Wait {
             return 0;
         }
 
-        // If the pool's idle machines cannot run the task, for example because they cannot enforce
-        // its limits, new machines could not run it either.
+        // Assume that new machines cannot run a task that the pool's idle machines cannot run. For
+        // example, the machines may be unable to enforce the task's limits.
         let mut idle = self.empty.iter().map(|(node, limits)| Room::now(node, *limits));
         if !self.empty.is_empty() && idle.all(|room| room.fit(demand, 1).is_err()) {
             return 0;

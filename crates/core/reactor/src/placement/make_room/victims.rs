@@ -27,9 +27,11 @@ pub(super) struct VictimSet {
     pub(super) indices: Vec<usize>,
 }
 
-/// Chooses victims with a lower priority than the request's, or returns `None` if even all of them are
-/// not enough. `is_enough` tells whether stopping the victims at the given indices lets the request
-/// start. `locks` are the locks that the victims should free.
+/// Chooses which of `victims` to preempt so that `request` can start. Only attempts with a lower
+/// priority are eligible. Returns `None` if stopping all eligible attempts would free too little.
+///
+/// `is_enough` tells whether stopping the victims at the given indices lets `request` start.
+/// `locks` are the locks that the victims should free.
 pub(super) fn choose(
     victims: &[Victim<'_>],
     request: &Request<'_>,
@@ -47,7 +49,8 @@ pub(super) fn choose(
         (gang_size, Reverse(started_ms))
     });
 
-    // Add the youngest victim that completes the set. If none does, add the one that frees the most.
+    // Add victims one by one. If a single victim can free all that is still missing, take the first
+    // such victim in `remaining`. Otherwise take the victim with the highest `usefulness`.
     let mut chosen: Vec<usize> = Vec::new();
     while !is_enough(&mut chosen.iter()) {
         let completing =
@@ -76,8 +79,8 @@ pub(super) fn choose(
 }
 
 impl<'a> Victim<'a> {
-    /// Returns the attempt as a victim if it may be preempted now. If the attempt has not run long
-    /// enough yet, requests a new plan for the time when it has.
+    /// Returns the attempt in `allocation` as a victim if it may be preempted now. If the attempt
+    /// has not reached its minimum run time, asks for a new plan at the end of that time.
     pub(super) fn of(
         candidates: &Candidates<'_>,
         allocation: &Allocation<'a>,
@@ -92,8 +95,9 @@ impl<'a> Victim<'a> {
         Some(Victim { allocation: allocation.clone(), preemptible })
     }
 
-    /// Scores how much of a demand the victim frees. Each wanted resource or lock adds up to 1,000
-    /// points, in proportion to the share of the wanted amount that the victim holds.
+    /// Scores how much preempting this attempt helps the waiting task. Each resource in `demand`
+    /// and each lock in `locks` is worth at most 1,000 points. For example, an attempt gets 500
+    /// points for holding half of the memory that the task needs.
     fn usefulness(&self, demand: &Demand<'_>, locks: &Counted) -> u128 {
         let points = |held: u64, wanted: u64| {
             (u128::from(held.min(wanted)) * 1000).checked_div(wanted.into()).unwrap_or(0)

@@ -11,8 +11,9 @@ use state_machine::{Assigned, Demand, Node, NodeLimits, Room, State, Taken};
 use super::ranked::RankKey;
 use crate::placement::input::NodeAvailability;
 
-/// Urgent elements may be prefetched up to twice a node's normal limit plus this number, so that a
-/// backlog of low-priority elements does not keep them off the node.
+/// The number of urgent elements that a node accepts on top of twice its normal prefetch limit. An
+/// element is *urgent* if elements with a lower priority are queued. The higher limit prevents a
+/// backlog of low-priority elements from keeping urgent ones off the node.
 const URGENT_PREFETCH_EXTRA: u64 = 16;
 /// An attempt that has run this long is not expected to end soon.
 const LONG_RUNNING_MS: u64 = 1_000;
@@ -21,7 +22,7 @@ const LONG_RUNNING_MS: u64 = 1_000;
 #[derive(Debug, Default)]
 pub(crate) struct Candidate {
     pub(crate) id: NodeId,
-    /// False if this value only fills a vacant slot of the node index.
+    /// Whether this entry describes a node. Unused entries of `NodeIndex::candidates` do not.
     is_connected: bool,
     /// The node as it is in the state, without the current plan's changes.
     pub(crate) node: Arc<Node>,
@@ -33,19 +34,20 @@ pub(crate) struct Candidate {
     /// The number of elements that wait on the node, including those added by the current plan.
     pub(crate) prefetched: u64,
     prefetch_limit: u64,
-    /// Whether the node has received its equal share of prefetched elements in the current plan.
+    /// Whether the current plan has prefetched as many elements to this node as the `pull` policy
+    /// allows in one plan.
     has_prefetch_share: bool,
-    /// Caches the resources of the node's long-running attempts, with the number of the plan that
-    /// computed them.
+    /// A cache of the resources that the node's long-running attempts hold. The first value is the
+    /// number of the plan for which the cache is valid.
     long_running: Cell<(u64, Resources)>,
     /// The number of the last plan that placed an element on the node.
     pub(crate) changed_in_plan: u64,
-    /// The entries of the node's `Place` command in the current plan.
+    /// The elements that the current plan has placed on the node, for its `Place` command.
     picks: Vec<Pick>,
 }
 
-/// The kinds of nodes, in the order in which the `pull` policy fills them. Pool machines cost money,
-/// so idle ones come last and can be shut down.
+/// The kinds of nodes, in the order in which the `pull` policy fills them. Pool machines cost
+/// money. Idle ones come last, so that they stay idle and their pool can shut them down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeKind {
     Permanent,
@@ -61,7 +63,7 @@ pub(crate) struct FreeKey {
     pub(crate) running: u64,
 }
 
-/// A node's sort key in each of the three rankings of the node index.
+/// A node's sort keys, one for each of the three rankings in `NodeIndex`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RankKeys {
     pub(super) free: RankKey<FreeKey>,
@@ -127,7 +129,8 @@ impl Candidate {
         self.taken.running < self.limits.tasks_max
     }
 
-    /// Adds prefetched elements. `share` is the most that `pull` prefetches per node in this plan.
+    /// Counts `count` more elements as waiting on this node. `share` is the most elements that the
+    /// `pull` policy may prefetch to one node in one plan.
     pub(crate) fn prefetch(&mut self, count: u64, share: u64) {
         self.prefetched += count;
         self.has_prefetch_share = self.prefetched_by_plan() >= share;
@@ -138,7 +141,8 @@ impl Candidate {
         self.prefetched - self.node.prefetched
     }
 
-    /// Whether the node accepts prefetched elements, which it does while it completes short tasks.
+    /// Whether the node accepts prefetched elements. A node accepts them as long as it keeps
+    /// finishing short tasks.
     pub(crate) fn is_prefetching(&self) -> bool {
         self.prefetch_limit > 0
     }
@@ -147,7 +151,8 @@ impl Candidate {
     pub(crate) fn prefetched_max(&self, is_urgent: bool) -> u64 {
         let has_backlog = self.is_prefetching() || self.node.prefetched > 0;
         let limit = if is_urgent && has_backlog {
-            // Nodes report ends in batches, so the limit may have halved since the backlog was placed.
+            // Double the limit, because it may have halved since the waiting elements were placed.
+            // The limit depends on the number of ended attempts, which nodes report in batches.
             2 * self.prefetch_limit + URGENT_PREFETCH_EXTRA
         } else {
             self.prefetch_limit
@@ -155,8 +160,9 @@ impl Candidate {
         limit.min(Node::PREFETCHED_MAX)
     }
 
-    /// Whether `wants` fits on the node once its short attempts have ended. An element that would
-    /// have to wait for a long attempt should stay in the queue, where it can get a reservation.
+    /// Whether `wants` fits on the node once its short attempts have ended. An attempt counts as
+    /// short until it has run for `LONG_RUNNING_MS`. An element that does not fit should stay in
+    /// the queue, where it can get a reservation.
     pub(crate) fn fits_after_short_attempts(
         &self,
         state: &State,
@@ -198,8 +204,9 @@ impl Candidate {
         self.command_with(picks)
     }
 
-    /// Splits the elements allocated so far into a command that is committed before a gang.
-    /// Prefetched elements are left for after the gang, because they could take its capacity.
+    /// Removes and returns the node's `Place` command so far, to be committed before a gang is
+    /// placed. Prefetched elements stay behind for a later command, because they could take the
+    /// gang's capacity.
     pub(crate) fn take_command_before_gang(&mut self) -> Option<Place> {
         let picks = self.picks.extract_if(.., |pick| !pick.prefetched).collect();
         self.command_with(picks)
@@ -236,22 +243,22 @@ impl Candidate {
         }
     }
 
-    /// Returns how full the node's prefetch backlog is, in thousandths, or `None` if it is full.
-    /// Faster nodes have higher limits, so this approximates the time to work off the backlog.
+    /// Returns the number of prefetched elements in thousandths of the node's limit. `None` if the
+    /// limit is reached. Faster nodes have higher limits, so a lower result means a shorter wait.
     fn prefetch_load(&self, is_urgent: bool) -> Option<u64> {
         let limit = self.prefetched_max(is_urgent);
         (self.prefetched < limit).then(|| self.prefetched * 1000 / limit)
     }
 }
 
-/// Returns the node's assignments that hold resources, which excludes the prefetched ones.
+/// Returns the attempts that hold resources on the node, which excludes the prefetched ones.
 pub(crate) fn allocated_assignments(node: &Node) -> impl Iterator<Item = &Assigned> {
     node.assigned.values().filter(|assigned| !assigned.prefetched).take(node.running() as usize)
 }
 
 fn is_long_running(state: &State, assigned: &Assigned) -> bool {
     let now_ms = state.time_ms();
-    let run = state.runs().touched(assigned.run);
+    let run = state.runs().get_if_decoded(assigned.run);
     let live = run.and_then(|run| run.tasks[assigned.task as usize].live.get(&assigned.ordinal));
     let started_ms = live.and_then(|live| live.started_ms(now_ms));
     started_ms.is_some_and(|started_ms| now_ms - started_ms >= LONG_RUNNING_MS)

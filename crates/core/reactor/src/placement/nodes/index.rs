@@ -1,5 +1,5 @@
-//! An index of the nodes that the planner keeps between plans, so that a plan only looks at nodes
-//! that have changed or that it places something on.
+//! An index of the nodes, which the planner keeps between plans. It saves a plan from reading every
+//! node. Only nodes that have changed or have received elements are reloaded.
 //!
 //! The index depends only on the state and the placement input, never on earlier plans. A new
 //! planner would make the same plan.
@@ -21,34 +21,36 @@ use crate::placement::input::{NodeAvailability, PlacementInput};
 /// The connected nodes that accept work, ranked by free capacity and by prefetch backlog.
 #[derive(Debug, Default)]
 pub(crate) struct NodeIndex {
-    /// The state's nodes at the last sync, kept to find out which nodes have changed.
+    /// The nodes of the replicated state at the last plan, kept to find out which have changed.
     state_nodes: OrdMap<NodeId, Arc<Node>>,
-    /// The input's nodes at the last sync, kept to find out which nodes have changed.
+    /// The connected nodes at the last plan, kept to find out which have changed.
     input_nodes: OrdMap<NodeId, NodeAvailability>,
     /// The number of nodes in the state that accept work, connected or not.
     eligible_count: usize,
     /// The number of overflow nodes: cloud nodes that take work when all others are full.
     overflow_count: usize,
-    /// The names of the pools at the last sync.
+    /// The names of the pools at the last plan.
     pools: Vec<String>,
     /// The total CPUs, memory and GPUs of the nodes that accept work.
     total_capacity: [u128; 3],
-    /// The connected nodes that accept work, indexed by slot. Vacant slots are in no ranking.
+    /// The connected nodes that accept work. A removed node leaves a placeholder, listed in `vacant`.
     pub(crate) candidates: Vec<Candidate>,
     vacant: Vec<Slot>,
     slots: BTreeMap<NodeId, Slot>,
-    /// The candidates ordered by id, in a vector so that a policy can start at any position.
+    /// The nodes ordered by id, in a vector so that a placement policy can start at any position.
     pub(crate) ids: Vec<(NodeId, Slot)>,
-    /// The candidates ordered by free resources, the emptiest first.
+    /// The nodes ordered by free resources, the emptiest first.
     pub(crate) by_free: RankedNodes<FreeKey>,
-    /// The candidates that accept more prefetched elements, the shortest backlog first. A node that
-    /// has received its share in the current plan is ranked as having no offer.
+    /// The nodes that accept more prefetched elements, the shortest backlog first. The `pull`
+    /// policy limits how many elements one plan prefetches to a node. A node that has reached that
+    /// limit is listed here as not asking for work.
     pub(crate) by_prefetched: RankedNodes<u64>,
-    /// The prefetch ranking for urgent elements, for which each node has a higher limit.
+    /// The nodes that accept more urgent prefetched elements, the shortest backlog first. An
+    /// element is urgent if elements with a lower priority are queued.
     pub(crate) by_urgent_prefetched: RankedNodes<u64>,
     /// The sequence number of the current plan.
     pub(crate) plan_number: u64,
-    /// The nodes that the current plan has changed, and that the next sync must reload.
+    /// The nodes that the current plan has changed, which must be reloaded before the next plan.
     changed_by_plan: Vec<NodeId>,
 }
 
@@ -60,7 +62,7 @@ pub fn capacity(node: &Node) -> Dominant {
 impl NodeIndex {
     /// Brings the index up to date for a new plan. Returns the number of nodes that were reloaded.
     pub(crate) fn sync(&mut self, state: &State, input: &PlacementInput) -> usize {
-        // Adding or removing a pool can change the kind of any node, so the index is rebuilt.
+        // Adding or removing a pool can change which nodes are pool machines, so rebuild the index.
         if !state.pools().iter().map(|pool| &pool.spec.name).eq(&self.pools) {
             let pools = state.pools().iter().map(|pool| pool.spec.name.clone()).collect();
             *self = NodeIndex { pools, ..NodeIndex::default() };
@@ -85,7 +87,8 @@ impl NodeIndex {
         changed.len()
     }
 
-    /// Adopts the nodes of the new state and input, and returns the ids of the nodes to reload.
+    /// Stores the nodes of `state` and `input`, and updates the totals. Returns the ids of the
+    /// nodes that changed during or since the last plan.
     fn collect_changes(&mut self, state: &State, input: &PlacementInput) -> Vec<NodeId> {
         let mut changed = std::mem::take(&mut self.changed_by_plan);
 
@@ -129,7 +132,7 @@ impl NodeIndex {
         self.total_capacity.map(|total| total.try_into().unwrap_or(u64::MAX))
     }
 
-    /// Returns the slot of a node, or `None` if the node is disconnected or accepts no work.
+    /// Returns a node's position in `candidates`, or `None` if it is disconnected or accepts no work.
     pub(crate) fn slot(&self, id: NodeId) -> Option<Slot> {
         self.slots.get(&id).copied()
     }
@@ -138,8 +141,8 @@ impl NodeIndex {
         !self.pools.is_empty()
     }
 
-    /// Adds an idle pool machine that does not exist yet. No sync removes such a machine, so the
-    /// index must be discarded after the current plan.
+    /// Adds an idle pool machine that does not exist yet. Nothing removes it again, so the index
+    /// must be discarded after the current plan.
     pub(crate) fn add_hypothetical_machine(&mut self, template: &Arc<Node>) {
         // The made-up id sorts after the ids of all real nodes.
         let number = (u128::MAX << 32) + self.candidates.len() as u128;
@@ -160,13 +163,14 @@ impl NodeIndex {
         self.eligible_count == self.slots.len()
     }
 
-    /// Whether overflow nodes may take work that fits nowhere else. They may not while a node is
-    /// disconnected, as after a change of leader, because that node may have free capacity.
+    /// Whether work that fits nowhere else may overflow to cloud nodes. A disconnected node may
+    /// have free capacity, so overflow waits until all nodes that accept work are connected. This
+    /// matters after a change of leader, for example.
     pub(crate) fn may_overflow(&self) -> bool {
         self.overflow_count > 0 && self.all_connected()
     }
 
-    /// Changes a node for the current plan, and marks the node so that the next sync undoes the change.
+    /// Changes a node for the current plan only, and marks it to be reloaded before the next plan.
     pub(crate) fn assign(&mut self, slot: Slot, change: impl FnOnce(&mut Candidate)) {
         let candidate = &mut self.candidates[slot];
         if candidate.changed_in_plan != self.plan_number {
@@ -183,7 +187,8 @@ impl NodeIndex {
         slots.filter_map(|slot| self.candidates[*slot].take_command())
     }
 
-    /// Updates a node from the state and the input. Returns whether it was added or removed.
+    /// Reloads a node from the state and the placement input. Returns true if the node has entered
+    /// or left the index.
     fn refresh(&mut self, id: NodeId) -> bool {
         let node = self.state_nodes.get(&id).filter(|node| node.takes_work()).cloned();
         let availability = self.input_nodes.get(&id).copied();
@@ -209,7 +214,8 @@ impl NodeIndex {
         }
     }
 
-    /// Allocates a slot for a new node, which is in no ranking yet.
+    /// Gives a new node a position in `candidates`. The node is not yet added to the rankings, such
+    /// as `by_free`.
     fn insert(&mut self, id: NodeId) -> Slot {
         let slot = self.vacant.pop().unwrap_or_else(|| {
             self.candidates.push(Candidate::default());

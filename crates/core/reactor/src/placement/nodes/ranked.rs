@@ -13,10 +13,10 @@ use model::NodeId;
 /// first seen, so no decision may depend on the order of slots.
 pub(crate) type Slot = usize;
 
-/// The sort key of a node, its id as a tie-breaker, and its slot.
+/// The sort key of a node, its id as a tie-breaker, and its position in the list of nodes.
 pub(crate) type Entry<K> = (K, NodeId, Slot);
 
-/// Whether the node has made an offer, and its sort key. `None` if it is not ranked.
+/// Whether a node has asked for work, and its sort key. `None` if the node is not in the sorted set.
 pub(crate) type RankKey<K> = Option<(bool, K)>;
 
 /// Which nodes to iterate over.
@@ -40,7 +40,7 @@ impl<K> Default for RankedNodes<K> {
 }
 
 impl<K: Ord + Copy> RankedNodes<K> {
-    /// Moves a node to its new position.
+    /// Moves a node within the sorted set after its sort key has changed.
     pub(crate) fn rerank(&mut self, id: NodeId, slot: Slot, from: RankKey<K>, to: RankKey<K>) {
         if from == to {
             return;
@@ -54,7 +54,7 @@ impl<K: Ord + Copy> RankedNodes<K> {
         }
     }
 
-    /// The selected nodes in ascending order.
+    /// Returns the nodes that match `node_filter`, the lowest sort key first.
     pub(crate) fn nodes(&self, node_filter: NodeFilter) -> impl Iterator<Item = &Entry<K>> {
         let (offering, not_offering) = match node_filter {
             NodeFilter::All => (self.offering.iter(), self.not_offering.iter()),
@@ -64,7 +64,8 @@ impl<K: Ord + Copy> RankedNodes<K> {
         merged(offering, not_offering, Ordering::Less)
     }
 
-    /// All nodes with a key below `before`, in descending order.
+    /// Returns the nodes whose sort key is below `before`, the highest key first. If `before` is
+    /// `None`, all nodes are returned.
     pub(crate) fn descending(&self, before: Option<K>) -> impl Iterator<Item = &Entry<K>> {
         let offering = below(&self.offering, before);
         let not_offering = below(&self.not_offering, before);

@@ -12,10 +12,10 @@ pub use crate::placement::nodes::capacity;
 /// The run time that is assumed for an owner's attempts until the first of them has ended.
 const USUAL_MS_DEFAULT: u64 = 10_000;
 
-/// The figures that determine an owner's position in fair share.
+/// An owner's usage and weight, from which fair share decides which owner goes next.
 #[derive(Clone, Copy, Debug)]
 pub struct Standing {
-    /// The owner's recent usage: CPUs, memory and GPUs, each multiplied by milliseconds.
+    /// The owner's recent usage of CPUs, memory and GPUs: the amount times the milliseconds held.
     pub used: Dominant,
     /// The owner's weight. Twice the weight entitles an owner to twice the usage.
     pub weight: u32,
@@ -27,7 +27,8 @@ pub struct Standing {
 }
 
 impl Standing {
-    /// Reads an owner's standing from the state, for a cluster with the given total capacity.
+    /// Reads an owner's usage and weight from the state, for a cluster with the given total
+    /// capacity.
     pub fn new(state: &State, owner: &str, capacity: Dominant, now_ms: u64) -> Standing {
         let sharing = state.sharing();
         let account = sharing.account(owner, now_ms);
@@ -50,13 +51,14 @@ impl Standing {
         share / f64::from(self.weight)
     }
 
-    /// Returns the index of the owner's dominant resource, and the owner's usage of that resource,
-    /// expressed as milliseconds of using the whole cluster.
+    /// Returns the owner's *dominant resource*: the one for which usage divided by cluster capacity
+    /// is highest. The result is the resource's index in `used`, and that quotient in milliseconds.
     pub fn dominant_use(&self) -> (usize, f64) {
         self.dominant_share(self.used.map(|used| used as f64))
     }
 
-    /// Estimates how many more elements of the given size raise the owner's load to `target_load`.
+    /// Estimates how many more elements of `element_size` the owner can place until its load
+    /// reaches `target_load`.
     pub(super) fn elements_until(&self, target_load: f64, element_size: Dominant) -> u64 {
         let (_, share) = self.dominant_share(element_size.map(|amount| amount as f64));
         let usage_per_element = share * self.usual_ms as f64;
@@ -69,7 +71,8 @@ impl Standing {
         }
     }
 
-    /// Divides each amount by the cluster's capacity, and returns the largest share with its index.
+    /// Returns the index and the value of the largest share. A share is an entry of `amounts`
+    /// divided by the cluster's capacity of that resource.
     fn dominant_share(&self, amounts: [f64; 3]) -> (usize, f64) {
         let mut dominant_resource = 0;
         let mut largest_share = 0.0;

@@ -1,11 +1,12 @@
-//! Hands out turns to the tasks of one priority.
+//! Decides the order in which the tasks of one priority get a *turn*: a chance to place elements.
 //!
-//! Each owner has a queue with the oldest run first, and the owner with the lowest load has the next
-//! turn. Without fair share, all owners share one queue. For the backfill phase, the queues are
-//! refilled with the deferred shapes, normally with the shortest task first.
+//! Each owner has a queue with the oldest run first. The owner with the lowest *load* (recent usage
+//! divided by weight) goes next. Without fair share, all owners share one queue. Tasks that were
+//! put off get another turn in the backfill phase, normally the shortest first.
 //!
-//! Locks do not count as load, so an owner with a low load could keep a lock from the others forever.
-//! A task that was overtaken at a lock once therefore goes before the next task that needs that lock.
+//! Locks cause one exception to this order. If a younger task takes a lock ahead of an older task,
+//! the older task gets that lock next. Locks do not count as usage, so an owner with a low load
+//! could otherwise keep a lock from the others forever.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -17,17 +18,19 @@ use state_machine::{Demand, Shape};
 use super::standing::Standing;
 use crate::placement::request::{QueueEntry, Request};
 
-/// The minimum total run time of the elements that one turn may place. If owners of very short tasks
-/// alternated after every element, each element would need its own entry in a command.
+/// The minimum size of a turn: an owner may always place elements with this total run time. Without
+/// this minimum, owners of very short tasks would alternate after every element. Each element would
+/// then need its own entry in a `Place` command.
 const TURN_MS_MIN: u64 = 20;
 
 /// The order in which the tasks of one priority get their turns.
 pub(crate) struct Turns<'a> {
     shapes: Vec<(&'a Shape, &'a QueuedTasks)>,
     queues: Vec<OwnerQueue>,
-    /// The next task of each non-empty queue. The first entry normally has the next turn.
+    /// The next task of each non-empty queue, the owner with the lowest load first.
     heads: BTreeSet<QueueHead>,
-    /// The guessed run time of each deferred shape. Set only while the shortest tasks go first.
+    /// The guessed run time for each entry of `shapes`. It is 0 for shapes that were not put off
+    /// until the backfill phase. The field is `None` until `order_by_run_time` is called.
     guesses_ms: Option<Vec<u64>>,
 }
 
@@ -35,50 +38,54 @@ pub(crate) struct Turns<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Turn<'a> {
     pub(crate) entry: QueueEntry<'a>,
-    /// How many elements the task may place before another owner has a turn.
+    /// The most elements that the task may place in this turn.
     pub(crate) elements_max: u64,
     queue_index: usize,
     shape_index: usize,
 }
 
-/// Which task of a shape gets the shape's next turn.
+/// Says which task of a shape the planner tries next, after one of them has had its turn. A *shape*
+/// groups queued tasks with the same owner, priority, requirements and rounded run time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NextTurn {
-    /// The same task has more elements to try.
+    /// The task that just had its turn is tried again, because it has more elements.
     SameTask,
-    /// The next task of the shape is tried.
+    /// The planner moves on to the next queued task with the same shape.
     NextTask,
-    /// The remaining tasks of the current run are skipped, because the run is at its parallel limit.
+    /// The planner moves on to the next run with a task of the same shape. The current run has
+    /// reached its parallel limit.
     NextRun,
-    /// The shape gets no more turns until the backfill phase.
+    /// All tasks with the current task's shape are put off until the backfill phase.
     InBackfill,
-    /// The shape gets no more turns in this plan.
+    /// All tasks with the current task's shape are skipped for the rest of this plan.
     SkipShape,
 }
 
 /// The tasks of one owner, or of all owners if fair share is off.
 struct OwnerQueue {
-    /// The owner's position in fair share, or `None` if this is the only queue.
+    /// The owner's usage and weight for fair share. `None` if this is the only queue.
     standing: Option<Standing>,
-    /// The next task of each of the owner's shapes.
+    /// The next task of each shape in this queue.
     shape_heads: BinaryHeap<Reverse<ShapeHead>>,
-    /// The indices of the shapes that wait for the backfill phase.
+    /// The shapes that wait for the backfill phase, as indices into `Turns::shapes`.
     deferred_shapes: Vec<usize>,
 }
 
 /// The next task of an owner's queue. The order of the fields is the sort order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct QueueHead {
-    /// The bits of the owner's load. Non-negative floats sort in the same order as their bits.
+    /// The owner's load (`Standing::load`), stored as the bits of the float. Loads are never
+    /// negative, so the bits sort in the same order as the loads.
     load_bits: u64,
     next: ShapeHead,
     queue_index: usize,
 }
 
-/// The next task of a shape. The order of the fields is the sort order.
+/// The next task to try among the tasks of one shape. The order of the fields is the sort order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct ShapeHead {
-    /// The task's estimated run time and timeout while the shortest tasks go first, otherwise zeros.
+    /// The task's estimated run time and its timeout, used to sort the shortest task first. Both
+    /// are 0 while tasks are sorted by age.
     run_time_rank: (u64, u64),
     task: QueuedTask,
     timeout_ms: u64,
@@ -86,7 +93,7 @@ struct ShapeHead {
 }
 
 impl<'a> Turns<'a> {
-    /// Puts the shapes, which must be sorted by owner, into queue order.
+    /// Builds the owners' queues. `shapes` must be sorted by owner.
     pub(crate) fn new(
         shapes: Vec<(&'a Shape, &'a QueuedTasks)>,
         fair_share: bool,
@@ -117,29 +124,32 @@ impl<'a> Turns<'a> {
         turns
     }
 
-    /// Returns the next turn of the current phase. The caller must pass the turn to
+    /// Returns the next task that may place elements. The caller must pass the result to
     /// [`Turns::finish`] before asking for another.
-    pub(crate) fn next(&mut self, is_owed_a_lock: impl Fn(QueuedTask) -> bool) -> Option<Turn<'a>> {
+    pub(crate) fn next(
+        &mut self,
+        is_overtaken_at_lock: impl Fn(QueuedTask) -> bool,
+    ) -> Option<Turn<'a>> {
         let by_load = *self.heads.first()?;
-        let owed_a_lock = self
+        let overtaken = self
             .older_heads_sharing_a_lock(by_load.next.task, self.shape(by_load.next.shape_index))
-            .filter(|head| is_owed_a_lock(head.next.task))
+            .filter(|head| is_overtaken_at_lock(head.next.task))
             .min_by_key(|head| head.next.task);
 
-        let QueueHead { next, queue_index, .. } =
-            self.heads.take(&owed_a_lock.unwrap_or(by_load))?;
+        let QueueHead { next, queue_index, .. } = self.heads.take(&overtaken.unwrap_or(by_load))?;
         let popped = self.queues[queue_index].shape_heads.pop();
         debug_assert!(popped == Some(Reverse(next)), "the head of a queue is its first task");
 
         let ShapeHead { task, timeout_ms, shape_index, .. } = next;
         let shape = self.shape(shape_index);
         let elements_max =
-            if owed_a_lock.is_some() { 1 } else { self.fair_turn_size(queue_index, shape) };
+            if overtaken.is_some() { 1 } else { self.fair_turn_size(queue_index, shape) };
         let entry = QueueEntry { task, timeout_ms, shape };
         Some(Turn { entry, elements_max, queue_index, shape_index })
     }
 
-    /// Returns how many elements an owner may place before its load reaches that of the next owner.
+    /// Returns how many elements the queue's owner may place in this turn. The turn normally ends
+    /// when the owner's load has caught up with that of the next owner.
     fn fair_turn_size(&self, queue_index: usize, shape: &Shape) -> u64 {
         let Some(standing) = &self.queues[queue_index].standing else { return u64::MAX };
         let Some(next_owner) = self.heads.first() else { return u64::MAX };
@@ -149,7 +159,8 @@ impl<'a> Turns<'a> {
         until_equal.max(TURN_MS_MIN / standing.usual_ms).max(1)
     }
 
-    /// Ends a turn: adds the placed elements to the owner's load, and queues the shape's next task.
+    /// Ends a task's turn: adds its placed elements to the owner's usage, and queues the task to
+    /// try next.
     pub(crate) fn finish(&mut self, turn: Turn<'a>, placed: u64, next: NextTurn) {
         let Turn { entry, queue_index, shape_index, .. } = turn;
         match next {
@@ -181,7 +192,7 @@ impl<'a> Turns<'a> {
         self.guesses_ms = Some(guesses_ms);
     }
 
-    /// Refills the queues with the shapes that were deferred to the backfill phase.
+    /// Refills the queues with the tasks that were put off until the backfill phase.
     pub(crate) fn begin_backfill(&mut self) {
         debug_assert!(self.heads.is_empty(), "backfill begins after all turns in queue order");
         for queue_index in 0..self.queues.len() {
@@ -192,13 +203,15 @@ impl<'a> Turns<'a> {
         }
     }
 
-    /// Returns the older tasks of other owners that lose a lock if this turn places an element.
+    /// Returns the older tasks that need one of the same locks as the task in `turn`. That task
+    /// overtakes them if it starts. Only the next task of each other owner is checked.
     pub(crate) fn overtaken_at_lock(&self, turn: Turn<'a>) -> impl Iterator<Item = QueuedTask> {
         self.older_heads_sharing_a_lock(turn.entry.task, turn.entry.shape)
             .map(|head| head.next.task)
     }
 
-    /// Returns the heads of the queues whose next task is older than `task` and needs one of its locks.
+    /// Returns the tasks that are older than `task` and need one of its locks. Only the next task
+    /// of each owner is checked.
     fn older_heads_sharing_a_lock(
         &self,
         task: QueuedTask,
@@ -214,7 +227,8 @@ impl<'a> Turns<'a> {
         })
     }
 
-    /// Queues the shape's task that follows `previous`, or its first task if `previous` is `None`.
+    /// Queues the task that follows `previous` among the tasks of the shape at `shape_index`. If
+    /// `previous` is `None`, queues the first task of that shape.
     fn push_next_task(
         &mut self,
         queue_index: usize,
@@ -248,7 +262,8 @@ impl<'a> Turns<'a> {
         self.queues[queue_index].shape_heads.push(Reverse(head));
     }
 
-    /// Lets the first task of a queue compete for the next turn, at its owner's current load.
+    /// Adds the first task of the queue at `queue_index` to `heads`, so that it can get a turn. Its
+    /// position there depends on the owner's current load.
     fn update_head(&mut self, queue_index: usize) {
         let queue = &self.queues[queue_index];
         let Some(&Reverse(next)) = queue.shape_heads.peek() else { return };
@@ -263,7 +278,7 @@ impl<'a> Turns<'a> {
     }
 }
 
-/// Returns the CPUs, memory and GPUs of one element of the shape.
+/// Returns the CPUs, memory and GPUs that one element with this `shape` needs.
 fn element_size(shape: &Shape) -> Dominant {
     dominant(shape.wants, Demand::of(shape).counted())
 }

@@ -9,21 +9,22 @@ use state_machine::TaskRun;
 
 pub(super) struct Chunks<'a> {
     task: &'a TaskRun,
-    /// The next ordinal to look at. `None` after the largest possible ordinal.
+    /// The array position at which the search for queued elements continues. `None` if the search
+    /// has passed the last possible position, `u32::MAX`.
     from: Option<u32>,
 }
 
-/// A range of queued elements that one request can place.
+/// Consecutive queued elements that are interchangeable, and so can share one `Request`.
 pub(super) struct Chunk {
     first: u32,
-    /// The ordinal after the chunk's last element.
+    /// The position in the array just after the chunk's last element.
     end: u64,
     /// The node of the previous attempt, if the chunk is a retry.
     pub(super) last_node: Option<NodeId>,
 }
 
 impl<'a> Chunks<'a> {
-    /// Iterates over the task's queued elements, starting at ordinal `from`.
+    /// Iterates over the task's queued elements, starting at position `from` in its array.
     pub(super) fn new(task: &'a TaskRun, from: u32) -> Chunks<'a> {
         Chunks { task, from: Some(from) }
     }
@@ -64,7 +65,8 @@ impl Chunk {
         debug_assert!((1..=self.len()).contains(&count), "only the chunk's elements are placed");
         let end = u64::from(self.first) + count;
         let range = Range { first: self.first, last: (end - 1) as u32 };
-        // The conversion fails only after the largest possible ordinal, when the chunk is empty.
+        // Clamping `first` loses no element: `end` exceeds `u32::MAX` only if the chunk is now
+        // empty.
         self.first = u32::try_from(end).unwrap_or(u32::MAX);
         range
     }

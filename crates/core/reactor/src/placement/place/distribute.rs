@@ -2,7 +2,7 @@
 //!
 //! The task's policy chooses a node and a number of elements, and is asked again until all elements
 //! are placed or no node has capacity. The remaining elements are prefetched on busy nodes if their
-//! job allows that, or else go to overflow nodes.
+//! job allows that, or else overflow to cloud nodes.
 
 use model::{NodeId, Policy};
 
@@ -27,7 +27,8 @@ pub(super) fn can_place_one(candidates: &Candidates<'_>, request: &Request<'_>) 
     can_allocate || prefetch::choose(candidates, request).is_some()
 }
 
-/// Allocates or prefetches as many of the requested elements as possible, and returns their nodes.
+/// Places as many of the requested elements as possible, either to start now or as prefetched
+/// elements. Returns how many go to each chosen node.
 pub(super) fn distribute<'a>(
     candidates: &mut Candidates<'a>,
     mut request: Request<'a>,
@@ -51,7 +52,7 @@ pub(super) fn distribute<'a>(
             }
         }
 
-        // The sum saturates only after the largest possible ordinal, when no element is left.
+        // Saturating is harmless here. It happens only after the last element has been placed.
         request.first_ordinal = request.first_ordinal.saturating_add(portion.count as u32);
         request.count -= portion.count;
         portions.push(portion);
@@ -59,13 +60,13 @@ pub(super) fn distribute<'a>(
 
     match policy {
         Policy::RoundRobin | Policy::Random => portions,
-        // These policies decide only how many elements a node gets. Giving each node one range of
-        // elements keeps the commands small.
+        // Merge each node's portions, to keep the node's `Place` command small. These policies
+        // decide only how many elements a node gets, not which ones.
         Policy::Pull | Policy::Spread | Policy::Pack => merge_by_node(portions),
     }
 }
 
-/// Chooses the next node: one with free capacity, else one to prefetch on, else an overflow node.
+/// Chooses the next node: one with free capacity, else a busy one to prefetch to, else a cloud node.
 fn next_portion(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<Portion> {
     let portion = |NodeChoice { slot, count }, prefetched| {
         Some(Portion { slot, node: candidates.get(slot).id, count, prefetched })
@@ -80,7 +81,8 @@ fn next_portion(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<Po
         return portion(choice, true);
     }
 
-    // Overflow nodes cost money, so wait if a normal node has capacity and will soon ask for work.
+    // Use cloud nodes last, because they cost money. The elements wait instead if an ordinary node
+    // has capacity but has not asked for work yet.
     let on_any_node = Request { avoid: None, ..*request };
     if !candidates.nodes.may_overflow() || candidates.can_allocate(&on_any_node) {
         return None;
@@ -89,7 +91,7 @@ fn next_portion(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<Po
     portion(overflowing.by_preference().find_map(by_policy)?, false)
 }
 
-/// Merges the portions of each node, separately for allocated and prefetched elements.
+/// Merges each node's portions into at most two: one that starts now, and one that is prefetched.
 fn merge_by_node(mut portions: Vec<Portion>) -> Vec<Portion> {
     portions.sort_unstable_by_key(|portion| (portion.prefetched, portion.node));
     portions.dedup_by(|next, merged| {

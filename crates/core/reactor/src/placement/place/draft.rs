@@ -1,4 +1,4 @@
-//! The unfinished plan: the placements so far, and the progress of each task that has had a turn.
+//! The *draft*, or unfinished plan: the placements so far, and the progress of each task tried.
 //!
 //! The state does not change while a plan is made. Code that needs to know what is still queued or
 //! still free must therefore ask the draft, not the state.
@@ -22,8 +22,9 @@ use crate::placement::request::{QueueEntry, Request, ReservationMode};
 
 /// The maximum number of elements that one plan places, except in very large clusters.
 const ELEMENTS_MAX: u64 = 4096;
-/// In very large clusters, a plan may place this many elements per node instead, so that several
-/// elements still share the fixed cost of each node's command.
+/// The number of elements that a plan may place for each node of the cluster. The total replaces
+/// `ELEMENTS_MAX` if it is larger. Each node's `Place` command has a fixed cost, so the command
+/// should carry several elements even in a very large cluster.
 const ELEMENTS_MAX_PER_NODE: u64 = 4;
 /// The maximum number of tasks that one plan tries to place.
 const TASKS_MAX: usize = 4096;
@@ -36,11 +37,12 @@ pub(crate) struct Draft<'a> {
     pub(crate) allowances: Allowances<'a>,
     pub(super) gangs: Vec<PlacedGang>,
     pub(super) rejected: Vec<RejectUnplaceable>,
-    /// For each examined run with a parallel limit, how many more elements the limit allows.
+    /// How many more elements each run may place within its parallel limit. A run is added when the
+    /// plan first examines it. Runs without a limit have no entry.
     parallel_left: BTreeMap<RunId, u64>,
     cursors: BTreeMap<QueuedTask, Cursor>,
-    /// The placed elements of tasks that run on each node. These elements can be placed in any
-    /// order, so a cursor cannot track them.
+    /// The elements that this plan has placed for tasks that run once on every node, as (task,
+    /// array position). Such elements are placed in any order, so a `Cursor` cannot track them.
     placed_pinned: BTreeSet<(QueuedTask, u32)>,
     /// How many more elements this plan may place.
     pub(crate) element_budget: u64,
@@ -53,9 +55,9 @@ pub(crate) struct Draft<'a> {
 pub(super) struct Cursor {
     pub(super) next_ordinal: u32,
     pub(super) placed: u64,
-    /// The number of elements for which other attempts are being preempted.
+    /// The number of the task's elements that will start once preempted attempts have exited.
     promised: u64,
-    /// Whether to skip retries with raised memory that cannot start, so that they do not hold up
+    /// Whether to skip retries that need extra memory and cannot start, so that they do not hold up
     /// the task's smaller elements.
     pub(super) skips_raised: bool,
 }
@@ -109,7 +111,8 @@ impl<'a> Draft<'a> {
         let request = Request { may_overflow: true, ..*request };
 
         if let Some(gang) = request.shape.gang {
-            // Gangs prefer reserved nodes, so a gang that could use one waits for the backfill phase.
+            // Make the gang wait for the backfill phase if a member fits into reserved capacity. A
+            // gang should use that capacity first, but `ReservationMode::Avoid` forbids using it.
             if request.mode == ReservationMode::Avoid && self.fits_in_reserved_capacity(&request) {
                 return false;
             }
@@ -121,7 +124,8 @@ impl<'a> Draft<'a> {
         distribute::can_place_one(&self.candidates, &request)
     }
 
-    /// Whether an element fits on a reserved node by using a resource that the reservation waits for.
+    /// Whether one element of `request` fits into capacity that is reserved for a waiting task. The
+    /// element must fit on the reserved node now, and use a resource that the waiting task lacks.
     fn fits_in_reserved_capacity(&self, request: &Request<'_>) -> bool {
         let amounts = request.demand.amounts();
         self.candidates.reserved.iter().any(|(slot, reserved)| {
@@ -130,8 +134,10 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// Returns how many elements the request's quota and locks allow. If they allow none, this also
-    /// requests a new plan for when the request might overtake the claims in its way.
+    /// Returns how many elements of `request` the owner's quota and the task's locks allow.
+    ///
+    /// The result can be 0 because the quota or locks are kept for other waiting tasks. This method
+    /// then schedules a new plan for the time when `request` might overtake those tasks.
     pub(crate) fn allowed_count(&mut self, request: &Request<'a>) -> u64 {
         let now_ms = self.candidates.now_ms;
         let Some(allowance) = self.allowances.after_claims(request, now_ms) else {
@@ -161,7 +167,7 @@ impl<'a> Draft<'a> {
         self.request_for(entry, chunk.map_or(from, |chunk| chunk.first()))
     }
 
-    /// Returns the request for one element, which may need more memory than its shape if it is a retry.
+    /// Returns the request for one element, including any extra memory that it gets as a retry.
     pub(super) fn request_for(&self, entry: QueueEntry<'a>, ordinal: u32) -> Request<'a> {
         let QueueEntry { task, timeout_ms, shape } = entry;
         let (run_id, position) = task;
@@ -171,21 +177,21 @@ impl<'a> Draft<'a> {
             first_ordinal: ordinal,
             run_time: RunTime::of(self.state, self.candidates.now_ms, shape, task, timeout_ms),
             mode: ReservationMode::Backfill,
-            // Prefetching counts as placing, so it would end the task's reservation.
+            // Do not prefetch a task that has a reservation. Prefetching would end the reservation.
             may_prefetch: shape.each_node.is_none()
                 && self.state.sharing().reservation(task).is_none(),
             may_overflow: false,
             ..Request::for_shape(shape)
         };
 
-        // A run that is still encoded has had no attempts, so its shape describes it fully.
-        let Some(run) = self.state.runs().touched(run_id) else { return request };
+        // Only a decoded run can have retries. A run in encoded form has had no attempts.
+        let Some(run) = self.state.runs().get_if_decoded(run_id) else { return request };
         if let Some(retry) = run.tasks[position as usize].retry_state.get(&ordinal) {
             let spec = &run.spec.tasks[position as usize];
             request.demand = request.demand.raised(spec, retry.raised_memory_bytes);
 
-            // A retry without a failure may have been taken back from a node where it waited too
-            // long, and should not wait on a node again.
+            // Do not prefetch an element that was requeued without a failure. The element may
+            // already have waited too long on a busy node.
             if retry.failures == 0 {
                 request.may_prefetch = false;
             }
@@ -206,8 +212,9 @@ impl<'a> Draft<'a> {
         Request { demand, may_prefetch: false, may_overflow: true, ..request }
     }
 
-    /// For a task that runs on each node, returns the ordinal and node of each unplaced element.
-    /// Elements whose node is unavailable or unsuitable are left out. Empty for all other tasks.
+    /// Returns the array position and node of each unplaced element of an `each_node` task. Such a
+    /// task runs once on every node. Elements whose node is unavailable or unsuitable are left out.
+    /// The list is empty for all other tasks.
     pub(super) fn unplaced_pinned_elements(&self, entry: QueueEntry<'a>) -> Vec<(u32, Slot)> {
         if entry.shape.each_node.is_none() {
             return Vec::new();
@@ -232,19 +239,19 @@ impl<'a> Draft<'a> {
 /// Tracks how many elements of each task are placed, and how many remain.
 impl<'a> Draft<'a> {
     /// Returns how many elements of the task this plan has placed.
-    pub(crate) fn placed_count(&self, task: QueuedTask) -> u64 {
+    pub(crate) fn placed_in_plan(&self, task: QueuedTask) -> u64 {
         self.cursor(task).placed
     }
 
-    /// Returns the number of placed elements for each task of which this plan has placed any.
-    pub(crate) fn placed_counts(&self) -> BTreeMap<QueuedTask, u64> {
+    /// Returns how many elements this plan has placed, by task. Tasks with none are left out.
+    pub(crate) fn placed_in_plan_by_task(&self) -> BTreeMap<QueuedTask, u64> {
         let counts = self.cursors.iter().map(|(task, cursor)| (*task, cursor.placed));
         counts.filter(|(_, placed)| *placed > 0).collect()
     }
 
     /// Whether any element of the task is on a node, either in the state or through this plan.
     pub(crate) fn has_placed_elements(&self, task: QueuedTask) -> bool {
-        self.placed_count(task) > 0
+        self.placed_in_plan(task) > 0
             || self.decoded_task(task).is_some_and(|task| !task.live.is_empty())
     }
 
@@ -253,11 +260,12 @@ impl<'a> Draft<'a> {
         self.decoded_task(task).is_some_and(|task| !task.retry_state.is_empty())
     }
 
-    /// Whether the task could place no further element even with unlimited capacity.
+    /// Whether the task has no element that this plan may still place. Capacity is not checked.
     pub(crate) fn has_nothing_to_place(&mut self, entry: QueueEntry<'_>) -> bool {
         let (run_id, _) = entry.task;
 
-        // An earlier turn in this plan may have dealt with all of the task's elements.
+        // Check whether this plan has already handled all of the task's placeable elements. The
+        // state still lists an element as queued after this plan has placed it or preempted for it.
         let cursor = self.cursor(entry.task);
         if cursor.placed + cursor.promised > 0
             && let Some(run) = self.state.run(run_id)
@@ -288,8 +296,8 @@ impl<'a> Draft<'a> {
         self.parallel_left.get(&run_id) == Some(&0)
     }
 
-    /// Lets the task's later turns skip retries with raised memory that cannot start. Returns false
-    /// if the task skips them already.
+    /// Sets `Cursor::skips_raised` for `task`. This plan then skips the task's retries that need
+    /// extra memory and cannot start. Returns false if the flag was already set.
     pub(crate) fn start_skipping_raised(&mut self, task: QueuedTask) -> bool {
         let cursor = self.cursors.entry(task).or_default();
         !std::mem::replace(&mut cursor.skips_raised, true)
@@ -299,7 +307,8 @@ impl<'a> Draft<'a> {
         self.cursors.get(&task).copied().unwrap_or_default()
     }
 
-    /// Returns the task's cursor. A task that has no cursor yet counts against the task budget.
+    /// Returns the plan's progress through the task. A task seen for the first time counts towards
+    /// `TASKS_MAX`.
     pub(super) fn begin_turn(&mut self, task: QueuedTask) -> Cursor {
         *self.cursors.entry(task).or_insert_with(|| {
             self.task_budget = self.task_budget.saturating_sub(1);
@@ -311,7 +320,8 @@ impl<'a> Draft<'a> {
         self.cursors.entry(task).or_default().next_ordinal = next_ordinal;
     }
 
-    /// Counts placed elements against the plan's budget, and their quota, locks and parallel limit.
+    /// Records `count` elements of `request` as placed. They count against `element_budget`, the
+    /// owner's quota, the task's locks and the parallel limits.
     pub(super) fn record_placed(&mut self, request: &Request<'a>, count: u64) {
         debug_assert!(
             self.allowances
@@ -331,8 +341,8 @@ impl<'a> Draft<'a> {
         self.record_placed(request, 1);
     }
 
-    /// Records elements for which other attempts are being preempted. A later plan places them, but
-    /// they take their quota and locks now, so that no other task does.
+    /// Records that `count` elements of `request` will start once preempted attempts have exited.
+    /// The elements take their quota and locks now, so that no other task can take these first.
     pub(crate) fn record_promised(&mut self, request: &Request<'a>, count: u64) {
         self.cursors.entry(request.task()).or_default().promised += count;
         self.allowances.record_promise(request);
@@ -356,7 +366,7 @@ impl<'a> Draft<'a> {
             return u64::MAX;
         }
 
-        let left = self.state.runs().touched(run_id).map_or(u64::MAX, Run::parallel_left);
+        let left = self.state.runs().get_if_decoded(run_id).map_or(u64::MAX, Run::parallel_left);
         if left < u64::MAX {
             self.parallel_left.insert(run_id, left);
         }
@@ -372,10 +382,10 @@ impl<'a> Draft<'a> {
         run.is_some_and(|run| self.input.awaits_list(&run.spec.tasks[position as usize]))
     }
 
-    /// Returns the state of the task's elements, or `None` if its run is still encoded. The state
-    /// keeps new runs encoded to save memory, so such a run has had no attempts.
+    /// Returns the state of the task's elements, or `None` if its run is still stored in encoded
+    /// form, which saves memory. An encoded run has had no attempts.
     fn decoded_task(&self, task: QueuedTask) -> Option<&'a TaskRun> {
         let (run_id, position) = task;
-        Some(&self.state.runs().touched(run_id)?.tasks[position as usize])
+        Some(&self.state.runs().get_if_decoded(run_id)?.tasks[position as usize])
     }
 }

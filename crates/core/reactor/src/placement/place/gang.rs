@@ -12,8 +12,9 @@ use crate::placement::request::Request;
 
 /// The command that places a gang, with the commands that must be committed before it.
 pub(super) struct PlacedGang {
-    /// The plan's earlier placements on the gang's nodes. If they were committed after the gang,
-    /// the state machine could refuse them for lack of headroom.
+    /// The plan's earlier placements on the gang's nodes. They must be committed before the gang,
+    /// or the state machine might refuse them. A task's `headroom` setting requires spare capacity
+    /// on its node, and the gang may use up that capacity.
     pub(super) earlier_places: Vec<Place>,
     pub(super) command: PlaceGang,
 }
@@ -57,8 +58,12 @@ pub(crate) fn unplaceable_members(
     u64::from(gang.size) - member_count(&choose_nodes(candidates, request, gang))
 }
 
-/// Chooses nodes for as many members as fit. In order of importance, it favours the task's preferred
-/// nodes, permanent nodes over pool machines, reserved nodes, and the emptiest nodes.
+/// Chooses nodes for as many members as fit. The criteria, the most important first:
+///
+/// 1. Nodes that the task prefers come before other nodes.
+/// 2. With the `pull` policy, permanent nodes come before pool machines.
+/// 3. Reserved nodes come before unreserved nodes.
+/// 4. Emptier nodes come before fuller nodes.
 fn choose_nodes(candidates: &Candidates<'_>, request: &Request<'_>, gang: Gang) -> Vec<NodeChoice> {
     let each_kind = NodeKind::ALL.map(Some);
     let kinds: &[Option<NodeKind>] =

@@ -1,8 +1,8 @@
-//! Starts child tasks on CPUs that they borrow from the attempt that submitted them.
+//! Starts child tasks on CPUs borrowed from their parent, the attempt that submitted them.
 //!
-//! The parent already holds these CPUs, so a loan takes nothing from other tasks. For any further
-//! resources, the child obeys priorities, reservations and quotas like every task. Each parent lends
-//! to one element per plan; the next plan follows as soon as this plan is applied.
+//! Such a *loan* takes nothing from other tasks, because the parent already holds these CPUs. The
+//! child gets any further resources under the usual priorities, reservations and quotas. Each
+//! parent lends CPUs to one element per plan. The next plan follows as soon as this one is applied.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -17,16 +17,16 @@ use crate::placement::request::{QueueEntry, Request};
 
 /// The maximum number of children per parent, and of tasks per child, that one plan examines.
 const EXAMINED_MAX: usize = 1024;
-/// The maximum number of tasks that may try to borrow from one parent in one plan.
+/// The maximum number of child tasks that may try to borrow CPUs from one parent in one plan.
 const BORROWERS_PER_LENDER_MAX: usize = 8;
-/// A plan stops looking for more borrowers when it has found this many.
+/// A plan stops looking for child tasks that could borrow CPUs once it has found this many.
 const BORROWERS_MAX: usize = 4096;
 
-/// The child tasks that could borrow CPUs in this plan, and the parents that have already lent.
+/// The child tasks that could borrow CPUs in this plan, and the parents that have already lent theirs.
 pub(crate) struct Loans<'a> {
-    /// A stack of the tasks that could borrow, with the highest priority on top.
+    /// A stack of the child tasks that could borrow their parent's CPUs, the highest priority on top.
     borrowers: Vec<QueueEntry<'a>>,
-    /// The parents that have lent in this plan, identified by node and assignment number.
+    /// The parent attempts that have lent CPUs to a child in this plan, as (node, assignment number).
     used_lenders: BTreeSet<(NodeId, u64)>,
 }
 
@@ -41,7 +41,7 @@ impl<'a> Loans<'a> {
     pub(crate) fn new(draft: &Draft<'a>) -> Loans<'a> {
         let state = draft.state;
         let mut borrowers = Vec::new();
-        for parent in state.parents().iter().filter_map(|id| state.runs().touched(*id)) {
+        for parent in state.parents().iter().filter_map(|id| state.runs().get_if_decoded(*id)) {
             collect_borrowers(draft, parent, &mut borrowers);
         }
 
@@ -49,7 +49,7 @@ impl<'a> Loans<'a> {
         Loans { borrowers, used_lenders: BTreeSet::new() }
     }
 
-    /// Removes and returns the next task that could borrow and has at least the given priority.
+    /// Pops the top child task from `borrowers`, unless its priority is lower than `priority`.
     pub(crate) fn next_borrower(&mut self, priority: u32) -> Option<QueueEntry<'a>> {
         self.borrowers.pop_if(|entry| entry.shape.priority.0 >= priority)
     }
@@ -58,10 +58,10 @@ impl<'a> Loans<'a> {
     pub(crate) fn try_place(&mut self, draft: &mut Draft<'a>, entry: QueueEntry<'a>) {
         let (run_id, position) = entry.task;
         let limits_of = |node| Some(draft.input.nodes.get(&node)?.limits);
-        let Some(child) = draft.state.runs().touched(run_id) else { return };
+        let Some(child) = draft.state.runs().get_if_decoded(run_id) else { return };
         let Some((node, loan)) = draft.state.loan_for(child, position, limits_of) else { return };
         let Some(slot) = draft.candidates.nodes.slot(node) else { return };
-        if draft.placed_count(entry.task) > 0 || draft.has_nothing_to_place(entry) {
+        if draft.placed_in_plan(entry.task) > 0 || draft.has_nothing_to_place(entry) {
             return;
         }
 
@@ -93,7 +93,7 @@ impl<'a> Loans<'a> {
         }
 
         let (run_id, _) = entry.task;
-        let parent = state.runs().touched(run_id)?.spec.graph.parent?;
+        let parent = state.runs().get_if_decoded(run_id)?.spec.graph.parent?;
         let lender = state.lender(parent)?;
         let node = state.node(lender.node)?;
         if !node.takes_work() || self.used_lenders.contains(&(lender.node, lender.seq)) {
@@ -105,7 +105,7 @@ impl<'a> Loans<'a> {
     }
 }
 
-/// Appends the child tasks that could borrow from any running element of the parent run.
+/// Appends the child tasks that could borrow CPUs from any running element of the parent run.
 fn collect_borrowers<'a>(draft: &Draft<'a>, parent: &Run, borrowers: &mut Vec<QueueEntry<'a>>) {
     let state = draft.state;
     let Some(graph) = &parent.graph else { return };
@@ -119,7 +119,7 @@ fn collect_borrowers<'a>(draft: &Draft<'a>, parent: &Run, borrowers: &mut Vec<Qu
         {
             let children = graph.children.live_of(position, ordinal..=ordinal).take(EXAMINED_MAX);
             let tasks = children
-                .filter_map(|(id, _)| Some((id, state.runs().touched(id)?)))
+                .filter_map(|(id, _)| Some((id, state.runs().get_if_decoded(id)?)))
                 .flat_map(|(id, child)| borrowers_in(draft, id, child));
             borrowers.extend(tasks.take(BORROWERS_PER_LENDER_MAX));
         }
@@ -129,7 +129,8 @@ fn collect_borrowers<'a>(draft: &Draft<'a>, parent: &Run, borrowers: &mut Vec<Qu
     }
 }
 
-/// Returns the tasks of a child run that could start with a loan if this plan placed nothing else.
+/// Returns the queued tasks of `child` that could start on CPUs borrowed from its parent. Each task
+/// is checked on its own, ignoring this plan's placements.
 fn borrowers_in<'a>(
     draft: &Draft<'a>,
     run_id: RunId,

@@ -1,6 +1,6 @@
-//! Places the elements of one task during its turn, within its parallel limits, quota and locks.
+//! Places the elements of one task, within the task's parallel limits, quota and locks.
 //!
-//! This module only starts elements that can start now. It never reserves or preempts.
+//! A *turn* is one task's chance to place elements. This module never reserves or preempts.
 
 mod chunks;
 mod distribute;
@@ -20,15 +20,15 @@ pub(super) use loans::{Loans, PossibleLoan};
 use super::request::{QueueEntry, Request, ReservationMode};
 use chunks::{Chunk, Chunks};
 
-/// The maximum number of chunks (ranges of consecutive elements) that one turn places.
+/// The maximum number of ranges of consecutive elements that a task places in one turn.
 const CHUNKS_MAX: usize = 1024;
 
-/// The reason why a turn has stopped placing elements.
+/// The reason why the planner has stopped placing a task's elements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PlaceOutcome {
     /// The task has no more elements that this plan may place.
     Complete,
-    /// The task has more elements, but has placed as many as one turn allows.
+    /// The task has more elements, but must let other tasks have their turn first.
     TurnUsedUp,
     /// The next element fits on no node that it may use.
     NoCapacity,
@@ -49,8 +49,8 @@ pub(super) fn task<'a>(
         return place_on_each_node(draft, entry, elements_max, mode);
     }
 
-    // Decoding a run is expensive, so first check that the next element can start. Both checks
-    // always run, because each may request a new plan for a later time.
+    // Decode the run only if the next element can start, because decoding is expensive. Always
+    // call both `allowed_count` and `has_capacity`, because each may schedule a later plan.
     let request = Request { mode, ..draft.next_request(entry) };
     if !cursor.skips_raised {
         let is_allowed = draft.allowed_count(&request) > 0;
@@ -79,7 +79,7 @@ fn place_gang<'a>(draft: &mut Draft<'a>, request: &Request<'a>, gang: Gang) -> P
     PlaceOutcome::Complete
 }
 
-/// Places the elements of an ordinary task or array, in the order of their ordinals.
+/// Places the elements of an ordinary task or array, from first to last.
 fn place_elements<'a>(
     draft: &mut Draft<'a>,
     run: &Run,
@@ -131,7 +131,8 @@ fn request_for_chunk<'a>(
     let mut request =
         Request { mode, avoid: chunk.last_node, ..draft.request_for(entry, chunk.first()) };
 
-    // An element that may still start in the backfill phase should not wait on a busy node instead.
+    // Do not prefetch in `ReservationMode::Avoid`. The elements may still start on reserved
+    // capacity later in this plan, in the backfill phase.
     request.may_prefetch = request.may_prefetch
         && mode != ReservationMode::Avoid
         && run.allows_prefetch(request.position);

@@ -12,8 +12,8 @@ const TASKS_MAX: usize = 1024;
 /// The maximum number of element ranges that one plan rejects per task. Later plans reject the rest.
 const RANGES_MAX: usize = 1024;
 
-/// Rejects the task's unplaced elements, except for retries. Returns false if the decision has to
-/// wait for a later plan.
+/// Rejects the task's unplaced elements, except for retries. Returns false if the rejection must
+/// wait. That happens if the elements may still fit, or if this plan has reached `TASKS_MAX`.
 pub(crate) fn try_reject<'a>(draft: &mut Draft<'a>, entry: QueueEntry<'a>) -> bool {
     // A disconnected node, or a node that has not asked for work yet, may still take the elements.
     let candidates = &draft.candidates;
@@ -23,7 +23,7 @@ pub(crate) fn try_reject<'a>(draft: &mut Draft<'a>, entry: QueueEntry<'a>) -> bo
         return false;
     }
 
-    // Elements that the array's parallel limit holds back are judged when their turn comes.
+    // Elements that the array's parallel limit holds back are not rejected yet: they may fit later.
     let (run_id, position) = entry.task;
     let Some(run) = draft.state.run(run_id) else { return true };
     let task = &run.tasks[position as usize];
@@ -40,7 +40,7 @@ pub(crate) fn try_reject<'a>(draft: &mut Draft<'a>, entry: QueueEntry<'a>) -> bo
     true
 }
 
-/// Returns up to `count_max` queued elements that have had no attempt, starting at ordinal `from`.
+/// Returns up to `count_max` queued elements that have had no attempt, from array position `from` on.
 fn never_placed(task: &TaskRun, from: u32, count_max: u64) -> Vec<Range> {
     let mut ordinals = RangeSet::new();
     ordinals.extend_from(&task.queued, from..=u32::MAX);

@@ -34,8 +34,8 @@ pub(super) fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Opti
 }
 
 impl NodeChoice {
-    /// Gives one element to the first node that can take any, so that the nodes alternate. If no
-    /// other node can take any, the first node gets as many elements as it can take.
+    /// Chooses the first usable node of `choices`, for one element, so that the nodes take turns. A
+    /// node is usable if its `count` is not 0. If only one is usable, it keeps its whole `count`.
     pub(super) fn one_at_a_time(choices: impl Iterator<Item = NodeChoice>) -> Option<NodeChoice> {
         let mut usable = choices.filter(|choice| choice.count > 0);
         let first = usable.next()?;

@@ -9,7 +9,8 @@ use crate::placement::request::Request;
 
 /// Chooses the fullest usable node, for as many elements as fit on it.
 pub(super) fn fullest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
-    // Nodes with too few free CPUs rank last, so search backwards from the first such node.
+    // `by_free` is sorted from the emptiest node to the fullest. Search it backwards, skipping the
+    // nodes at its end that have too few free CPUs.
     let first_too_full = request.demand.wants.cpu_milli.checked_sub(1).map(|too_few| FreeKey {
         cpu_milli: Reverse(too_few),
         memory_bytes: Reverse(u64::MAX),

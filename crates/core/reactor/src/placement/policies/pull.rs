@@ -1,8 +1,9 @@
-//! The `pull` policy: chooses the emptiest node that has asked for work with an *offer*. Pool
-//! machines come last and are filled one by one, so that the unused ones can be shut down.
+//! The `pull` policy: chooses the emptiest node that has asked for work. Pool machines come last
+//! and are filled one by one, so that the unused ones can be shut down.
 //!
-//! An offer only says when to consider a node. The free capacity follows from the state, and only the
-//! leader allocates it, so nodes never compete for work.
+//! A node asks for work by sending an *offer*, which only makes the node eligible. The leader
+//! computes free capacity from the replicated state. Only the leader allocates that capacity, so
+//! nodes never compete for work.
 
 use super::NodeChoice;
 use super::pack::fullest;
@@ -27,7 +28,8 @@ pub(super) fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Opti
             return choice;
         }
 
-        // Use no costlier kind of node if all waiting elements fit on nodes that will ask soon.
+        // Prefer waiting for cheaper nodes to trying the next, costlier `NodeKind`. Nodes that have
+        // not asked for work yet will ask soon. Wait only if all waiting elements fit on them.
         let all_waiting = Request { count: candidates.waiting_elements, ..request };
         for fit in candidates.fits(&all_waiting, NodeFilter::NotOffering) {
             unoffered_capacity += fit.allocatable;

@@ -20,8 +20,9 @@ pub(super) fn emptiest(candidates: &Candidates<'_>, request: &Request<'_>) -> Op
     level_first_with_second(candidates.fits(request, candidates.node_filter(request)), request)
 }
 
-/// Chooses the emptiest node after subtracting the measured load of other programs. With
-/// `count_disk`, the free resources are also scaled by the free share of the node's disk.
+/// Chooses the emptiest node, counting the measured load of programs outside Windlass as used. If
+/// the task sets `count_disk`, each node's free CPUs and memory are multiplied by the fraction of
+/// its disk that is free.
 fn emptiest_by_measurement(
     candidates: &Candidates<'_>,
     request: &Request<'_>,
@@ -46,7 +47,8 @@ fn emptiest_by_measurement(
     level_first_with_second(fits.into_iter(), request)
 }
 
-/// Chooses the first node, for as many elements as bring its free CPUs down to the second node's.
+/// Chooses the emptiest node, which must be the first of `fits`. The node gets elements until it
+/// has no more free CPUs than the second node. It gets at least one, and never more than fit.
 fn level_first_with_second(
     mut fits: impl Iterator<Item = Fit>,
     request: &Request<'_>,

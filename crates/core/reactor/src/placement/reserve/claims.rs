@@ -1,4 +1,5 @@
-//! Decides whether a waiting task claims its quota and locks, and until when others may use them.
+//! Decides whether a waiting task gets a *claim*, which keeps quota and locks for that task. Also
+//! decides how long other tasks may still use the claimed quota and locks.
 //!
 //! A claim does for quota and locks what a reservation does for capacity on a node. Unlike
 //! reservations, claims are not stored: each plan makes them again.
@@ -9,8 +10,9 @@ use crate::placement::capacity::{BackfillWindow, Candidates, blocking_runs};
 use crate::placement::forecast::{AllowanceWait, Openings, WaitingTask};
 use crate::placement::place::Draft;
 
-/// Claims the task's quota and locks, and lets other tasks backfill them until its expected start.
-/// A task with no prospect of starting claims nothing.
+/// Keeps quota and locks for `task`. Until `task` is expected to start, other tasks may use the
+/// quota and locks for backfill. Nothing is kept if no start can be predicted for `task`, unless
+/// `task` is waiting for nodes to reconnect.
 pub(crate) fn claim_until_start<'a>(
     draft: &mut Draft<'a>,
     task: &WaitingTask<'a>,
@@ -18,7 +20,8 @@ pub(crate) fn claim_until_start<'a>(
     allowance_wait: Option<AllowanceWait>,
     needs_loan: bool,
 ) {
-    // The reservation determines the start, unless new pool machines can run the task instead.
+    // A task with a reservation is expected to start when its reserved nodes are free. The
+    // exception is a task that can run entirely on new pool machines.
     if let Some(window) = reservation_window
         && (needs_loan || task.count_on_new_machines(draft.state) < task.request.shape.at_once())
     {
@@ -26,8 +29,9 @@ pub(crate) fn claim_until_start<'a>(
         return;
     }
 
-    // A child that depends on a loan cannot use other nodes. If their free capacity determined its
-    // window, the child would always seem about to start, and would block the quota forever.
+    // Ignore free capacity on other nodes for a child that must borrow its parent's CPUs. Such a
+    // child can start only on the parent's node. Counting other nodes would make the child always
+    // seem about to start, so it would keep its quota forever.
     let waits_only_for_parent_node = needs_loan && allowance_wait.is_none();
     if !waits_only_for_parent_node
         && let Some(window) = window_without_reservation(&draft.candidates, task, allowance_wait)
@@ -42,14 +46,16 @@ pub(crate) fn claim_until_start<'a>(
     }
 }
 
-/// Claims the quota and locks of a task that may start at any moment, so that no task backfills them.
+/// Keeps quota and locks for `task`, which may start at any moment. Other tasks may not use the
+/// kept quota and locks, even for backfill.
 pub(crate) fn claim_exclusively<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>) {
     let window = Rc::new(BackfillWindow::closed(draft.candidates.now_ms));
     claim(draft, task, window);
 }
 
 fn claim<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>, mut window: Rc<BackfillWindow>) {
-    // Users expect tasks to acquire a lock in queue order, so at first no guess may change that order.
+    // Other tasks need a timeout to overtake `task` before `strict_until_ms`, because users expect
+    // tasks to get a lock in queue order.
     if !task.request.locks().is_empty() {
         let strict_until_ms = task.strict_order_until_ms(&draft.candidates);
         let guesses_from_ms = window.guesses_from_ms.max(strict_until_ms);
@@ -58,8 +64,8 @@ fn claim<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>, mut window: Rc<Backf
     draft.allowances.claim(task.request_with_loan(), window);
 }
 
-/// Returns the claim's window for a task whose start no reservation determines, or `None` if the task
-/// should claim nothing.
+/// Returns the period in which other tasks may use the quota and locks that are kept for `task`.
+/// Returns `None` if nothing should be kept. The period does not rely on a reservation for `task`.
 fn window_without_reservation<'a>(
     candidates: &Candidates<'a>,
     task: &WaitingTask<'a>,
@@ -76,7 +82,8 @@ fn window_without_reservation<'a>(
         if !wait.needs_only_preemption || fits_on_new_machines {
             return Some(wait.window);
         }
-        // A task preempts for quota or locks only once it has capacity, so it waits for both.
+        // Use the longer of two waits: the wait for capacity, and the wait for quota and locks. A
+        // task preempts others to get quota or locks only once it fits on a node.
         let for_capacity = window_until_capacity(candidates, task, on_existing_nodes)?;
         return Some(if wait.lasts_until(for_capacity.closes_ms) {
             wait.window
@@ -85,19 +92,20 @@ fn window_without_reservation<'a>(
         });
     }
 
-    // A pool would start a machine in vain if other tasks used up the quota in the meantime.
+    // Let no other task use the quota while a pool starts machines for `task`. Without the quota,
+    // `task` could not run on those machines.
     if fits_on_new_machines {
         return Some(Rc::new(BackfillWindow::closed(candidates.now_ms)));
     }
 
-    // The task waits only for capacity. It keeps its turn at locks, but quota alone is not kept.
+    // Keep nothing for a task that needs no locks. At this point, the task lacks only capacity.
     if task.request.locks().is_empty() {
         return None;
     }
     window_until_capacity(candidates, task, on_existing_nodes)
 }
 
-/// Returns a window that closes when `count` of the task's elements are expected to fit on the nodes.
+/// Returns a backfill period that ends when `count` of the task's elements are expected to fit.
 fn window_until_capacity<'a>(
     candidates: &Candidates<'a>,
     task: &WaitingTask<'a>,
@@ -106,7 +114,8 @@ fn window_until_capacity<'a>(
     let openings = Openings::find(candidates, task, None);
     let start = openings.start_in(&openings.select_earliest(count as usize)?);
 
-    // The task cannot start before the reservations on its nodes that it may not overtake.
+    // Other tasks' reservations on the selected nodes can delay `task`. It must wait for every
+    // reservation that it may not backfill.
     let reserved = start.nodes.iter().flat_map(|node| candidates.reserved.on(node.forecast.slot));
     let latest_ahead = reserved
         .map(|reserved| &reserved.window)

@@ -5,7 +5,7 @@
 //! forever, and must not starve the second. The second task therefore also reserves if:
 //!
 //! - an attempt with a lower priority blocks it, or
-//! - the first task's start is only a guess, and both tasks have waited for a long time.
+//! - the first task's start time is only a guess, and both have waited long enough (`WAIT_FACTOR`).
 
 use model::TimeBasis;
 use state_machine::queue::QueuedTask;
@@ -16,8 +16,9 @@ use crate::placement::estimate;
 use crate::placement::forecast::{Start, WaitingTask};
 use crate::placement::nodes::Slot;
 
-/// To reserve behind a competitor, a task must wait for this multiple of its own run time, or of its
-/// blockers' run time if that is longer.
+/// Scales how long a task must wait before it reserves a resource that another task has reserved.
+/// The wait is this factor times a run time. That run time is the task's own or that of the
+/// attempts that block it, whichever is longer.
 const WAIT_FACTOR: u64 = 2;
 
 /// The tasks that have a reservation in this plan so far.
@@ -61,8 +62,8 @@ impl<'a> Competitors<'a> {
         });
     }
 
-    /// A cheap check before the forecast. Returns false if the task cannot get a reservation,
-    /// whichever attempts turn out to block it.
+    /// Whether `task` has any chance of a reservation, given the reservations of other tasks. This
+    /// cheap check runs before the task's start is predicted. `admit` makes the final decision.
     pub(super) fn might_admit(
         &mut self,
         candidates: &Candidates<'_>,
@@ -73,7 +74,7 @@ impl<'a> Competitors<'a> {
             || self.lowest_running_priority(candidates) < task.request.priority()
     }
 
-    /// Whether the task may have a reservation for the predicted start.
+    /// Whether `task` may reserve the nodes in `start`, given the reservations of other tasks.
     pub(super) fn admit(
         &self,
         candidates: &Candidates<'_>,
@@ -91,8 +92,9 @@ impl<'a> Competitors<'a> {
         self.may_reserve_behind_all(candidates, task, is_renewal, blockers_run_time_ms)
     }
 
-    /// Whether no competitor has a guaranteed start, and the task has waited long enough behind each
-    /// of them. A task that renews its reservation need not wait again.
+    /// Whether `task` may reserve a resource that other tasks have already reserved. It may not if
+    /// timeouts guarantee the start time of any of those tasks. A new reservation also requires
+    /// that `task` and all those tasks have waited long enough: see `WAIT_FACTOR`.
     fn may_reserve_behind_all(
         &self,
         candidates: &Candidates<'_>,
@@ -130,7 +132,8 @@ impl<'a> Competitors<'a> {
 }
 
 impl Competitor<'_> {
-    /// Whether `task` could use one of this competitor's nodes, and lacks the same resource there.
+    /// Whether `task` and `self.task` lack the same resource on a node that `self.task` has
+    /// reserved. Only nodes that `task` could use count.
     fn competes_with(&self, candidates: &Candidates<'_>, task: &WaitingTask<'_>) -> bool {
         self.bottlenecks.iter().any(|(slot, bottleneck)| {
             let candidate = candidates.get(*slot);

@@ -1,7 +1,8 @@
 //! Keeps resources for waiting tasks, so that a stream of smaller tasks cannot starve them.
 //!
-//! The state stores only which task has a reservation, on which nodes, and its history of wrong
-//! guesses. Each plan computes the start time and the backfill window again.
+//! The state stores only which task has a reservation, on which nodes, and how often wrongly
+//! guessed run times have delayed it. Each plan computes the start time again, and which tasks may
+//! backfill.
 //!
 //! ```text
 //!            does not fit at its turn                an element is placed, or
@@ -14,9 +15,10 @@
 //!                    - count a wrong guess, and restrict backfill (`renewal`)
 //! ```
 //!
-//! The planner never deletes a stored reservation, but a reservation holds other tasks back only in
-//! plans that renew it. If a task with a higher priority has reserved the same capacity first, the
-//! renewal fails, and the reservation is suspended until a later plan can renew it.
+//! The planner never deletes a stored reservation. A plan that cannot renew a reservation
+//! *suspends* it: that plan does not enforce it. This happens, for example, when a task with a
+//! higher priority has reserved the same capacity first. Placements without a plan, such as
+//! `windlass move`, respect even a suspended reservation: see `kept_room.rs` in the state machine.
 
 pub(super) mod claims;
 mod competitors;

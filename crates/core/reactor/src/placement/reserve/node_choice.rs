@@ -1,18 +1,21 @@
 //! Chooses the nodes of a reservation, and decides when a stored reservation moves to other nodes.
 //!
-//! A reservation that always followed the best guess would never be fulfilled: new tasks fill the
-//! node that it has left, and new tasks always look as if they were about to end. Moves that rely on a
-//! guess therefore become rarer as the reservation gets older.
+//! Suppose that a reservation always moved to the node that is guessed to be free first. New tasks
+//! would fill its previous node. Tasks that have just started are guessed to end soon, so the
+//! reservation would move back. The waiting task might never start. To prevent this, guessed run
+//! times move a reservation less often as it gets older.
 
 use state_machine::sharing::Reservation;
 
 use crate::placement::capacity::{Candidates, ReservedCapacity};
 use crate::placement::forecast::{NodeForecast, Opening, Openings, StartTime, WaitingTask};
 
-/// The minimum time for which a reservation stays on its nodes before a guess can move it.
+/// The minimum time that a reservation stays on its nodes. It applies only to moves that are based
+/// on guessed run times.
 const STAY_MS_MIN: u64 = 10_000;
 
-/// Removes the openings in which the task would delay a reservation made earlier in this plan.
+/// Rules out the nodes and times at which the task would delay a reservation made earlier in this
+/// plan.
 pub(super) fn remove_conflicts(
     openings: &mut Openings<'_, '_>,
     candidates: &Candidates<'_>,
@@ -26,7 +29,8 @@ pub(super) fn remove_conflicts(
     });
 }
 
-/// Whether a task that starts in the opening leaves enough capacity for an earlier reservation.
+/// Whether the reservation `earlier` keeps enough capacity if the waiting task starts on the same
+/// node at `opening.at_ms`.
 fn leaves_capacity_for(
     earlier: &ReservedCapacity<'_>,
     opening: &Opening,
@@ -34,18 +38,24 @@ fn leaves_capacity_for(
 ) -> bool {
     let NodeForecast { candidate, demand, .. } = forecast;
 
-    // A task that fits on the node now is waiting only because a reservation has refused it.
+    // Treat a task that already fits on this node as a conflict. Such a task is waiting only
+    // because a reservation keeps it off the node.
     if candidate.fits_now(demand) || earlier.bottleneck.is_used_by(&demand.amounts()) {
         return false;
     }
 
-    let mut allocated = forecast.at_start(opening.at_ms, !opening.is_guess, 1).taken.allocated;
+    let start_time = StartTime::of(&[*opening]);
+    let element_count = 1;
+    let mut allocated = forecast.at_start(start_time, element_count).taken.allocated;
     allocated.add(demand.wants);
     candidate.node.capacity.has_room(allocated, earlier.needed_beyond_blockers)
 }
 
-/// Selects the openings to reserve: the earliest ones, unless a stored reservation should stay on its
-/// nodes. Returns `None` if there are too few openings, or if new machines will take the whole gang.
+/// Selects the nodes to reserve for `task`, normally those that are free first. The reservation
+/// `stored` may keep its nodes instead: see `should_move`.
+///
+/// Returns `None` if there are too few suitable nodes. Also returns `None` if `task` is a gang
+/// whose members are all expected to run on new pool machines.
 pub(super) fn select(
     openings: &Openings<'_, '_>,
     candidates: &Candidates<'_>,
@@ -54,7 +64,8 @@ pub(super) fn select(
 ) -> Option<Vec<Opening>> {
     let now_ms = candidates.now_ms;
 
-    // Gang members that do not fit now need no opening if pools can start machines for them.
+    // Reserve no nodes for gang members that will run on new pool machines. Only members that fit
+    // on no existing node now are expected to run there.
     let members = task.request.shape.at_once();
     let on_new_machines = if members > 1 {
         let unplaceable = members.saturating_sub(openings.count_until(now_ms));
@@ -67,8 +78,8 @@ pub(super) fn select(
     let earliest = openings.select_earliest(count)?;
     let Some(stored) = stored else { return Some(earliest) };
 
-    // While a gang waits for machines, it prefers nodes that are free now to its stored nodes. That
-    // keeps each newly joined machine for the gang until the other machines have joined.
+    // Keep each new pool machine for the gang until its other machines have joined. To do so,
+    // prefer nodes that are free now to the nodes that the gang reserved before.
     let take_any_until_ms = if on_new_machines > 0 { now_ms } else { 0 };
     let current = openings.select_on(&stored.nodes, count, take_any_until_ms);
     debug_assert_eq!(
@@ -80,7 +91,7 @@ pub(super) fn select(
     Some(if should_move(stored, &current, &earliest, now_ms) { earliest } else { current })
 }
 
-/// Whether a stored reservation should move from its current openings to the earliest ones.
+/// Whether an existing reservation should move from its current nodes to those that are free first.
 fn should_move(
     stored: &Reservation,
     current: &[Opening],
@@ -92,7 +103,8 @@ fn should_move(
     let is_earlier = if_moving.at_ms < if_staying.at_ms;
 
     if if_moving.is_guaranteed {
-        // A gang also moves for an equal start time, which may release idle nodes to other tasks.
+        // A gang's reservation moves even if the start time stays the same. The move may release
+        // idle nodes to other tasks.
         let is_gang = earliest.len() > 1;
         return is_earlier || (is_gang && if_moving.at_ms == if_staying.at_ms);
     }
@@ -100,7 +112,8 @@ fn should_move(
         return false;
     }
 
-    // A guess moves a reservation only after the reservation's age has doubled since its last change.
+    // The reservation may move only after its age has doubled since its last change, because both
+    // start times are guesses. A change is a move or an increase of `wrong_guesses`.
     let age_at_last_change_ms = stored.chosen_ms.saturating_sub(stored.since_ms);
     let stays_until_ms = stored.chosen_ms.saturating_add(age_at_last_change_ms.max(STAY_MS_MIN));
     is_earlier && now_ms >= stays_until_ms

@@ -1,7 +1,8 @@
-//! Computes the record of a reservation that the state stores, and counts wrong guesses in it.
+//! Computes the stored record of a reservation, and counts how often wrongly guessed run times have
+//! delayed its task.
 //!
-//! A guess counts as wrong when the waiting task is blocked only by attempts that overtook it. While
-//! an older attempt blocks the task anyway, overtaking does no harm, however long it takes.
+//! A guess counts as wrong when the waiting task is blocked only by attempts that overtook it.
+//! As long as an older attempt also blocks the task, the overtaking attempts cause no extra delay.
 //!
 //! Repeated wrong guesses start a *strict period*, in which tasks need a timeout to overtake. Each
 //! period is at least twice as long as the previous one, so wrong guesses cannot starve the task.
@@ -12,12 +13,13 @@ use state_machine::sharing::Reservation;
 use crate::placement::capacity::Candidates;
 use crate::placement::forecast::Start;
 
-/// The number of wrong guesses at which a reservation first demands timeouts from overtaking tasks.
+/// The number of wrongly guessed run times that starts a reservation's first strict period.
 const WRONG_GUESSES_MAX: u32 = 3;
-/// The minimum length of the first period in which tasks need a timeout to overtake.
+/// The minimum length of a strict period, in which only tasks with a timeout may backfill.
 const STRICT_MS_MIN: u64 = 10_000;
 
-/// Returns the reservation to store for the predicted start. It equals `stored` if nothing changed.
+/// Returns the reservation of `task` on the nodes in `start`. The result equals `stored` if nothing
+/// has changed.
 pub(super) fn new_or_renewed(
     candidates: &Candidates<'_>,
     task: QueuedTask,
@@ -39,7 +41,8 @@ pub(super) fn new_or_renewed(
     };
     let Some(stored) = stored else { return new };
 
-    // A reservation that moves to entirely different nodes keeps its age, but not its wrong guesses.
+    // A reservation that moves to entirely different nodes keeps its age, but its count of wrongly
+    // guessed run times restarts.
     let keeps_a_node = new.nodes.iter().any(|node| stored.nodes.binary_search(node).is_ok());
     if !keeps_a_node {
         return Reservation { since_ms: stored.since_ms, ..new };
@@ -55,20 +58,22 @@ pub(super) fn new_or_renewed(
         return stored.clone();
     }
 
-    // Some of a gang's nodes have changed. The strict period keeps its end time: restarting it could
-    // keep a newly joined pool machine from the short task that the machine was started for.
+    // Keep the end time of the strict period when only some of a gang's nodes change. One new node
+    // may be a pool machine that was started for another, short task. Restarting the period could
+    // keep that task off the machine.
     let strict_ms = stored.strict_until_ms().saturating_sub(now_ms);
     Reservation { nodes: new.nodes, chosen_ms: now_ms, strict_ms, ..*stored }
 }
 
-/// Checks whether the task is blocked only by attempts that overtook it since its reservation last
-/// changed. If so, returns when the oldest of these attempts was placed.
+/// Detects that a wrongly guessed run time delays the waiting task. That is the case if only
+/// attempts placed after `stored.chosen_ms` block the task. Returns the placement time of the
+/// oldest of those attempts.
 fn find_wrong_guess(
     candidates: &Candidates<'_>,
     stored: &Reservation,
     start: &Start<'_, '_>,
 ) -> Option<u64> {
-    if !candidates.state.has_guesses() || start.time.is_guaranteed {
+    if !candidates.state.guesses_enabled() || start.time.is_guaranteed {
         return None;
     }
 
@@ -77,7 +82,8 @@ fn find_wrong_guess(
     start.is_blocked_only_since(stored.chosen_ms).then_some(overtaken_ms)
 }
 
-/// Returns for how long tasks need a timeout to overtake, after the given number of wrong guesses.
+/// Returns the length of the next strict period, in which only tasks with a timeout may backfill.
+/// The length is 0 while `wrong_guesses` is below `WRONG_GUESSES_MAX`.
 fn strict_period_ms(wrong_guesses: u32, previous_period_ms: u64, overtaker_age_ms: u64) -> u64 {
     let Some(earlier_periods) = wrong_guesses.checked_sub(WRONG_GUESSES_MAX) else { return 0 };
     let minimum_ms = STRICT_MS_MIN.saturating_mul(2_u64.saturating_pow(earlier_periods));

@@ -19,7 +19,8 @@ use crate::placement::place::Draft;
 
 /// The maximum number of tasks for which one plan reserves capacity.
 pub const RESERVATIONS_MAX: usize = 32;
-/// A plan makes no further reservations once its forecasts have examined this many nodes and attempts.
+/// The limit on the nodes and attempts that one plan examines to predict start times. A plan that
+/// has reached this limit makes no further reservations.
 const FORECAST_COST_MAX: usize = 100_000;
 
 /// The reservations that one plan has granted or renewed.
@@ -38,8 +39,8 @@ impl<'a> Reservations<'a> {
         self.competitors.count() == 0
     }
 
-    /// Reserves capacity for a waiting task, or renews its stored reservation. Returns the backfill
-    /// window, or `None` if the task has no reservation in this plan.
+    /// Reserves capacity for a waiting task, or renews its reservation. Returns the period in which
+    /// other tasks may backfill, or `None` if the task has no reservation in this plan.
     pub(crate) fn try_reserve(
         &mut self,
         draft: &mut Draft<'a>,
@@ -103,8 +104,8 @@ impl<'a> Reservations<'a> {
     }
 }
 
-/// Returns the window in which other tasks may use the reserved capacity. It lasts until the task has
-/// both its capacity and its quota and locks.
+/// Returns the period in which other tasks may use the reserved capacity. It lasts until the
+/// waiting task has its capacity, its quota and its locks.
 fn backfill_window(
     state: &State,
     reservation: &Reservation,
@@ -120,7 +121,11 @@ fn backfill_window(
     Rc::new(BackfillWindow {
         closes_ms: start.time.at_ms,
         deadline_ms: start.time.deadline_ms,
-        guesses_from_ms: if state.has_guesses() { reservation.strict_until_ms() } else { u64::MAX },
+        guesses_from_ms: if state.guesses_enabled() {
+            reservation.strict_until_ms()
+        } else {
+            u64::MAX
+        },
         is_guaranteed: start.time.is_guaranteed,
         blocking_runs: blocking_runs(state, &start.blockers),
     })
@@ -133,26 +138,27 @@ fn capacity_to_reserve<'a>(
     start: Start<'_, 'a>,
     window: &Rc<BackfillWindow>,
 ) -> Vec<(Slot, ReservedCapacity<'a>)> {
-    // Headroom exists for other tasks to use, so it is kept from them only while none of this
-    // task's elements runs.
-    let reserves_margin = !draft.has_placed_elements(task);
+    // Reserve the task's `headroom` only while none of its elements is on a node. Headroom is
+    // capacity that the task leaves free for other tasks to use.
+    let reserves_headroom = !draft.has_placed_elements(task);
 
     let mut by_node = Vec::with_capacity(start.nodes.len());
     for NodeAtStart { forecast, count, mut taken, blockers } in start.nodes {
         let room = forecast.candidate.room();
         let demand = &forecast.demand;
-        let margin = if reserves_margin { room.margin(demand) } else { Resources::default() };
+        let headroom_and_load =
+            if reserves_headroom { room.headroom_and_load(demand) } else { Resources::default() };
         taken.add(room.node, demand, count);
 
         let mut needed = demand.wants.times(count);
-        needed.add(margin);
+        needed.add(headroom_and_load);
         let released = blockers.iter().map(|blocker| blocker.amounts.resources);
 
         let reserved = ReservedCapacity {
             task,
             window: window.clone(),
             taken_at_start: taken,
-            margin,
+            headroom_and_load,
             needed_beyond_blockers: released.fold(needed, Resources::beyond),
             bottleneck: Bottleneck::of(room, demand, count),
         };

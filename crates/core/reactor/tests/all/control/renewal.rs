@@ -27,7 +27,8 @@ fn busy_node() -> World {
 
 fn with_new_option(cpu_milli: u64) -> TaskSpec {
     let mut task = TaskSpec::new(vec!["true".into()]);
-    (task.process.nice, task.resources.cpu_milli) = (Some(5), cpu_milli);
+    task.process.nice = Some(5);
+    task.resources.cpu_milli = cpu_milli;
     task
 }
 

@@ -53,7 +53,8 @@ fn with_limits(limits: &[NodeLimits]) -> PlacementInput {
 fn an_element_that_ran_out_of_memory_reserves_more_and_keeps_its_turn() {
     let mut state = cluster(&[(8_000, 250 * MIB)]);
     submit(&mut state, 3, |task| {
-        (task.resources.memory_bytes, task.limits.memory_bytes) = (100 * MIB, 200 * MIB);
+        task.resources.memory_bytes = 100 * MIB;
+        task.limits.memory_bytes = 200 * MIB;
         task.limits.on_oom = OnOom::parse("x2,max=4GiB").ok();
     });
     let mib = |at: &state_machine::Assigned| at.wants.memory_bytes / MIB;
@@ -117,7 +118,8 @@ fn only_required_limits_exclude_a_node_that_cannot_enforce_them() {
     for (is_required, expected) in [(false, [2, 2]), (true, [0, 2])] {
         let mut state = cluster(&[(2_000, 0); 2]);
         submit(&mut state, 4, |task| {
-            (task.limits.pids, task.limits.is_required) = (10, is_required)
+            task.limits.pids = 10;
+            task.limits.is_required = is_required;
         });
         assert_eq!(by_node(&plan(&state, &with_limits(&limits)), 2, false), expected);
     }
@@ -127,7 +129,8 @@ fn only_required_limits_exclude_a_node_that_cannot_enforce_them() {
 fn the_limits_of_an_image_are_required_of_the_engine_alone() {
     let (all, none) = (Controllers::ALL, Controllers::default());
     let mut task = TaskSpec::new(vec!["true".into()]);
-    (task.limits.pids, task.limits.is_required) = (10, true);
+    task.limits.pids = 10;
+    task.limits.is_required = true;
     let labels = [(model::Container::ENGINE_LABEL.to_owned(), "podman".to_owned())].into();
     let capacity = Resources { cpu_milli: 2_000, memory_bytes: 1 << 30 };
     let node = state_machine::Node { labels, capacity, ..Default::default() };

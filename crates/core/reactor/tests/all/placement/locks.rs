@@ -59,7 +59,8 @@ fn a_lock_is_granted_by_priority_and_then_in_the_order_of_waiting() {
     let mut state = with_lock(1);
     for (cpu_milli, priority) in [(3_000, 50), (1_000, 50), (2_000, 50), (1_000, 60)] {
         submit_with(&mut state, "db", |task| {
-            (task.resources.cpu_milli, task.priority) = (cpu_milli, priority);
+            task.resources.cpu_milli = cpu_milli;
+            task.priority = priority;
         });
     }
     submit(&mut state, &["other", ""]);

@@ -68,7 +68,8 @@ fn a_machine_that_never_joins_is_stopped() {
 #[test]
 fn a_new_leader_asks_for_the_same_machine_again() {
     let mut world = World::new(&[pool("p", 5, 1)]);
-    (world.machines_join, world.list_lag_ms) = (false, 60_000);
+    world.machines_join = false;
+    world.list_lag_ms = 60_000;
     world.start_error = Some(CallError::TryAgain("no answer".into()));
     world.submit(1, |_| {});
     world.run(4);
@@ -84,7 +85,8 @@ fn a_new_leader_asks_for_the_same_machine_again() {
 #[test]
 fn a_machine_that_is_listed_late_is_not_left_behind_by_a_removal() {
     let mut world = World::new(&[pool("p", 1, 1)]);
-    (world.machines_join, world.list_lag_ms) = (false, 100_000);
+    world.machines_join = false;
+    world.list_lag_ms = 100_000;
     world.submit(1, |_| {});
     world.run(5);
     world.commit(Kind::RemovePool(record::RemovePool { name: "p".into(), ..Default::default() }));
@@ -145,7 +147,9 @@ fn after_a_restore_all_older_machines_are_stopped_before_another_starts() {
     let snapshot = world.state.clone();
     world.submit(2, |_| {});
     world.run(5);
-    (world.state, world.connections, world.calls) = (snapshot, Default::default(), Vec::new());
+    world.state = snapshot;
+    world.connections = Default::default();
+    world.calls = Vec::new();
     let recover = record::Recover { incarnation: 2, how: "restore".into(), ..Default::default() };
     world.commit(Kind::Recover(recover));
     world.commit(Kind::EndRecovery(record::EndRecovery { incarnation: 2 }));
@@ -191,7 +195,8 @@ proptest! {
             }
             world.run(u64::from(number % 3));
         }
-        (world.start_error, world.machines_join) = (None, true);
+        world.start_error = None;
+        world.machines_join = true;
         for _ in 0..1_000 {
             world.finish();
             world.run(if world.state.runs().iter().next().is_some() { 5 } else { 0 });

@@ -47,8 +47,8 @@ fn work_that_could_not_run_there_starts_no_machine() {
 fn a_gang_gets_all_its_machines_or_none() {
     let machines = |(size, share_nodes)| {
         machines_for(1, |task| {
-            (task.array, task.gang) =
-                (None, Some(model::Gang { size, share_nodes, first_only: false }));
+            task.array = None;
+            task.gang = Some(model::Gang { size, share_nodes, first_only: false });
             task.fill_gang();
         })
     };

@@ -11,7 +11,8 @@ fn cpus(count: u64) -> impl FnOnce(&mut TaskSpec) {
 
 fn gang_of_two_whole_machines(task: &mut TaskSpec) {
     let gang = model::Gang { size: 2, share_nodes: false, first_only: false };
-    (task.array, task.gang) = (None, Some(gang));
+    task.array = None;
+    task.gang = Some(gang);
     task.fill_gang();
     cpus(2)(task);
 }
@@ -62,7 +63,8 @@ fn a_retry_with_more_memory_gets_a_machine_unless_the_quota_could_never_allow_it
             Some(model::Quota { memory_bytes: Some(quota_bytes), ..Default::default() }.into());
         world.commit(Kind::SetQuota(record::SetQuota { quota, ..Default::default() }.into()));
         world.submit(1, |task| {
-            (task.resources.memory_bytes, task.limits.memory_bytes) = (48 << 20, 48 << 20);
+            task.resources.memory_bytes = 48 << 20;
+            task.limits.memory_bytes = 48 << 20;
             task.limits.on_oom = Some(model::OnOom::parse("x2,max=1GiB").unwrap());
         });
         world.run(20);

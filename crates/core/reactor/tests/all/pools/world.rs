@@ -143,7 +143,8 @@ impl World {
         snapshot::encode(&self.state).for_each(|chunk| reader.push(&chunk).unwrap());
         let read = reader.finish().unwrap();
         assert_eq!(format!("{:?}", read.pools()), format!("{:?}", self.state.pools()));
-        (self.state, self.scaler) = (read, Scaler::new(self.now()));
+        self.scaler = Scaler::new(self.now());
+        self.state = read;
     }
 
     pub(super) fn pool(&self, name: &str) -> &Pool {

@@ -45,14 +45,17 @@ fn spec(at: usize, task: &Task) -> TaskSpec {
     let last = task.elements as u32 * 2;
     spec.array =
         (task.elements > 1).then_some(ArraySpec { first: 2, last, step: 2, parallel_max: 0 });
-    (spec.retries.attempts, spec.retries.base_ms, spec.losses_max) = (task.retries, 0, 1);
+    spec.retries.attempts = task.retries;
+    spec.retries.base_ms = 0;
+    spec.losses_max = 1;
     let need = |(parent, is_element_wise): &(usize, bool)| {
         format!("t{parent}{}", if *is_element_wise { "[*]" } else { "" })
     };
     let graph = &mut *spec.graph;
     graph.needs = task.parents.iter().map(need).collect::<Vec<_>>().into();
-    (graph.rule, graph.allow_failure, graph.is_finally) =
-        (task.rule, task.allow_failure, task.is_finally);
+    graph.rule = task.rule;
+    graph.allow_failure = task.allow_failure;
+    graph.is_finally = task.is_finally;
     graph.approval = task.needs_approval.then(Box::default);
     graph.condition = task
         .only_after

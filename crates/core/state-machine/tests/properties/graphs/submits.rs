@@ -10,7 +10,8 @@ use crate::world::restored;
 
 fn job() -> JobSpec {
     let mut task = TaskSpec::new(vec!["true".into()]);
-    (task.graph.children, task.retries.attempts) = (true, 1);
+    task.graph.children = true;
+    task.retries.attempts = 1;
     JobSpec {
         namespace: "default".into(),
         owner: "ann".into(),
@@ -63,7 +64,8 @@ fn the_parts_of_a_job_survive_a_snapshot_and_are_used_once() {
     for part in proto::encode_job(&job).chunks(10) {
         let stage = record::StageTasks { before: Some(staged), part: part.to_vec().into() };
         assert_eq!(answer(&mut state, Kind::StageTasks(stage)), Answer::Done);
-        (staged.parts, state) = (staged.parts + 1, restored(&state, 64));
+        staged.parts += 1;
+        state = restored(&state, 64);
     }
     let head = proto::encode_head(&job).into();
     let submit = Kind::SubmitJob(record::SubmitJob {

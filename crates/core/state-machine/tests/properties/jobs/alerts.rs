@@ -90,7 +90,8 @@ fn starts_page(level: u32, is_revoked: bool, change: impl FnOnce(&mut model::Job
     create.token.as_mut().unwrap().run_as = vec!["ann".into(), "pager".into()];
     let mut definition = nightly(|schedule| schedule.alerts = vec![start(Missed, "page")]);
     let mut page = job("page");
-    (definition.job.run_as, page.job.run_as) = ("ann".into(), "ann".into());
+    definition.job.run_as = "ann".into();
+    page.job.run_as = "ann".into();
     change(&mut page.job);
     let commands = [Kind::CreateToken(create), apply_with("t0", &definition), apply(&page)];
     for command in commands.into_iter().chain(is_revoked.then(|| revoke_token(0))) {

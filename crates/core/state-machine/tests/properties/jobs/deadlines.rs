@@ -11,7 +11,8 @@ use crate::world::World;
 
 fn with_deadline() -> JobDefinition {
     nightly(|schedule| {
-        (schedule.overlap, schedule.deadline) = (Overlap::Allow, Some(Deadline::After(500)));
+        schedule.overlap = Overlap::Allow;
+        schedule.deadline = Some(Deadline::After(500));
     })
 }
 
@@ -105,7 +106,8 @@ fn fail(world: &mut World, second: u64, owner: &str) -> Kind {
     world.end(run, FAILURE);
     let Kind::SubmitJob(again) = rerun(1, 0, 0) else { unreachable!() };
     let mut rerun = again.rerun.unwrap();
-    (rerun.of, rerun.tasks[0].carried_over) = (run, Vec::new());
+    rerun.of = run;
+    rerun.tasks[0].carried_over = Vec::new();
     let (job, rerun) = (proto::encode_job(&spec), Some(rerun));
     Kind::SubmitJob(record::SubmitJob { job, rerun, ..Default::default() })
 }

@@ -105,7 +105,8 @@ fn replace_waits_for_finally_and_terminate_drops_it() {
     for (overlap, live) in [(Overlap::Replace, 1), (Overlap::Terminate, 2)] {
         let mut definition = overlapping(overlap);
         let mut clean = definition.job.tasks[0].clone();
-        (clean.name, clean.graph.is_finally) = ("clean".into(), true);
+        clean.name = "clean".into();
+        clean.graph.is_finally = true;
         definition.job.tasks.push(clean);
         let mut world = World::with_job(&definition);
         for second in [1, 2] {

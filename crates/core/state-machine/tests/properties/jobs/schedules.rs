@@ -78,7 +78,8 @@ fn a_schedule_pauses_after_failures_in_a_row() {
 #[test]
 fn a_backfill_runs_in_turn_beside_the_schedule_and_during_a_pause() {
     let mut world = World::with_job(&nightly(|schedule| {
-        (schedule.overlap, schedule.pause_after_failures) = (Overlap::Replace, 1);
+        schedule.overlap = Overlap::Replace;
+        schedule.pause_after_failures = 1;
     }));
     world.accept(backfill(1..=3));
     world.tick([10]);

@@ -11,7 +11,8 @@ fn full(running: &TaskSpec, by: By) -> (World, u64) {
     world.place();
     world.pass(60);
     let mut waiting = TaskSpec { priority: 80, ..task(1) };
-    (waiting.placement.policy, waiting.placement.by) = (Policy::Spread, by);
+    waiting.placement.policy = Policy::Spread;
+    waiting.placement.by = by;
     match by {
         By::Reserved => waiting.placement.headroom_percent = 50,
         By::Measured => {

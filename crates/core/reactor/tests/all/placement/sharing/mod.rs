@@ -94,8 +94,8 @@ impl World {
             (self.run(parent), JobSpec { tasks: vec![task], ..JobSpec::default() });
         let live = &run.tasks[0].live[&0];
         let attempt = run.attempt(RunId(parent), 0, 0, live.number);
-        (job.owner, job.graph.parent) =
-            (run.spec.owner.clone(), Some(model::Parent { attempt, fence: live.fence }));
+        job.owner = run.spec.owner.clone();
+        job.graph.parent = Some(model::Parent { attempt, fence: live.fence });
         self.submit_job(job).unwrap()
     }
 
