@@ -13,7 +13,8 @@ impl RunControl<'_> {
     pub async fn signal(
         &self,
         id: &str,
-        (signal, to): (u32, SignalTarget),
+        signal: u32,
+        to: SignalTarget,
         because: Cause,
     ) -> Result<(RunId, u64), Refused> {
         if !(1..=64).contains(&signal) {

@@ -52,7 +52,8 @@ impl Alerts<'_> {
     pub async fn test(
         &self,
         target: &AlertTarget,
-        (owner, is_operator): (String, bool),
+        owner: String,
+        is_operator: bool,
         because: Cause,
     ) -> Result<AlertStatus, Refused> {
         self.committer.require_level(level::ALERTS).await?;

@@ -256,7 +256,8 @@ impl Schedules<'_> {
         found: &FoundJob,
         name: Option<&str>,
         ticks: Vec<DueTick>,
-        (parallel, params): (u32, Vec<Variable>),
+        parallel: u32,
+        params: Vec<Variable>,
         because: Cause,
     ) -> Result<u64, Refused> {
         if parallel > 1 {

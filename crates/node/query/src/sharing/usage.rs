@@ -125,7 +125,9 @@ fn visit(view: &View, history: &History, since_ms: u64, now_ms: u64, each: Visit
 pub fn series(
     view: &View,
     history: &History,
-    (since_ms, step_ms, steps): (u64, u64, usize),
+    since_ms: u64,
+    step_ms: u64,
+    steps: usize,
     now_ms: u64,
 ) -> BTreeMap<String, Vec<UsageRow>> {
     let since_us = since_ms.saturating_mul(1000);

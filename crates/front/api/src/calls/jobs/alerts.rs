@@ -35,8 +35,9 @@ impl Service {
         let because = caller.cause(&request.actor, String::new())?;
         let receiver = request.receiver.ok_or_else(|| invalid("receiver: is missing"))?;
         let target = self.accept_receiver(caller, receiver).await?;
-        let author = (caller.owner_acting_as(&because.actor.to_string()), caller.may_change_all());
-        self.handle_for(caller).alerts().test(&target, author, because).await
+        let owner = caller.owner_acting_as(&because.actor.to_string());
+        let is_operator = caller.may_change_all();
+        self.handle_for(caller).alerts().test(&target, owner, is_operator, because).await
     }
 
     pub(crate) async fn alert_settings(&self, caller: &Caller) -> Result<AlertSettings, Refused> {

@@ -143,7 +143,7 @@ impl Service {
 
         let (ticks_ms, offsets_s) = ticks.iter().map(|tick| (tick.at_ms, tick.offset_s)).unzip();
         let dropped = if !dry_run && (cancel || !ticks.is_empty()) {
-            schedules.backfill(&found, name, ticks, (parallel, params), because).await?
+            schedules.backfill(&found, name, ticks, parallel, params, because).await?
         } else {
             0
         };

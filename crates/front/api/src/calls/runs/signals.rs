@@ -21,7 +21,7 @@ impl Service {
         let id = self.own(caller, &id, "signal").await?;
         let cause = caller.cause(&actor, reason)?;
         let (run, signaled) =
-            self.handle_for(caller).run_control().signal(&id, (signal, to.into()), cause).await?;
+            self.handle_for(caller).run_control().signal(&id, signal, to.into(), cause).await?;
         Ok(SignalElementsResponse { run: run.0, signaled })
     }
 

@@ -176,10 +176,11 @@ pub(in crate::rest) async fn usage(
             format!("is too short: there may be {STEPS_MAX} periods until now"),
         )
     };
-    let periods = (since_ms, step_ms, steps.ok_or_else(too_short)? as usize + 1);
+    let steps = steps.ok_or_else(too_short)? as usize + 1;
     let runs = rest.service.handle.runs();
-    let rows =
-        runs.read(|view, history| Ok(sharing::series(view, history, periods, now_ms))).await?;
+    let rows = runs
+        .read(|view, history| Ok(sharing::series(view, history, since_ms, step_ms, steps, now_ms)))
+        .await?;
     let hours = |of: fn(&proto::api::UsageRow) -> f64| {
         rows.iter()
             .map(move |(owner, rows)| (owner.clone(), rows.iter().map(of).collect::<Vec<_>>()))
