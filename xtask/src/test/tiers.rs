@@ -25,6 +25,7 @@ pub(super) const PURE_PACKAGES: &[&str] = &[
     "calendar",
     "document",
     "gossip",
+    "hint",
     "host-port",
     "import",
     "jobfile",

@@ -76,6 +76,7 @@ const WALLS: &[Wall] = &[
 /// without being pure, since it has the generated clients and servers.
 const PURE: &[&str] = &[
     "crates/base/backoff",
+    "crates/base/hint",
     "crates/base/host-port",
     "crates/base/splitmix",
     "crates/base/calendar",

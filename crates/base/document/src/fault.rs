@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use hint::Hint;
+
 /// A position in a file. Lines and columns count from 1; line 0 stands for the whole file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
@@ -70,7 +72,7 @@ impl Fault {
             let _ = write!(shown, "\n  {gutter} | {source_line}\n  {margin} | {before}{carets}");
         }
         if let Some(hint) = &self.hint {
-            let _ = write!(shown, "\nhint: {}", printable(hint));
+            let _ = write!(shown, "{}", Hint(printable(hint)));
         }
         shown
     }

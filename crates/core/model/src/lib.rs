@@ -53,6 +53,7 @@ pub use counted::Counted;
 pub use definition::{JobDefinition, JobId, Moment, ScheduleId, ScheduleSpec};
 pub use gpu_use::GpuUse;
 pub use gpus::GpuSet;
+pub use hint::{Hint, Hinted};
 pub use ids::{
     Attempt, AttemptNumber, ClusterId, Element, Fence, NodeId, RunId, SupervisorId, TaskIndex,
     TaskPosition,
@@ -77,7 +78,7 @@ pub use quota::{Amounts, Quota};
 pub use ranges::RangeSet;
 pub use rare::Rare;
 pub use reason_code::ReasonCode;
-pub use refused::{Missing, Refused, split_hint};
+pub use refused::{Missing, Refused};
 pub use resources::Resources;
 pub use results::{Artifacts, ItemList, Results};
 pub use role::Role;

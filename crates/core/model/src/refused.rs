@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use hint::Hinted;
+
 use crate::ids::RunId;
 use crate::job::Fault;
 use crate::selector::InvalidSelector;
@@ -21,13 +23,13 @@ pub enum Refused {
     InvalidSelector(#[from] InvalidSelector),
     /// The request is invalid; the message says what is allowed.
     #[error("{0}")]
-    Invalid(String),
+    Invalid(Hinted),
     /// The object does not exist.
     #[error("{1}")]
-    NotFound(Missing, String),
+    NotFound(Missing, Hinted),
     /// The caller lacks the permission.
     #[error("{0}")]
-    Forbidden(String),
+    Forbidden(Hinted),
     /// The idempotency key was already used with a different payload.
     #[error("the idempotency key was used for another job, which is run {run}")]
     KeyUsed {
@@ -36,7 +38,7 @@ pub enum Refused {
     },
     /// The current state does not allow it; the message says why and what to do.
     #[error("{0}")]
-    Conflict(String),
+    Conflict(Hinted),
     /// Too much work is queued.
     #[error("{why}; try again in {} s", retry_after.as_secs().max(1))]
     Overloaded {
@@ -63,14 +65,14 @@ pub enum Refused {
     },
     /// The node cannot answer at the moment. The request may be retried.
     #[error("{0}")]
-    Unavailable(String),
+    Unavailable(Hinted),
     /// The request may or may not have been executed. Retrying with the same idempotency key is
     /// safe.
     #[error("the outcome is unknown; repeat the request with the same idempotency key")]
     OutcomeUnknown,
     /// An internal error.
     #[error("{0}")]
-    Failed(String),
+    Failed(Hinted),
 }
 
 /// The kind of object that was not found.
@@ -127,31 +129,66 @@ impl Missing {
 }
 
 impl Refused {
+    /// Makes a [`Refused::Invalid`].
+    pub fn invalid(why: impl Into<Hinted>) -> Refused {
+        Refused::Invalid(why.into())
+    }
+
+    /// Makes a [`Refused::NotFound`].
+    pub fn not_found(missing: Missing, why: impl Into<Hinted>) -> Refused {
+        Refused::NotFound(missing, why.into())
+    }
+
+    /// Makes a [`Refused::Forbidden`].
+    pub fn forbidden(why: impl Into<Hinted>) -> Refused {
+        Refused::Forbidden(why.into())
+    }
+
+    /// Makes a [`Refused::Conflict`].
+    pub fn conflict(why: impl Into<Hinted>) -> Refused {
+        Refused::Conflict(why.into())
+    }
+
+    /// Makes a [`Refused::Unavailable`].
+    pub fn unavailable(why: impl Into<Hinted>) -> Refused {
+        Refused::Unavailable(why.into())
+    }
+
+    /// Makes a [`Refused::Failed`].
+    pub fn failed(why: impl Into<Hinted>) -> Refused {
+        Refused::Failed(why.into())
+    }
+
     /// There is no object of this kind with this name.
     pub fn no_such(missing: Missing, name: impl std::fmt::Display) -> Refused {
-        Refused::NotFound(missing, format!("there is no {} `{name}`", missing.name()))
+        Refused::not_found(missing, format!("there is no {} `{name}`", missing.name()))
     }
 
     /// `what` cannot be done to a run that has ended.
     pub fn has_ended(run: RunId, what: &str) -> Refused {
-        Refused::Conflict(format!("cannot {what} run {run}: it has ended"))
+        Refused::conflict(format!("cannot {what} run {run}: it has ended"))
     }
 
     /// The node is shutting down and no longer answers.
     pub fn stopping() -> Refused {
-        Refused::Unavailable("the node stops".to_owned())
+        Refused::unavailable("the node stops")
+    }
+
+    /// The message and the hint, for an interface that shows them separately.
+    pub fn to_hinted(&self) -> Hinted {
+        match self {
+            Refused::Invalid(why)
+            | Refused::NotFound(_, why)
+            | Refused::Forbidden(why)
+            | Refused::Conflict(why)
+            | Refused::Unavailable(why)
+            | Refused::Failed(why) => why.clone(),
+            other => Hinted::from_error(other),
+        }
     }
 }
 
 fn list(faults: &[Fault]) -> String {
     let texts: Vec<String> = faults.iter().map(Fault::to_string).collect();
     texts.join("; ")
-}
-
-/// Splits a message into what has happened and, from a line `hint: …`, what to do about it.
-pub fn split_hint(message: &str) -> (&str, Option<&str>) {
-    match message.split_once("\nhint: ") {
-        Some((what, hint)) => (what, Some(hint)),
-        None => (message, None),
-    }
 }

@@ -1,6 +1,6 @@
 //! The answers to commands, and why a command can be refused.
 
-use model::{JobId, NodeId, Roles, RunId, ScheduleId, TaskPosition, TickRecord};
+use model::{Hint, Hinted, JobId, NodeId, Roles, RunId, ScheduleId, TaskPosition, TickRecord};
 use proto::peer::Held;
 
 /// The answer to a command.
@@ -170,7 +170,8 @@ pub enum Refusal {
     },
     /// A new token would share what a person owns, and does not run as her.
     #[error(
-        "`{owner}` is a person who has logged in, and the token would get that person's runs and secrets\nhint: if the token is for that person, add `--run-as {owner}`; if not, give it another `--owner`"
+        "`{owner}` is a person who has logged in, and the token would get that person's runs and secrets{hint}",
+        hint = Hint(format!("if the token is for that person, add `--run-as {owner}`; if not, give it another `--owner`"))
     )]
     OwnerIsPerson {
         /// The owner of the token.
@@ -377,10 +378,13 @@ pub enum Refusal {
         /// Its name.
         name: String,
         /// The rest of the sentence.
-        why: &'static str,
+        why: Hinted,
     },
     /// The quota of an owner does not allow it.
-    #[error("{0}\nhint: `windlass quota ls` shows quotas, which an operator can change")]
+    #[error(
+        "{0}{hint}",
+        hint = Hint("`windlass quota ls` shows quotas, which an operator can change")
+    )]
     Quota(String),
     /// A limit is reached.
     #[error("the limit on the number of {what} is reached")]

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use model::job::Fault;
-use model::{Missing, split_hint};
+use model::{Hint, Hinted, Missing};
 
 /// The exit codes of failures.
 pub mod exit {
@@ -54,21 +54,21 @@ impl Failure {
         Failure { hint: Some(hint.into()), ..self }
     }
 
-    /// An error with its source, unless the message repeats that. The message may end with a line `hint: …`.
+    /// An error with its source, unless the message repeats that. Its hint is kept.
     pub fn from_error(error: &dyn std::error::Error) -> Failure {
-        let text = error.to_string();
-        let (what, hint) = split_hint(&text);
+        let hinted = Hinted::from_error(error);
+        let what = hinted.message();
         let message = match error.source().map(chain) {
             Some(source) if !what.ends_with(&source) => format!("{what}: {source}"),
             _ => what.to_owned(),
         };
-        Failure { hint: hint.map(str::to_owned), ..Failure::new(message) }
+        Failure { hint: hinted.hint().map(str::to_owned), ..Failure::new(message) }
     }
 
     /// The message and the hint, without the word `error`.
     pub fn text(&self) -> String {
         match &self.hint {
-            Some(hint) => format!("{}\nhint: {hint}", self.message),
+            Some(hint) => format!("{}{}", self.message, Hint(hint)),
             None => self.message.clone(),
         }
     }

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use client::failure::Failure;
-use model::{Actor, Cause};
+use model::{Actor, Cause, Hinted};
 use node::{Node, NodeHandle, StopReason};
 use sd_notify::NotifyState;
 use system::process::Process;
@@ -173,8 +173,9 @@ async fn shut_down(
             Ok(Ended::Stopped)
         }
         ShutdownCause::NodeStopped(StopReason::Failed(why)) => {
-            let (why, hint) = model::split_hint(&why);
-            let hint = hint.unwrap_or(
+            let failure = Hinted::from(why);
+            let why = failure.message();
+            let hint = failure.hint().unwrap_or(
                 "its tasks continue; `windlass up` takes them over when the cause is fixed",
             );
             Err(Failure::new(format!("the node cannot continue: {why}")).hint(hint))

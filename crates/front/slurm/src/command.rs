@@ -9,6 +9,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command};
 use client::failure::Failure;
 use client::retry::Retry;
 use client::{Client, Target};
+use model::Hint;
 use task_variables::slurm::ALLOCATION;
 use tonic::Status;
 
@@ -183,7 +184,7 @@ pub(crate) fn failed(what: &str) -> impl Fn(io::Error) -> Failure {
 /// Prints a failure, and returns its exit code.
 pub(crate) fn report(name: &str, failure: &Failure) -> u8 {
     for line in failure.text().lines() {
-        let level = if line.starts_with("hint: ") { "" } else { "error: " };
+        let level = if Hint::from_line(line).is_some() { "" } else { "error: " };
         let _ = writeln!(io::stderr(), "{name}: {level}{}", line.replace(char::is_control, "?"));
     }
     if failure.exit == USAGE_EXIT { USAGE_EXIT } else { 1 }

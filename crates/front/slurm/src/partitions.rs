@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use client::Client;
 use client::failure::Failure;
-use model::Constraint;
+use model::{Constraint, Hinted};
 use proto::api::{ListNodesRequest, NodeStatus};
 
 use crate::command::call;
@@ -42,7 +42,11 @@ pub(crate) fn constraints(list: &str, nodes: &[NodeStatus]) -> Result<Vec<Constr
     let known: BTreeSet<_> = nodes.iter().map(of).collect();
     if let Some(unknown) = wanted.difference(&known).next() {
         let known = Vec::from_iter(known.iter().copied()).join(", ");
-        return Err(format!("invalid partition specified: {unknown}\nhint: there are {known}"));
+        return Err(Hinted::new(
+            format!("invalid partition specified: {unknown}"),
+            format!("there are {known}"),
+        )
+        .into());
     }
     if wanted.len() == 1 && !wanted.contains(DEFAULT) {
         return Ok(vec![Constraint::Is(LABEL.to_owned(), list.to_owned())]);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use model::{Controllers, NotStarted};
+use model::{Controllers, Hinted, NotStarted};
 use proto::job::Enforcement;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -78,20 +78,24 @@ impl Client {
     }
 
     /// Checks what can be checked without starting a task, and says what to do if it fails.
-    pub async fn check(&self) -> Result<(), String> {
+    pub async fn check(&self) -> Result<(), Hinted> {
         let Settings { cluster, ecs, .. } = &self.api.settings;
         let region = &ecs.region;
         let group = &ecs.log_group;
         self.inventory.probe().await.map_err(|why| {
-            format!(
-                "cannot use the ECS cluster `{cluster}` in {region}: {why}\nhint: `windlass help cloud` says what it needs"
+            Hinted::new(
+                format!("cannot use the ECS cluster `{cluster}` in {region}: {why}"),
+                "`windlass help cloud` says what it needs",
             )
         })?;
         // No task has this id. Without the right to stop, no cancel and no timeout would end one.
         let nothing = json!({ "cluster": cluster, "task": "0".repeat(32), "reason": STOP_REASON });
         let stopped = self.api.change::<Value>(&self.stops, "StopTask", &nothing).await;
         if let Err(why @ aws::Error::Denied { .. }) = stopped {
-            return Err(format!("{why}\nhint: `windlass help cloud` lists the permissions"));
+            return Err(Hinted::new(
+                why.to_string(),
+                "`windlass help cloud` lists the permissions",
+            ));
         }
         self.logs.check_group().await.map_err(|why| {
             let hint = match why.code() {
@@ -103,7 +107,7 @@ impl Client {
                 }
                 _ => "`windlass help cloud` lists the permissions".to_owned(),
             };
-            format!("cannot use the log group `{group}`: {why}\nhint: {hint}")
+            Hinted::new(format!("cannot use the log group `{group}`: {why}"), hint)
         })
     }
 

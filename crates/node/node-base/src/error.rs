@@ -2,13 +2,16 @@
 
 use std::path::PathBuf;
 
+use model::Hint;
+
 /// Why a node failed to start. Each message says what to do about it.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// Another node is running in this data directory.
     #[error(
-        "the data directory `{}` is in use by the node with pid {pid}\nhint: use that node, end it with `windlass down`, or name another directory with `--data-dir`",
-        path.display()
+        "the data directory `{}` is in use by the node with pid {pid}{hint}",
+        path.display(),
+        hint = Hint("use that node, end it with `windlass down`, or name another directory with `--data-dir`")
     )]
     InUse {
         /// The data directory.
@@ -18,9 +21,10 @@ pub enum StartError {
     },
     /// The same node is running on this machine from another copy of its data directory.
     #[error(
-        "`{}` is a copy of `{}`, whose node or tasks are running on this machine (pid {pid}); starting it would end those tasks\nhint: try the copy on a machine that cannot reach the cluster, or first end that node and its tasks with `windlass down`, for which its daemon has to be running",
+        "`{}` is a copy of `{}`, whose node or tasks are running on this machine (pid {pid}); starting it would end those tasks{hint}",
         path.display(),
-        other.display()
+        other.display(),
+        hint = Hint("try the copy on a machine that cannot reach the cluster, or first end that node and its tasks with `windlass down`, for which its daemon has to be running")
     )]
     RunsFromOtherCopy {
         /// The data directory.
@@ -32,8 +36,9 @@ pub enum StartError {
     },
     /// The data directory cannot be created or written.
     #[error(
-        "cannot use the data directory `{}`: {what}\nhint: make it writable for this user, or name another one with `--data-dir`",
-        path.display()
+        "cannot use the data directory `{}`: {what}{hint}",
+        path.display(),
+        hint = Hint("make it writable for this user, or name another one with `--data-dir`")
     )]
     DataDir {
         /// The directory, or the file in it.
@@ -45,10 +50,11 @@ pub enum StartError {
     },
     /// The disk is full or nearly full.
     #[error(
-        "the disk of `{}` has {} free, a node needs {}\nhint: free some space there, or name another directory with `--data-dir`",
+        "the disk of `{}` has {} free, a node needs {}{hint}",
         path.display(),
         model::text::size(*free_bytes),
-        model::text::size(*needed_bytes)
+        model::text::size(*needed_bytes),
+        hint = Hint("free some space there, or name another directory with `--data-dir`")
     )]
     DiskFull {
         /// The data directory.
@@ -60,8 +66,9 @@ pub enum StartError {
     },
     /// The node's identity file is unreadable.
     #[error(
-        "`{}` does not contain a valid node identity: {why}\nhint: restore it from a copy, or start with an empty data directory",
-        path.display()
+        "`{}` does not contain a valid node identity: {why}{hint}",
+        path.display(),
+        hint = Hint("restore it from a copy, or start with an empty data directory")
     )]
     Identity {
         /// The file.
@@ -71,8 +78,9 @@ pub enum StartError {
     },
     /// A restore or recovery of this directory was interrupted.
     #[error(
-        "{what} of the data directory `{}` was interrupted\nhint: run `windlass {again}` again; the node cannot start before that",
-        path.display()
+        "{what} of the data directory `{}` was interrupted{hint}",
+        path.display(),
+        hint = Hint(format!("run `windlass {again}` again; the node cannot start before that"))
     )]
     Unfinished {
         /// The data directory.
@@ -93,8 +101,9 @@ pub enum StartError {
     Etcd(Box<dyn std::error::Error + Send + Sync>),
     /// The password for etcd cannot be read.
     #[error(
-        "cannot read the password for etcd from `{}`\nhint: `--journal-password-file` names a file with the password on one line",
-        path.display()
+        "cannot read the password for etcd from `{}`{hint}",
+        path.display(),
+        hint = Hint("`--journal-password-file` names a file with the password on one line")
     )]
     EtcdPassword {
         /// The file.
@@ -103,7 +112,7 @@ pub enum StartError {
         source: std::io::Error,
     },
     /// The node was given a journal that is not its own.
-    #[error("{why}\nhint: {hint}")]
+    #[error("{why}{}", Hint(hint))]
     OtherJournal {
         /// The reason.
         why: String,
@@ -126,7 +135,7 @@ pub enum StartError {
     #[error(transparent)]
     JoinToken(#[from] peer::JoinTokenFault),
     /// The node cannot take the requested roles.
-    #[error("{why}\nhint: {hint}")]
+    #[error("{why}{}", Hint(hint))]
     Roles {
         /// The reason.
         why: String,
@@ -134,7 +143,10 @@ pub enum StartError {
         hint: &'static str,
     },
     /// The peer listener cannot be opened.
-    #[error("cannot listen for peers at {address}\nhint: name another address with `--peer ADDR`")]
+    #[error(
+        "cannot listen for peers at {address}{hint}",
+        hint = Hint("name another address with `--peer ADDR`")
+    )]
     Peer {
         /// Its address.
         address: std::net::SocketAddr,
@@ -143,22 +155,26 @@ pub enum StartError {
     },
     /// The node is a member of a cluster but has no certificate.
     #[error(
-        "the data directory has no certificate of its cluster\nhint: restore `peer` in it from a copy, or join again: `windlass join HOST:PORT --token TOKEN`"
+        "the data directory has no certificate of its cluster{hint}",
+        hint = Hint("restore `peer` in it from a copy, or join again: `windlass join HOST:PORT --token TOKEN`")
     )]
     NoCertificate,
     /// The certificate in the data directory belongs to another node.
     #[error(
-        "the certificate in the data directory belongs to another node\nhint: restore `peer` in it from a copy, or join again: `windlass join HOST:PORT --token TOKEN`"
+        "the certificate in the data directory belongs to another node{hint}",
+        hint = Hint("restore `peer` in it from a copy, or join again: `windlass join HOST:PORT --token TOKEN`")
     )]
     ForeignCertificate,
     /// The cluster was restored without the authority that a control node has in its directory.
     #[error(
-        "the cluster has a new certificate authority since this data directory was used, as after a restore\nhint: join with an empty data directory"
+        "the cluster has a new certificate authority since this data directory was used, as after a restore{hint}",
+        hint = Hint("join with an empty data directory")
     )]
     OtherAuthority,
     /// The cluster was restored or recovered without this control node.
     #[error(
-        "the cluster continues in incarnation {found}, without this node, whose journal is from an earlier one\nhint: keep this data directory as long as you may need something in it, and `windlass join` with a new token and an empty one"
+        "the cluster continues in incarnation {found}, without this node, whose journal is from an earlier one{hint}",
+        hint = Hint("keep this data directory as long as you may need something in it, and `windlass join` with a new token and an empty one")
     )]
     StaleIncarnation {
         /// The incarnation of the cluster now.
@@ -166,7 +182,8 @@ pub enum StartError {
     },
     /// A new member cannot reach any control node.
     #[error(
-        "no control node of the cluster can be reached\nhint: try again when a control node is reachable; `windlass cluster status` on a control node shows which nodes are running"
+        "no control node of the cluster can be reached{hint}",
+        hint = Hint("try again when a control node is reachable; `windlass cluster status` on a control node shows which nodes are running")
     )]
     NoControlNode,
     /// A part of the node stopped during startup.

@@ -8,6 +8,6 @@ pub fn random_bytes<const BYTES: usize>() -> Result<[u8; BYTES], Refused> {
     let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
     match filled {
         Ok(count) if count == BYTES => Ok(bytes),
-        _ => Err(Refused::Failed("cannot get random bytes from the operating system".to_owned())),
+        _ => Err(Refused::failed("cannot get random bytes from the operating system")),
     }
 }

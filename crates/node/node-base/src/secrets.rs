@@ -126,7 +126,7 @@ impl Secrets {
         let (number, key) = &self.at_start[self.sealing.load(Ordering::Relaxed)];
         let cipher = XChaCha20Poly1305::new(key.into());
         let sealed = cipher.encrypt(XNonce::from_slice(&nonce), payload).ok();
-        let failed = || Refused::Failed(format!("the secret `{name}` cannot be encrypted"));
+        let failed = || Refused::failed(format!("the secret `{name}` cannot be encrypted"));
         Ok((*number, [&nonce[..], &sealed.ok_or_else(failed)?].concat()))
     }
 

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use model::{NodeId, Refused};
+use model::{Hinted, NodeId, Refused};
 use peer::{CallError, Dialer};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -55,7 +55,7 @@ impl ApiProxy {
         *last = response.is_ok().then(|| (node, Instant::now()));
         response.map_err(|error| match error {
             CallError::NoAddress(_) | CallError::NotConnected { .. } => no_control_node(),
-            CallError::Refused { why, .. } => Refused::Unavailable(why),
+            CallError::Refused { why, .. } => Refused::unavailable(why),
             CallError::Unreachable { .. } => Refused::OutcomeUnknown,
         })
     }
@@ -84,11 +84,11 @@ impl ApiProxy {
 
 fn no_control_node() -> Refused {
     if let Some(fault) = clock_check::local_fault() {
-        return Refused::Unavailable(format!("no control node can be reached: {fault}"));
+        return Refused::unavailable(format!("no control node can be reached: {fault}"));
     }
 
-    Refused::Unavailable(
-        "this node is a worker only, and no control node answers\nhint: try again; `windlass cluster status` on a control node shows which are available"
-            .to_owned(),
-    )
+    Refused::Unavailable(Hinted::new(
+        "this node is a worker only, and no control node answers",
+        "try again; `windlass cluster status` on a control node shows which are available",
+    ))
 }

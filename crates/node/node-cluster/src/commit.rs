@@ -172,7 +172,7 @@ impl Committer {
     /// reason, because only the leader knows of some outages.
     fn not_done(&self, why: Option<String>) -> Refused {
         match why {
-            Some(why) if self.leader.store.is_some() => Refused::Unavailable(why),
+            Some(why) if self.leader.store.is_some() => Refused::unavailable(why),
             _ => self.leader.no_leader(),
         }
     }
@@ -188,7 +188,7 @@ impl Committer {
         }
         let (reply, answer) = oneshot::channel();
         let request = Input::Request { command, reply, submit };
-        let gone = || Refused::Unavailable("the node stops".to_owned());
+        let gone = || Refused::unavailable("the node stops");
         self.requests.send(request).await.map_err(|_| gone())?;
         Ok(match answer.await.map_err(|_| Refused::OutcomeUnknown)? {
             Ok(Answer::Refused(refusal)) => TryOutcome::Done(Err(refused(refusal))),
@@ -204,7 +204,7 @@ impl Committer {
 
 /// The error for an answer that does not belong to the command.
 pub fn unexpected(answer: Answer) -> Refused {
-    Refused::Failed(format!("the command had an unexpected answer: {answer:?}"))
+    Refused::failed(format!("the command had an unexpected answer: {answer:?}"))
 }
 
 /// Refuses a cause that is too long to be committed.
@@ -212,7 +212,7 @@ pub fn check_lengths(because: &Cause) -> Result<(), Refused> {
     let actor = because.actor.to_string();
     let texts = [("reason", &because.reason, REASON_BYTES_MAX), ("actor", &actor, NAME_BYTES_MAX)];
     if let Some((name, _, most)) = texts.iter().find(|(_, text, most)| text.len() > *most) {
-        return Err(Refused::Invalid(format!("{name}: must be at most {most} bytes")));
+        return Err(Refused::invalid(format!("{name}: must be at most {most} bytes")));
     }
     Ok(())
 }
@@ -221,8 +221,8 @@ fn from_leader(response: Result<response::Kind, AskError>) -> TryOutcome {
     match response {
         Ok(response::Kind::Committed(committed)) => match wire::answer(committed) {
             Some(answer) => TryOutcome::Done(Ok(answer)),
-            None => TryOutcome::Done(Err(Refused::Failed(
-                "the leader's answer cannot be read; it may be of a newer version".to_owned(),
+            None => TryOutcome::Done(Err(Refused::failed(
+                "the leader's answer cannot be read; it may be of a newer version",
             ))),
         },
         Err(AskError::Refused(Refused::OutcomeUnknown)) | Err(AskError::Unknown) => {
@@ -230,7 +230,7 @@ fn from_leader(response: Result<response::Kind, AskError>) -> TryOutcome {
         }
         // That node does not lead, or not yet.
         Err(AskError::NotDone) => TryOutcome::NotDone(None),
-        Err(AskError::Refused(Refused::Unavailable(why))) => TryOutcome::NotDone(Some(why)),
+        Err(AskError::Refused(Refused::Unavailable(why))) => TryOutcome::NotDone(Some(why.into())),
         Err(AskError::Refused(refused)) => TryOutcome::Done(Err(refused)),
         Ok(_) => TryOutcome::Unknown,
     }
@@ -262,15 +262,15 @@ fn refused(refusal: Refusal) -> Refused {
             Refused::Overloaded { why: refusal.to_string(), retry_after: RETRY_AFTER_KEYS_FULL }
         }
         Refusal::UnknownRun { .. } | Refusal::UnknownTask { .. } => {
-            Refused::NotFound(Missing::Run, refusal.to_string())
+            Refused::not_found(Missing::Run, refusal.to_string())
         }
-        Refusal::UnknownToken { .. } => Refused::NotFound(Missing::Token, refusal.to_string()),
-        Refusal::UnknownJob { .. } => Refused::NotFound(Missing::Job, refusal.to_string()),
+        Refusal::UnknownToken { .. } => Refused::not_found(Missing::Token, refusal.to_string()),
+        Refusal::UnknownJob { .. } => Refused::not_found(Missing::Job, refusal.to_string()),
         Refusal::UnknownSchedule { .. } => {
-            Refused::NotFound(Missing::Schedule, refusal.to_string())
+            Refused::not_found(Missing::Schedule, refusal.to_string())
         }
-        Refusal::UnknownSecret { .. } => Refused::NotFound(Missing::Secret, refusal.to_string()),
-        Refusal::UnknownPool { .. } => Refused::NotFound(Missing::Pool, refusal.to_string()),
+        Refusal::UnknownSecret { .. } => Refused::not_found(Missing::Secret, refusal.to_string()),
+        Refusal::UnknownPool { .. } => Refused::not_found(Missing::Pool, refusal.to_string()),
         Refusal::OtherOwner { .. }
         | Refusal::OwnerIsPerson { .. }
         | Refusal::Pool { .. }
@@ -283,10 +283,10 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::NodeNameTaken
         | Refusal::ParentEnded
         | Refusal::WaitsForParent
-        | Refusal::Full { .. } => Refused::Conflict(refusal.to_string()),
-        Refusal::TokenThere { .. } | Refusal::TokensFull => Refused::Invalid(refusal.to_string()),
+        | Refusal::Full { .. } => Refused::conflict(refusal.to_string()),
+        Refusal::TokenThere { .. } | Refusal::TokensFull => Refused::invalid(refusal.to_string()),
         Refusal::UnknownNode { node } => Refused::no_such(Missing::Node, node),
-        Refusal::NotRemovable { .. } => Refused::Conflict(refusal.to_string()),
+        Refusal::NotRemovable { .. } => Refused::conflict(refusal.to_string()),
         Refusal::JoinTokensFull
         | Refusal::UnknownJoinToken
         | Refusal::JoinTokenRoles { .. }
@@ -294,8 +294,8 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::MemberThere { .. }
         | Refusal::MemberKeyUnknown { .. }
         | Refusal::MembersFull { .. }
-        | Refusal::NodeRevoked { .. } => Refused::Invalid(refusal.to_string()),
-        other => Refused::Failed(other.to_string()),
+        | Refusal::NodeRevoked { .. } => Refused::invalid(refusal.to_string()),
+        other => Refused::failed(other.to_string()),
     }
 }
 

@@ -79,7 +79,7 @@ impl LeaderClient {
             loop {
                 let now = leadership.borrow_and_update().clone();
                 if let Leadership::Dead(reason) = now {
-                    return Err(Refused::Unavailable(format!("the node stops: {reason}")));
+                    return Err(Refused::unavailable(format!("the node stops: {reason}")));
                 }
                 if let Some(way) = self.way(&now) {
                     return Ok(way);
@@ -92,7 +92,7 @@ impl LeaderClient {
                     () = tokio::time::sleep(POLL_INTERVAL) => Ok(()),
                 };
                 if changed.is_err() {
-                    return Err(Refused::Unavailable("the node stops".to_owned()));
+                    return Err(Refused::unavailable("the node stops"));
                 }
             }
         };
@@ -105,7 +105,7 @@ impl LeaderClient {
     /// The error for a request that finds no leader.
     pub(crate) fn no_leader(&self) -> Refused {
         if let Some(fault) = clock_check::local_fault() {
-            return Refused::Unavailable(format!("no leader is known: {fault}"));
+            return Refused::unavailable(format!("no leader is known: {fault}"));
         }
 
         let takes = match self.store {
@@ -117,7 +117,7 @@ impl LeaderClient {
 
     /// The error for a request that the journal has failed. An outage of its store is the better reason.
     pub(crate) fn unavailable(&self, why: String) -> Refused {
-        Refused::Unavailable(self.outage().unwrap_or(why))
+        Refused::unavailable(self.outage().unwrap_or(why))
     }
 
     /// Why the store of the journal takes no changes at the moment.

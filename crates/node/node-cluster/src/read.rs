@@ -94,7 +94,7 @@ impl StateReader {
                         return Ok((view, known));
                     }
                     Err(error @ JournalError::Dead { .. }) => {
-                        return Err(Refused::Unavailable(error.to_string()));
+                        return Err(Refused::unavailable(error.to_string()));
                     }
                     Err(error) => self.leader.unavailable(error.to_string()),
                 },
@@ -145,7 +145,7 @@ impl StateReader {
             }
             let changed = views.wait_for(|view| ViewMark::of(view) != local);
             if let Ok(Err(_)) = tokio::time::timeout(CHECK_INTERVAL, changed).await {
-                return Err(Refused::Unavailable("the node is stopping".to_owned()));
+                return Err(Refused::unavailable("the node is stopping"));
             }
         }
     }
@@ -204,9 +204,8 @@ impl StateReader {
         match tokio::time::timeout(APPLY_TIMEOUT, satisfied).await {
             Ok(Ok(view)) => Ok(view.clone()),
             Ok(Err(_)) => Err(Refused::stopping()),
-            Err(_) => Err(Refused::Unavailable(
-                "this node is far behind the leader; use another node, or try again later"
-                    .to_owned(),
+            Err(_) => Err(Refused::unavailable(
+                "this node is far behind the leader; use another node, or try again later",
             )),
         }
     }

@@ -38,7 +38,7 @@ pub(super) async fn require(
             [one] => format!("`{one}` has"),
             many => format!("each of `{}` has", many.join("`, `")),
         };
-        return Err(Refused::Conflict(format!(
+        return Err(Refused::conflict(format!(
             "this needs a newer version on every control node, and {who_has} an older one or does not answer: upgrade it first"
         )));
     }
@@ -51,9 +51,8 @@ pub(super) async fn require(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Err(Refused::Unavailable(
-        "the cluster is about to switch to the version that all its nodes have now; try again"
-            .to_owned(),
+    Err(Refused::unavailable(
+        "the cluster is about to switch to the version that all its nodes have now; try again",
     ))
 }
 

@@ -3,6 +3,7 @@
 //! The control nodes of such a cluster do not vote, so nothing may ask for a majority of them.
 
 use journal::{BoxFuture, Index, Member};
+use model::Hinted;
 
 /// The service outside of the cluster that stores the journal.
 pub trait JournalStore: Send + Sync {
@@ -61,14 +62,15 @@ pub struct EndpointStatus {
 }
 
 /// Refuses a control node that expects its journal elsewhere than the cluster has it.
-pub(crate) fn check_newcomer(ours: Option<&str>, theirs: Option<&str>) -> Result<(), String> {
+pub(crate) fn check_newcomer(ours: Option<&str>, theirs: Option<&str>) -> Result<(), Hinted> {
     match ours {
         _ if ours == theirs => Ok(()),
-        Some(prefix) => Err(format!(
-            "the cluster has its journal in etcd, under the prefix `{prefix}`\nhint: join with the `--journal` of its other control nodes, which `windlass cluster status` shows"
+        Some(prefix) => Err(Hinted::new(
+            format!("the cluster has its journal in etcd, under the prefix `{prefix}`"),
+            "join with the `--journal` of its other control nodes, which `windlass cluster status` shows",
         )),
         None => {
-            Err("the cluster has the built-in journal\nhint: join without `--journal`".to_owned())
+            Err(Hinted::new("the cluster has the built-in journal", "join without `--journal`"))
         }
     }
 }

@@ -53,11 +53,8 @@ impl Marks {
         );
         let mut state = None;
         self.0.send_modify(|kept| state = kept.remove(&mark));
-        let behind = || {
-            Refused::Unavailable(
-                "it is behind the leader, or has got a snapshot instead".to_owned(),
-            )
-        };
+        let behind =
+            || Refused::unavailable("it is behind the leader, or has got a snapshot instead");
         let state = state.ok_or_else(behind)?;
         let version = format!("{} (level {})", env!("CARGO_PKG_VERSION"), level::HIGHEST);
         Ok(StateHash {
@@ -103,9 +100,9 @@ impl Verifier<'_> {
         let mark = u64::from_le_bytes(random_bytes()?).max(1);
         self.committer.commit_done(Kind::AdvanceTime(AdvanceTime { mark })).await.map_err(
             |refused| match refused {
-                Refused::Invalid(_) => Refused::Conflict(
-                    "the leader has an older version; upgrade it first".to_owned(),
-                ),
+                Refused::Invalid(_) => {
+                    Refused::conflict("the leader has an older version; upgrade it first")
+                }
                 other => other,
             },
         )?;

@@ -152,18 +152,18 @@ pub(crate) fn refused(refusal: Refusal) -> Refused {
     let Refusal { text, run, retry_after_ms, .. } = refusal.clone();
     let retry_after = Duration::from_millis(retry_after_ms);
     match refusal.code() {
-        Code::Invalid => Refused::Invalid(text),
+        Code::Invalid => Refused::invalid(text),
         Code::NotFound => {
-            Refused::NotFound(Missing::named(&refusal.missing).unwrap_or(Missing::Run), text)
+            Refused::not_found(Missing::named(&refusal.missing).unwrap_or(Missing::Run), text)
         }
-        Code::Forbidden => Refused::Forbidden(text),
-        Code::Conflict => Refused::Conflict(text),
+        Code::Forbidden => Refused::forbidden(text),
+        Code::Conflict => Refused::conflict(text),
         Code::KeyUsed => Refused::KeyUsed { run: RunId(run) },
         Code::Overloaded => Refused::Overloaded { why: text, retry_after },
         Code::NoSpace => Refused::NoSpace { why: text, retry_after },
-        Code::Unavailable => Refused::Unavailable(text),
+        Code::Unavailable => Refused::unavailable(text),
         Code::OutcomeUnknown => Refused::OutcomeUnknown,
-        Code::Failed | Code::Unspecified => Refused::Failed(text),
+        Code::Failed | Code::Unspecified => Refused::failed(text),
     }
 }
 
@@ -206,16 +206,16 @@ mod tests {
     fn refusals_survive_a_round_trip() {
         let retry_after = Duration::from_secs(3);
         for told in [
-            Refused::Invalid("a".to_owned()),
-            Refused::NotFound(Missing::Token, "b".to_owned()),
-            Refused::Forbidden("c".to_owned()),
-            Refused::Conflict("i".to_owned()),
+            Refused::invalid("a"),
+            Refused::not_found(Missing::Token, "b"),
+            Refused::forbidden("c"),
+            Refused::conflict("i"),
             Refused::KeyUsed { run: RunId(9) },
             Refused::Overloaded { why: "d".to_owned(), retry_after },
             Refused::NoSpace { why: "e".to_owned(), retry_after },
-            Refused::Unavailable("f".to_owned()),
+            Refused::unavailable("f"),
             Refused::OutcomeUnknown,
-            Refused::Failed("g".to_owned()),
+            Refused::failed("g"),
         ] {
             assert_eq!(refused(refusal(&told)), told);
         }

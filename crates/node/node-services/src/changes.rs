@@ -48,7 +48,7 @@ impl ChangeStream {
     ) -> Result<ChangeStream, Refused> {
         let latest = updates.borrow().index;
         if let Some(after) = after.filter(|after| *after > latest) {
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "after: index {after} does not exist yet, the latest is {latest}; is it from another cluster?"
             )));
         }

@@ -27,11 +27,11 @@ impl FileService {
     ) -> Result<T, Refused> {
         let files = self.0.clone();
         on_thread(move || work(&files)).await.map_err(|error| match error {
-            Error::Invalid(why) => Refused::Invalid(why),
-            Error::Missing => Refused::NotFound(Missing::File, error.to_string()),
+            Error::Invalid(why) => Refused::invalid(why),
+            Error::Missing => Refused::not_found(Missing::File, error.to_string()),
             Error::NoSpace(why) => Refused::NoSpace { why, retry_after: RETRY_AFTER_NO_SPACE },
-            Error::Unavailable(why) => Refused::Unavailable(why),
-            Error::Failed(why) => Refused::Failed(why),
+            Error::Unavailable(why) => Refused::unavailable(why),
+            Error::Failed(why) => Refused::failed(why),
         })
     }
 
@@ -43,7 +43,7 @@ impl FileService {
     /// Stores chunks on this node.
     pub async fn put(&self, chunks: Vec<Bytes>) -> Result<(), Refused> {
         if chunks.len() > files::BATCH_CHUNKS_MAX {
-            return Err(Refused::Invalid("at most 8,192 chunks can be sent at once".to_owned()));
+            return Err(Refused::invalid("at most 8,192 chunks can be sent at once"));
         }
         self.with(move |files| files.store.put(chunks)).await
     }

@@ -22,7 +22,7 @@ impl Locks<'_> {
     pub async fn set(&self, name: &str, size: u64, because: Cause) -> Result<LockStatus, Refused> {
         if !is_simple_name(name) || !(1..=LOCK_SIZE_MAX).contains(&size) {
             let why = "a lock has a name of the letters a to z and A to Z, digits, `.`, `_` and `-`, and a size of 1 to 1,000,000";
-            return Err(Refused::Invalid(why.to_owned()));
+            return Err(Refused::invalid(why));
         }
         self.committer.require_level(level::REGISTERED_JOBS).await?;
         let set = SetLock {

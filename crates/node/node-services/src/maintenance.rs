@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Cause, LEASE_MARGIN_MS, Missing, NodeId, Refused};
+use model::{Cause, Hinted, LEASE_MARGIN_MS, Missing, NodeId, Refused};
 use proto::record::command::Kind;
 use proto::record::{DrainNode, RemoveNode, ResumeNode};
 use query::{NodeStatus, View};
@@ -52,8 +52,9 @@ impl Maintenance<'_> {
         check_lengths(&because)?;
         if wait_ms.is_some_and(|wait_ms| u128::from(wait_ms) > WAIT_MAX.as_millis()) {
             let days = WAIT_MAX.as_secs() / (24 * 3600);
-            return Err(Refused::Invalid(format!(
-                "wait_ms: must be at most {days} days\nhint: omit it to let running tasks finish"
+            return Err(Refused::Invalid(Hinted::new(
+                format!("wait_ms: must be at most {days} days"),
+                "omit it to let running tasks finish",
             )));
         }
 
@@ -212,7 +213,7 @@ impl Maintenance<'_> {
             };
             maintenance.remove_once_lost(&removed, 3 * lease + LOSS_TIMEOUT, is_dead, because).await
         });
-        let returned = removal.await.map_err(|error| Refused::Failed(error.to_string()))??;
+        let returned = removal.await.map_err(|error| Refused::failed(error.to_string()))??;
         Ok((node, returned))
     }
 
@@ -258,7 +259,7 @@ impl Maintenance<'_> {
     /// The status of a node after the commit.
     async fn node_status(&self, node: NodeId) -> Result<NodeStatus, Refused> {
         let gone =
-            || Refused::NotFound(Missing::Node, format!("there is no node `{node}` any more"));
+            || Refused::not_found(Missing::Node, format!("there is no node `{node}` any more"));
         let nodes = self.nodes().list().await?;
         nodes.into_iter().find(|status| status.id == node).ok_or_else(gone)
     }
@@ -274,14 +275,16 @@ fn may_be_cut_off(view: &View, node: NodeId) -> bool {
 
 fn removal_pending(node: &NodeStatus, why: &str, when: &str) -> Refused {
     let name = &node.name;
-    Refused::Conflict(format!(
-        "node `{name}` is disconnected, and {why}\nhint: `windlass node rm {name}` {when}"
+    Refused::Conflict(Hinted::new(
+        format!("node `{name}` is disconnected, and {why}"),
+        format!("`windlass node rm {name}` {when}"),
     ))
 }
 
 fn alive_conflict(name: &str, why: &str) -> Refused {
-    Refused::Conflict(format!(
-        "node `{name}` cannot be removed: {why}, so it is alive\nhint: `windlass node drain {name}`, then stop it with `windlass down` there"
+    Refused::Conflict(Hinted::new(
+        format!("node `{name}` cannot be removed: {why}, so it is alive"),
+        format!("`windlass node drain {name}`, then stop it with `windlass down` there"),
     ))
 }
 
@@ -291,7 +294,10 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
     let worker = view.state.node(*id)?;
     let placed = worker.assigned.len();
     let conflict = |why: &str, hint: &str| {
-        Some(Refused::Conflict(format!("node `{name}` cannot be removed: {why}\nhint: {hint}")))
+        Some(Refused::Conflict(Hinted::new(
+            format!("node `{name}` cannot be removed: {why}"),
+            hint,
+        )))
     };
 
     if worker.has_driver() {
@@ -391,7 +397,7 @@ mod tests {
         let id = NodeId::from_bytes(&[3; 16]).unwrap();
         assert_eq!(find(query::nodes(&view), &id.to_string()).unwrap().id, id);
         assert!(
-            matches!(find(query::nodes(&view), "beta"), Err(Refused::Invalid(why)) if why.contains("its id"))
+            matches!(find(query::nodes(&view), "beta"), Err(Refused::Invalid(why)) if why.to_string().contains("its id"))
         );
         assert!(matches!(find(query::nodes(&view), "omega"), Err(Refused::NotFound(..))));
     }

@@ -2,7 +2,7 @@
 //!
 //! A move that would stop a task for nothing is refused before the task is asked.
 
-use model::{Cause, NodeId, RangeSet, Refused, TaskPosition, level};
+use model::{Cause, Hinted, NodeId, RangeSet, Refused, TaskPosition, level};
 use node_cluster::commit::{check_lengths, unexpected};
 use proto::api::MoveElementsResponse;
 use proto::record::{MoveElements, command::Kind};
@@ -26,7 +26,7 @@ impl RunControl<'_> {
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
         if let Some(number) = resolved.attempt {
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "cannot move a single attempt: leave out `#{number}` to move its element"
             )));
         }
@@ -40,8 +40,9 @@ impl RunControl<'_> {
         let (placed, elements) = movable(&run, &resolved.tasks, to)?;
         if run.held.is_some() {
             let run = resolved.run;
-            return Err(Refused::Conflict(format!(
-                "run {run} is held, so it would not start again\nhint: `windlass release {run}` lets it continue"
+            return Err(Refused::Conflict(Hinted::new(
+                format!("run {run} is held, so it would not start again"),
+                format!("`windlass release {run}` lets it continue"),
             )));
         }
         if let Some(node) = to {
@@ -72,8 +73,11 @@ impl RunControl<'_> {
 fn movable(run: &Run, selected: &Elements, to: Option<NodeId>) -> Result<(u64, Elements), Refused> {
     let has_checkpoints = |task: TaskPosition| run.spec.tasks[task as usize].checkpoint.is_some();
     if !selected.iter().any(|(task, _)| has_checkpoints(*task)) {
-        let why = "it has no checkpoints, so it would start from the beginning\nhint: submit it with `--checkpoint`; see `windlass help checkpoints`";
-        return Err(Refused::Conflict(why.to_owned()));
+        let why = Hinted::new(
+            "it has no checkpoints, so it would start from the beginning",
+            "submit it with `--checkpoint`; see `windlass help checkpoints`",
+        );
+        return Err(Refused::conflict(why));
     }
 
     let mut placed = 0;
@@ -99,22 +103,25 @@ fn movable(run: &Run, selected: &Elements, to: Option<NodeId>) -> Result<(u64, E
     }
 
     let why = if is_there {
-        "it is on that node already"
+        "it is on that node already".into()
     } else {
-        "nothing of it that has checkpoints is running\nhint: `windlass why` says what it is doing"
+        Hinted::new(
+            "nothing of it that has checkpoints is running",
+            "`windlass why` says what it is doing",
+        )
     };
-    Err(Refused::Conflict(why.to_owned()))
+    Err(Refused::conflict(why))
 }
 
 /// Checks that the node could take all these elements now.
 fn check_room(view: &View, id: NodeId, run: &Run, elements: &Elements) -> Result<(), Refused> {
-    let refuse = |why: &str| Refused::Conflict(format!("node {} {why}", view.node_name(id)));
-    let node = view.state.node(id).ok_or_else(|| refuse("runs no tasks"))?;
+    let refuse = |why: Hinted| Refused::conflict(format!("node {} {why}", view.node_name(id)));
+    let node = view.state.node(id).ok_or_else(|| refuse("runs no tasks".into()))?;
     if node.drain.is_some() {
-        return Err(refuse("is drained"));
+        return Err(refuse("is drained".into()));
     }
     if node.is_lost || !view.is_ready(id) {
-        return Err(refuse("does not respond"));
+        return Err(refuse("does not respond".into()));
     }
 
     let mut allocated = node.allocated;
@@ -129,15 +136,17 @@ fn check_room(view: &View, id: NodeId, run: &Run, elements: &Elements) -> Result
         let demand = demand.raised(spec, raised.max().unwrap_or(0));
 
         let room = Room { allocated, counted: &counted, ..Room::now(node, view.limits(id)) };
-        let fit = room.fit(&demand, count).map_err(|misfit| refuse(&describe(&misfit)))?;
+        let fit = room.fit(&demand, count).map_err(|misfit| refuse(describe(&misfit)))?;
         if fit != count {
-            return Err(refuse(&format!(
-                "has room for only {fit} of {count} elements\nhint: move fewer, as `ID[FIRST-LAST]`"
+            return Err(refuse(Hinted::new(
+                format!("has room for only {fit} of {count} elements"),
+                "move fewer, as `ID[FIRST-LAST]`",
             )));
         }
         if let Some((other, _)) = view.state.room_is_kept_for(node, spec.priority, &demand, count) {
-            return Err(refuse(&format!(
-                "keeps its room for run {other}\nhint: without `--to`, it waits in the queue for any node"
+            return Err(refuse(Hinted::new(
+                format!("keeps its room for run {other}"),
+                "without `--to`, it waits in the queue for any node",
             )));
         }
 
@@ -147,19 +156,23 @@ fn check_room(view: &View, id: NodeId, run: &Run, elements: &Elements) -> Result
     Ok(())
 }
 
-fn describe(misfit: &Misfit) -> String {
+fn describe(misfit: &Misfit) -> Hinted {
     match misfit {
-        Misfit::OtherNode => "is not among those that the job names".to_owned(),
-        Misfit::Constraint(constraint) => format!("does not meet the constraint `{constraint}`"),
+        Misfit::OtherNode => "is not among those that the job names".into(),
+        Misfit::Constraint(constraint) => {
+            format!("does not meet the constraint `{constraint}`").into()
+        }
         Misfit::Unsupported(lacking) => {
-            format!("does not support {}", proto::foreign::describe(*lacking))
+            format!("does not support {}", proto::foreign::describe(*lacking)).into()
         }
-        Misfit::Version => "has an older version, which lacks an option of this task".to_owned(),
-        Misfit::NotEnforced(limits) => format!("does not enforce its limits of {limits}"),
+        Misfit::Version => "has an older version, which lacks an option of this task".into(),
+        Misfit::NotEnforced(limits) => format!("does not enforce its limits of {limits}").into(),
         Misfit::TooSmall | Misfit::TooSmallForHeadroom | Misfit::TooFew(_) => {
-            "is too small for it".to_owned()
+            "is too small for it".into()
         }
-        _ => "has no room for it now\nhint: without `--to`, it waits in the queue for any node"
-            .to_owned(),
+        _ => Hinted::new(
+            "has no room for it now",
+            "without `--to`, it waits in the queue for any node",
+        ),
     }
 }

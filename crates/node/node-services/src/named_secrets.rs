@@ -2,7 +2,7 @@
 
 use model::job::is_simple_name;
 use model::job::limits::{MASKED_SECRET_BYTES, NAMED_SECRET_BYTES_MAX};
-use model::{Cause, Refused, level};
+use model::{Cause, Hinted, Refused, level};
 use proto::record::{self, NamedSecret, command::Kind};
 use system::blocking::in_place;
 
@@ -29,16 +29,19 @@ impl NamedSecrets<'_> {
         mask: Option<bool>,
         because: Cause,
     ) -> Result<(), Refused> {
-        let invalid = |why: String| Err(Refused::Invalid(why));
+        let invalid = |why: Hinted| Err(Refused::invalid(why));
         if !is_simple_name(name) {
-            return invalid("the name of a secret has at most 200 letters from a to z and A to Z, digits, `.`, `_` and `-`, and a letter first".to_owned());
+            return invalid("the name of a secret has at most 200 letters from a to z and A to Z, digits, `.`, `_` and `-`, and a letter first".into());
         }
         if value.len() > NAMED_SECRET_BYTES_MAX
             || value.contains(&0)
             || std::str::from_utf8(value).is_err()
         {
-            return invalid(format!(
-                "the value of `{name}` must be UTF-8 without a NUL byte, and at most 64 KiB\nhint: encode other data with `base64`"
+            return invalid(Hinted::new(
+                format!(
+                    "the value of `{name}` must be UTF-8 without a NUL byte, and at most 64 KiB"
+                ),
+                "encode other data with `base64`",
             ));
         }
 
@@ -47,8 +50,9 @@ impl NamedSecrets<'_> {
         let is_masked = mask.unwrap_or(was_masked);
         let (least, most) = MASKED_SECRET_BYTES;
         if is_masked && (value.trim_ascii().len() < least || value.len() > most) {
-            return invalid(format!(
-                "to be masked, the value of `{name}` must have from 4 bytes to 8 KiB\nhint: `--no-mask` sets it without masking"
+            return invalid(Hinted::new(
+                format!("to be masked, the value of `{name}` must have from 4 bytes to 8 KiB"),
+                "`--no-mask` sets it without masking",
             ));
         }
 
@@ -59,9 +63,9 @@ impl NamedSecrets<'_> {
             && !was_masked
             && let Some(node) = view.state.nodes().values().find(is_older)
         {
-            return Err(Refused::Conflict(format!(
-                "node `{}` has an older version, which cannot mask secrets\nhint: upgrade it, and drain and resume it if it is never idle",
-                node.name
+            return Err(Refused::Conflict(Hinted::new(
+                format!("node `{}` has an older version, which cannot mask secrets", node.name),
+                "upgrade it, and drain and resume it if it is never idle",
             )));
         }
         let level = if is_masked { level::MASKS } else { level::REGISTERED_JOBS };
@@ -110,30 +114,34 @@ impl NamedSecrets<'_> {
             job.current().definition().named_secrets().iter().any(|(_, secret)| secret.name == name)
         };
         if let Some((id, _)) = in_place(|| view.state.jobs().iter().find(|(_, job)| uses(job))) {
-            return Err(Refused::Conflict(format!(
-                "the job `{id}` uses the secret `{name}`\nhint: change or remove that job first"
+            return Err(Refused::Conflict(Hinted::new(
+                format!("the job `{id}` uses the secret `{name}`"),
+                "change or remove that job first",
             )));
         }
 
         if let Some(node) =
             view.state.nodes().values().find(|node| node.driver_secret() == Some(name))
         {
-            return Err(Refused::Conflict(format!(
-                "the secret `{name}` is the token of node `{}`\nhint: remove that node first",
-                node.name
+            return Err(Refused::Conflict(Hinted::new(
+                format!("the secret `{name}` is the token of node `{}`", node.name),
+                "remove that node first",
             )));
         }
 
         if let Some(pool) = view.state.pools().iter().find(|pool| pool.secret() == Some(name)) {
-            return Err(Refused::Conflict(format!(
-                "the secret `{name}` has the keys of the pool `{}`\nhint: remove that pool first",
-                pool.spec.name
+            return Err(Refused::Conflict(Hinted::new(
+                format!("the secret `{name}` has the keys of the pool `{}`", pool.spec.name),
+                "remove that pool first",
             )));
         }
 
         if let Some(user) = crate::alerts::user_of_secret(&view.state, name) {
-            let why = format!("{user} uses the secret `{name}`\nhint: change or remove that first");
-            return Err(Refused::Conflict(why));
+            let why = Hinted::new(
+                format!("{user} uses the secret `{name}`"),
+                "change or remove that first",
+            );
+            return Err(Refused::conflict(why));
         }
 
         let remove = record::RemoveSecret {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use journal::Progress;
-use model::{Missing, NodeId, NodeState, Refused};
+use model::{Hinted, Missing, NodeId, NodeState, Refused};
 use peer::journal_number;
 use query::{ElementStatus, NodeStatus, View};
 use reactor::voters::REACHABLE_MS;
@@ -115,8 +115,9 @@ pub(crate) fn find(nodes: Vec<NodeStatus>, id: &str) -> Result<NodeStatus, Refus
     if named.len() > 1 {
         let each = named.iter().take(5).map(|node| format!("{} ({})", node.id, node.state));
         let each = Vec::from_iter(each).join(", ");
-        return Err(Refused::Invalid(format!(
-            "there are several nodes named `{id}`\nhint: name it by its id: {each}"
+        return Err(Refused::Invalid(Hinted::new(
+            format!("there are several nodes named `{id}`"),
+            format!("name it by its id: {each}"),
         )));
     }
     named.pop().ok_or_else(|| Refused::no_such(Missing::Node, id))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
-use model::{Cause, Container, NodeId, NodeState, Refused};
+use model::{Cause, Container, Hinted, NodeId, NodeState, Refused};
 use proto::job::{Label, Processor};
 use proto::record::{AddProcessor, command::Kind};
 
@@ -40,22 +40,23 @@ impl Processors<'_> {
         because: Cause,
     ) -> Result<NodeId, Refused> {
         if processor.url.starts_with(driver_ecs::SCHEME) || processor.ecs.is_some() {
-            driver_ecs::complete(&mut processor).map_err(Refused::Invalid)?;
+            driver_ecs::complete(&mut processor).map_err(Refused::invalid)?;
             if labels.iter().all(|label| label.key != Container::ENGINE_LABEL) {
                 labels.push(Label { key: Container::ENGINE_LABEL.into(), value: "ecs".into() });
             }
         }
-        check(&name, &processor, &labels).map_err(|why| Refused::Invalid(why.to_owned()))?;
+        check(&name, &processor, &labels).map_err(Refused::invalid)?;
 
         let view = self.state.view().await?;
         if query::nodes(&view).iter().any(|node| node.name == name) {
-            return Err(Refused::Conflict(format!(
-                "there is a node `{name}` already\nhint: choose another name, or remove that node"
+            return Err(Refused::Conflict(Hinted::new(
+                format!("there is a node `{name}` already"),
+                "choose another name, or remove that node",
             )));
         }
         if let Some(secret) = &mut processor.secret {
             let unknown = || {
-                Refused::Invalid(format!(
+                Refused::invalid(format!(
                     "there is no secret `{}`; `windlass secret set` stores one",
                     secret.name
                 ))
@@ -65,7 +66,7 @@ impl Processors<'_> {
         }
 
         let node = NodeId(uuid::Uuid::new_v4());
-        self.probe(&processor).await.map_err(Refused::Invalid)?;
+        self.probe(&processor).await.map_err(Refused::invalid)?;
         self.committer.require_level(processor.remote().level_of_options).await?;
         let add = AddProcessor {
             node_id: node.to_bytes(),
@@ -88,7 +89,7 @@ impl Processors<'_> {
         Ok(node)
     }
 
-    async fn probe(&self, processor: &Processor) -> Result<(), String> {
+    async fn probe(&self, processor: &Processor) -> Result<(), Hinted> {
         let views = self.state.views();
         let secrets = self.secrets.clone();
         if processor.ecs.is_some() {
@@ -97,7 +98,7 @@ impl Processors<'_> {
         driver(processor, views, secrets)?.probe().await.map_err(|why| {
             let hint =
                 "check that the processor is running, that the URL is the part before `/job/new`, and that the token is correct";
-            format!("no processor answers at `{}`: {why}\nhint: {hint}", processor.url)
+            Hinted::new(format!("no processor answers at `{}`: {why}", processor.url), hint)
         })
     }
 }

@@ -42,8 +42,7 @@ impl Purges<'_> {
     }
 
     async fn count(&self, filter: RunFilter) -> Result<Purged, Refused> {
-        let busy =
-            || Refused::Unavailable("history is busy or shutting down; try again".to_owned());
+        let busy = || Refused::unavailable("history is busy or shutting down; try again");
         let answer = self.history_writer.count(filter).ok_or_else(busy)?;
         answer.await.map_err(|_| busy())
     }

@@ -55,12 +55,12 @@ impl Reruns<'_> {
             return Ok(Submitted::before(run));
         }
         if let Some(number) = resolved.attempt {
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "cannot repeat an attempt alone: without `#{number}` its element is repeated"
             )));
         }
         if resolved.ended.is_none() {
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "run {run} has not ended: wait for it with `windlass wait {run}`, or end it with `windlass cancel {run}`"
             )));
         }
@@ -75,7 +75,7 @@ impl Reruns<'_> {
         let Changes { job, has_new_files, memory_bytes, narrowing } = changes;
         let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
         let read = tokio::task::spawn_blocking(plan);
-        let plan = read.await.map_err(|error| Refused::Failed(error.to_string()))??;
+        let plan = read.await.map_err(|error| Refused::failed(error.to_string()))??;
         let mut plan = plan.ok_or_else(|| nothing_to_repeat(id, states))?;
 
         let tasks = plan.spec.tasks.iter_mut().zip(&plan.rerun.tasks);
@@ -155,5 +155,5 @@ fn nothing_to_repeat(id: &str, states: &[TaskState]) -> Refused {
             format!("ended as {}", names.join(" or "))
         }
     };
-    Refused::Invalid(format!("nothing that `{id}` selects {ended}: there is nothing to repeat"))
+    Refused::invalid(format!("nothing that `{id}` selects {ended}: there is nothing to repeat"))
 }

@@ -3,7 +3,7 @@
 //! Holds and priorities apply to whole runs, because the state machine keeps them once for each run. They
 //! do not affect elements that have started.
 
-use model::{Cause, Refused, RunId, level};
+use model::{Cause, Hinted, Refused, RunId, level};
 use node_cluster::commit::{Committer, check_lengths, unexpected};
 use node_cluster::read::StateReader;
 use proto::api::{Canceled, HeldRun, ReleasedRun};
@@ -41,7 +41,7 @@ impl RunControl<'_> {
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
         if let Some(number) = resolved.attempt {
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "cannot cancel a single attempt: leave out `#{number}` to cancel its element"
             )));
         }
@@ -105,7 +105,7 @@ impl RunControl<'_> {
         let run = resolved.run;
         let what = "approve a task of";
         if resolved.indices.is_some() || resolved.attempt.is_some() {
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "a task is approved as a whole: write `{run}/TASK`"
             )));
         }
@@ -118,13 +118,14 @@ impl RunControl<'_> {
         let [task] = tasks[..] else {
             let names = tasks.iter().map(name).collect::<Vec<_>>().join("`, `");
             let why = if names.is_empty() {
-                format!("no task of run {run} waits for an approval")
+                format!("no task of run {run} waits for an approval").into()
             } else {
-                format!(
-                    "several tasks wait for an approval: `{names}`\nhint: name one, as `{run}/TASK`"
+                Hinted::new(
+                    format!("several tasks wait for an approval: `{names}`"),
+                    format!("name one, as `{run}/TASK`"),
                 )
             };
-            return Err(Refused::Conflict(why));
+            return Err(Refused::conflict(why));
         };
 
         let waits_as_named = !resolved.whole && live.awaits_approval(task);
@@ -187,7 +188,7 @@ impl RunControl<'_> {
         because: Cause,
     ) -> Result<RunId, Refused> {
         if priority > PRIORITY_MAX {
-            return Err(Refused::Invalid(format!("priority: must be 0 to {PRIORITY_MAX}")));
+            return Err(Refused::invalid(format!("priority: must be 0 to {PRIORITY_MAX}")));
         }
         let what = "change the priority of";
         let run = self.run_to_change(id, what, &because).await?;
@@ -212,7 +213,7 @@ impl RunControl<'_> {
         because: Cause,
     ) -> Result<RunId, Refused> {
         if timeout_ms > model::job::limits::DURATION_MS_MAX {
-            return Err(Refused::Invalid("timeout_ms: exceeds the maximum timeout".to_owned()));
+            return Err(Refused::invalid("timeout_ms: exceeds the maximum timeout"));
         }
         let what = "change the timeout of";
         let run = self.run_to_change(id, what, &because).await?;
@@ -232,7 +233,7 @@ impl RunControl<'_> {
         });
         if let Some(node) = unable {
             let name = view.node_name(node);
-            return Err(Refused::Conflict(format!(
+            return Err(Refused::conflict(format!(
                 "it runs on {name}, which is a processor or has an older version, and keeps the timeout that it was given"
             )));
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use model::{JobSpec, Observer, Refused, RunId, RunSelector, Selector, Sight, TaskState};
+use model::{Hinted, JobSpec, Observer, Refused, RunId, RunSelector, Selector, Sight, TaskState};
 use node_base::disk::Disk;
 use node_base::stopping::StopReason;
 use node_cluster::read::StateReader;
@@ -249,10 +249,10 @@ impl Runs<'_> {
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
         if after.is_some_and(|position| !query::contains_position(&resolved, position)) {
-            return Err(Refused::Invalid(
-                "after: this position is from another list of elements\nhint: start with the first page"
-                    .to_owned(),
-            ));
+            return Err(Refused::Invalid(Hinted::new(
+                "after: this position is from another list of elements",
+                "start with the first page",
+            )));
         }
         let read = |history: &_| query::elements(&view, history, &resolved, states, after, limit);
         let mut page = self.history.read(read).await;

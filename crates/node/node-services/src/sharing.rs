@@ -100,9 +100,7 @@ impl Sharing<'_> {
     /// What attempts have reserved and used in a period.
     pub async fn usage(&self, request: GetUsageRequest) -> Result<UsageReport, Refused> {
         let by = GroupBy::parse(&request.by);
-        let by = by.ok_or_else(|| {
-            Refused::Invalid("by: must be `owner`, `namespace` or `job`".to_owned())
-        })?;
+        let by = by.ok_or_else(|| Refused::invalid("by: must be `owner`, `namespace` or `job`"))?;
         let now_ms = system::now_ms();
         let until_ms = Some(request.until_ms).filter(|ms| *ms > 0).unwrap_or(now_ms);
         let since_ms = Some(request.since_ms)
@@ -129,7 +127,7 @@ impl Sharing<'_> {
 }
 
 fn check(holds: bool, otherwise: &str) -> Result<(), Refused> {
-    if holds { Ok(()) } else { Err(Refused::Invalid(otherwise.to_owned())) }
+    if holds { Ok(()) } else { Err(Refused::invalid(otherwise)) }
 }
 
 fn is_owner(name: &str) -> bool {

@@ -1,6 +1,8 @@
 //! Signals to running elements, and requeueing them.
 
-use model::{Capabilities, Cause, RangeSet, Refused, RunId, SignalTarget, TaskPosition, level};
+use model::{
+    Capabilities, Cause, Hinted, RangeSet, Refused, RunId, SignalTarget, TaskPosition, level,
+};
 use node_cluster::commit::{check_lengths, unexpected};
 use proto::record::{RequeueElements, SignalElements, command::Kind};
 use query::{Resolved, View};
@@ -18,7 +20,7 @@ impl RunControl<'_> {
         because: Cause,
     ) -> Result<(RunId, u64), Refused> {
         if !(1..=64).contains(&signal) {
-            return Err(Refused::Invalid("signal: must be 1 to 64".to_owned()));
+            return Err(Refused::invalid("signal: must be 1 to 64"));
         }
         let check = |view: &View, run: &Run, task, ordinals: &RangeSet| {
             check_signal(view, run, task, ordinals, to)
@@ -39,8 +41,9 @@ impl RunControl<'_> {
         };
 
         match self.commit_for_tasks(&resolved, "signal", command).await? {
-            0 => Err(Refused::Conflict(format!(
-                "nothing of `{id}` is running\nhint: `windlass why {id}` says why"
+            0 => Err(Refused::Conflict(Hinted::new(
+                format!("nothing of `{id}` is running"),
+                format!("`windlass why {id}` says why"),
             ))),
             count => Ok((resolved.run, count)),
         }
@@ -50,8 +53,11 @@ impl RunControl<'_> {
     /// their number.
     pub async fn requeue(&self, id: &str, because: Cause) -> Result<(RunId, u64), Refused> {
         let check = |_: &View, run: &Run, task: TaskPosition, _: &RangeSet| {
-            let why = "it must not run twice: it has `--at-most-once` or `--no-requeue`\nhint: cancel it, and repeat it with `windlass rerun`";
-            if run.spec.tasks[task as usize].at_most_once { Err(why.to_owned()) } else { Ok(()) }
+            let why = Hinted::new(
+                "it must not run twice: it has `--at-most-once` or `--no-requeue`",
+                "cancel it, and repeat it with `windlass rerun`",
+            );
+            if run.spec.tasks[task as usize].at_most_once { Err(why) } else { Ok(()) }
         };
         let resolved = self.placed(id, "requeue", &because, check).await?;
         let from = self.committer.source();
@@ -73,13 +79,13 @@ impl RunControl<'_> {
         id: &str,
         what: &str,
         because: &Cause,
-        check: impl Fn(&View, &Run, TaskPosition, &RangeSet) -> Result<(), String>,
+        check: impl Fn(&View, &Run, TaskPosition, &RangeSet) -> Result<(), Hinted>,
     ) -> Result<Resolved, Refused> {
         check_lengths(because)?;
         let view = self.state.view().await?;
         let mut resolved = self.history.resolve(&view, id).await?;
         if let Some(number) = resolved.attempt {
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "cannot {what} a single attempt: leave out `#{number}`"
             )));
         }
@@ -87,7 +93,7 @@ impl RunControl<'_> {
             view.state.run(resolved.run).ok_or_else(|| Refused::has_ended(resolved.run, what))?;
         resolved.tasks.retain(|(task, _)| !run.tasks[*task as usize].live.is_empty());
         for (task, ordinals) in &resolved.tasks {
-            check(&view, &run, *task, ordinals).map_err(Refused::Conflict)?;
+            check(&view, &run, *task, ordinals).map_err(Refused::conflict)?;
         }
         self.committer.require_level(level::SIGNALS).await?;
         Ok(resolved)
@@ -120,12 +126,12 @@ fn check_signal(
     task: TaskPosition,
     ordinals: &RangeSet,
     to: SignalTarget,
-) -> Result<(), String> {
+) -> Result<(), Hinted> {
     if to != SignalTarget::All && run.spec.tasks[task as usize].has_shim() {
-        return Err(
-            "in a container or under CRIU, a signal goes to all processes\nhint: leave out `--to`"
-                .to_owned(),
-        );
+        return Err(Hinted::new(
+            "in a container or under CRIU, a signal goes to all processes",
+            "leave out `--to`",
+        ));
     }
 
     for (_, live) in ordinals.ranges().flat_map(|range| run.tasks[task as usize].live.range(range))
@@ -140,7 +146,7 @@ fn check_signal(
             }
             _ => continue,
         };
-        return Err(format!("node {} {why}", view.node_name(live.node)));
+        return Err(format!("node {} {why}", view.node_name(live.node)).into());
     }
     Ok(())
 }

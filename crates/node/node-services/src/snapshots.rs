@@ -71,7 +71,7 @@ impl Snapshots<'_> {
             let _ = self.lists.count(list).await;
         }
 
-        let founded = || Refused::Unavailable("the cluster is not founded yet".to_owned());
+        let founded = || Refused::unavailable("the cluster is not founded yet");
         let cluster = view.state.cluster().ok_or_else(founded)?;
         let head = Head {
             cluster_id: cluster.id.0,

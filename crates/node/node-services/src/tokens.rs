@@ -135,12 +135,12 @@ impl Tokens<'_> {
         check_lengths(&because)?;
         let overlap_ms = overlap_ms.unwrap_or(OVERLAP_MS.0);
         if lasts_ms > Some(LASTS_MS_MAX) {
-            return Err(Refused::Invalid(
-                "lasts_ms: must be at most 100 years, or 0 for no expiry".to_owned(),
+            return Err(Refused::invalid(
+                "lasts_ms: must be at most 100 years, or 0 for no expiry",
             ));
         }
         if overlap_ms > OVERLAP_MS.1 {
-            return Err(Refused::Invalid("overlap: must be at most 90 days".to_owned()));
+            return Err(Refused::invalid("overlap: must be at most 90 days"));
         }
         self.committer.require_level(level::NARROWING).await?;
         let text = self.new_text(id)?;
@@ -311,7 +311,7 @@ fn fits(name: &str) -> bool {
 
 fn check(new: &NewToken, because: &Cause) -> Result<(), Refused> {
     if new.name.is_empty() || !fits(&new.name) {
-        return Err(Refused::Invalid(format!("name: takes 1 to {NAME_BYTES_MAX} {LETTERS}")));
+        return Err(Refused::invalid(format!("name: takes 1 to {NAME_BYTES_MAX} {LETTERS}")));
     }
     check_names(&new.owner, &new.run_as)?;
     check_lengths(because)
@@ -320,10 +320,10 @@ fn check(new: &NewToken, because: &Cause) -> Result<(), Refused> {
 /// Checks the owner and the users of a token or a rule.
 pub fn check_names(owner: &str, run_as: &[String]) -> Result<(), Refused> {
     if !fits(owner) {
-        return Err(Refused::Invalid(format!("owner: takes at most {NAME_BYTES_MAX} {LETTERS}")));
+        return Err(Refused::invalid(format!("owner: takes at most {NAME_BYTES_MAX} {LETTERS}")));
     }
     if run_as.len() > RUN_AS_MAX || run_as.iter().any(|user| user.is_empty() || !fits(user)) {
-        return Err(Refused::Invalid(format!("run_as: takes at most {RUN_AS_MAX} names of users")));
+        return Err(Refused::invalid(format!("run_as: takes at most {RUN_AS_MAX} names of users")));
     }
     Ok(())
 }

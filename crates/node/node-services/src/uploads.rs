@@ -129,9 +129,7 @@ impl ListUpload {
     }
 
     fn take(&mut self) -> Result<Upload, Refused> {
-        self.upload
-            .take()
-            .ok_or_else(|| Refused::Invalid("the upload has already failed".to_owned()))
+        self.upload.take().ok_or_else(|| Refused::invalid("the upload has already failed"))
     }
 }
 
@@ -139,14 +137,14 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Refused> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| Refused::Failed(error.to_string()))?.map_err(|fault| match fault {
-        Fault::Invalid(why) => Refused::Invalid(format!("the list cannot be used: {why}")),
+    done.map_err(|error| Refused::failed(error.to_string()))?.map_err(|fault| match fault {
+        Fault::Invalid(why) => Refused::invalid(format!("the list cannot be used: {why}")),
         Fault::NoSpace(why) => Refused::NoSpace {
             why: format!("the list cannot be stored: {why}"),
             retry_after: RETRY_AFTER_NO_SPACE,
         },
         fault @ (Fault::Missing | Fault::Changed | Fault::Elsewhere(_) | Fault::Io { .. }) => {
-            Refused::Failed(format!("the list cannot be stored: {fault}"))
+            Refused::failed(format!("the list cannot be stored: {fault}"))
         }
     })
 }

@@ -110,7 +110,7 @@ async fn lead(parts: &Parts) {
                 pause = PAUSE_AFTER_FAILURE;
                 if let Refused::Invalid(why) | Refused::Conflict(why) | Refused::Failed(why) = error
                 {
-                    scaler.refused(&pool.name, model::split_hint(&why).0.to_owned(), clock.now());
+                    scaler.refused(&pool.name, why.message().to_owned(), clock.now());
                 }
             }
         }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Attempt, Refused};
+use model::{Attempt, Hinted, Refused};
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 
@@ -33,7 +33,7 @@ pub struct Pattern {
 impl Pattern {
     /// `None` for an empty text, which matches all.
     pub fn parse(text: &str) -> Result<Option<Pattern>, Refused> {
-        let invalid = |why: &str| Refused::Invalid(format!("grep: {why}"));
+        let invalid = |why: &str| Refused::invalid(format!("grep: {why}"));
         if text.is_empty() {
             return Ok(None);
         } else if text.len() > TEXT_BYTES_MAX {
@@ -46,7 +46,10 @@ impl Pattern {
         let hir = hir.map_err(|error| {
             let why = error.to_string();
             let why = why.rsplit("error: ").next().unwrap_or_default();
-            invalid(&format!("is not a valid regular expression: {why}\nhint: a `\\` before `(`, `[` or `*` means that character itself"))
+            Refused::Invalid(Hinted::new(
+                format!("grep: is not a valid regular expression: {why}"),
+                "a `\\` before `(`, `[` or `*` means that character itself",
+            ))
         })?;
         let config = Regex::config().nfa_size_limit(Some(COMPILED_BYTES_MAX)).utf8_empty(false);
         let regex = Regex::builder().configure(config).build_from_hir(&hir);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use model::{ClusterId, NodeId};
+use model::{ClusterId, Hinted, NodeId};
 use proto::job::{ExecInput, ExecOutput, exec_output};
 use proto::peer::peer_server::{Peer, PeerServer};
 use proto::peer::raft_snapshot_part::Part;
@@ -91,7 +91,10 @@ fn require_certificate(request: Request<()>) -> Result<Request<()>, Status> {
 fn caller<T>(request: &Request<T>) -> Result<CertificateInfo, Status> {
     let from = request.extensions().get::<Caller>().and_then(|from| from.0);
     from.ok_or_else(|| {
-        Status::unauthenticated("only nodes of the cluster may call this\nhint: windlass join")
+        Status::unauthenticated(Hinted::new(
+            "only nodes of the cluster may call this",
+            "windlass join",
+        ))
     })
 }
 

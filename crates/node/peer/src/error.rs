@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use model::Hint;
+
 /// Why an identity could not be created, read or stored.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -18,7 +20,8 @@ pub enum Error {
     },
     /// A private key can be read by other users.
     #[error(
-        "the key `{path}` can be read by other users of this machine\nhint: chmod 600 {path}; and if somebody may have read it, replace it"
+        "the key `{path}` can be read by other users of this machine{hint}",
+        hint = Hint(format!("chmod 600 {}; and if somebody may have read it, replace it", path.display()))
     )]
     Exposed {
         /// The file.
@@ -26,7 +29,8 @@ pub enum Error {
     },
     /// The content of a file is invalid.
     #[error(
-        "`{path}` cannot be used: {why}\nhint: restore it from a backup, or join the cluster again"
+        "`{path}` cannot be used: {why}{hint}",
+        hint = Hint("restore it from a backup, or join the cluster again")
     )]
     Damaged {
         /// The file.
@@ -45,7 +49,8 @@ pub enum Error {
     },
     /// The clock shows a time before this program was written.
     #[error(
-        "the clock of this machine is wrong: it shows a time before this version of windlass was made\nhint: set the clock, for example with `timedatectl set-ntp true`"
+        "the clock of this machine is wrong: it shows a time before this version of windlass was made{hint}",
+        hint = Hint("set the clock, for example with `timedatectl set-ntp true`")
     )]
     ClockIsWrong,
     /// The node's certificate is out of date, and the cluster refuses to issue another one.

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use futures::{Stream, StreamExt};
-use model::NodeId;
+use model::{Hinted, NodeId};
 use proto::session::{ToControl, ToWorker, to_control};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
@@ -101,8 +101,11 @@ fn check(message: &ToControl, node: NodeId) -> Result<(), Status> {
     if text <= NODE_INFO_BYTES_MAX {
         Ok(())
     } else {
-        Err(Status::invalid_argument(format!(
-            "the description of the node has {text} bytes, which exceeds the limit of {NODE_INFO_BYTES_MAX}\nhint: give it fewer labels"
+        Err(Status::invalid_argument(Hinted::new(
+            format!(
+                "the description of the node has {text} bytes, which exceeds the limit of {NODE_INFO_BYTES_MAX}"
+            ),
+            "give it fewer labels",
         )))
     }
 }

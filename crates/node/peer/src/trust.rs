@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{ClusterId, NodeId};
+use model::{ClusterId, Hint, NodeId};
 use rustls::pki_types::CertificateDer;
 
 use crate::identity::{CertificateInfo, Serial};
@@ -42,7 +42,8 @@ pub enum Refusal {
     },
     /// It was issued before a restore or a recovery, or after one that this node does not know of yet.
     #[error(
-        "the certificate is for incarnation {found} of the cluster, which is in incarnation {expected}\nhint: after a restore or a recovery, a node must join again"
+        "the certificate is for incarnation {found} of the cluster, which is in incarnation {expected}{hint}",
+        hint = Hint("after a restore or a recovery, a node must join again")
     )]
     Incarnation {
         /// The incarnation known to this node.
@@ -68,16 +69,21 @@ pub enum Refusal {
     },
     /// It belongs to a worker, and only control nodes can admit nodes.
     #[error(
-        "the certificate belongs to a worker, and only control nodes accept new nodes\nhint: give the address of a control node"
+        "the certificate belongs to a worker, and only control nodes accept new nodes{hint}",
+        hint = Hint("give the address of a control node")
     )]
     NotControl,
     /// It has expired.
     #[error(
-        "the certificate has expired\nhint: compare the clocks of the two machines; a node that was offline for a long time asks for a new one by itself"
+        "the certificate has expired{hint}",
+        hint = Hint("compare the clocks of the two machines; a node that was offline for a long time asks for a new one by itself")
     )]
     Expired,
     /// It is not valid yet.
-    #[error("the certificate is not valid yet\nhint: compare the clocks of the two machines")]
+    #[error(
+        "the certificate is not valid yet{hint}",
+        hint = Hint("compare the clocks of the two machines")
+    )]
     NotYetValid,
 }
 

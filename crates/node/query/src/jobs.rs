@@ -49,8 +49,10 @@ impl FoundJob {
         let oldest = job.versions[0].number;
         let current = job.current().number;
         let gone = || format!("the job `{id}` has no version {number}, only {oldest} to {current}");
-        let version =
-            job.version(number).ok_or_else(|| Refused::NotFound(Missing::Version, gone()))?.clone();
+        let version = job
+            .version(number)
+            .ok_or_else(|| Refused::not_found(Missing::Version, gone()))?
+            .clone();
         Ok(FoundJob { id: id.clone(), job: job.clone(), definition: version.definition(), version })
     }
 
@@ -58,12 +60,13 @@ impl FoundJob {
     pub fn positions(&self, name: Option<&str>) -> Result<std::ops::Range<usize>, Refused> {
         let id = &self.id;
         match name.map(|name| (name, self.job.position(name))) {
-            _ if self.job.schedules.is_empty() => {
-                Err(Refused::NotFound(Missing::Schedule, format!("the job `{id}` has no schedule")))
-            }
+            _ if self.job.schedules.is_empty() => Err(Refused::not_found(
+                Missing::Schedule,
+                format!("the job `{id}` has no schedule"),
+            )),
             None => Ok(0..self.job.schedules.len()),
             Some((_, Some(position))) => Ok(position..position + 1),
-            Some((name, None)) => Err(Refused::NotFound(
+            Some((name, None)) => Err(Refused::not_found(
                 Missing::Schedule,
                 format!("there is no schedule `{id}:{name}`, only {}", self.schedule_ids()),
             )),
@@ -74,7 +77,7 @@ impl FoundJob {
     pub fn position(&self, name: Option<&str>) -> Result<usize, Refused> {
         match self.positions(name)? {
             one if one.len() == 1 => Ok(one.start),
-            _ => Err(Refused::Invalid(format!(
+            _ => Err(Refused::invalid(format!(
                 "the job `{}` has several schedules: name one of {}",
                 self.id,
                 self.schedule_ids()

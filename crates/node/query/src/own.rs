@@ -29,7 +29,7 @@ pub fn latest_of(
     match filter.name {
         Some(name) => Ok(resolve(view, history, &name)?.run),
         None => {
-            Err(Refused::NotFound(Missing::Run, format!("`{}` has no run yet", observer.owner)))
+            Err(Refused::not_found(Missing::Run, format!("`{}` has no run yet", observer.owner)))
         }
     }
 }

@@ -6,7 +6,7 @@ use history::{History, Lookup, RunFilter, RunHead};
 use model::definition::LOOK_LABEL;
 use model::job::slurm::ElementNumbers;
 use model::selector::{RunSelector, TaskSelector};
-use model::{JobSpec, Missing, RangeSet, Refused, RunId, Selector, TaskPosition};
+use model::{Hinted, JobSpec, Missing, RangeSet, Refused, RunId, Selector, TaskPosition};
 use state_machine::Run;
 
 use crate::view::View;
@@ -70,8 +70,9 @@ impl Resolved {
     pub fn active_run(&self, what: &str) -> Result<RunId, Refused> {
         let run = self.run;
         if !self.whole || self.attempt.is_some() {
-            return Err(Refused::Invalid(format!(
-                "cannot {what} a part of a run\nhint: use the id of the whole run, `{run}`"
+            return Err(Refused::Invalid(Hinted::new(
+                format!("cannot {what} a part of a run"),
+                format!("use the id of the whole run, `{run}`"),
             )));
         }
         match self.ended {
@@ -99,7 +100,7 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
         ended.is_none() && task.graph.each.is_some() && task.array.is_none()
     };
     if selector.indices.is_some() && selector.task.is_some() && is_unsized(positions.start) {
-        return Err(Refused::NotFound(
+        return Err(Refused::not_found(
             Missing::Element,
             format!("`{text}` selects no element yet: the task has not received its items"),
         ));
@@ -112,8 +113,11 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
     if tasks.is_empty() {
         return Err(Refused::NotFound(
             Missing::Element,
-            format!(
-                "`{text}` selects no element of run {run}\nhint: `windlass status {run}` shows its elements; a run without an array has no index"
+            Hinted::new(
+                format!("`{text}` selects no element of run {run}"),
+                format!(
+                    "`windlass status {run}` shows its elements; a run without an array has no index"
+                ),
             ),
         ));
     }
@@ -166,15 +170,19 @@ pub(crate) fn element_of(view: &View, history: &History, id: RunId) -> Option<(R
 fn no_run(view: &View, history: &History, run: RunId) -> Refused {
     let may_have_existed = run <= view.state.last_run();
     if may_have_existed && history.is_incomplete() {
-        return Refused::Unavailable(format!(
-            "run {run} has ended, and this node lacks older history\nhint: start or ask a control node that has it; `windlass cluster status` shows which do"
+        return Refused::Unavailable(Hinted::new(
+            format!("run {run} has ended, and this node lacks older history"),
+            "start or ask a control node that has it; `windlass cluster status` shows which do",
         ));
     }
     if let Some((array, index)) = may_have_existed.then(|| element_of(view, history, run)).flatten()
     {
         let hint =
             format!("it is Slurm's id of an element, which other commands call `{array}[{index}]`");
-        return Refused::NotFound(Missing::Run, format!("there is no run {run}\nhint: {hint}"));
+        return Refused::NotFound(
+            Missing::Run,
+            Hinted::new(format!("there is no run {run}"), hint),
+        );
     }
     let is_restored = view.state.cluster().is_some_and(|cluster| cluster.incarnation > 1);
     let gap = if may_have_existed && is_restored {
@@ -182,14 +190,13 @@ fn no_run(view: &View, history: &History, run: RunId) -> Refused {
     } else {
         ""
     };
-    Refused::NotFound(Missing::Run, format!("there is no run {run}{gap}"))
+    Refused::not_found(Missing::Run, format!("there is no run {run}{gap}"))
 }
 
 /// The run may be in files that are still being copied from another node.
 pub(crate) fn copy_pending_error() -> Refused {
-    Refused::Unavailable(
-        "this node is still fetching the history from another node; use another node, or try again in a moment"
-            .to_owned(),
+    Refused::unavailable(
+        "this node is still fetching the history from another node; use another node, or try again in a moment",
     )
 }
 
@@ -209,7 +216,7 @@ pub(crate) fn job(history: &History, run: RunId) -> Result<Arc<JobSpec>, Refused
 }
 
 fn damaged(run: RunId) -> Refused {
-    Refused::Failed(format!(
+    Refused::failed(format!(
         "run {run} cannot be shown: the part of history that may contain it is damaged; `ps --all` lists the intact runs"
     ))
 }
@@ -223,7 +230,7 @@ fn find_run(view: &View, history: &History, selector: &Selector) -> Result<RunId
             let live = view.state.latest_named(name);
             let ended = history.latest_named(name);
             live.max(ended).ok_or_else(|| {
-                Refused::NotFound(Missing::Run, format!("no run of a job named `{name}`"))
+                Refused::not_found(Missing::Run, format!("no run of a job named `{name}`"))
             })
         }
     }
@@ -253,7 +260,7 @@ fn last_run(view: &View, history: &History) -> Result<RunId, Refused> {
     let ended =
         history.list(&RunFilter::default(), RunId(u64::MAX), 1 + 2 * view.state.triggers().len());
     let ended = ended.heads.iter().find(|head| !is_look(&head.profile.labels)).map(|head| head.run);
-    live.max(ended).ok_or_else(|| Refused::NotFound(Missing::Run, "there is no run yet".to_owned()))
+    live.max(ended).ok_or_else(|| Refused::not_found(Missing::Run, "there is no run yet"))
 }
 
 fn find_tasks(
@@ -272,7 +279,7 @@ fn find_tasks(
     let names =
         || spec.tasks.iter().map(|t| t.name.as_str()).take(10).collect::<Vec<_>>().join(", ");
     let position = position.ok_or_else(|| {
-        Refused::NotFound(Missing::Run, format!("run {run} has no such task; it has: {}", names()))
+        Refused::not_found(Missing::Run, format!("run {run} has no such task; it has: {}", names()))
     })?;
     Ok(position..position + 1)
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use hint::Hint;
 use journal::Outage;
 
 use crate::address::Address;
@@ -35,7 +36,8 @@ pub enum Error {
     Refused(Outage),
     /// The prefix is empty.
     #[error(
-        "there is no journal at `{address}`\nhint: check the prefix. If etcd has lost its data, run `windlass cluster recover` on a control node that has saved `rescued.snap`, or restore a backup with `windlass cluster snapshot restore --replace --journal {address}`"
+        "there is no journal at `{address}`{hint}",
+        hint = Hint(format!("check the prefix. If etcd has lost its data, run `windlass cluster recover` on a control node that has saved `rescued.snap`, or restore a backup with `windlass cluster snapshot restore --replace --journal {address}`"))
     )]
     Missing {
         /// Where it was expected.
@@ -64,7 +66,8 @@ pub enum Error {
     Restored(Outage),
     /// This node belongs to a former incarnation.
     #[error(
-        "the journal at `{address}` was replaced by incarnation {incarnation}\nhint: keep this data directory as long as you may need something in it, and `windlass join` with a new token and an empty one"
+        "the journal at `{address}` was replaced by incarnation {incarnation}{hint}",
+        hint = Hint("keep this data directory as long as you may need something in it, and `windlass join` with a new token and an empty one")
     )]
     Replaced {
         /// Where it is.

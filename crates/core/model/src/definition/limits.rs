@@ -1,9 +1,14 @@
 //! Limits on the contents of a definition.
 
+use hint::Hinted;
+
 /// The maximum size of a registered definition, in bytes.
 pub const BYTES_MAX: usize = 4 << 20;
 /// Why jobs that exceed [`BYTES_MAX`] are refused.
-pub const TOO_LARGE: &str = "a registered job has at most 4 MiB, and so have all that are applied at once\nhint: apply fewer at once; `windlass run --file` runs a job of up to 32 MiB without registering it";
+pub const TOO_LARGE: Hinted = Hinted::constant(
+    "a registered job has at most 4 MiB, and so have all that are applied at once",
+    "apply fewer at once; `windlass run --file` runs a job of up to 32 MiB without registering it",
+);
 /// The maximum number of parameters.
 pub const PARAMS_MAX: usize = 100;
 /// The maximum number of choices of a parameter.

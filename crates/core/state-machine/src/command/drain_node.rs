@@ -66,7 +66,7 @@ pub(crate) fn resume(
     }
     if let Some(pool) = state.pools.ending(node) {
         let why = "is ending this machine, and starts another one if work waits";
-        return Err(Refusal::Pool { name: pool.spec.name.clone(), why });
+        return Err(Refusal::Pool { name: pool.spec.name.clone(), why: why.into() });
     }
     if clear_drain(state, node).is_none() {
         return Ok(Answer::Resumed { was_drained: false });

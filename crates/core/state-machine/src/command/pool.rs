@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Actor, Cause, Roles, level};
+use model::{Actor, Cause, Hinted, Roles, level};
 use proto::job::Because;
 use proto::record::{
     ConfirmMachine, DrainNode, EndMachine, NewMachine, RemoveMachine, RemoveNode, RemovePool,
@@ -32,16 +32,17 @@ pub(crate) fn set(
         None if state.pools.0.len() >= Pools::MAX => return Err(Refusal::Full { what: "pools" }),
         None => Default::default(),
         Some(old) if old.is_removed => {
-            return refuse("is being removed\nhint: wait until its machines are gone");
+            return refuse(Hinted::new("is being removed", "wait until its machines are gone"));
         }
         Some(old) if !set.replace && *old.spec == *spec => return Ok(Answer::Done),
         Some(_) if !set.replace => {
-            return refuse("exists with other settings\nhint: `--replace` changes them");
+            return refuse(Hinted::new("exists with other settings", "`--replace` changes them"));
         }
         Some(old) if old.spec.provider != spec.provider && !old.machines.is_empty() => {
-            return refuse(
-                "has machines, which another provider would not find\nhint: end them with `--max 0` first, or add another pool",
-            );
+            return refuse(Hinted::new(
+                "has machines, which another provider would not find",
+                "end them with `--max 0` first, or add another pool",
+            ));
         }
         Some(old) => old.machines.clone(),
     };
@@ -90,7 +91,7 @@ pub(crate) fn start_machines(
     let mut pool = pool_mut(state, &start.pool)?.clone();
     if pool.is_removed || pool.machines.len() + start.machines.len() > pool.spec.max as usize {
         let why = "would have more machines than it may";
-        return Err(Refusal::Pool { name: start.pool.clone(), why });
+        return Err(Refusal::Pool { name: start.pool.clone(), why: why.into() });
     }
     if state.members.join_tokens().count() + start.machines.len() > Members::TOKENS_MAX {
         return Err(Refusal::JoinTokensFull);
@@ -214,7 +215,7 @@ pub(crate) fn remove_machine(
         Some(reason) if !may_run => reason,
         _ => {
             let why = "cannot remove a machine that may still run tasks";
-            return Err(Refusal::Pool { name: remove.pool.clone(), why });
+            return Err(Refusal::Pool { name: remove.pool.clone(), why: why.into() });
         }
     };
 

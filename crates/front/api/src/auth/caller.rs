@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
-use model::{Actor, Cause, JobSpec, Narrowing, Observer, Parent, Role};
+use model::{Actor, Cause, Hinted, JobSpec, Narrowing, Observer, Parent, Role};
 use node_services::traces::SpanRef;
 use node_services::{Handle, Refused, TaskCaller, TokenText};
 use proto::record::Person;
@@ -123,10 +123,13 @@ impl Caller {
     /// The refusal of anything else, for a caller who is narrowed to some jobs.
     pub(crate) fn only_its_jobs(&self) -> Refused {
         let jobs: Vec<_> = self.narrowing.jobs.iter().map(|job| format!("`{job}`")).collect();
-        Refused::Forbidden(format!(
-            "{} may only start {}, and follow and cancel those runs\nhint: ask an admin for more, with `windlass token create` or `windlass access allow`",
-            self.who(),
-            jobs.join(", ")
+        Refused::Forbidden(Hinted::new(
+            format!(
+                "{} may only start {}, and follow and cancel those runs",
+                self.who(),
+                jobs.join(", ")
+            ),
+            "ask an admin for more, with `windlass token create` or `windlass access allow`",
         ))
     }
 
@@ -174,14 +177,14 @@ impl Caller {
 
     /// The caller that authentication has attached to a request.
     pub(crate) fn from_extensions(extensions: &Extensions) -> Result<Caller, Refused> {
-        let forbidden = || Refused::Forbidden("the call is not authenticated".to_owned());
+        let forbidden = || Refused::forbidden("the call is not authenticated");
         extensions.get::<Caller>().cloned().ok_or_else(forbidden)
     }
 
     /// Denies callers whose role is lower than `what` requires.
     pub(crate) fn require_role(&self, role: Role, what: &str) -> Result<(), Refused> {
         if self.is_member {
-            return Err(Refused::Forbidden(format!(
+            return Err(Refused::forbidden(format!(
                 "a member of a gang may start commands in the others, but not {what}"
             )));
         }
@@ -195,7 +198,7 @@ impl Caller {
             } else {
                 "a task may submit and cancel children"
             };
-            return Err(Refused::Forbidden(format!("{who}, but not {what}")));
+            return Err(Refused::forbidden(format!("{who}, but not {what}")));
         }
 
         let Caller { name, role: has, address, .. } = self;
@@ -208,12 +211,16 @@ impl Caller {
                 }
                 _ => "that role, which `windlass access allow` gives",
             };
-            return Err(Refused::Forbidden(format!(
-                "`{name}` has the role {has}, but the role {role} is required to {what}\nhint: ask an admin for {how}"
+            return Err(Refused::Forbidden(Hinted::new(
+                format!("`{name}` has the role {has}, but the role {role} is required to {what}"),
+                format!("ask an admin for {how}"),
             )));
         }
-        Err(Refused::Forbidden(format!(
-            "the token `{name}` has the role {has}, but the role {role} is required to {what}\nhint: ask an admin of the cluster for a token with that role"
+        Err(Refused::Forbidden(Hinted::new(
+            format!(
+                "the token `{name}` has the role {has}, but the role {role} is required to {what}"
+            ),
+            "ask an admin of the cluster for a token with that role",
         )))
     }
 
@@ -238,9 +245,12 @@ impl Caller {
     pub(crate) fn require_run_of(&self, job: &JobSpec, what: &str) -> Result<(), Refused> {
         self.require_owner(&job.owner, what)?;
         if job.narrowing.is_only_jobs && !self.may_change_all() {
-            return Err(Refused::Forbidden(format!(
-                "the run was started with the right to start `{}` as it is, so its owner can only follow and cancel it\nhint: start the job again, or ask an operator",
-                job.name
+            return Err(Refused::Forbidden(Hinted::new(
+                format!(
+                    "the run was started with the right to start `{}` as it is, so its owner can only follow and cancel it",
+                    job.name
+                ),
+                "start the job again, or ask an operator",
             )));
         }
         Ok(())
@@ -253,10 +263,10 @@ impl Caller {
             (Some(_), _) => Ok(format!("token:{}", self.name)),
             (None, "") => Ok(format!("user:{}", self.user())),
             (None, long) if long.len() > NAME_BYTES_MAX => {
-                Err(Refused::Invalid(format!("actor: must be at most {NAME_BYTES_MAX} bytes")))
+                Err(Refused::invalid(format!("actor: must be at most {NAME_BYTES_MAX} bytes")))
             }
             (None, user) if user.starts_with("user:") => Ok(user.to_owned()),
-            (None, other) => Err(Refused::Invalid(format!("actor: `{other}` is not `user:NAME`"))),
+            (None, other) => Err(Refused::invalid(format!("actor: `{other}` is not `user:NAME`"))),
         }
     }
 
@@ -264,7 +274,7 @@ impl Caller {
     pub(crate) fn cause(&self, claimed: &str, reason: String) -> Result<Cause, Refused> {
         if reason.len() > REASON_BYTES_MAX {
             let why = format!("reason: must be at most {REASON_BYTES_MAX} bytes");
-            return Err(Refused::Invalid(why));
+            return Err(Refused::invalid(why));
         }
         Ok(Cause { actor: Actor::parse(self.resolve_actor(claimed)?), reason })
     }
@@ -302,7 +312,7 @@ impl Caller {
         if self.resolve_run_as(run_as)? == run_as {
             Ok(())
         } else {
-            Err(Refused::Forbidden(format!(
+            Err(Refused::forbidden(format!(
                 "{what} runs as the node's own user, which {} does not allow",
                 self.rights_name()
             )))
@@ -312,9 +322,9 @@ impl Caller {
     /// The user that a job runs as; a user that the token does not list is denied.
     pub(crate) fn resolve_run_as(&self, wanted: &str) -> Result<String, Refused> {
         match (&self.token, wanted, self.run_as.first()) {
-            (.., None) if self.person.is_some() => Err(Refused::Forbidden(format!(
-                "{} has no user that tasks could run as\nhint: ask an admin for a rule with `--run-as USER`, or for `--map-user` and a Unix user of exactly your name",
-                self.who()
+            (.., None) if self.person.is_some() => Err(Refused::Forbidden(Hinted::new(
+                format!("{} has no user that tasks could run as", self.who()),
+                "ask an admin for a rule with `--run-as USER`, or for `--map-user` and a Unix user of exactly your name",
             ))),
             (None, ..) | (Some(_), "", None) => Ok(wanted.to_owned()),
             (Some(_), "", Some(first)) => Ok(first.clone()),
@@ -322,13 +332,12 @@ impl Caller {
             (Some(_), user, _) => {
                 let name = &self.name;
                 tracing::warn!(target: LOG_TARGET, token = name, user, "a job was refused for the user it runs as");
-                Err(Refused::Forbidden(format!(
-                    "{} may not let jobs run as `{user}`\nhint: {}",
-                    self.rights_name(),
+                Err(Refused::Forbidden(Hinted::new(
+                    format!("{} may not let jobs run as `{user}`", self.rights_name()),
                     match &self.run_as[..] {
                         [] => "leave the user out, for the node's own".to_owned(),
                         users => format!("it may as {}", users.join(", ")),
-                    }
+                    },
                 )))
             }
         }

@@ -2,6 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
+use model::Hinted;
 use tonic::{Code, Status};
 
 use crate::connection::protocol::is_grpc;
@@ -21,7 +22,7 @@ impl Denied {
         let (message, hint) = self.message_and_hint();
         let code =
             if self == Denied::Token { Code::Unauthenticated } else { Code::PermissionDenied };
-        Status::new(code, format!("{message}\nhint: {hint}"))
+        Status::new(code, Hinted::new(message, hint))
     }
 
     fn message_and_hint(self) -> (&'static str, &'static str) {

@@ -34,10 +34,7 @@ pub(super) async fn while_valid(
     let headers = request.headers().clone();
     let grpc = is_grpc(&headers);
     // A person whose rights have changed may still have enough, so the client is told to retry.
-    let retry = caller
-        .person
-        .is_some()
-        .then(|| Refused::Unavailable("your rights have changed".to_owned()));
+    let retry = caller.person.is_some().then(|| Refused::unavailable("your rights have changed"));
 
     let response = tokio::select! {
         response = next.run(request) => response,

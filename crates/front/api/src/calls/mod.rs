@@ -221,7 +221,7 @@ impl Service {
         caller.require_owner(&job.owner, "cancel another user's run")?;
         let run_of = |task: model::Parent| task.attempt.element.run;
         match caller.parent().map(run_of) {
-            Some(own) if job.graph.parent.map(run_of) != Some(own) => Err(Refused::Forbidden(
+            Some(own) if job.graph.parent.map(run_of) != Some(own) => Err(Refused::forbidden(
                 format!("`{id}` is not a child of run {own}, so its tasks cannot cancel it"),
             )),
             _ => Ok(found),

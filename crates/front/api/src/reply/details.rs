@@ -112,7 +112,7 @@ mod tests {
             let message: usize = status.message().bytes().map(odd).sum();
             assert!(details + message < 16_000, "{count}: {details} + {message}");
         }
-        let long = refusal::status(&Refused::NotFound(model::Missing::Run, "ä".repeat(9_000)));
+        let long = refusal::status(&Refused::not_found(model::Missing::Run, "ä".repeat(9_000)));
         assert!(long.details().len() * 4 / 3 + long.message().len() * 3 < 16_000);
     }
 }

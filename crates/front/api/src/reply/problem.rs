@@ -125,10 +125,10 @@ impl Problem {
 impl From<Refused> for Problem {
     fn from(refused: Refused) -> Problem {
         let what = kind(&refused);
-        let text = refused.to_string();
-        let (detail, own_hint) = model::split_hint(&text);
-        let mut problem = Problem::new(what.http, what.name, what.title, detail.to_owned());
-        problem.hint = own_hint.or(what.hint).map(str::to_owned);
+        let hinted = refused.to_hinted();
+        let mut problem =
+            Problem::new(what.http, what.name, what.title, hinted.message().to_owned());
+        problem.hint = hinted.hint().or(what.hint).map(str::to_owned);
         problem.retry_after_s = retry_after_s(&refused);
         if let Refused::TooOld { oldest } = refused {
             problem.oldest = Some(oldest);
@@ -170,16 +170,16 @@ mod tests {
         for (refused, status, again) in [
             (Refused::InvalidJob(vec![fault]), 422, None),
             (Refused::InvalidSelector(model::selector::InvalidSelector(why())), 422, None),
-            (Refused::Invalid(why()), 422, None),
-            (Refused::Forbidden(why()), 403, None),
-            (Refused::NotFound(model::Missing::Run, why()), 404, None),
+            (Refused::invalid(why()), 422, None),
+            (Refused::forbidden(why()), 403, None),
+            (Refused::not_found(model::Missing::Run, why()), 404, None),
             (Refused::TooOld { oldest: 7 }, 410, None),
             (Refused::KeyUsed { run: model::RunId(1) }, 422, None),
             (Refused::Overloaded { why: why(), retry_after }, 429, Some("2")),
             (Refused::NoSpace { why: why(), retry_after }, 507, Some("2")),
-            (Refused::Unavailable(why()), 503, Some("1")),
+            (Refused::unavailable(why()), 503, Some("1")),
             (Refused::OutcomeUnknown, 503, Some("1")),
-            (Refused::Failed(why()), 500, None),
+            (Refused::failed(why()), 500, None),
         ] {
             let response = Problem::from(refused).into_response();
             let header = response.headers().get(RETRY_AFTER).map(|value| value.to_str().unwrap());
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn a_second_line_is_the_hint() {
-        let problem = Problem::from(Refused::Forbidden("no\nhint: ask".into()));
+        let problem = Problem::from(Refused::forbidden("no\nhint: ask"));
         assert_eq!((problem.detail.as_str(), problem.hint.as_deref()), ("no", Some("ask")));
     }
 }

@@ -1,7 +1,7 @@
 //! Maps each refusal of a node to a gRPC and an HTTP status.
 
 use http::StatusCode;
-use model::{Missing, split_hint};
+use model::{Hinted, Missing};
 use node_services::Refused;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
@@ -99,9 +99,7 @@ pub(crate) fn kind(refused: &Refused) -> Kind {
 /// What to do about a refusal that does not say so itself.
 fn hint(refused: &Refused) -> Option<&'static str> {
     match refused {
-        Refused::NotFound(missing, what) => {
-            split_hint(what).1.is_none().then(|| list_hint(*missing))
-        }
+        Refused::NotFound(missing, what) if what.hint().is_none() => Some(list_hint(*missing)),
         Refused::KeyUsed { .. } => Some("give this job a key of its own, or leave the key out"),
         Refused::TooOld { .. } => Some("read the current state, then continue after its index"),
         Refused::Failed(_) => Some("see the node's log for details"),
@@ -139,7 +137,7 @@ pub(crate) fn retry_after_s(refused: &Refused) -> Option<u32> {
 pub(crate) fn status(refused: &Refused) -> Status {
     let Kind { code, http, name, hint, .. } = kind(refused);
     let message = match hint {
-        Some(hint) => format!("{}\nhint: {hint}", truncated(refused.to_string())),
+        Some(hint) => Hinted::new(truncated(refused.to_string()), hint).into(),
         None => truncated(refused.to_string()),
     };
     let again_s = retry_after_s(refused);
@@ -157,7 +155,7 @@ pub(crate) fn status(refused: &Refused) -> Status {
 
 /// The refusal of an invalid request.
 pub(crate) fn invalid(problem: impl std::fmt::Display) -> Refused {
-    Refused::Invalid(problem.to_string())
+    Refused::invalid(problem.to_string())
 }
 
 /// Cuts off a long message.
@@ -181,9 +179,9 @@ mod tests {
 
     #[test]
     fn only_temporary_failures_are_unavailable() {
-        let again = [Refused::Unavailable("x".into()), Refused::OutcomeUnknown];
+        let again = [Refused::unavailable("x"), Refused::OutcomeUnknown];
         assert!(again.iter().all(|refused| status(refused).code() == Code::Unavailable));
-        assert_eq!(status(&Refused::Failed("x".into())).code(), Code::Internal);
+        assert_eq!(status(&Refused::failed("x")).code(), Code::Internal);
     }
 
     #[test]
@@ -203,12 +201,12 @@ mod tests {
     #[test]
     fn long_quotes_are_cut_off() {
         let long = || "ä".repeat(9_000);
-        for refused in [Refused::NotFound(Missing::Run, long()), invalid(long())] {
+        for refused in [Refused::not_found(Missing::Run, long()), invalid(long())] {
             let status = status(&refused);
             assert!(status.message().len() < MESSAGE_BYTES_MAX + 100);
         }
         assert!(
-            status(&Refused::NotFound(Missing::Run, "ä".repeat(9_000)))
+            status(&Refused::not_found(Missing::Run, "ä".repeat(9_000)))
                 .message()
                 .contains("\nhint: ")
         );

@@ -75,7 +75,7 @@ pub(super) async fn upload(
     while let Some(mut part) = in_time(form.next_field()).await? {
         if part.file_name().is_none() || !part.name().is_some_and(|name| PARTS.contains(&name)) {
             let problem = "each part must be named `file` or `executable`, and have a `filename`";
-            return Err(Refused::Invalid(problem.to_owned()).into());
+            return Err(Refused::invalid(problem).into());
         }
         files.add(&mut part).await?;
     }
@@ -103,7 +103,7 @@ impl FormFiles {
         Ok(self
             .tree
             .insert(path.as_bytes(), entry)
-            .map_err(|error| Refused::Invalid(error.to_string()))?)
+            .map_err(|error| Refused::invalid(error.to_string()))?)
     }
 
     /// Returns when enough control nodes have them.
@@ -220,7 +220,7 @@ pub(super) async fn download(
     let Some(Entry::File { bytes, chunks, .. }) =
         files.tree(artifacts.tree).await?.get(path.as_bytes()).cloned()
     else {
-        return Err(Refused::NotFound(
+        return Err(Refused::not_found(
             Missing::File,
             format!("there is no file `{path}` among the artifacts"),
         )

@@ -52,7 +52,7 @@ pub(super) async fn deliver(
         triggers.deliver(&job, &header, &body).await.map_err(unavailable)?.ok_or_else(unsigned)?;
     match event.outcome.as_str() {
         "unavailable" => Err(unavailable(event.detail)),
-        "refused" => Err(Refused::Invalid(event.detail).into()),
+        "refused" => Err(Refused::invalid(event.detail).into()),
         "ran" => Ok((StatusCode::CREATED, Json((&event).into()))),
         _ => Ok((StatusCode::OK, Json((&event).into()))),
     }
@@ -78,5 +78,5 @@ fn too_large() -> Problem {
 
 /// Senders try again after this.
 fn unavailable(why: impl ToString) -> Problem {
-    Refused::Unavailable(why.to_string()).into()
+    Refused::unavailable(why.to_string()).into()
 }

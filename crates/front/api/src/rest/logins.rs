@@ -46,7 +46,7 @@ pub(super) async fn create(
     caller: Caller,
 ) -> Result<(StatusCode, Json<Login>), Problem> {
     let login = caller.login.as_ref();
-    let login = login.ok_or_else(|| Refused::Forbidden("a login requires a ticket".to_owned()))?;
+    let login = login.ok_or_else(|| Refused::forbidden("a login requires a ticket"))?;
     let token = rest.service.logins.text(&caller.credential, login);
     Ok((StatusCode::CREATED, Json(described(&caller, token, login.expires_ms)?)))
 }

@@ -35,7 +35,7 @@ async fn scrape(
     caller.require_role(Role::Viewer, "read metrics")?;
     let text = service.handle.metrics().text();
     let text =
-        text.map_err(|error| Refused::Failed(format!("cannot write the metrics: {error}")))?;
+        text.map_err(|error| Refused::failed(format!("cannot write the metrics: {error}")))?;
     Ok(match choose(&headers, &FORMS) {
         Ok("text/plain") => ([(CONTENT_TYPE, MEDIA_TYPE)], text_format(&text)).into_response(),
         _ => ([(CONTENT_TYPE, TEXT)], text).into_response(),

@@ -7,6 +7,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use http::{Method, StatusCode, Uri};
 use json::{Down, GoingDown};
+use model::Hinted;
 use node_services::{Refused, WorkerHandle};
 use proto::api::{DownEvent, DownRequest, GetServerRequest, GetServerResponse};
 use tonic::server::Grpc;
@@ -29,18 +30,20 @@ pub(super) fn refuse_forwarding(method: &Method, uri: &Uri) -> Option<Refused> {
     let path = uri.path();
     let why = match () {
         // Forwarded, it would shut down a control node instead.
-        () if path == DOWN || path == rest::DOWN => {
-            "a worker-only node can be shut down with its own token only\nhint: on its machine give `--token-file DATA_DIR/token`; from elsewhere `windlass node drain` empties it"
-        }
-        () if rest::is_node_local(path) => {
-            "a worker-only node reports about itself only with its own token\nhint: give `--token-file DATA_DIR/token`, or ask a control node, which has metrics of all nodes"
-        }
+        () if path == DOWN || path == rest::DOWN => Hinted::new(
+            "a worker-only node can be shut down with its own token only",
+            "on its machine give `--token-file DATA_DIR/token`; from elsewhere `windlass node drain` empties it",
+        ),
+        () if rest::is_node_local(path) => Hinted::new(
+            "a worker-only node reports about itself only with its own token",
+            "give `--token-file DATA_DIR/token`, or ask a control node, which has metrics of all nodes",
+        ),
         () if method == Method::CONNECT || !path.starts_with('/') => {
-            "the request has no valid path"
+            "the request has no valid path".into()
         }
         () => return None,
     };
-    Some(Refused::Forbidden(why.to_owned()))
+    Some(Refused::forbidden(why))
 }
 
 pub(super) fn router(handle: WorkerHandle) -> Router {
@@ -127,13 +130,16 @@ async fn readyz(State(handle): State<WorkerHandle>) -> Result<&'static str, Prob
     if handle.is_registered() {
         Ok("ready\n")
     } else {
-        Err(Refused::Unavailable("no leader has registered this node".to_owned()).into())
+        Err(Refused::unavailable("no leader has registered this node").into())
     }
 }
 
 async fn refuse_cluster_call(request: Request) -> Response {
-    let why = "this node is only a worker, and its own token is valid only for local commands: `windlass down`, `windlass version`\nhint: make a token for the cluster at a control node, `windlass token create NAME`, and give it with `--token-file FILE` or WINDLASS_TOKEN";
-    refused(&Refused::Forbidden(why.to_owned()), is_grpc(request.headers())).into_response()
+    let why = Hinted::new(
+        "this node is only a worker, and its own token is valid only for local commands: `windlass down`, `windlass version`",
+        "make a token for the cluster at a control node, `windlass token create NAME`, and give it with `--token-file FILE` or WINDLASS_TOKEN",
+    );
+    refused(&Refused::forbidden(why), is_grpc(request.headers())).into_response()
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::ffi::OsString;
 
+use model::Hinted;
+
 const DIRECTIVE: &str = "#SBATCH";
 
 /// The flags in a script, unless it cannot run.
@@ -14,14 +16,12 @@ pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
         let has_mark = script.starts_with(b"\xef\xbb\xbf")
             || script.starts_with(b"\xff\xfe")
             || script.starts_with(b"\xfe\xff");
-        let cure = if has_mark {
-            "\nhint: it begins with a byte-order mark; save it as UTF-8 without one"
-        } else {
-            ""
-        };
-        return Err(format!(
-            "This does not look like a batch script.  The first\nline must start with #! followed by the path to an interpreter.\nFor instance: #!/bin/sh{cure}"
-        ));
+        let why = "This does not look like a batch script.  The first\nline must start with #! followed by the path to an interpreter.\nFor instance: #!/bin/sh";
+        if has_mark {
+            let hint = "it begins with a byte-order mark; save it as UTF-8 without one";
+            return Err(Hinted::new(why, hint).into());
+        }
+        return Err(why.to_owned());
     }
 
     if script.windows(2).any(|pair| pair == b"\r\n")

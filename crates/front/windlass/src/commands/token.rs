@@ -1,7 +1,7 @@
 //! `windlass token`: manages API tokens and their roles.
 
 use client::{Client, Target};
-use model::{Details, JobId, Role, level};
+use model::{Details, Hinted, JobId, Role, level};
 use proto::api::{
     CreateTokenRequest, CreateTokenResponse, ListTokensRequest, RevokeTokenRequest,
     RotateTokenRequest, Token,
@@ -166,7 +166,9 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
     match made.warning.as_str() {
         "" => {}
         warning if !warning.contains("as root") => out::note(format!("warning: {warning}")),
-        warning => out::note(format!("WARNING: {warning}\nhint: {}", root_hint(&made))),
+        warning => {
+            out::note(Hinted::new(format!("WARNING: {warning}"), root_hint(&made)).to_string())
+        }
     }
     print_text(made, json)
 }
@@ -245,10 +247,11 @@ async fn revoke(client: &mut Client, args: RevokeArgs) -> Result<u8, Failure> {
 pub(super) fn note_paused(schedules: &[String], is_dry_run: bool) {
     if !schedules.is_empty() {
         let verb = if is_dry_run { "would pause" } else { "has paused" };
-        out::note(format!(
-            "this {verb} the schedules of {}\nhint: they resume when somebody with permission applies their jobs again, or a rule restores the permissions of their author",
-            schedules.join(", ")
-        ));
+        let note = Hinted::new(
+            format!("this {verb} the schedules of {}", schedules.join(", ")),
+            "they resume when somebody with permission applies their jobs again, or a rule restores the permissions of their author",
+        );
+        out::note(note.to_string());
     }
 }
 

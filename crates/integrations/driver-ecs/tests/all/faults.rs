@@ -148,7 +148,7 @@ async fn a_node_that_could_not_stop_its_tasks_is_refused() {
     let ecs = Ecs::start();
     ecs.fail_next("StopTask", &[Deny]);
     let driver = client(&ecs.url, 1, |_| ());
-    assert!(driver.check().await.unwrap_err().contains("permission for ecs:StopTask"));
+    assert!(driver.check().await.unwrap_err().to_string().contains("permission for ecs:StopTask"));
     driver.check().await.unwrap();
 }
 

@@ -35,7 +35,7 @@ for task in ecs.describe_tasks(cluster='batch', tasks=ecs.list_tasks(cluster='ba
 #[tokio::test(flavor = "multi_thread")]
 async fn moto_understands_each_request_and_is_understood() {
     let moto = Moto::start();
-    let missing = client(&moto.url, 1, |_| ()).check().await.unwrap_err();
+    let missing = client(&moto.url, 1, |_| ()).check().await.unwrap_err().to_string();
     assert!(missing.contains("ClusterNotFoundException"), "{missing}");
     let ids = moto.boto(SETUP);
     let (subnet, group) = ids.trim().split_once('\n').unwrap();
@@ -46,7 +46,14 @@ async fn moto_understands_each_request_and_is_understood() {
                 (launch_type.into(), log_group.into(), true);
         })
     };
-    assert!(with("", "other").check().await.unwrap_err().contains("aws logs create-log-group"));
+    assert!(
+        with("", "other")
+            .check()
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("aws logs create-log-group")
+    );
     with("", "").check().await.unwrap();
     let job = |id: &str| {
         let mut job = Job::new(id.into(), vec!["echo".into(), "a b".into()]);

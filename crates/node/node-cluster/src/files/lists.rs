@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use files::lists::{Fault, Lists, Upload};
-use model::{Items, NodeId, Refused};
+use model::{Hinted, Items, NodeId, Refused};
 use peer::Dialer;
 use peer::service::Refused as ServiceRefusal;
 use proto::peer::Piece;
@@ -84,8 +84,9 @@ impl ItemLists {
             async move { dialer.keep_list(node, list, REPLICATE_TIMEOUT).await }
         };
         self.holders.replicate(copy).await.map_err(|too_few| {
-            Refused::Unavailable(format!(
-                "the list is {too_few}\nhint: submit again when more nodes are available"
+            Refused::Unavailable(Hinted::new(
+                format!("the list is {too_few}"),
+                "submit again when more nodes are available",
             ))
         })
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use model::{Cause, NodeId, Refused, Roles};
+use model::{Cause, Hinted, NodeId, Refused, Roles};
 use peer::service::{JoiningNode, Refused as ServiceRefusal};
 use peer::token::{Admission, AdmissionRequest, StoredToken, TokenId};
 use peer::{Identity, JoinToken, call_back, journal_number};
@@ -72,10 +72,10 @@ impl Joins<'_> {
     ) -> Result<(JoinToken, record::JoinToken, String), Refused> {
         let this_node = self.this_node;
         let authority = this_node.authority.as_ref().ok_or_else(|| {
-            Refused::Failed(
-                "this node does not have the key of the cluster's authority\nhint: ask another control node"
-                    .to_owned(),
-            )
+            Refused::Failed(Hinted::new(
+                "this node does not have the key of the cluster's authority",
+                "ask another control node",
+            ))
         })?;
 
         let now_s = this_node.credentials.clock().now_s();
@@ -88,12 +88,13 @@ impl Joins<'_> {
             uses_max,
             now_s,
         );
-        let (token, stored) = made.map_err(|error| Refused::Invalid(error.to_string()))?;
+        let (token, stored) = made.map_err(|error| Refused::invalid(error.to_string()))?;
 
         let opened = self.peer_listener.open(None).await;
         opened.map_err(|error| {
-            Refused::Invalid(format!(
-                "cannot listen for peers: {error}\nhint: start the node with another `--peer ADDR`"
+            Refused::Invalid(Hinted::new(
+                format!("cannot listen for peers: {error}"),
+                "start the node with another `--peer ADDR`",
             ))
         })?;
         let address = self.peer_listener.address().borrow().clone();
@@ -108,7 +109,7 @@ impl Joins<'_> {
         if newcomer.roles.control {
             let prefix = self.store.map(JournalStore::prefix);
             check_newcomer(prefix.as_deref(), newcomer.etcd_prefix.as_deref())
-                .map_err(ServiceRefusal::Forbidden)?;
+                .map_err(|why| ServiceRefusal::Forbidden(why.into()))?;
         }
 
         let call_back_failure = call_back_failure(&newcomer).await.unwrap_or_default();
@@ -196,9 +197,9 @@ impl Joins<'_> {
 async fn call_back_failure(newcomer: &JoiningNode) -> Option<String> {
     let address = Some(&newcomer.call_back_address).filter(|address| !address.is_empty())?;
     let why = call_back::check(address, newcomer.node).await.err()?;
-    Some(format!(
-        "the cluster cannot call this node back at `{address}`: {why}\nhint: open that port in the firewall, name a reachable address with `--advertise HOST:PORT`, or join with `--roles worker` and without `--peer`"
-    ))
+    let message = format!("the cluster cannot call this node back at `{address}`: {why}");
+    let hint = "open that port in the firewall, name a reachable address with `--advertise HOST:PORT`, or join with `--roles worker` and without `--peer`";
+    Some(Hinted::new(message, hint).into())
 }
 
 /// Checks early what the state machine checks again when the command is committed.
@@ -217,8 +218,11 @@ fn check(view: &View, newcomer: &JoiningNode, now_s: u64) -> Result<(), ServiceR
     };
     if admission == Admission::First && members.iter().any(|member| alike(&member)) {
         return Err(ServiceRefusal::Forbidden(
-            "another node has the same number in the journal\nhint: remove the data directory and join again, which assigns another number"
-                .to_owned(),
+            Hinted::new(
+                "another node has the same number in the journal",
+                "remove the data directory and join again, which assigns another number",
+            )
+            .into(),
         ));
     }
     Ok(())

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use model::text::duration_ms;
-use model::{NodeId, Refused, level};
+use model::{Hinted, NodeId, Refused, level};
 use peer::returning::ReturningNode;
 use peer::service::Refused as ServiceRefusal;
 use peer::token::AdmissionRequest;
@@ -18,9 +18,15 @@ use query::View;
 
 use super::admit::{Joins, as_stored};
 
-const REMOVED: &str = "the node was removed from the cluster\nhint: to join as a new node, use `windlass join` with a new token and an empty data directory";
-const CONNECTED: &str = "a node with this id is connected\nhint: if this data directory is a copy, join as a new node: `windlass join` with a new token and an empty data directory";
-const TOKEN_HINT: &str = "hint: `windlass cluster token --roles worker` on a control node prints a token; `windlass join HOST --token TOKEN` with this data directory then keeps the node and its data";
+const REMOVED: Hinted = Hinted::constant(
+    "the node was removed from the cluster",
+    "to join as a new node, use `windlass join` with a new token and an empty data directory",
+);
+const CONNECTED: Hinted = Hinted::constant(
+    "a node with this id is connected",
+    "if this data directory is a copy, join as a new node: `windlass join` with a new token and an empty data directory",
+);
+const TOKEN_HINT: &str = "`windlass cluster token --roles worker` on a control node prints a token; `windlass join HOST --token TOKEN` with this data directory then keeps the node and its data";
 
 impl Joins<'_> {
     /// Renews the certificate of a member that has presented a valid one.
@@ -52,9 +58,10 @@ impl Joins<'_> {
         })?;
         let identity = old.identity;
         if identity.roles.control {
-            return Err(forbidden(
-                "a control node renews its certificate itself, with the authority's key\nhint: copy `peer/authority.*` from the data directory of another control node",
-            ));
+            return Err(forbidden(Hinted::new(
+                "a control node renews its certificate itself, with the authority's key",
+                "copy `peer/authority.*` from the data directory of another control node",
+            )));
         }
 
         let view = self.state.view().await.map_err(unavailable)?;
@@ -144,7 +151,7 @@ fn use_token(
     why: &str,
 ) -> Result<AfterExpiry, ServiceRefusal> {
     let Some((id, secret)) = &returning.token else {
-        return Err(forbidden(format!("{why}\n{TOKEN_HINT}")));
+        return Err(forbidden(Hinted::new(why, TOKEN_HINT)));
     };
     let asked =
         AdmissionRequest { secret, node: identity.node, roles: identity.roles, key: returning.key };

@@ -118,7 +118,7 @@ impl PeerService {
             return Ok(self.this_node.gossip.answer(from.node, message));
         }
 
-        self.require_started().map_err(|refusal| Refused::Unavailable(refusal.to_string()))?;
+        self.require_started().map_err(|refusal| Refused::unavailable(refusal.to_string()))?;
         match request {
             request::Kind::Command(command) => {
                 let command = command.kind.ok_or_else(|| invalid("there is no command"))?;
@@ -268,11 +268,11 @@ fn starting() -> ServiceRefusal {
 }
 
 fn invalid(why: &str) -> Refused {
-    Refused::Invalid(why.to_owned())
+    Refused::invalid(why)
 }
 
 fn forbidden() -> Refused {
-    Refused::Forbidden("only a control node may send this request to another node".to_owned())
+    Refused::forbidden("only a control node may send this request to another node")
 }
 
 impl Service for PeerService {

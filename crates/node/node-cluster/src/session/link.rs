@@ -108,7 +108,7 @@ impl ExecRoute {
     pub(super) fn send(&self, open: OpenExec) -> Result<bool, Refused> {
         let Some(messages) = self.messages.upgrade() else { return Ok(false) };
         if let Some(permits) = &self.permits {
-            let full = |_| Refused::Unavailable("too many commands wait for its node".into());
+            let full = |_| Refused::unavailable("too many commands wait for its node");
             permits.try_acquire().map_err(full)?.forget();
         }
         Ok(messages.send(ToWorker { kind: Some(to_worker::Kind::OpenExec(open)) }).is_ok())

@@ -135,7 +135,7 @@ impl SessionServer {
         {
             return Ok(());
         }
-        Err(Refused::Unavailable("its node is not connected".to_owned()))
+        Err(Refused::unavailable("its node is not connected"))
     }
 
     /// Completes when this node no longer leads; `None` if it does not lead now.

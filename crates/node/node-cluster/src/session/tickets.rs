@@ -42,7 +42,7 @@ impl Tickets {
         let mut waiting = self.lock();
         waiting.retain(|_, sender| !sender.is_closed());
         if waiting.len() >= WAITING_MAX {
-            return Err(Refused::Unavailable("too many commands wait for their nodes".to_owned()));
+            return Err(Refused::unavailable("too many commands wait for their nodes"));
         }
         waiting.insert((node, ticket.clone()), sender);
         Ok((ticket, receiver))

@@ -2,12 +2,15 @@
 
 use std::io;
 
+use model::Hint;
+
 /// Why a snapshot cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
     /// The file is not a snapshot, or has an unknown format.
     #[error(
-        "this is not a cluster snapshot that this version can read: {found}\nhint: a snapshot is made by `windlass cluster snapshot save FILE`"
+        "this is not a cluster snapshot that this version can read: {found}{hint}",
+        hint = Hint("a snapshot is made by `windlass cluster snapshot save FILE`")
     )]
     Other {
         /// What the file contains instead.
@@ -15,7 +18,8 @@ pub enum Fault {
     },
     /// The file is truncated.
     #[error(
-        "the snapshot is truncated: it ends unexpectedly at byte {at}\nhint: use another copy of it, or an older snapshot"
+        "the snapshot is truncated: it ends unexpectedly at byte {at}{hint}",
+        hint = Hint("use another copy of it, or an older snapshot")
     )]
     Truncated {
         /// The size of the file.
@@ -23,7 +27,8 @@ pub enum Fault {
     },
     /// The content is damaged.
     #[error(
-        "the snapshot is damaged at byte {at}: {found}\nhint: use another copy of it, or an older snapshot"
+        "the snapshot is damaged at byte {at}: {found}{hint}",
+        hint = Hint("use another copy of it, or an older snapshot")
     )]
     Damaged {
         /// The position of the damage.
@@ -33,7 +38,8 @@ pub enum Fault {
     },
     /// It was taken by a newer version.
     #[error(
-        "the snapshot was taken by version {version}, and needs level {level}, which this version does not support\nhint: use that version, or a later one"
+        "the snapshot was taken by version {version}, and needs level {level}, which this version does not support{hint}",
+        hint = Hint("use that version, or a later one")
     )]
     TooNew {
         /// That version.
@@ -45,7 +51,8 @@ pub enum Fault {
     },
     /// Its lists or files cannot be written to the data directory.
     #[error(
-        "cannot store the files of the snapshot: {0}\nhint: make room, or use another directory, and restore it again"
+        "cannot store the files of the snapshot: {0}{hint}",
+        hint = Hint("make room, or use another directory, and restore it again")
     )]
     Unstored(io::Error),
     /// The file cannot be read.

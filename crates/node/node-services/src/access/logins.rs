@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
-use model::{Actor, Cause, Refused};
+use model::{Actor, Cause, Hinted, Refused};
 use node_base::age_clock::AgeClock;
 use node_base::random::random_bytes;
 use oidc::{CodeFlow, Identity, Tokens};
@@ -76,9 +76,10 @@ impl Access<'_> {
     ) -> Result<FinishLoginResponse, Refused> {
         let (issuer, provider) = self.provider()?;
         let flow = self.open_flow(flow, &issuer).ok_or_else(|| {
-            Refused::Forbidden(
-                "this login has expired, or was not started here\nhint: log in again".to_owned(),
-            )
+            Refused::Forbidden(Hinted::new(
+                "this login has expired, or was not started here",
+                "log in again",
+            ))
         })?;
 
         let (granted, nonce) = match &flow {
@@ -310,7 +311,7 @@ fn agreed(login: Login, tokens: &Tokens) -> Login {
 
 fn refusal(error: oidc::Error) -> Refused {
     match error {
-        oidc::Error::Away(_) => Refused::Unavailable(error.to_string()),
-        _ => Refused::Forbidden(error.to_string()),
+        oidc::Error::Away(_) => Refused::unavailable(error.to_string()),
+        _ => Refused::forbidden(error.to_string()),
     }
 }

@@ -7,7 +7,7 @@ mod unix;
 
 use std::sync::Arc;
 
-use model::{Cause, NodeId, Refused, level};
+use model::{Cause, Hinted, NodeId, Refused, level};
 use node_base::secrets::Secrets;
 use node_cluster::commit::{Committer, check_lengths};
 use node_cluster::read::StateReader;
@@ -43,7 +43,7 @@ impl Access<'_> {
     /// The person with this id, by what was last heard about her.
     pub fn admitted(&self, id: &str) -> Result<Admitted, Refused> {
         let view = self.state.applied_view();
-        let unknown = || Refused::Forbidden(format!("`{id}` is not known here"));
+        let unknown = || Refused::forbidden(format!("`{id}` is not known here"));
         let person = view.state.access().person(id).ok_or_else(unknown)?.clone();
         let rights = view.state.access().rights(&person).map_err(|why| refusal(&person, &why))?;
         Ok(Admitted { person, rights })
@@ -131,5 +131,5 @@ fn refusal(person: &Person, why: &Unadmitted) -> Refused {
         }
         Unadmitted::Left => "ask an admin of this machine".to_owned(),
     };
-    Refused::Forbidden(format!("`{}` {why}\nhint: {hint}", actor(person)))
+    Refused::Forbidden(Hinted::new(format!("`{}` {why}", actor(person)), hint))
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use model::{Cause, Refused};
+use model::{Cause, Hinted, Refused};
 use prost::Message;
 use proto::api::SetProviderResponse;
 use proto::job::{Secret, SignOnProvider};
@@ -53,7 +53,7 @@ impl Access<'_> {
                 let provider = checked(provider, client_secret)?;
                 let has_device_flow =
                     connect(&provider, client_secret.to_owned())?.has_device_flow().await;
-                if !has_device_flow.map_err(|error| Refused::Invalid(format!("issuer: {error}")))? {
+                if !has_device_flow.map_err(|error| Refused::invalid(format!("issuer: {error}")))? {
                     warnings.push("the provider has no device flow, so only the dashboard can log in, and not `windlass login`".to_owned());
                 }
                 if !client_secret.is_empty() {
@@ -115,12 +115,15 @@ impl Access<'_> {
         self.secrets
             .unseal(&secret)
             .map(|opened| opened.value)
-            .map_err(|error| Refused::Failed(error.to_string()))
+            .map_err(|error| Refused::failed(error.to_string()))
     }
 }
 
 fn no_provider() -> Refused {
-    Refused::Conflict("this cluster has no provider for single sign-on\nhint: an admin names one with `windlass access provider set`".to_owned())
+    Refused::Conflict(Hinted::new(
+        "this cluster has no provider for single sign-on",
+        "an admin names one with `windlass access provider set`",
+    ))
 }
 
 /// Fills in the defaults of a provider's settings, and checks them.
@@ -140,19 +143,17 @@ fn checked(mut provider: SignOnProvider, client_secret: &str) -> Result<SignOnPr
         .collect();
 
     if provider.encoded_len() + client_secret.len() > SETTINGS_BYTES_MAX {
-        return Err(Refused::Invalid("the settings must be at most 256 KiB".to_owned()));
+        return Err(Refused::invalid("the settings must be at most 256 KiB"));
     }
     if provider.client_id.is_empty() {
-        return Err(Refused::Invalid(
-            "client_id: is needed; the provider's admin has it".to_owned(),
-        ));
+        return Err(Refused::invalid("client_id: is needed; the provider's admin has it"));
     }
 
     let is_wrong = |param: &&String| {
         param.split_once('=').is_none_or(|(name, _)| name.is_empty() || OWN_PARAMS.contains(&name))
     };
     if let Some(param) = provider.params.iter().find(is_wrong) {
-        return Err(Refused::Invalid(format!(
+        return Err(Refused::invalid(format!(
             "params: `{param}` is not `NAME=VALUE`, or is one that Windlass sets"
         )));
     }
@@ -177,5 +178,5 @@ fn connect(provider: &SignOnProvider, client_secret: String) -> Result<oidc::Pro
         user_claim,
         ca,
     })
-    .map_err(Refused::Invalid)
+    .map_err(Refused::invalid)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Refused, Role, Subject, SubjectKind};
+use model::{Cause, Hinted, Refused, Role, Subject, SubjectKind};
 use proto::api::{ChangeRuleResponse, GetAccessResponse};
 use proto::job::AccessRule;
 use proto::record::Person;
@@ -47,8 +47,9 @@ impl Access<'_> {
             RuleChange::Remove => {
                 answer.removed = access.rules_of(&subject.to_string()).cloned().collect();
                 if answer.removed.is_empty() {
-                    return Err(Refused::Conflict(format!(
-                        "there is no rule for `{subject}`\nhint: `windlass access ls` shows the rules; `windlass access deny` blocks a user whom a group's rule allows"
+                    return Err(Refused::Conflict(Hinted::new(
+                        format!("there is no rule for `{subject}`"),
+                        "`windlass access ls` shows the rules; `windlass access deny` blocks a user whom a group's rule allows",
                     )));
                 }
                 Kind::RemoveRules(subject.to_string())
@@ -170,7 +171,7 @@ fn resolve(state: &State, subject: Subject) -> Result<(String, Subject), Refused
                 .iter()
                 .find(|(id, member)| member.name == name || id.to_string() == name);
             match found.ok_or_else(|| Refused::no_such(model::Missing::Node, name))? {
-                (_, member) if member.roles.control => Err(Refused::Invalid(format!(
+                (_, member) if member.roles.control => Err(Refused::invalid(format!(
                     "`{name}` is a control node, which always vouches for its users"
                 ))),
                 (id, member) => {

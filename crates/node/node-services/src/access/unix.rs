@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{NodeId, Refused};
+use model::{Hinted, NodeId, Refused};
 use proto::record::Person;
 use users::{Error, Key, Lookup};
 
@@ -38,10 +38,15 @@ impl Access<'_> {
         let view = self.state.applied_view();
         match view.state.members().get(node) {
             Some(_) if view.state.access().may_vouch(node) => Ok(()),
-            member => Err(Refused::Forbidden(format!(
-                "the worker `{0}` may not vouch for its users\nhint: ask an admin for `windlass access allow node:{0}`, or for a token from `windlass token create`",
-                member.map_or_else(|| node.to_string(), |member| member.name.clone())
-            ))),
+            member => {
+                let name = member.map_or_else(|| node.to_string(), |member| member.name.clone());
+                Err(Refused::Forbidden(Hinted::new(
+                    format!("the worker `{name}` may not vouch for its users"),
+                    format!(
+                        "ask an admin for `windlass access allow node:{name}`, or for a token from `windlass token create`"
+                    ),
+                )))
+            }
         }
     }
 
@@ -55,8 +60,9 @@ impl Access<'_> {
                 self.record(person).await?;
                 self.admitted(&id)
             }
-            Err(Error::Unknown) => Err(Refused::Forbidden(format!(
-                "the control node knows no user `{name}`\nhint: ask an admin to give it the same users as your machine, or for a token from `windlass token create`"
+            Err(Error::Unknown) => Err(Refused::Forbidden(Hinted::new(
+                format!("the control node knows no user `{name}`"),
+                "ask an admin to give it the same users as your machine, or for a token from `windlass token create`",
             ))),
             Err(Error::Away(_))
                 if self.state.applied_view().state.access().person(&id).is_some() =>
@@ -137,13 +143,16 @@ pub fn name_of(
 ) -> Result<String, Refused> {
     match &lookup.user {
         Ok(user) => Ok(user.name.clone()),
-        Err(Error::Unknown) => Err(Refused::Forbidden(
-            "your user id has no name on this machine\nhint: ask an admin for a token from `windlass token create`".to_owned(),
-        )),
-        Err(away) => directory.last_known(key).map(|user| user.name.clone()).ok_or_else(|| unavailable(away)),
+        Err(Error::Unknown) => Err(Refused::Forbidden(Hinted::new(
+            "your user id has no name on this machine",
+            "ask an admin for a token from `windlass token create`",
+        ))),
+        Err(away) => {
+            directory.last_known(key).map(|user| user.name.clone()).ok_or_else(|| unavailable(away))
+        }
     }
 }
 
 fn unavailable(error: &Error) -> Refused {
-    Refused::Unavailable(format!("cannot identify your user: {error}"))
+    Refused::unavailable(format!("cannot identify your user: {error}"))
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::job::alerts::{AlertState, AlertTarget};
 use model::job::is_simple_name;
-use model::{Cause, Missing, Observer, Refused, level};
+use model::{Cause, Hinted, Missing, Observer, Refused, level};
 use node_base::random::random_bytes;
 use node_cluster::commit::Committer;
 use node_cluster::read::StateReader;
@@ -78,9 +78,11 @@ impl Alerts<'_> {
         });
         drop(tokio::time::timeout(TEST_TIMEOUT, has_ended).await);
 
-        let late =
-            "the leader has not sent it yet\nhint: `windlass alert ls` shows its delivery status";
-        found.ok_or_else(|| Refused::Failed(late.to_owned()))
+        let late = Hinted::new(
+            "the leader has not sent it yet",
+            "`windlass alert ls` shows its delivery status",
+        );
+        found.ok_or_else(|| Refused::failed(late))
     }
 
     /// Sets a named receiver, or removes one that no registered job names.
@@ -93,7 +95,7 @@ impl Alerts<'_> {
     ) -> Result<(), Refused> {
         if !is_simple_name(&name) {
             let why = "the name of a receiver has at most 200 letters, digits, `.`, `_` and `-`, and a letter first";
-            return Err(Refused::Invalid(why.to_owned()));
+            return Err(Refused::invalid(why));
         }
         if target.is_none() {
             check_removal(&self.state.view().await?.state, &name)?;
@@ -118,7 +120,7 @@ impl Alerts<'_> {
         because: Cause,
     ) -> Result<(), Refused> {
         let server = server.map(mail::completed).transpose().map_err(|faults| {
-            Refused::Invalid(Vec::from_iter(faults.iter().map(ToString::to_string)).join("; "))
+            Refused::invalid(Vec::from_iter(faults.iter().map(ToString::to_string)).join("; "))
         })?;
         self.committer.require_level(level::ALERTS).await?;
         let set = record::SetMailServer {
@@ -137,8 +139,9 @@ fn check_removal(state: &State, name: &str) -> Result<(), Refused> {
         job.current().definition().alerts().any(|(_, alert)| alert.target == target)
     };
     match in_place(|| state.jobs().iter().find(|(_, job)| names_it(job))) {
-        Some((id, _)) => Err(Refused::Conflict(format!(
-            "the job `{id}` names the receiver `{name}`\nhint: change or remove that job first"
+        Some((id, _)) => Err(Refused::Conflict(Hinted::new(
+            format!("the job `{id}` names the receiver `{name}`"),
+            "change or remove that job first",
         ))),
         None => Ok(()),
     }

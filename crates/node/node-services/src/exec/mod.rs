@@ -6,7 +6,7 @@ mod terminal;
 use std::time::Duration;
 
 use model::{
-    Attempt, Capabilities, Cause, Element, Fence, NodeId, Parent, Refused, TaskState, level,
+    Attempt, Capabilities, Cause, Element, Fence, Hinted, NodeId, Parent, Refused, TaskState, level,
 };
 use proto::job::ExecCommand;
 use proto::peer::{OpenExecAt, request};
@@ -64,7 +64,7 @@ impl Execs<'_> {
         if member
             .is_some_and(|own| gang(own.attempt.element, own.fence) != gang(element.element, fence))
         {
-            return Err(Refused::Forbidden(format!("`{id}` is not a member of the same gang")));
+            return Err(Refused::forbidden(format!("`{id}` is not a member of the same gang")));
         }
         let words: Vec<_> =
             command.words.iter().map(|word| String::from_utf8_lossy(word)).collect();
@@ -96,12 +96,12 @@ impl Execs<'_> {
         let lacks_exec =
             |node: &state_machine::Node| !node.capabilities().contains(Capabilities::EXEC);
         if view.state.node(node).is_some_and(lacks_exec) {
-            return Err(Refused::Conflict(format!(
+            return Err(Refused::conflict(format!(
                 "it runs on the processor {name}, whose protocol does not support this request"
             )));
         }
         if view.limits(node).task_level < level {
-            return Err(Refused::Conflict(format!(
+            return Err(Refused::conflict(format!(
                 "node {name}, or the supervisor of its tasks, has a version without `{command}`"
             )));
         }
@@ -115,7 +115,7 @@ impl Execs<'_> {
         let (ticket, streams) = self.sessions.tickets.issue(node)?;
         let leader = &self.sessions.leader;
         let open = OpenExec { via: leader.node.to_bytes(), ticket, ..open };
-        let silent = || Refused::Unavailable(format!("node {name} does not answer"));
+        let silent = || Refused::unavailable(format!("node {name} does not answer"));
         match leader.wait().await? {
             LeaderLocation::Local => self.sessions.open_exec(node, open)?,
             LeaderLocation::Remote(at) => {
@@ -138,9 +138,9 @@ impl Execs<'_> {
         let states = [TaskState::Scheduled, TaskState::Running, TaskState::Stopping];
         let mut found = self.runs.elements(id, &states, None, 2).await?.elements;
         if let [first, _, ..] = &found[..] {
-            return Err(Refused::Invalid(format!(
-                "`{id}` has several running elements\nhint: name one, such as `{}`",
-                first.id
+            return Err(Refused::Invalid(Hinted::new(
+                format!("`{id}` has several running elements"),
+                format!("name one, such as `{}`", first.id),
             )));
         }
         // A member of a gang that has succeeded only keeps its room.
@@ -152,7 +152,10 @@ impl Execs<'_> {
 }
 
 fn not_running(id: &str) -> Refused {
-    Refused::Conflict(format!("nothing of `{id}` is running\nhint: `windlass why {id}` says why"))
+    Refused::Conflict(Hinted::new(
+        format!("nothing of `{id}` is running"),
+        format!("`windlass why {id}` says why"),
+    ))
 }
 
 fn check(command: &ExecCommand) -> Result<(), Refused> {
@@ -161,8 +164,8 @@ fn check(command: &ExecCommand) -> Result<(), Refused> {
         || bytes > COMMAND_BYTES_MAX
         || command.words.iter().any(|word| word.contains(&0))
     {
-        return Err(Refused::Invalid(
-            "a command needs a program, and has at most 256 KiB without NUL bytes".to_owned(),
+        return Err(Refused::invalid(
+            "a command needs a program, and has at most 256 KiB without NUL bytes",
         ));
     }
     Ok(())

@@ -39,9 +39,9 @@ impl Execs<'_> {
         let mut streams = self.open(node, &name, open).await?;
         let port = match streams.output.recv().await.and_then(|first| first.kind) {
             Some(Kind::Opened(port)) => port,
-            Some(Kind::Error(why)) if why != NOT_STARTED => return Err(Refused::Conflict(why)),
-            Some(_) => return Err(Refused::Unavailable(NOT_STARTED.to_owned())),
-            None => return Err(Refused::Unavailable(format!("node {name} does not answer"))),
+            Some(Kind::Error(why)) if why != NOT_STARTED => return Err(Refused::conflict(why)),
+            Some(_) => return Err(Refused::unavailable(NOT_STARTED)),
+            None => return Err(Refused::unavailable(format!("node {name} does not answer"))),
         };
 
         let key = (because.actor.to_string(), attempt, port);

@@ -33,7 +33,7 @@ impl Execs<'_> {
             drop(run);
             let Some((node, number)) = live else {
                 drop(view);
-                views.changed().await.map_err(|_| Refused::Unavailable("the node stops".into()))?;
+                views.changed().await.map_err(|_| Refused::unavailable("the node stops"))?;
                 continue;
             };
 
@@ -52,7 +52,7 @@ impl Execs<'_> {
                 match streams.output.recv().await.and_then(|first| first.kind) {
                     Some(Kind::Opened(_)) => return Ok(Some((name, streams))),
                     Some(Kind::Error(why)) if why != NOT_STARTED => {
-                        return Err(Refused::Conflict(why));
+                        return Err(Refused::conflict(why));
                     }
                     _ => {}
                 }

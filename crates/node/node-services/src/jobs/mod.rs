@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::definition::{AlertTarget, Timing, limits};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Cause, JobDefinition, JobId, Observer, Refused, SecretRef, Sight, level};
+use model::{Cause, Hinted, JobDefinition, JobId, Observer, Refused, SecretRef, Sight, level};
 use proto::api;
 use proto::record::{self, command::Kind};
 use query::jobs::{self, FoundJob};
@@ -73,7 +73,7 @@ impl Jobs<'_> {
         }
         let encoded = jobs.iter().map(|job| self.encode(job)).collect::<Result<Vec<_>, _>>()?;
         if encoded.iter().map(|job| job.definition.len()).sum::<usize>() > limits::BYTES_MAX {
-            return Err(Refused::Invalid(limits::TOO_LARGE.to_owned()));
+            return Err(Refused::invalid(limits::TOO_LARGE));
         }
 
         let is_dry_run = author.is_none();
@@ -235,8 +235,9 @@ impl Jobs<'_> {
     pub async fn remove(&self, found: &FoundJob, because: Cause) -> Result<(), Refused> {
         let view = self.submissions.state.view().await?;
         if let Some(id) = in_place(|| alerting_job(&view, found)) {
-            return Err(Refused::Conflict(format!(
-                "an alert of the job `{id}` starts it\nhint: change or remove that job first"
+            return Err(Refused::Conflict(Hinted::new(
+                format!("an alert of the job `{id}` starts it"),
+                "change or remove that job first",
             )));
         }
         self.prune(found, because).await

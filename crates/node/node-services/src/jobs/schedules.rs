@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use history::{History, Position, TickFilter};
-use model::{Cause, JobId, Refused, TickOutcome, TickRecord, Trigger, level};
+use model::{Cause, Hinted, JobId, Refused, TickOutcome, TickRecord, Trigger, level};
 use node_cluster::commit::{Committer, unexpected};
 use node_cluster::read::StateReader;
 use proto::api;
@@ -154,7 +154,7 @@ impl Schedules<'_> {
         from_ms: u64,
         to_ms: u64,
     ) -> Result<Vec<DueTick>, Refused> {
-        let invalid = |why: &str| Err(Refused::Invalid(why.to_owned()));
+        let invalid = |why: &str| Err(Refused::invalid(why));
         let position = found.position(name)?;
         let now_ms = now_ms();
         if from_ms == 0 || from_ms > to_ms || from_ms > now_ms {
@@ -204,7 +204,7 @@ impl Schedules<'_> {
         let oldest_ms = schedule.failed.iter().map(|one| one.of.tick.at_ms).min().unwrap_or(0);
         if schedule.failed.len() >= Schedule::FAILED_MAX && *range.start() < oldest_ms {
             let oldest = model::instant::rfc3339_seconds(oldest_ms);
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "a schedule remembers its last 1,000 failures; begin at {oldest} or later"
             )));
         }
@@ -243,8 +243,11 @@ impl Schedules<'_> {
             })
         };
         match self.history.read(first).await {
-            Some((run, (name, value))) => Err(Refused::Invalid(format!(
-                "run {run} has failed with `{name}={value:.100}`, which the schedule does not set\nhint: give that parameter again, with this value or another"
+            Some((run, (name, value))) => Err(Refused::Invalid(Hinted::new(
+                format!(
+                    "run {run} has failed with `{name}={value:.100}`, which the schedule does not set"
+                ),
+                "give that parameter again, with this value or another",
             ))),
             None => Ok(()),
         }
@@ -288,11 +291,7 @@ impl Schedules<'_> {
 fn at_most(ticks: impl Iterator<Item = DueTick>) -> Result<Vec<DueTick>, Refused> {
     let ticks = Vec::from_iter(ticks.take(Schedule::WAITING_MAX + 1));
     let too_many = "the range has more than 10,000 ticks; backfill it in parts";
-    if ticks.len() > Schedule::WAITING_MAX {
-        Err(Refused::Invalid(too_many.into()))
-    } else {
-        Ok(ticks)
-    }
+    if ticks.len() > Schedule::WAITING_MAX { Err(Refused::invalid(too_many)) } else { Ok(ticks) }
 }
 
 fn tick(at_ms: u64, offset_s: i32, trigger: Trigger) -> DueTick {

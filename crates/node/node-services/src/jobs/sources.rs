@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::definition::AlertTarget;
 use model::job::is_simple_name;
-use model::{JobDefinition, JobId, Refused};
+use model::{Hinted, JobDefinition, JobId, Refused};
 use query::View;
 use query::jobs::FoundJob;
 
@@ -19,7 +19,7 @@ pub fn assign(
     if !source.is_empty() && !is_simple_name(source) {
         let why =
             "source: a name has at most 200 letters, digits, `.`, `_` and `-`, and a letter first";
-        return Err(Refused::Invalid(why.to_owned()));
+        return Err(Refused::invalid(why));
     }
     let assign = |JobToApply { definition, .. }: &mut JobToApply| {
         let id = definition.id();
@@ -42,7 +42,7 @@ pub fn gone(
     owner: &str,
 ) -> Result<Vec<FoundJob>, Refused> {
     if source.is_empty() {
-        return Err(Refused::Invalid("prune: needs a `source`".to_owned()));
+        return Err(Refused::invalid("prune: needs a `source`"));
     }
 
     let applied = || jobs.iter().map(|job| &job.definition);
@@ -59,9 +59,12 @@ pub fn gone(
             if let AlertTarget::Job(id) = &alert.target
                 && gone_ids.contains(id)
             {
-                return Err(Refused::Conflict(format!(
-                    "`{id}` would be removed, but an alert of the job `{}` starts it\nhint: change that job, or bring the file back",
-                    staying.id()
+                return Err(Refused::Conflict(Hinted::new(
+                    format!(
+                        "`{id}` would be removed, but an alert of the job `{}` starts it",
+                        staying.id()
+                    ),
+                    "change that job, or bring the file back",
                 )));
             }
         }

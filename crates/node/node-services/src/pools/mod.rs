@@ -2,7 +2,7 @@
 
 mod check;
 
-use model::{Cause, Missing, Refused, SecretRef, level};
+use model::{Cause, Hinted, Missing, Refused, SecretRef, level};
 use pool_provider::Provider;
 use proto::api::PoolStatus;
 use proto::job::{Pool, pool};
@@ -29,14 +29,14 @@ impl Pools<'_> {
         replace: bool,
         because: Cause,
     ) -> Result<PoolStatus, Refused> {
-        let mut pool = check::complete(pool).map_err(|why| Refused::Invalid(why.to_owned()))?;
+        let mut pool = check::complete(pool).map_err(Refused::invalid)?;
         let view = self.state.view().await?;
         if let Some(pool::Provider::Ec2(ec2)) = &mut pool.provider
             && let Some(secret) = &mut ec2.secret
         {
             let unknown = || {
                 let name = &secret.name;
-                Refused::Invalid(format!(
+                Refused::invalid(format!(
                     "there is no secret `{name}`; `windlass secret set` stores one"
                 ))
             };
@@ -44,12 +44,12 @@ impl Pools<'_> {
                 view.state.secrets().get(&secret.name).ok_or_else(unknown)?.owner.clone();
         }
 
-        let provider = provider(&view.state, &pool, self.secrets).map_err(Refused::Invalid)?;
+        let provider = provider(&view.state, &pool, self.secrets).map_err(Refused::invalid)?;
         // The other settings can be changed while the provider is down.
         if view.state.pools().get(&pool.name).is_none_or(|old| old.spec.provider != pool.provider) {
             Box::pin(provider.check()).await.map_err(|why| {
                 let hint = "`windlass help pools` says what a provider needs";
-                Refused::Invalid(format!("the provider does not work: {why}\nhint: {hint}"))
+                Refused::Invalid(Hinted::new(format!("the provider does not work: {why}"), hint))
             })?;
         }
 

@@ -45,10 +45,9 @@ impl Admission<'_> {
         let bytes = submit.job.len();
         let rerun_bytes = submit.rerun.as_ref().map_or(0, Message::encoded_len);
         if rerun_bytes > RERUN_BYTES_MAX {
-            return Err(Refused::Invalid(
-            "the list of repeated and reused elements exceeds 6 MiB: repeat the whole run, or fewer separate ranges, such as `ID[1-100000]`"
-                .to_owned(),
-        ));
+            return Err(Refused::invalid(
+                "the list of repeated and reused elements exceeds 6 MiB: repeat the whole run, or fewer separate ranges, such as `ID[1-100000]`",
+            ));
         }
         if bytes > JOB_BYTES_MAX {
             let problem = format!(

@@ -23,7 +23,7 @@ pub(super) async fn ended_runs(
         let ended = |run: &RunId| {
             let head = query::ended_run(history, *run)?;
             let unknown = || {
-                Refused::NotFound(
+                Refused::not_found(
                     Missing::Run,
                     format!("after: there is no run {run}, or it was purged"),
                 )

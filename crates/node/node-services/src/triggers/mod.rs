@@ -2,7 +2,7 @@
 
 mod signature;
 
-use model::{Cause, JobId, Refused, level};
+use model::{Cause, Hinted, JobId, Refused, level};
 use node_base::secrets::Secrets;
 use node_cluster::commit::{Committer, unexpected};
 use node_cluster::read::StateReader;
@@ -135,7 +135,7 @@ impl Triggers<'_> {
         if !found.definition.has_triggers() {
             return Err(has_none(&found.id));
         } else if verb == Verb::Forget && found.definition.watch.is_none() {
-            return Err(Refused::Invalid(format!("`{}` has no watch", found.id)));
+            return Err(Refused::invalid(format!("`{}` has no watch", found.id)));
         }
         self.committer.require_level(level::TRIGGERS).await?;
         let control = ControlTriggers {
@@ -150,8 +150,9 @@ impl Triggers<'_> {
 }
 
 fn has_none(id: &JobId) -> Refused {
-    Refused::Invalid(format!(
-        "`{id}` has no webhook and no watch\nhint: `windlass help triggers` shows how a job file gets them"
+    Refused::Invalid(Hinted::new(
+        format!("`{id}` has no webhook and no watch"),
+        "`windlass help triggers` shows how a job file gets them",
     ))
 }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use model::Hinted;
 use node_cluster::session::tickets::Ends;
 use proto::job::exec_output::Kind;
 use proto::job::{ExecInput, ExecOutput, exec_input};
@@ -17,7 +18,10 @@ pub(super) async fn forward(attempt: Description, wanted: OpenPort, ends: Ends) 
     let (mut input, output) = ends;
     let number = if wanted.number > 0 { wanted.number } else { attempt.port };
     let port = u16::try_from(number).ok().filter(|port| *port > 0).ok_or_else(|| {
-        io::Error::other("it was started without `--port`\nhint: name the port that it listens at")
+        io::Error::other(Hinted::new(
+            "it was started without `--port`",
+            "name the port that it listens at",
+        ))
     })?;
     let send =
         async |kind| output.send(ExecOutput { kind: Some(kind) }).await.map_err(io::Error::other);

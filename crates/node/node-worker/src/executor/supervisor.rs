@@ -7,7 +7,7 @@ use std::process::Child;
 use std::time::Duration;
 
 use backoff::Backoff;
-use model::{NodeId, Resources};
+use model::{Hint, NodeId, Resources};
 use runner::client;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use tokio::net::UnixStream;
@@ -47,7 +47,8 @@ enum OldSupervisor {
 #[derive(Debug, thiserror::Error)]
 enum ConnectError {
     #[error(
-        "the supervisor in this data directory uses protocol version {theirs}, this binary {ours}\nhint: end its tasks with `windlass down` of the version that started it"
+        "the supervisor in this data directory uses protocol version {theirs}, this binary {ours}{hint}",
+        hint = Hint("end its tasks with `windlass down` of the version that started it")
     )]
     Version { theirs: u32, ours: u32 },
     #[error(transparent)]

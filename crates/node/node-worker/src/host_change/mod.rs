@@ -17,7 +17,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use model::LEASE_MARGIN_MS;
+use model::{Hinted, LEASE_MARGIN_MS};
 use proto::session::Predecessors;
 use proto::session::not_admitted::Reason;
 use proto::supervisor::{Hello, Lease};
@@ -105,9 +105,11 @@ impl HostChangeGuard {
 
         match reason {
             Reason::InUse => {
-                return Err(format!(
-                    "another machine is running as this node, so one of the two has a clone of the other's data directory\nhint: {join}; to move the node here instead, run `windlass down` on the other machine"
-                ));
+                let message = "another machine is running as this node, so one of the two has a clone of the other's data directory";
+                let hint = format!(
+                    "{join}; to move the node here instead, run `windlass down` on the other machine"
+                );
+                return Err(Hinted::new(message, hint).into());
             }
             Reason::Lease if is_new => {
                 tracing::warn!(

@@ -14,6 +14,7 @@ use std::time::Duration;
 use journal::{
     Delivery, Journal, LeaderId, Leadership, ProposeError, SnapshotReader, Subscription,
 };
+use model::Hinted;
 use proto::session::to_worker;
 use reactor::control::{Config, Control, Effect, Event, RequestId, SessionId, Unavailable};
 use reactor::placement::{PlacementInput, Planner};
@@ -235,9 +236,9 @@ impl Task {
         reader: SnapshotReader,
     ) -> Result<Event, String> {
         let state = in_place(|| read_state(reader)).map_err(|why| {
-            format!(
-                "the snapshot of entry {index} cannot be read: {why}\nhint: move that file out of the journal's directory; the snapshot before it is used then, if it is still there"
-            )
+            let message = format!("the snapshot of entry {index} cannot be read: {why}");
+            let hint = "move that file out of the journal's directory; the snapshot before it is used then, if it is still there";
+            Hinted::new(message, hint)
         })?;
         Ok(Event::Restored { index, leader: pair(leader), state })
     }

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use journal::{BoxFuture, Index, Journal, Member, Outage};
 use journal_etcd::{EndpointHealth, Etcd};
+use model::Hinted;
 use node_cluster::store::{EndpointStatus, JournalStore, StoreStatus};
 
 pub(crate) struct Store {
@@ -19,10 +20,10 @@ impl Store {
     /// Nobody may be told to stop a node before it has saved what only it has.
     fn message(&self, Outage { cause, cure }: Outage) -> String {
         match &*self.rescue.lock().unwrap_or_else(PoisonError::into_inner) {
-            _ if !self.etcd.is_ahead() => format!("{cause}\nhint: {cure}"),
-            Some(note) => format!("{cause}\n{note}\nhint: {cure}"),
+            _ if !self.etcd.is_ahead() => Hinted::new(cause, cure).into(),
+            Some(note) => Hinted::new(format!("{cause}\n{note}"), cure).into(),
             None => {
-                format!("{cause}\nhint: keep this node running: it is saving what etcd has lost")
+                Hinted::new(cause, "keep this node running: it is saving what etcd has lost").into()
             }
         }
     }

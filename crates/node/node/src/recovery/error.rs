@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use model::Hint;
 use node_base::error::StartError;
 use node_cluster::snapshot::Fault;
 
@@ -14,17 +15,23 @@ pub enum Error {
     DataDir(#[from] StartError),
     /// The directory has a journal.
     #[error(
-        "the data directory `{}` has a journal already\nhint: name another directory, or set that journal aside with `--replace`",
-        .0.display()
+        "the data directory `{}` has a journal already{hint}",
+        .0.display(),
+        hint = Hint("name another directory, or set that journal aside with `--replace`")
     )]
     HasJournal(PathBuf),
     /// The directory has no journal.
-    #[error("the data directory `{}` has no journal to recover\nhint: `windlass cluster snapshot restore` makes one from a snapshot", .0.display())]
+    #[error(
+        "the data directory `{}` has no journal to recover{hint}",
+        .0.display(),
+        hint = Hint("`windlass cluster snapshot restore` makes one from a snapshot")
+    )]
     NoJournal(PathBuf),
     /// The directory belongs to another cluster than the snapshot.
     #[error(
-        "the data directory `{}` belongs to cluster {there}, and the snapshot is of cluster {snapshot}\nhint: restore it into an empty directory",
-        path.display()
+        "the data directory `{}` belongs to cluster {there}, and the snapshot is of cluster {snapshot}{hint}",
+        path.display(),
+        hint = Hint("restore it into an empty directory")
     )]
     OtherCluster {
         /// The directory.
@@ -36,27 +43,32 @@ pub enum Error {
     },
     /// There is no journal under the prefix.
     #[error(
-        "`{0}` has no journal to recover\nhint: check the prefix. If etcd has lost its data, recover a control node that has saved `rescued.snap`, or run `windlass cluster snapshot save --stale FILE` at one that still runs; `windlass cluster snapshot restore FILE --replace --journal {0}` continues from any snapshot"
+        "`{0}` has no journal to recover{hint}",
+        hint = Hint(format!("check the prefix. If etcd has lost its data, recover a control node that has saved `rescued.snap`, or run `windlass cluster snapshot save --stale FILE` at one that still runs; `windlass cluster snapshot restore FILE --replace --journal {}` continues from any snapshot", .0))
     )]
     NotInEtcd(String),
     /// The cluster has left this journal.
     #[error(
-        "the journal at `{0}` is closed: its cluster has continued elsewhere, in incarnation {1}\nhint: `windlass join` that cluster with an empty directory; if it is lost, restore its latest snapshot"
+        "the journal at `{0}` is closed: its cluster has continued elsewhere, in incarnation {1}{hint}",
+        hint = Hint("`windlass join` that cluster with an empty directory; if it is lost, restore its latest snapshot")
     )]
     ClosedInEtcd(String, u64),
     /// A node holds the lock in etcd.
     #[error(
-        "a control node still leads the cluster at `{0}`\nhint: `windlass join` that node instead, or stop all control nodes first"
+        "a control node still leads the cluster at `{0}`{hint}",
+        hint = Hint("`windlass join` that node instead, or stop all control nodes first")
     )]
     LedInEtcd(String),
     /// There is a journal under the prefix.
     #[error(
-        "`{0}` has a journal already\nhint: name another prefix, or stop all control nodes and overwrite that journal with `--replace`"
+        "`{0}` has a journal already{hint}",
+        hint = Hint("name another prefix, or stop all control nodes and overwrite that journal with `--replace`")
     )]
     HasJournalInEtcd(String),
     /// The journal under the prefix is of another cluster than the snapshot or the directory.
     #[error(
-        "`{address}` has the journal of another cluster, {there}\nhint: check the prefix in `--journal`"
+        "`{address}` has the journal of another cluster, {there}{hint}",
+        hint = Hint("check the prefix in `--journal`")
     )]
     OtherClusterInEtcd {
         /// The address with the prefix.
@@ -65,19 +77,25 @@ pub enum Error {
         there: uuid::Uuid,
     },
     /// The journal is empty.
-    #[error("the journal in `{}` names no cluster: nothing was ever acknowledged from it\nhint: start again in an empty directory, or restore a snapshot", .0.display())]
+    #[error(
+        "the journal in `{}` names no cluster: nothing was ever acknowledged from it{hint}",
+        .0.display(),
+        hint = Hint("start again in an empty directory, or restore a snapshot")
+    )]
     NoCluster(PathBuf),
     /// The snapshot cannot be used.
     #[error(transparent)]
     Snapshot(#[from] Fault),
     /// No incarnation is left.
     #[error(
-        "this cluster has used all of its 65535 incarnations\nhint: start a new cluster in an empty directory"
+        "this cluster has used all of its 65535 incarnations{hint}",
+        hint = Hint("start a new cluster in an empty directory")
     )]
     UsedUp,
     /// The requested incarnation is not higher than all known ones.
     #[error(
-        "incarnation {asked} may have been used before\nhint: leave `--incarnation` out, or name one above {known}"
+        "incarnation {asked} may have been used before{hint}",
+        hint = Hint(format!("leave `--incarnation` out, or name one above {known}"))
     )]
     Incarnation {
         /// The requested incarnation.

@@ -3,6 +3,7 @@
 //! Each has its own thread, so that none delays the control part. If one of them ends the node
 //! stops, and the reason must be recorded.
 
+use model::Hinted;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -78,12 +79,13 @@ pub(super) fn publishing_failed(failed: &Failed) -> StopReason {
 
 pub(super) fn history_failed(error: &history::Error) -> StopReason {
     let source = std::error::Error::source(error).map(|s| format!(": {s}"));
-    let hint = if error.is_disk_full() {
-        "\nhint: free some space on the disk of the data directory, then `windlass up`"
-    } else {
-        ""
-    };
-    StopReason::Failed(format!("{error}{}{hint}", source.unwrap_or_default()))
+    let why = format!("{error}{}", source.unwrap_or_default());
+    if !error.is_disk_full() {
+        return StopReason::Failed(why);
+    }
+
+    let hint = "free some space on the disk of the data directory, then `windlass up`";
+    StopReason::Failed(Hinted::new(why, hint).into())
 }
 
 fn thread(

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use journal::Group;
+use model::Hinted;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -13,7 +14,10 @@ use node_cluster::control_input::Input;
 use node_cluster::identity::NodeIdentity;
 
 /// The reason that a node gives when it was removed from the cluster.
-const REMOVED: &str = "this node was removed from the cluster; its tasks stop when its lease expires\nhint: to bring its machine back, remove the data directory and `windlass join` with a new token";
+const REMOVED: Hinted = Hinted::constant(
+    "this node was removed from the cluster; its tasks stop when its lease expires",
+    "to bring its machine back, remove the data directory and `windlass join` with a new token",
+);
 
 /// Shuts the node down on request. The control part stops placing tasks first, or it would place
 /// again what the worker part stops. If there are other voters, one of them takes over the lead.
@@ -65,7 +69,7 @@ pub(super) fn spawn_removal_watch(
     background::Lasting.spawn("removal watch", async move {
         let mut ended = stopped.subscribe();
         tokio::select! {
-            () = this_node.credentials.removed() => stop(&stopped, StopReason::Failed(REMOVED.to_owned())),
+            () = this_node.credentials.removed() => stop(&stopped, StopReason::Failed(REMOVED.into())),
             _ = ended.wait_for(|why| why.is_some()) => {}
         }
     })

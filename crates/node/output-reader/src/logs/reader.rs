@@ -334,12 +334,12 @@ impl Reader {
             Ok(()) => self.mark_unwritten(&request.ended).await?,
             Err(error) if error.retry => self.retries.add(node, request, error.why, had_output),
             Err(error) if node == self.context.sources.own => {
-                return Err(Refused::Failed(error.why).into());
+                return Err(Refused::failed(error.why).into());
             }
             Err(error) => {
                 let name = self.view().node_name(node);
                 let why = format!("node {name} cannot read some output: {}", error.why);
-                return Err(Refused::Failed(why).into());
+                return Err(Refused::failed(why).into());
             }
         }
         Ok(())

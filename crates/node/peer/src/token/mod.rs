@@ -14,7 +14,7 @@ use std::hint::black_box;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use model::ClusterId;
+use model::{ClusterId, Hint};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
@@ -94,15 +94,20 @@ pub struct JoinToken {
 pub enum Fault {
     /// The text does not start like a join token.
     #[error(
-        "this is not a join token: those begin with `{PREFIX}`\nhint: `windlass cluster token` prints one"
+        "this is not a join token: those begin with `{PREFIX}`{hint}",
+        hint = Hint("`windlass cluster token` prints one")
     )]
     NotAToken,
     /// The text is truncated or mistyped.
-    #[error("the join token is incomplete or mistyped\nhint: copy the whole token again")]
+    #[error(
+        "the join token is incomplete or mistyped{hint}",
+        hint = Hint("copy the whole token again")
+    )]
     Mistyped,
     /// It has a newer format.
     #[error(
-        "the join token has format {version}, which this version does not support\nhint: install the cluster's version of windlass on this machine"
+        "the join token has format {version}, which this version does not support{hint}",
+        hint = Hint("install the cluster's version of windlass on this machine")
     )]
     Version {
         /// The version of its format.
@@ -110,7 +115,8 @@ pub enum Fault {
     },
     /// It is for another cluster than the node is in.
     #[error(
-        "the join token is for cluster {found}, but this node is in {expected}\nhint: use another data directory to join as a new node"
+        "the join token is for cluster {found}, but this node is in {expected}{hint}",
+        hint = Hint("use another data directory to join as a new node")
     )]
     Cluster {
         /// The cluster of this node.
@@ -120,7 +126,8 @@ pub enum Fault {
     },
     /// It has expired.
     #[error(
-        "the join token expired {ago_s} s ago\nhint: `windlass cluster token` on a node of the cluster prints a new one; if it is new, compare the clocks of the two machines"
+        "the join token expired {ago_s} s ago{hint}",
+        hint = Hint("`windlass cluster token` on a node of the cluster prints a new one; if it is new, compare the clocks of the two machines")
     )]
     Expired {
         /// How long ago it expired, in seconds.
@@ -128,7 +135,8 @@ pub enum Fault {
     },
     /// It does not allow the requested roles.
     #[error(
-        "the join token is for nodes with {allowed}, but this node requests {requested}\nhint: ask for `--roles {allowed}`, or for another token"
+        "the join token is for nodes with {allowed}, but this node requests {requested}{hint}",
+        hint = Hint(format!("ask for `--roles {allowed}`, or for another token"))
     )]
     Roles {
         /// The allowed roles.

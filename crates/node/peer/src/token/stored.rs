@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use model::{ClusterId, NodeId};
+use model::{ClusterId, Hint, NodeId};
 use rustls::pki_types::CertificateDer;
 
 use super::{JoinToken, Secret, TokenId, equal};
@@ -65,15 +65,20 @@ pub enum Admission {
 pub enum Refused {
     /// The token does not exist or the secret is wrong; the answer does not reveal which.
     #[error(
-        "the cluster does not know this join token\nhint: `windlass cluster token` prints a new one"
+        "the cluster does not know this join token{hint}",
+        hint = Hint("`windlass cluster token` prints a new one")
     )]
     Unknown,
     /// The token has expired.
-    #[error("the join token has expired\nhint: `windlass cluster token` prints a new one")]
+    #[error(
+        "the join token has expired{hint}",
+        hint = Hint("`windlass cluster token` prints a new one")
+    )]
     Expired,
     /// The token has admitted as many nodes as it may.
     #[error(
-        "the join token was used up: it was for {uses_max} node(s)\nhint: `windlass cluster token` prints a new one"
+        "the join token was used up: it was for {uses_max} node(s){hint}",
+        hint = Hint("`windlass cluster token` prints a new one")
     )]
     UsedUp {
         /// How many nodes it was for.
@@ -81,7 +86,8 @@ pub enum Refused {
     },
     /// The token does not allow the requested roles.
     #[error(
-        "the join token is for nodes with {allowed}, not with {requested}\nhint: ask for `--roles {allowed}`, or for another token"
+        "the join token is for nodes with {allowed}, not with {requested}{hint}",
+        hint = Hint(format!("ask for `--roles {allowed}`, or for another token"))
     )]
     Roles {
         /// The allowed roles.
@@ -91,7 +97,8 @@ pub enum Refused {
     },
     /// There is a node with this id already, and nothing shows that it is the same one.
     #[error(
-        "node {node} is a member already\nhint: a copied data directory cannot be used for a new node: join with an empty one"
+        "node {node} is a member already{hint}",
+        hint = Hint("a copied data directory cannot be used for a new node: join with an empty one")
     )]
     Member {
         /// The id of the node.

@@ -41,7 +41,7 @@ impl EventStream {
         let updates = ring.subscribe();
         let latest = updates.borrow().index;
         if let Some(after) = after.filter(|after| *after > latest) {
-            return Err(Refused::Invalid(format!(
+            return Err(Refused::invalid(format!(
                 "after: index {after} does not exist yet, the latest is {latest}; is it from another cluster?"
             )));
         }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{ArraySpec, JobSpec, RangeSet, Refused, TaskSpec};
+use model::{ArraySpec, Hinted, JobSpec, RangeSet, Refused, TaskSpec};
 
 /// What is repeated of each task of `new`: what was `chosen` of the same task in `old`, and all of any other.
 pub(super) fn align(
@@ -46,15 +46,15 @@ pub(super) fn align(
         } else if chosen[was] == before.ordinals(None) || before.graph.is_finally {
             repeated.push(task.ordinals(None));
         } else {
-            return Err(Refused::Invalid(format!(
-                "the results of `{}` cannot be kept, since it {obstacle}\nhint: `windlass run` runs all of the job",
-                task.name
+            return Err(Refused::Invalid(Hinted::new(
+                format!("the results of `{}` cannot be kept, since it {obstacle}", task.name),
+                "`windlass run` runs all of the job",
             )));
         }
     }
 
     if repeated.iter().all(RangeSet::is_empty) {
-        Err(Refused::Invalid("the job no longer has the tasks that would be repeated".into()))
+        Err(Refused::invalid("the job no longer has the tasks that would be repeated"))
     } else {
         Ok(repeated)
     }

@@ -33,7 +33,7 @@ pub(super) struct Gone {
 impl Gone {
     /// The refusal of a rerun of `run` that cannot do without them.
     pub(super) fn refusal(&self, run: RunId) -> Refused {
-        Refused::NotFound(
+        Refused::not_found(
             Missing::Run,
             format!(
                 "run {run} carried over results of run {}, which is no longer in history, so it is unknown what is left to repeat; submit the job again with `windlass run`",
@@ -174,7 +174,7 @@ impl Past<'_> {
         }
 
         let count = remaining.len();
-        Err(Refused::Failed(format!(
+        Err(Refused::failed(format!(
             "history does not contain the results of {count} elements of run {run}"
         )))
     }
@@ -200,7 +200,7 @@ impl Past<'_> {
                 ElementRecord::Attempt(_) => continue,
                 ElementRecord::Ended(range, end) => (range.clone(), end.state),
                 ElementRecord::Damaged(range) => {
-                    return Err(Refused::Failed(format!(
+                    return Err(Refused::failed(format!(
                         "the history of elements {}-{} of run {run} is damaged, so it is unknown what is left to repeat; submit the job again with `windlass run`",
                         range.start(),
                         range.end()

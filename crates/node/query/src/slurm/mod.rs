@@ -48,7 +48,7 @@ impl Listing {
         for id in &request.ids {
             let Selector { run: RunSelector::Id(mut run), mut indices, .. } = Selector::parse(id)?
             else {
-                return Err(Refused::Invalid(format!(
+                return Err(Refused::invalid(format!(
                     "ids: `{id}` does not have the number of a run"
                 )));
             };

@@ -45,12 +45,12 @@ pub fn map(
     measure: Option<Measure>,
 ) -> Result<Map, Refused> {
     let [(task, _)] = resolved.tasks[..] else {
-        return Err(Refused::Invalid("a map shows one task".to_owned()));
+        return Err(Refused::invalid("a map shows one task"));
     };
     let indices = resolved.spec.tasks[task as usize].indices();
     let count = indices.count().saturating_sub(from).min(ELEMENTS_MAX);
     if count == 0 {
-        return Err(Refused::Invalid(format!("from: the task has {} elements", indices.count())));
+        return Err(Refused::invalid(format!("from: the task has {} elements", indices.count())));
     }
     let part = from..=from + (count - 1);
 

@@ -1,5 +1,6 @@
 //! The calls by which people log in and out.
 
+use model::Hinted;
 use node_services::Refused;
 use proto::api::logins_server::Logins;
 use proto::api::*;
@@ -22,8 +23,9 @@ impl Service {
         CreateTicketRequest { lasts_ms, actor }: CreateTicketRequest,
     ) -> Result<CreateTicketResponse, Refused> {
         if caller.login.is_some() || caller.task.is_some() {
-            let why = "neither a login nor a task can create a ticket\nhint: run `windlass ui`";
-            return Err(Refused::Forbidden(why.to_owned()));
+            let why =
+                Hinted::new("neither a login nor a task can create a ticket", "run `windlass ui`");
+            return Err(Refused::forbidden(why));
         }
         let lasts_ms = match lasts_ms {
             0 => LASTS_MS_DEFAULT,
@@ -44,9 +46,7 @@ impl Service {
                     .end_login(id, caller.cause("", String::new())?)
                     .await
             }
-            _ => {
-                Err(Refused::Conflict("the caller has not logged in by single sign-on".to_owned()))
-            }
+            _ => Err(Refused::conflict("the caller has not logged in by single sign-on")),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The calls about the rules for access, and `whoami`.
 
-use model::{Details, Role, Subject, SubjectKind};
+use model::{Details, Hinted, Role, Subject, SubjectKind};
 use node_services::Refused;
 use node_services::access::RuleChange;
 use node_services::tokens::check_names;
@@ -124,8 +124,11 @@ fn allowing_rule(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<Acces
         role.parse().map_err(|()| invalid(format!("role: needs one of {}", roles())))?;
 
     if !kind.is_oidc() && role > Role::Submitter {
-        return Err(invalid(format!(
-            "role: a Unix user is at most a submitter, because any task that runs as that user can use the user's permissions\nhint: make an {role} with `windlass token create`, or with a rule for `oidc-group:NAME`"
+        return Err(Refused::Invalid(Hinted::new(
+            "role: a Unix user is at most a submitter, because any task that runs as that user can use the user's permissions",
+            format!(
+                "make an {role} with `windlass token create`, or with a rule for `oidc-group:NAME`"
+            ),
         )));
     }
     if !kind.is_oidc() && (*map_user || !run_as.is_empty()) {

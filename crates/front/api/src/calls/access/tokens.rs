@@ -114,12 +114,10 @@ pub(super) fn require_rights(
 ) -> Result<(), Refused> {
     if caller.token.is_some() && run_as.iter().any(|user| !caller.run_as.contains(user)) {
         let may = "the users that your own token lists";
-        return Err(Refused::Forbidden(format!("run_as: a token may list no more than {may}")));
+        return Err(Refused::forbidden(format!("run_as: a token may list no more than {may}")));
     }
     if allow_exec && !caller.allow_exec {
-        return Err(Refused::Forbidden(
-            "allow_exec: your own token does not have that permission".to_owned(),
-        ));
+        return Err(Refused::forbidden("allow_exec: your own token does not have that permission"));
     }
     Ok(())
 }

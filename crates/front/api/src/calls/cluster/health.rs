@@ -21,9 +21,9 @@ const SERVICES: [&str; 3] = ["", "windlass.v1.Windlass", "windlass.v1.Jobs"];
 pub(crate) async fn ready(handle: &Handle) -> Result<(), Refused> {
     // A full etcd still confirms reads.
     if let Some(outage) = handle.cluster().outage() {
-        return Err(Refused::Unavailable(outage));
+        return Err(Refused::unavailable(outage));
     }
-    let late = || Refused::Unavailable("the journal does not respond".to_owned());
+    let late = || Refused::unavailable("the journal does not respond");
     let view = tokio::time::timeout(READY_TIMEOUT, handle.state().view()).await;
     view.map_err(|_| late())?.map(drop)
 }
@@ -39,7 +39,7 @@ pub(crate) async fn leads(handle: &Handle) -> Result<(), Refused> {
 }
 
 pub(crate) fn does_not_lead() -> Refused {
-    Refused::Unavailable("this node is not the leader".to_owned())
+    Refused::unavailable("this node is not the leader")
 }
 
 /// The gRPC health service of one node.

@@ -6,7 +6,7 @@
 use model::definition::AlertTarget;
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{JobDefinition, JobSpec, Narrowing, SecretRef, Sight};
+use model::{Hinted, JobDefinition, JobSpec, Narrowing, SecretRef, Sight};
 use node_services::query::jobs::FoundJob;
 use node_services::{JobToApply, Refused, View};
 use proto::api::RegisteredRun;
@@ -110,7 +110,7 @@ pub(super) fn instance_as_it_is(
     let id = &found.id;
     let who = caller.who();
     if found.version.number != found.job.current().number {
-        return Err(Refused::Forbidden(format!(
+        return Err(Refused::forbidden(format!(
             "{who} may start only the current version of `{id}`"
         )));
     }
@@ -121,14 +121,15 @@ pub(super) fn instance_as_it_is(
         || request.not_before_ms > 0
         || request.start_delay_ms > 0;
     if has_options {
-        return Err(Refused::Forbidden(format!(
-            "{who} may start `{id}` only now and as it is\nhint: give it nothing but parameters"
+        return Err(Refused::Forbidden(Hinted::new(
+            format!("{who} may start `{id}` only now and as it is"),
+            "give it nothing but parameters",
         )));
     }
     if !view.state.is_authorized(&found.version) {
-        return Err(Refused::Conflict(format!(
-            "the user who applied `{id}` no longer has permission to run it\nhint: ask its owner `{}` to apply it again",
-            found.job.owner
+        return Err(Refused::Conflict(Hinted::new(
+            format!("the user who applied `{id}` no longer has permission to run it"),
+            format!("ask its owner `{}` to apply it again", found.job.owner),
         )));
     }
 
@@ -145,10 +146,13 @@ pub(super) fn authorize_start(caller: &Caller, found: &FoundJob) -> Result<(), R
     let job = &found.definition.job;
     // Its run would be the caller's own, and show them all of it.
     if caller.observer().of_job(&job.owner, &found.id) < Sight::Details {
-        return Err(Refused::Forbidden(format!(
-            "`{0}` is another owner's job, and {1} sees only the details of its own\nhint: ask an admin for `--job {0}`",
-            found.id,
-            caller.who()
+        return Err(Refused::Forbidden(Hinted::new(
+            format!(
+                "`{}` is another owner's job, and {} sees only the details of its own",
+                found.id,
+                caller.who()
+            ),
+            format!("ask an admin for `--job {}`", found.id),
         )));
     }
     if job.tasks.iter().any(|task| !task.secrets.is_empty()) {

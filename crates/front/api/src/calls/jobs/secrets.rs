@@ -1,7 +1,7 @@
 //! The calls for named secrets.
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Missing, Role};
+use model::{Hinted, Missing, Role};
 use node_services::Refused;
 use proto::api::*;
 use proto::record::NamedSecret;
@@ -29,8 +29,9 @@ impl Service {
         };
         caller.require_owner(&owner, "set another user's secret")?;
         if !wanted.is_empty() && wanted != owner {
-            let why = format!("the secret `{name}` belongs to `{owner}`\nhint: remove it first");
-            return Err(Refused::Conflict(why));
+            let why =
+                Hinted::new(format!("the secret `{name}` belongs to `{owner}`"), "remove it first");
+            return Err(Refused::conflict(why));
         }
         let warning = self.handle.named_secrets().warning(&name, &value).await?.unwrap_or_default();
         self.handle_for(caller).named_secrets().set(&name, &owner, &value, mask, because).await?;

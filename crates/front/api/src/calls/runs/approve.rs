@@ -1,6 +1,6 @@
 //! The call that approves a task, and who may make it.
 
-use model::{Approvers, Role};
+use model::{Approvers, Hinted, Role};
 use node_services::Refused;
 use node_services::access::is_named_by;
 use node_services::run_control::FoundApproval;
@@ -34,8 +34,9 @@ impl Service {
                 &found.job.actor,
             ) {
                 let hint = "ask somebody else who has permission to approve; `windlass whoami` shows your owner and your groups";
-                return Err(Refused::Forbidden(format!(
-                    "the task needs an approval by {who}\nhint: {hint}"
+                return Err(Refused::Forbidden(Hinted::new(
+                    format!("the task needs an approval by {who}"),
+                    hint,
                 )));
             }
         } else {

@@ -1,6 +1,6 @@
 //! The call that repeats a run, with the same job or with a corrected one.
 
-use model::{JobId, JobSpec, Role, Source, TaskFiles, Upload};
+use model::{Hinted, JobId, JobSpec, Role, Source, TaskFiles, Upload};
 use node_services::Refused;
 use node_services::rerun::Changes;
 use proto::api::{RerunRequest, SubmitResponse};
@@ -86,9 +86,10 @@ impl Service {
         given: Vec<Variable>,
     ) -> Result<JobSpec, Refused> {
         let Some(source) = old.source.as_deref() else {
-            return Err(invalid(
-                "the run is not of a registered job, so it has no versions and parameters\nhint: `--file FILE` takes a job file, also with `--param`",
-            ));
+            return Err(Refused::Invalid(Hinted::new(
+                "the run is not of a registered job, so it has no versions and parameters",
+                "`--file FILE` takes a job file, also with `--param`",
+            )));
         };
         let id = JobId::new(&old.namespace, &old.name);
         let found = self.handle.jobs().find(&id, (!is_latest).then_some(source.version)).await?;

@@ -2,7 +2,7 @@
 //!
 //! A caller who is not narrowed passes both without a lookup.
 
-use model::{Role, Sight};
+use model::{Hinted, Role, Sight};
 use node_services::Refused;
 use node_services::query::{self, Outline};
 use proto::api::{RunEnd, RunSummary};
@@ -31,9 +31,12 @@ impl Service {
         caller.require_role(Role::Viewer, "read output and artifacts")?;
         match self.locate(caller, id).await? {
             (Sight::Use | Sight::Details, id) => Ok(id),
-            _ => Err(Refused::Forbidden(format!(
-                "the run is another owner's, and {} sees only the details of its own\nhint: ask an admin for `--details all`",
-                caller.who()
+            _ => Err(Refused::Forbidden(Hinted::new(
+                format!(
+                    "the run is another owner's, and {} sees only the details of its own",
+                    caller.who()
+                ),
+                "ask an admin for `--details all`",
             ))),
         }
     }

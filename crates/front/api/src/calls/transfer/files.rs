@@ -1,7 +1,7 @@
 //! The calls for files and artifacts, and the gRPC service `windlass.v1.Files`.
 
 use files::Entry;
-use model::{Artifacts, Missing};
+use model::{Artifacts, Hinted, Missing};
 use node_services::Refused;
 use node_services::query::ElementStatus;
 use proto::api::files_server::Files;
@@ -34,9 +34,9 @@ impl Service {
     ) -> Result<ListArtifactsResponse, Refused> {
         let found = self.locate_output(caller, &request.id).await?;
         let too_many = |what: &str| {
-            Refused::Invalid(format!(
-                "`{}` has more than {what}\nhint: select some elements, as in `812[1-1000]`",
-                request.id
+            Refused::Invalid(Hinted::new(
+                format!("`{}` has more than {what}", request.id),
+                "select some elements, as in `812[1-1000]`",
             ))
         };
 
@@ -101,10 +101,11 @@ impl Service {
             .elements[..]
         {
             [one] => last_artifacts(one).map(|(artifacts, _)| artifacts).ok_or_else(|| {
-                Refused::NotFound(Missing::File, format!("`{}` has produced no artifacts", one.id))
+                Refused::not_found(Missing::File, format!("`{}` has produced no artifacts", one.id))
             }),
-            _ => Err(Refused::Invalid(format!(
-                "`{id}` is not a single element\nhint: select one, as in `main[3]`"
+            _ => Err(Refused::Invalid(Hinted::new(
+                format!("`{id}` is not a single element"),
+                "select one, as in `main[3]`",
             ))),
         }
     }

@@ -3,7 +3,7 @@
 //! A stored list must keep its items, so this is not left to the code that splits lists.
 
 use document::{MARK_BYTES_MAX, without_mark};
-use model::ItemsKind;
+use model::{Hinted, ItemsKind};
 use node_services::Refused;
 
 use crate::reply::refusal::invalid;
@@ -51,12 +51,14 @@ impl ListText {
                     self.line += 1;
                     continue;
                 }
-                [.., b'\r', _] => {
-                    "has a CR that no LF follows, but lines end with LF or CR LF\nhint: convert it with `tr '\\r' '\\n'`; items that each end with a NUL byte may have any bytes"
-                }
-                [b'\n', 0xef, 0xbb, 0xbf] => {
-                    "begins with a byte-order mark, as if files had been joined\nhint: remove it with `sed 's/^\\xef\\xbb\\xbf//'`"
-                }
+                [.., b'\r', _] => Hinted::new(
+                    "has a CR that no LF follows, but lines end with LF or CR LF",
+                    "convert it with `tr '\\r' '\\n'`; items that each end with a NUL byte may have any bytes",
+                ),
+                [b'\n', 0xef, 0xbb, 0xbf] => Hinted::new(
+                    "begins with a byte-order mark, as if files had been joined",
+                    "remove it with `sed 's/^\\xef\\xbb\\xbf//'`",
+                ),
                 _ => continue,
             };
             return Err(invalid(format!("line {} of the list {problem}", self.line)));

@@ -3,7 +3,7 @@
 mod convert;
 
 pub(crate) use convert::event;
-use model::{Role, Selector, Sight, TaskState};
+use model::{Hinted, Role, Selector, Sight, TaskState};
 use node_services::Refused;
 use node_services::events::{EventFilter, EventKind, EventStream};
 use node_services::query::{ElementPosition, Outline, Reason, ReasonCode};
@@ -92,8 +92,9 @@ impl Service {
         }
         let cursor = (!after.is_empty()).then(|| after.parse()).transpose();
         let cursor = cursor.map_err(|()| {
-            invalid(format!(
-                "`{after}` is not the cursor of a page\nhint: omit it for the first page"
+            Refused::Invalid(Hinted::new(
+                format!("`{after}` is not the cursor of a page"),
+                "omit it for the first page",
             ))
         })?;
         let limit = if limit == 0 { ELEMENTS_DEFAULT } else { limit.min(ELEMENTS_MAX) };

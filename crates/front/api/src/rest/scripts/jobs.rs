@@ -101,7 +101,7 @@ pub(super) async fn update(
         None if priority.is_some() || uri.path().starts_with("/scheduler") => {}
         _ => {
             let problem = "give a `status` of `good` or `error`, or a `priority`";
-            return Err(Refused::Invalid(problem.to_owned()).into());
+            return Err(Refused::invalid(problem).into());
         }
     }
 

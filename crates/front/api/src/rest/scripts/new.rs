@@ -5,7 +5,7 @@ use axum::extract::multipart::Field;
 use axum::extract::{FromRequest, Multipart, Request, State};
 use driver_http::{Command, Job};
 use http::header::CONTENT_TYPE;
-use model::{OnLost, TaskSpec, Upload};
+use model::{Hinted, OnLost, TaskSpec, Upload};
 use node_services::Refused;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -40,7 +40,7 @@ pub(super) async fn for_processor(
 ) -> Result<Json<JobStatus>, Problem> {
     let (job, mut task) = read(&rest, &caller, request).await?;
     if job.request_id.is_empty() {
-        return Err(Refused::Invalid("request_id: is missing".to_owned()).into());
+        return Err(Refused::invalid("request_id: is missing").into());
     }
     // A job has one log, and whoever has asked for it decides whether it runs again.
     task.process.merge_output = true;
@@ -69,11 +69,14 @@ async fn start(
     {
         let problem =
             "request_id: has at most 100 letters, digits, `-` and `_`, and is not `probe`";
-        return Err(Refused::Invalid(problem.to_owned()).into());
+        return Err(Refused::invalid(problem).into());
     }
     if commands.is_empty() || commands.iter().any(|command| command.exec.is_empty()) {
-        let problem = "there is nothing to run\nhint: send `command=…`, or `{\"commands\": [{\"exec\": [\"date\"]}]}`";
-        return Err(Refused::Invalid(problem.to_owned()).into());
+        let problem = Hinted::new(
+            "there is nothing to run",
+            "send `command=…`, or `{\"commands\": [{\"exec\": [\"date\"]}]}`",
+        );
+        return Err(Refused::invalid(problem).into());
     }
 
     if !request_id.is_empty() {

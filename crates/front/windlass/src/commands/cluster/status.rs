@@ -2,7 +2,7 @@
 //! survives.
 
 use client::{Client, Target};
-use model::text;
+use model::{Hint, text};
 use proto::api::{ClusterMember, EtcdStatus, GetClusterRequest, GetClusterResponse};
 
 use crate::commands::node::heard;
@@ -83,8 +83,8 @@ fn etcd(etcd: &EtcdStatus) -> String {
     }
     let outage = etcd.outage.lines().map(|line| ("outage", line));
     let warnings = etcd.warnings.iter().flat_map(|one| one.lines()).map(|line| ("warning", line));
-    lines.extend(outage.chain(warnings).map(|(key, line)| match line.strip_prefix("hint: ") {
-        Some(hint) => ("hint", hint.to_owned()),
+    lines.extend(outage.chain(warnings).map(|(key, line)| match Hint::from_line(line) {
+        Some(Hint(hint)) => ("hint", hint.to_owned()),
         None => (key, line.to_owned()),
     }));
     let lines = lines.iter().map(|(key, line)| format!("{key:<10}{}\n", printable(line)));

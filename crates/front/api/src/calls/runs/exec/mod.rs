@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use model::Role;
+use model::{Hinted, Role};
 use node_services::{ExecStreams, Refused};
 use proto::api::exec_request::Kind;
 use proto::api::exec_server::Exec;
@@ -41,7 +41,7 @@ impl Service {
             // A task learns nothing about other runs, not even whether they exist.
             if model::Selector::parse(&id)?.run != model::RunSelector::Id(task.attempt.element.run)
             {
-                return Err(Refused::Forbidden(format!("`{id}` is not a member of the same gang")));
+                return Err(Refused::forbidden(format!("`{id}` is not a member of the same gang")));
             }
             let cause = caller.cause("", String::new())?;
             return self.handle_for(caller).execs().start(&id, command, Some(task), cause).await;
@@ -71,11 +71,14 @@ fn require_exec(caller: &Caller) -> Result<(), Refused> {
 
     if caller.person.is_some() {
         let hint = "ask an admin for a rule with `--allow-exec`";
-        return Err(Refused::Forbidden(format!("{} may not {what}\nhint: {hint}", caller.who())));
+        return Err(Refused::Forbidden(Hinted::new(
+            format!("{} may not {what}", caller.who()),
+            hint,
+        )));
     }
     let hint =
         "an admin can create a token with this permission: `windlass token create --allow-exec`";
-    Err(Refused::Forbidden(format!("this token may not {what}\nhint: {hint}")))
+    Err(Refused::Forbidden(Hinted::new(format!("this token may not {what}"), hint)))
 }
 
 #[tonic::async_trait]

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-use model::{Refused, Role};
+use model::{Hinted, Refused, Role};
 use node_services::ExecStreams;
 use proto::api::forward_response::Kind;
 use proto::api::{ForwardOpened, ForwardRequest, ForwardResponse, ForwardStart, forward_request};
@@ -55,9 +55,9 @@ impl Service {
         caller.require_run_of(&spec, "forward a port of another user's task")?;
         // Whoever may submit any command as that owner and user could reach the port anyway.
         if !caller.allow_exec && spec.owner != caller.owner {
-            return Err(Refused::Forbidden(format!(
-                "{} may not forward a port of another user's task\nhint: this requires `--allow-exec`",
-                caller.who()
+            return Err(Refused::Forbidden(Hinted::new(
+                format!("{} may not forward a port of another user's task", caller.who()),
+                "this requires `--allow-exec`",
             )));
         }
         if caller.token.is_some() {

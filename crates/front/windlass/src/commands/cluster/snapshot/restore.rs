@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use model::Hinted;
 use node::recovery::{FormerJournal, RequestedBy, Restore, Restored, restore};
 
 use super::summary::warn_of_missing_files;
@@ -63,10 +64,16 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     if let Some(FormerJournal::Open { settings, why }) = &restored.former_journal {
         let address = printable(&settings.address);
         let why = printable(why);
-        out::note(format!(
-            "warning: the former journal at `{address}` is still open ({why}): a control node that starts on it continues as the old cluster, and schedules run twice\nhint: unless that cluster should continue, run `{}`",
-            printable(&close_journal::command(&data_dir, settings))
-        ));
+        let note = Hinted::new(
+            format!(
+                "warning: the former journal at `{address}` is still open ({why}): a control node that starts on it continues as the old cluster, and schedules run twice"
+            ),
+            format!(
+                "unless that cluster should continue, run `{}`",
+                printable(&close_journal::command(&data_dir, settings))
+            ),
+        );
+        out::note(note.to_string());
     }
     warn_of_missing_files(&restored.snapshot);
     if !restored.has_secrets_key {
