@@ -45,6 +45,7 @@ pub mod subject;
 pub mod text;
 
 mod time_basis;
+mod verification;
 pub mod words;
 
 pub use cause::{Actor, Cause};
@@ -89,3 +90,4 @@ pub use subject::{Subject, SubjectKind};
 pub use tick::{TickOutcome, TickRecord, Trigger};
 pub use time_basis::TimeBasis;
 pub use usage::{Load, Oom, Usage};
+pub use verification::Verification;

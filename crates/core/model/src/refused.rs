@@ -3,14 +3,11 @@
 
 use std::time::Duration;
 
-use hint::Hinted;
+use hint::{Hint, Hinted};
 
 use crate::ids::RunId;
 use crate::job::Fault;
 use crate::selector::InvalidSelector;
-
-/// Why a node runs no command in an attempt that it has no process for.
-pub const NOT_STARTED: &str = "it has not started, or has ended";
 
 /// Why a request was refused. The request had no effect unless the variant says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,6 +36,18 @@ pub enum Refused {
     /// The current state does not allow it; the message says why and what to do.
     #[error("{0}")]
     Conflict(Hinted),
+    /// None of the selected elements is running.
+    #[error(
+        "nothing of `{id}` is running{hint}",
+        hint = Hint(format!("`windlass why {id}` says why"))
+    )]
+    NotRunning {
+        /// The id that selects them.
+        id: String,
+    },
+    /// The attempt is placed, but its node has no process for it. The request may be retried.
+    #[error("it has not started, or has ended")]
+    NoProcess,
     /// Too much work is queued.
     #[error("{why}; try again in {} s", retry_after.as_secs().max(1))]
     Overloaded {

@@ -12,6 +12,7 @@ mod count;
 pub mod foreign;
 pub mod frame;
 mod redacted;
+pub mod released_texts;
 
 use model::level;
 

@@ -24,7 +24,7 @@ For programs the trailer `grpc-status-details-bin` has a `google.rpc.Status` wit
 
 | detail | in | tells |
 | --- | --- | --- |
-| `google.rpc.ErrorInfo` | each refusal of a node | `domain` is `windlass`; `reason` is the last part of the type of REST's problem, such as `KEY_USED` or `TOO_OLD`; `metadata` has `run` of a used key, `oldest` of an index that is gone, and with `NOT_FOUND` what is `missing`: `run`, `element`, `job`, `version`, `schedule`, `node`, `token`, `secret` or `file` |
+| `google.rpc.ErrorInfo` | each refusal of a node | `domain` is `windlass`; `reason` is the last part of the type of REST's problem, such as `KEY_USED` or `TOO_OLD`; `metadata` has `run` of a used key, `oldest` of an index that is gone, `not_running` if a call needs a task that has not started or has ended, and with `NOT_FOUND` what is `missing`: `run`, `element`, `job`, `version`, `schedule`, `node`, `token`, `secret` or `file` |
 | `google.rpc.BadRequest` | `INVALID_ARGUMENT` for a job | one violation for each fault: field and what is wrong; those that do not fit into a header are omitted |
 | `google.rpc.RetryInfo` | `RESOURCE_EXHAUSTED`, `UNAVAILABLE` | when to try again |
 | `google.rpc.ResourceInfo` | `ALREADY_EXISTS` | the run that the key made |

@@ -36,6 +36,7 @@ use proto::api::pools_client::PoolsClient;
 use proto::api::processors_client::ProcessorsClient;
 use proto::api::sharing_client::SharingClient;
 use proto::api::windlass_client::WindlassClient;
+use proto::released_texts;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 use tonic_types::{FieldViolation, StatusExt};
@@ -301,6 +302,13 @@ pub fn faults(status: &Status) -> Vec<Fault> {
     let violations = status.get_details_bad_request().map(|details| details.field_violations);
     let fault = |one: FieldViolation| Fault { field: one.field, problem: one.description };
     violations.into_iter().flatten().map(fault).collect()
+}
+
+/// Whether a node has refused a call because the task has not started, or has ended.
+pub fn is_not_running(status: &Status) -> bool {
+    let info = status.get_details_error_info();
+    info.is_some_and(|info| info.metadata.contains_key("not_running"))
+        || released_texts::is_not_running(status.message())
 }
 
 /// What a node has not found, from the details of its status.

@@ -149,10 +149,10 @@ fn message_or_exit(error: &clap::Error) -> String {
 }
 
 /// Prints what `show` writes, and with `seconds` again and again.
-pub(crate) async fn iterate(
+pub(crate) async fn iterate<E: From<Failure>>(
     seconds: Option<u32>,
-    mut show: impl AsyncFnMut(&mut Lines) -> Result<(), Failure>,
-) -> Result<u8, Failure> {
+    mut show: impl AsyncFnMut(&mut Lines) -> Result<(), E>,
+) -> Result<u8, E> {
     loop {
         let mut lines = Lines::default();
         show(&mut lines).await?;

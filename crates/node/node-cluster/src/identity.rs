@@ -23,6 +23,7 @@ use peer::{
     Authority, CertificateDer, Clock, Credentials, Dialer, Identity as Certificate, JoinError,
     JoinInfo, Joined, NodeKey, Trust, call_back,
 };
+use proto::released_texts;
 use system::durable;
 use uuid::Uuid;
 
@@ -368,20 +369,15 @@ async fn request_join(
                 tries += 1;
                 tokio::time::sleep(JOIN_RETRY_INTERVAL).await;
             }
-            Err(JoinError::Refused { why, .. }) if is_temporary(&why) && tries < JOIN_TRIES => {
+            Err(JoinError::Refused { why, .. })
+                if released_texts::is_temporary_join_refusal(&why) && tries < JOIN_TRIES =>
+            {
                 tries += 1;
                 tokio::time::sleep(JOIN_RETRY_INTERVAL).await;
             }
             answer => return Ok(answer?),
         }
     }
-}
-
-/// Prefix of refusals that are temporary.
-pub(crate) const TEMPORARILY_UNAVAILABLE: &str = "not just now: ";
-
-fn is_temporary(why: &str) -> bool {
-    why.starts_with(TEMPORARILY_UNAVAILABLE)
 }
 
 impl NodeIdentity {

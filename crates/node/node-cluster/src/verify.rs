@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use model::{NodeId, Refused, level};
+use model::{NodeId, Refused, Verification, level};
 use proto::api::{VerifiedNode, VerifyClusterResponse};
 use proto::peer::{StateHash, request, response};
 use proto::record::{AdvanceTime, command::Kind};
@@ -151,26 +151,26 @@ fn compare(mut answers: Vec<(String, Told)>) -> VerifyClusterResponse {
 
 /// A node agrees if more than half of those with its version have its hash.
 fn verify_node(name: &str, told: &Told, hashes: &[&StateHash]) -> VerifiedNode {
-    let node = |result: &str, problem: &str| VerifiedNode {
+    let node = |result: Verification, problem: &str| VerifiedNode {
         name: name.to_owned(),
-        result: result.to_owned(),
+        result: result.to_string(),
         problem: problem.to_owned(),
         ..VerifiedNode::default()
     };
     let hash = match told {
         Told::Hash(hash) => hash,
-        Told::TooOld => return node("not_compared", "it has an older version"),
-        Told::Nothing(why) => return node("no_answer", why),
+        Told::TooOld => return node(Verification::NotCompared, "it has an older version"),
+        Told::Nothing(why) => return node(Verification::NoAnswer, why),
     };
 
     let same_version = hashes.iter().filter(|other| other.version == hash.version).count();
     let same_hash = hashes.iter().filter(|other| **other == hash).count();
     let result = if same_version == 1 {
-        "not_compared"
+        Verification::NotCompared
     } else if 2 * same_hash > same_version {
-        "agrees"
+        Verification::Agrees
     } else {
-        "differs"
+        Verification::Differs
     };
     VerifiedNode {
         hash: hex::encode(&hash.sha256),

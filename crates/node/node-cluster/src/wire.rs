@@ -136,8 +136,8 @@ pub(crate) fn refusal(refused: &Refused) -> Refusal {
             Refusal { missing: missing.name().to_owned(), ..simple(Code::NotFound) }
         }
         Refused::Forbidden(_) => simple(Code::Forbidden),
-        Refused::Conflict(_) => simple(Code::Conflict),
-        Refused::Unavailable(_) => simple(Code::Unavailable),
+        Refused::Conflict(_) | Refused::NotRunning { .. } => simple(Code::Conflict),
+        Refused::Unavailable(_) | Refused::NoProcess => simple(Code::Unavailable),
         Refused::OutcomeUnknown => simple(Code::OutcomeUnknown),
         Refused::Failed(_) => simple(Code::Failed),
         Refused::InvalidJob(_)

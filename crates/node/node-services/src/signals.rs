@@ -41,10 +41,7 @@ impl RunControl<'_> {
         };
 
         match self.commit_for_tasks(&resolved, "signal", command).await? {
-            0 => Err(Refused::Conflict(Hinted::new(
-                format!("nothing of `{id}` is running"),
-                format!("`windlass why {id}` says why"),
-            ))),
+            0 => Err(Refused::NotRunning { id: id.to_owned() }),
             count => Ok((resolved.run, count)),
         }
     }

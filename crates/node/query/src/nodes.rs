@@ -118,3 +118,14 @@ pub(crate) fn describe_drain(because: &Cause) -> String {
     let colon = if reason.is_empty() { "" } else { ": " };
     format!("drained by {actor}{colon}{reason}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_clients_depend_on_the_text_of_a_drain() {
+        let because = Cause::new(model::Actor::Drain, "new kernel".to_owned());
+        assert_eq!(describe_drain(&because), format!("drained by {}: new kernel", because.actor));
+    }
+}

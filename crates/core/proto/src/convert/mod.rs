@@ -5,6 +5,7 @@ mod cgroup;
 mod checkpoint;
 mod container;
 mod definition;
+mod exec;
 mod files;
 mod graph;
 mod job_bytes;

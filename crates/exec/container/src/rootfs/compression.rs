@@ -15,6 +15,8 @@ use super::init::PATH;
 /// The unit of a tar file.
 pub(super) const BLOCK_BYTES: usize = 512;
 const BUFFER_BYTES: usize = 256 << 10;
+/// The word by which the error for a wrong checksum is recognized.
+const CHECKSUM: &str = "checksum";
 /// How a file begins, and the program that reads it.
 const PROGRAMS: [(&[u8], &str); 6] = [
     (b"\xfd7zXZ\0", "xz"),
@@ -77,8 +79,9 @@ impl Source {
         unpack(&mut content)?;
 
         // The checksum comes last. Behind it some programs add zeros, which are no error.
+        // `flate2` gives both errors the same kind, so only the text tells them apart.
         if let Err(error) = io::copy(&mut content, &mut io::sink())
-            && error.to_string().contains("checksum")
+            && error.to_string().contains(CHECKSUM)
         {
             return Err(error);
         }
@@ -132,7 +135,7 @@ impl Read for Zstd {
             if let Some(checksum) = frame.get_checksum_from_data()
                 && Some(checksum) != frame.get_calculated_checksum()
             {
-                return Err(io::Error::other("it is damaged: its checksum is wrong"));
+                return Err(io::Error::other(format!("it is damaged: its {CHECKSUM} is wrong")));
             }
             if file.fill_buf()?.is_empty() {
                 return Ok(0);

@@ -95,7 +95,7 @@ pub(crate) fn read_frame<M: prost::Message + Default>(daemon: &mut File) -> io::
 }
 
 pub(crate) fn send(mut daemon: impl Write, kind: Kind) -> io::Result<()> {
-    daemon.write_all(&frame::encode(&ExecOutput { kind: Some(kind) }))?;
+    daemon.write_all(&frame::encode(&ExecOutput::from(kind)))?;
     daemon.flush()
 }
 

@@ -181,11 +181,13 @@ pub(crate) fn attempt(status: query::AttemptStatus) -> api::AttemptStatus {
 }
 
 pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
+    let degraded = node.connection.as_ref().map(|connection| connection.degraded.clone());
     api::NodeStatus {
         id: node.id.to_string(),
         name: node.name,
         state: node.state.to_string(),
         reason: node.reason,
+        degraded_reason: Some(degraded.unwrap_or_default()),
         capacity: Some(proto::resources(node.capacity, &node.counted)),
         reserved: Some(proto::resources(node.reserved, &node.counted_in_use)),
         running: node.running,

@@ -31,6 +31,9 @@ pub(crate) fn status(
         Refused::NotFound(missing, _) => {
             metadata.insert("missing".to_owned(), missing.name().to_owned());
         }
+        Refused::NotRunning { .. } | Refused::NoProcess => {
+            metadata.insert("not_running".to_owned(), "true".to_owned());
+        }
         Refused::KeyUsed { run } => {
             metadata.insert("run".to_owned(), run.to_string());
             let what = "the idempotency key made it";
@@ -114,5 +117,17 @@ mod tests {
         }
         let long = refusal::status(&Refused::not_found(model::Missing::Run, "ä".repeat(9_000)));
         assert!(long.details().len() * 4 / 3 + long.message().len() * 3 < 16_000);
+    }
+
+    #[test]
+    fn a_task_that_is_not_running_has_a_detail() {
+        for (refused, code) in [
+            (Refused::NotRunning { id: "7".into() }, Code::FailedPrecondition),
+            (Refused::NoProcess, Code::Unavailable),
+        ] {
+            let status = refusal::status(&refused);
+            assert_eq!(status.code(), code);
+            assert_eq!(status.get_details_error_info().unwrap().metadata["not_running"], "true");
+        }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) fn kind(refused: &Refused) -> Kind {
         Refused::Invalid(_) => {
             (Code::InvalidArgument, Http::UNPROCESSABLE_ENTITY, "unfit", "the request is not valid")
         }
-        Refused::Conflict(_) => {
+        Refused::Conflict(_) | Refused::NotRunning { .. } => {
             (Code::FailedPrecondition, Http::CONFLICT, "in-the-way", "there is a conflict")
         }
         Refused::Forbidden(_) => {
@@ -74,7 +74,7 @@ pub(crate) fn kind(refused: &Refused) -> Kind {
         Refused::TooOld { .. } => {
             (Code::OutOfRange, Http::GONE, "too-old", "that history is no longer stored")
         }
-        Refused::Unavailable(_) => (
+        Refused::Unavailable(_) | Refused::NoProcess => (
             Code::Unavailable,
             Http::SERVICE_UNAVAILABLE,
             "unavailable",
@@ -128,7 +128,7 @@ pub(crate) fn retry_after_s(refused: &Refused) -> Option<u32> {
         Refused::Overloaded { retry_after, .. } | Refused::NoSpace { retry_after, .. } => {
             Some(retry_after.as_millis().div_ceil(1000).clamp(1, 3600) as u32)
         }
-        Refused::Unavailable(_) | Refused::OutcomeUnknown => Some(1),
+        Refused::Unavailable(_) | Refused::NoProcess | Refused::OutcomeUnknown => Some(1),
         _ => None,
     }
 }

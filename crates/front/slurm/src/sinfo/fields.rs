@@ -2,6 +2,7 @@
 
 use model::NodeState;
 use proto::api::NodeStatus;
+use proto::released_texts;
 
 use crate::forms::amounts;
 use crate::forms::columns::Fields;
@@ -88,11 +89,7 @@ pub(crate) fn of_node(node: &NodeStatus, letter: char) -> Option<String> {
         't' => state(node)[0].to_owned(),
         'T' => state(node)[1].to_owned(),
         'E' if node.reason.is_empty() => "none".to_owned(),
-        'E' => {
-            let of_drain =
-                node.reason.strip_prefix("drained by ").and_then(|rest| rest.split_once(": "));
-            one_line(of_drain.map_or(&node.reason, |(_, reason)| reason))
-        }
+        'E' => one_line(&reason(node)),
         'c' | 'X' => cpus(node)[1].to_string(),
         'z' => format!("{}:1:1", cpus(node)[1]),
         'O' => load(&|load| format!("{:.2}", load.busy_cpu_milli as f64 / 1e3)),
@@ -106,6 +103,20 @@ pub(crate) fn of_node(node: &NodeStatus, letter: char) -> Option<String> {
         'v' => node.version.clone(),
         other => same_for_all(other).to_owned(),
     })
+}
+
+/// Why a node is drained or degraded. Who has drained it is shown only if they gave no reason.
+fn reason(node: &NodeStatus) -> String {
+    let Some(degraded) = &node.degraded_reason else {
+        return released_texts::reason_without_actor(node).to_owned();
+    };
+
+    let because = node.drain.as_ref().and_then(|drain| drain.because.as_ref());
+    match because.map_or("", |because| &because.reason) {
+        "" => node.reason.clone(),
+        drained if degraded.is_empty() => drained.to_owned(),
+        drained => format!("{drained}; {degraded}"),
+    }
 }
 
 fn same_for_all(letter: char) -> &'static str {

@@ -93,11 +93,25 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     let mut client = context.connect().await?;
     let once = async |lines: &mut Lines| show(&mut client, &context, &flags, &pieces, lines).await;
     match iterate(flags.iterate, once).await {
-        Err(failure) if failure.message == UNKNOWN_JOB => {
+        Ok(code) => Ok(code),
+        Err(ShowError::UnknownJob) => {
             eprintln!("{UNKNOWN_JOB}");
             Ok(1)
         }
-        shown => shown,
+        Err(ShowError::Failed(failure)) => Err(failure),
+    }
+}
+
+/// Why the queue was not shown.
+enum ShowError {
+    /// The only job that was asked for does not exist.
+    UnknownJob,
+    Failed(Failure),
+}
+
+impl From<Failure> for ShowError {
+    fn from(failure: Failure) -> ShowError {
+        ShowError::Failed(failure)
     }
 }
 
@@ -107,7 +121,7 @@ async fn show(
     flags: &Flags,
     pieces: &[Piece],
     lines: &mut Lines,
-) -> Result<(), Failure> {
+) -> Result<(), ShowError> {
     let unfinished = [PENDING, RUNNING, COMPLETING];
     let mut filter = Filter::new(
         &flags.states,
@@ -156,7 +170,7 @@ async fn show(
     let mut jobs = rows::stream(client, request, lines, write_ended).await?;
     // Clients take this failure for the end of a job that has left no other trace.
     if is_only_id && !is_known.get() {
-        return Err(Failure::new(UNKNOWN_JOB));
+        return Err(ShowError::UnknownJob);
     }
 
     // Only these fields tell the waiting elements of an array apart.
@@ -168,7 +182,7 @@ async fn show(
     let mut found: Vec<_> = rows::rows(&jobs).filter(|row| filter.allows(row)).collect();
     found.sort_by_cached_key(|row| unfinished.iter().position(|state| *state == row.state()));
     FIELDS.sort(&mut found, keys, |row, letter| value(*row, letter, now_ms, &context.zone))?;
-    write_rows(lines, found, flags.array, write)
+    Ok(write_rows(lines, found, flags.array, write)?)
 }
 
 fn write_heading(text: &mut String, flags: &Flags, pieces: &[Piece], date: String) {

@@ -13,6 +13,7 @@ use client::Client;
 use proto::api::{ExecRequest, ExecStart, exec_request};
 use proto::frame::{self, Decoder};
 use proto::job::{ExecCommand, ExecInput, exec_input, exec_output};
+use proto::released_texts;
 use proto::step::{FromStep, Order, ToStep, to_step};
 use tokio::sync::mpsc::{Sender, UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -156,10 +157,12 @@ async fn exec(
             output = outputs.message() => output,
         };
 
-        match output.ok().flatten().and_then(|output| output.kind) {
+        let output = output.ok().flatten().unwrap_or_default();
+        let has_no_process = released_texts::has_no_process(&output);
+        match output.kind {
             Some(exec_output::Kind::Stdout(bytes)) => decoder.push(&bytes),
             Some(exec_output::Kind::Stderr(bytes)) => _ = io::stderr().write_all(&bytes),
-            Some(exec_output::Kind::Error(why)) if why == model::refused::NOT_STARTED => {
+            Some(exec_output::Kind::Error(why)) if has_no_process => {
                 return End::NotStarted(why);
             }
             Some(exec_output::Kind::Error(why)) => return End::Over(why),

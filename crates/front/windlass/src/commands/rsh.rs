@@ -7,7 +7,8 @@ use backoff::Backoff;
 use client::{Client, Target};
 use model::Gang;
 use proto::api::{ExecRequest, ExecStart, exec_request};
-use proto::job::{ExecCommand, exec_output::Kind};
+use proto::job::ExecCommand;
+use proto::released_texts;
 use tonic::Code;
 
 use super::exec;
@@ -74,9 +75,8 @@ async fn has_yet_to_start(client: &Client, id: &str) -> bool {
     let request = ExecRequest { kind: Some(exec_request::Kind::Start(start)) };
     match client.exec().exec(tokio_stream::once(request)).await {
         Ok(outputs) => {
-            let first =
-                outputs.into_inner().message().await.ok().flatten().and_then(|output| output.kind);
-            matches!(first, Some(Kind::Error(why)) if why == model::refused::NOT_STARTED)
+            let first = outputs.into_inner().message().await.ok().flatten();
+            first.is_some_and(|output| released_texts::has_no_process(&output))
         }
         Err(status) => status.code() == Code::Unavailable,
     }

@@ -6,6 +6,7 @@ use proto::api::{
     CreateTokenRequest, CreateTokenResponse, ListTokensRequest, RevokeTokenRequest,
     RotateTokenRequest, Token,
 };
+use proto::released_texts;
 
 use crate::failure::Failure;
 use crate::show::table::{Align, Table};
@@ -165,7 +166,9 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
     let made = made.map_err(|status| client.failure("create a token", &status))?.into_inner();
     match made.warning.as_str() {
         "" => {}
-        warning if !warning.contains("as root") => out::note(format!("warning: {warning}")),
+        warning if !released_texts::warns_of_root(&made) => {
+            out::note(format!("warning: {warning}"))
+        }
         warning => {
             out::note(Hinted::new(format!("WARNING: {warning}"), root_hint(&made)).to_string())
         }

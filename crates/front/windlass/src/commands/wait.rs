@@ -5,6 +5,7 @@ use client::{Client, Target};
 use json::{EndedOf, Ends};
 use model::Selector;
 use proto::api::{ListRunsRequest, RunEnd, WaitEvent, WaitRequest, wait_event::Kind};
+use proto::released_texts;
 use tonic::{Code, Status};
 
 use crate::commands::queue_reporter::QueueReporter;
@@ -75,7 +76,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 /// The summary is that of the first failure, which would hide that other elements have run.
 fn others(id: &str, end: &RunEnd) -> String {
     let counts = end.run.as_ref().map_or(&[][..], |run| &run.counts);
-    if id.contains('/') || counts.len() < 2 || !end.summary.ends_with("before it started") {
+    if id.contains('/') || counts.len() < 2 || !released_texts::ended_before_start(end) {
         return String::new();
     }
     let counts = Vec::from_iter(counts.iter().map(|of| format!("{} {}", of.count, of.state)));

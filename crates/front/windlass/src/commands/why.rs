@@ -4,6 +4,7 @@ use client::{Client, Target};
 use model::job::alerts::AlertState;
 use model::{Actor, Counted, ReasonCode, Resources, TaskState};
 use proto::api::{AttemptStatus, Holder, ListAlertsRequest, Reason, Usual, Why, WhyRequest};
+use proto::released_texts;
 
 use crate::failure::Failure;
 use crate::show::table::{printable, screen_width, truncate};
@@ -200,10 +201,8 @@ fn together(behind: &[&Why], others: &[&Why]) -> Why {
         names.join(", ") + more
     };
     let reasons = || behind.iter().flat_map(|why| &why.reasons);
-    let is_cause = |other: &&&Why| {
-        let name = format!("`{}`", other.task);
-        reasons().any(|reason| reason.text.contains(&name))
-    };
+    let is_cause =
+        |other: &&&Why| reasons().any(|reason| released_texts::names_task(reason, &other.task));
     let causes = match listed(&mut others.iter().filter(is_cause)) {
         causes if causes.is_empty() => "a task before them".to_owned(),
         causes => causes,

@@ -12,11 +12,12 @@ use peer::{Identity, JoinToken, call_back, journal_number};
 use proto::peer::Joined;
 use proto::record::command::Kind;
 use proto::record::{self};
+use proto::released_texts::TEMPORARILY_UNAVAILABLE;
 use query::View;
 use state_machine::Answer;
 
 use crate::commit::{Committer, unexpected};
-use crate::identity::{NodeIdentity, TEMPORARILY_UNAVAILABLE};
+use crate::identity::NodeIdentity;
 use crate::peer_listener::PeerListener;
 use crate::read::StateReader;
 use crate::store::{JournalStore, check_newcomer};

@@ -152,10 +152,7 @@ impl Execs<'_> {
 }
 
 fn not_running(id: &str) -> Refused {
-    Refused::Conflict(Hinted::new(
-        format!("nothing of `{id}` is running"),
-        format!("`windlass why {id}` says why"),
-    ))
+    Refused::NotRunning { id: id.to_owned() }
 }
 
 fn check(command: &ExecCommand) -> Result<(), Refused> {

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use model::refused::NOT_STARTED;
 use model::{Attempt, Cause, Refused, level};
 use node_cluster::session::tickets::ExecStreams;
 use proto::api::ForwardOpened;
 use proto::job::exec_output::Kind;
+use proto::released_texts;
 use proto::session::{OpenExec, OpenPort};
 use state_machine::Action;
 use tokio::sync::Mutex;
@@ -37,10 +37,12 @@ impl Execs<'_> {
             OpenExec { attempt: Some(attempt.into()), port: Some(port), ..OpenExec::default() };
 
         let mut streams = self.open(node, &name, open).await?;
-        let port = match streams.output.recv().await.and_then(|first| first.kind) {
+        let first = streams.output.recv().await.unwrap_or_default();
+        let has_no_process = released_texts::has_no_process(&first);
+        let port = match first.kind {
             Some(Kind::Opened(port)) => port,
-            Some(Kind::Error(why)) if why != NOT_STARTED => return Err(Refused::conflict(why)),
-            Some(_) => return Err(Refused::unavailable(NOT_STARTED)),
+            Some(Kind::Error(why)) if !has_no_process => return Err(Refused::conflict(why)),
+            Some(_) => return Err(Refused::NoProcess),
             None => return Err(Refused::unavailable(format!("node {name} does not answer"))),
         };
 

@@ -1,11 +1,11 @@
 //! Attaches a call to the terminal of the task that it has submitted, as soon as that has started.
 
 use backoff::Backoff;
-use model::refused::NOT_STARTED;
 use model::{Attempt, Element, Refused, RunId};
 use node_cluster::session::tickets::ExecStreams;
 use proto::job::ExecCommand;
 use proto::job::exec_output::Kind;
+use proto::released_texts;
 use proto::session::OpenExec;
 
 use super::Execs;
@@ -49,9 +49,11 @@ impl Execs<'_> {
 
             // A node that does not answer comes back, or loses the attempt.
             if let Ok(mut streams) = self.open(node, &name, open).await {
-                match streams.output.recv().await.and_then(|first| first.kind) {
+                let first = streams.output.recv().await.unwrap_or_default();
+                let has_no_process = released_texts::has_no_process(&first);
+                match first.kind {
                     Some(Kind::Opened(_)) => return Ok(Some((name, streams))),
-                    Some(Kind::Error(why)) if why != NOT_STARTED => {
+                    Some(Kind::Error(why)) if !has_no_process => {
                         return Err(Refused::conflict(why));
                     }
                     _ => {}

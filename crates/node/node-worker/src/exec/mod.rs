@@ -17,7 +17,7 @@ use std::io;
 use std::sync::Arc;
 
 use futures::StreamExt;
-use model::NodeId;
+use model::{NodeId, Refused};
 use peer::Dialer;
 use proto::job::ExecOutput;
 use proto::job::exec_output::Kind;
@@ -83,8 +83,7 @@ impl LocalExecs {
             let Some(ends) = way.connect(&open).await else { return };
             let output = ends.1.clone();
             if let Err(error) = serve(attempt, open, permit, ends).await {
-                let _ =
-                    output.send(ExecOutput { kind: Some(Kind::Error(error.to_string())) }).await;
+                let _ = output.send(error_output(&error)).await;
             }
         });
     }
@@ -99,7 +98,7 @@ async fn serve(
     ends: Ends,
 ) -> io::Result<()> {
     if attempt.pid == 0 {
-        return Err(io::Error::other(model::refused::NOT_STARTED));
+        return Err(io::Error::other(Refused::NoProcess));
     }
 
     if open.attaches {
@@ -121,6 +120,15 @@ async fn serve(
     process::run(ExecOrder { attempt: Some(attempt), command: open.command }, ends).await
 }
 
+/// The last message of a command that could not be run.
+fn error_output(error: &io::Error) -> ExecOutput {
+    let refused = error.get_ref().and_then(|inner| inner.downcast_ref::<Refused>());
+    ExecOutput {
+        kind: Some(Kind::Error(error.to_string())),
+        has_no_process: refused == Some(&Refused::NoProcess),
+    }
+}
+
 impl Way {
     async fn connect(self, open: &OpenExec) -> Option<Ends> {
         let via = NodeId::from_bytes(&open.via)?;
@@ -129,7 +137,7 @@ impl Way {
         }
         let (to_command, input) = mpsc::channel(1);
         let (output, from_command) = mpsc::channel(1);
-        output.try_send(ExecOutput { kind: Some(Kind::Ticket(open.ticket.clone())) }).ok()?;
+        output.try_send(Kind::Ticket(open.ticket.clone()).into()).ok()?;
         let called = self.dialer.exec(via, ReceiverStream::new(from_command)).await;
         let mut inputs = called
             .inspect_err(

@@ -24,7 +24,7 @@ pub(super) async fn forward(attempt: Description, wanted: OpenPort, ends: Ends) 
         ))
     })?;
     let send =
-        async |kind| output.send(ExecOutput { kind: Some(kind) }).await.map_err(io::Error::other);
+        async |kind: Kind| output.send(ExecOutput::from(kind)).await.map_err(io::Error::other);
     if wanted.is_probe {
         return send(Kind::Opened(number)).await;
     }

@@ -10,6 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use backoff::Backoff;
+use model::Refused;
 use node_cluster::session::tickets::Ends;
 use proto::frame::{self, Decoder};
 use proto::job::{ExecCommand, ExecOutput};
@@ -55,7 +56,7 @@ pub(super) async fn attach(
             Err(_) if Path::new(&format!("/proc/{}", attempt.pid)).exists() => {
                 tokio::time::sleep(pauses.failed()).await
             }
-            Err(_) => return Err(io::Error::other(model::refused::NOT_STARTED)),
+            Err(_) => return Err(io::Error::other(Refused::NoProcess)),
         }
     }
     Err(io::Error::other("it does not wait for a terminal: another client is already attached"))

@@ -23,6 +23,8 @@ const WHITEOUT: &[u8] = b".wh.";
 /// After that, this hides all that lower layers have in the directory.
 const OPAQUE: &[u8] = b".wh..opq";
 const MESSAGE_CHARS_MAX: usize = 500;
+/// The exit code by which the unpacking process reports a full disk.
+const EXIT_DISK_FULL: u8 = 3;
 
 /// Unpacks tar files over each other into an empty directory.
 pub(super) fn layers(paths: &[PathBuf], has_whiteouts: bool, target: &Path) -> io::Result<()> {
@@ -38,17 +40,20 @@ pub(super) fn layers(paths: &[PathBuf], has_whiteouts: bool, target: &Path) -> i
                 source.read(|content| layer.unpack(content))
             })
         });
-        unpacked.map_or_else(
-            |error| write!(report, "{}", with_sources(&error)).map_or(2, |()| 1),
-            |()| 0,
-        )
+        match unpacked {
+            Ok(()) => 0,
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => EXIT_DISK_FULL,
+            Err(error) => write!(report, "{}", with_sources(&error)).map_or(2, |()| 1),
+        }
     })?;
     let mut message = String::new();
     errors.read_to_string(&mut message)?;
     match fork::wait(child) {
         Some((_, Ending::Exited { code: 0 })) => Ok(()),
+        Some((_, Ending::Exited { code })) if code == i32::from(EXIT_DISK_FULL) => {
+            Err(io::Error::from_raw_os_error(libc::ENOSPC))
+        }
         _ if message.is_empty() => Err(io::Error::other("it was killed while it was unpacked")),
-        _ if message.contains("(os error 28)") => Err(io::Error::from_raw_os_error(libc::ENOSPC)),
         _ => Err(io::Error::other(message)),
     }
 }

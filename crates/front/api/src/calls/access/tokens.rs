@@ -45,16 +45,22 @@ impl Service {
         let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms, narrowing };
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
 
+        let warns_of_root = token.jobs.is_empty() && runs_as_root(role, &token.run_as);
         let warning = if !token.jobs.is_empty() {
             self.missing_jobs(&token.jobs)
-        } else if runs_as_root(role, &token.run_as) {
+        } else if warns_of_root {
             Some(ROOT_WARNING.to_owned())
         } else if role < Role::Submitter {
             allow_exec.then(|| "`exec` also requires the role submitter".to_owned())
         } else {
             self.handle.access().admitted_among(&token.run_as).await
         };
-        Ok(CreateTokenResponse { text, token: Some(token), warning: warning.unwrap_or_default() })
+        Ok(CreateTokenResponse {
+            text,
+            token: Some(token),
+            warning: warning.unwrap_or_default(),
+            warns_of_root,
+        })
     }
 
     /// A warning if one of these jobs is not registered.
@@ -85,7 +91,12 @@ impl Service {
         } else {
             ""
         };
-        Ok(CreateTokenResponse { text, token: Some(token), warning: warning.to_owned() })
+        Ok(CreateTokenResponse {
+            text,
+            token: Some(token),
+            warning: warning.to_owned(),
+            warns_of_root: false,
+        })
     }
 
     pub(crate) async fn list_tokens(&self, caller: &Caller) -> Result<ListTokensResponse, Refused> {
@@ -193,5 +204,10 @@ mod tests {
         assert_eq!([Role::Submitter, Role::Admin].map(|role| of(role, &[])), [own, own]);
         assert!(!of(Role::Viewer, &[]) && !of(Role::Submitter, &["bob", "eve"]));
         assert!(of(Role::Submitter, &["bob", "root"]));
+    }
+
+    #[test]
+    fn released_clients_depend_on_the_words_of_the_root_warning() {
+        assert!(ROOT_WARNING.contains("as root"));
     }
 }

@@ -9,13 +9,14 @@ use http::header::CONTENT_TYPE;
 use model::Missing;
 use node_services::{LogsRequest, Refused};
 use proto::api::{CancelRequest, ListRunsRequest, SetPriorityRequest};
+use proto::released_texts::SET_GOOD;
 use serde::{Deserialize, Serialize};
 
 use super::super::query::limit;
 use super::super::request::{self, Id, Params};
 use super::super::state::Rest;
 use super::new::parse;
-use super::status::{self, JobStatus, SET_GOOD};
+use super::status::{self, JobStatus};
 use crate::auth::caller::Caller;
 use crate::reply::problem::Problem;
 

@@ -4,6 +4,7 @@ use driver_http::{State, Status, Verdict};
 use model::{Ending, JobSpec, Keep, Outcome, Retention, Role, Runner, TaskSpec, TaskState};
 use node_services::Refused;
 use node_services::query::RunDetail;
+use proto::released_texts::SET_GOOD;
 use serde::Serialize;
 
 use crate::auth::caller::Caller;
@@ -11,8 +12,6 @@ use crate::calls::Service;
 
 /// The name and the idempotency key of a run are this and its `request_id`.
 const PREFIX: &str = "request-";
-/// The reason for which a run is canceled when its status is set to `good`.
-pub(super) const SET_GOOD: &str = "its status was set to good";
 
 /// The status of a job, with what only Windlass adds.
 #[derive(Serialize)]

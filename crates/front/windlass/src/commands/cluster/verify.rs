@@ -1,6 +1,7 @@
 //! `windlass cluster verify`: compares the states of the control nodes.
 
 use client::{Client, Target};
+use model::Verification;
 use proto::api::{VerifyClusterRequest, VerifyClusterResponse};
 
 use crate::failure::Failure;
@@ -38,7 +39,7 @@ fn page(answer: &VerifyClusterResponse) -> String {
     for node in &answer.nodes {
         let result = match node.problem.as_str() {
             "" if answer.nodes.len() == 1 => "not compared: it is the only one".to_owned(),
-            "" if node.result == "not_compared" => {
+            "" if node.result == Verification::NotCompared => {
                 "not compared: no other has its version".to_owned()
             }
             "" => node.result.clone(),
@@ -55,12 +56,12 @@ fn page(answer: &VerifyClusterResponse) -> String {
 }
 
 fn failure(answer: &VerifyClusterResponse) -> Option<Failure> {
-    let with = |result: &str| {
+    let with = |result: Verification| {
         let nodes = answer.nodes.iter().filter(|node| node.result == result);
         nodes.map(|node| printable(&node.name)).collect::<Vec<_>>().join(", ")
     };
     let replace = "drain it, stop it, `windlass node rm` it, move its data directory away and let it join again";
-    match (with("differs"), with("agrees"), with("no_answer")) {
+    match (with(Verification::Differs), with(Verification::Agrees), with(Verification::NoAnswer)) {
         (differ, _, silent) if differ.is_empty() && silent.is_empty() => None,
         (differ, _, silent) if differ.is_empty() => Some(
             Failure::new(format!("the state of {silent} is not known"))

@@ -14,7 +14,6 @@ use model::TaskState;
 use proto::api::{ForwardOpened, ForwardStart, GetRunRequest};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tonic::Status;
 
 use crate::commands::queue_reporter::QueueReporter;
 use crate::failure::Failure;
@@ -127,16 +126,12 @@ async fn open_first(client: &mut Client, start: &ForwardStart) -> Result<Connect
         let was_waiting = is_waiting(client, &start.id).await;
         match Connection::open(client, start.clone()).await {
             Ok(connection) => return Ok(connection),
-            Err(status) if was_waiting && is_early(&status) => {
+            Err(status) if was_waiting && client::is_not_running(&status) => {
                 tokio::time::sleep(START_INTERVAL).await
             }
             Err(status) => retry.wait(client, &what, &status).await?,
         }
     }
-}
-
-fn is_early(status: &Status) -> bool {
-    status.message().starts_with("nothing of") || status.message() == model::refused::NOT_STARTED
 }
 
 async fn is_waiting(client: &mut Client, id: &str) -> bool {
