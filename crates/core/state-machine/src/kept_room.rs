@@ -10,7 +10,7 @@ use crate::state::State;
 impl State {
     /// Finds a task with at least this priority whose reservation on `node` would lose room if `count` elements
     /// moved there. They are never backfilled, since that would need an estimate of their run time.
-    pub fn room_is_kept_for(
+    pub fn task_with_conflicting_reservation(
         &self,
         node: &Node,
         priority: u32,

@@ -143,7 +143,9 @@ fn check_room(view: &View, id: NodeId, run: &Run, elements: &Elements) -> Result
                 "move fewer, as `ID[FIRST-LAST]`",
             )));
         }
-        if let Some((other, _)) = view.state.room_is_kept_for(node, spec.priority, &demand, count) {
+        if let Some((other, _)) =
+            view.state.task_with_conflicting_reservation(node, spec.priority, &demand, count)
+        {
             return Err(refuse(Hinted::new(
                 format!("keeps its room for run {other}"),
                 "without `--to`, it waits in the queue for any node",

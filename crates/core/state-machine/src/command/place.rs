@@ -93,7 +93,7 @@ fn conflicting_reservation(
     let requirements = spec.requirements();
     let demand = Demand::new(&run.spec, spec, requirements.as_deref()).raised(spec, raised);
     state
-        .room_is_kept_for(state.node(node)?, spec.priority, &demand, 1)
+        .task_with_conflicting_reservation(state.node(node)?, spec.priority, &demand, 1)
         .filter(|other| *other != (id, task))
 }
 
