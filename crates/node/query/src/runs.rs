@@ -36,9 +36,17 @@ pub fn detail(
     };
     let mut summary = summary(view, resolved);
     crate::occasion::add_to(view, history, [&mut summary]);
+
+    // Programs read the start time as a date, also if it was given as a delay.
+    let mut spec = resolved.spec.clone();
+    if spec.graph.start_delay_ms > 0 {
+        let graph = &mut std::sync::Arc::make_mut(&mut spec).graph;
+        graph.not_before_ms = graph.earliest_start_ms(summary.submitted_ms);
+    }
+
     RunDetail {
         summary,
-        spec: resolved.spec.clone(),
+        spec,
         counts: counts(view, resolved),
         canceled,
         elements: selected.elements,

@@ -19,6 +19,7 @@ fn a_run_waits_for_its_time_through_a_crash() {
     done(line(&node, "cancel 1"));
     done(line(&node, "rerun 1"));
     done(line(&node, "wait 3"));
+    done(line(&node, "run -d --not-before 9999d -- true"));
 }
 
 #[test]
@@ -32,7 +33,10 @@ fn relative_start_reaches_the_cluster_as_a_delay() {
 
         let status = line(&node, &format!("status {run} --json")).json();
         assert_eq!(status["job"]["start_delay_ms"], 7_200_000, "{status}");
-        assert!(status["job"]["not_before"].is_null(), "{status}");
+        let [submitted_ms, not_before_ms] =
+            [&status["run"]["submitted_at"], &status["job"]["not_before"]]
+                .map(|time| model::instant::parse_ms(&time.as_str().unwrap()[..19]).unwrap());
+        assert_eq!(not_before_ms, submitted_ms + 7_200_000, "{status}");
     }
 
     done(line(&node, "cancel 1"));

@@ -55,7 +55,8 @@ pub(super) fn not_before(text: &str) -> Result<StartTime, &'static str> {
 
     match model::text::parse_duration_ms(text) {
         Ok(delay_ms) if delay_ms <= DURATION_MS_MAX => Ok(StartTime::after(delay_ms)),
-        Ok(_) => Err("a delay is at most ten years; write a date instead"),
+        // A job cannot have a longer delay, but it can have any date.
+        Ok(delay_ms) => Ok(StartTime::at(system::now_ms().saturating_add(delay_ms))),
         Err(_) => Err(
             "write a time such as `2026-12-24T18:00` or `2026-12-24T18:00+01:00`, or a duration such as `2h`",
         ),
