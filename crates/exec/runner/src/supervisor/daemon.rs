@@ -82,6 +82,11 @@ impl Daemon {
         Some((messages, result))
     }
 
+    /// The number of the current connection, if there is one.
+    pub(super) fn generation(&self) -> Option<u32> {
+        self.connection.as_ref().map(|connection| connection.generation)
+    }
+
     /// Queues a message. Without a daemon that has sent its greeting it is dropped: the answer to
     /// the next greeting covers it.
     pub(super) fn send(&mut self, event: Event) {

@@ -91,3 +91,24 @@ fn tasks_go_on_with_a_later_deadline_or_without_a_lease() {
     wait_until("the end of the second would begin", || boot_ms() >= second_ms - 5_000);
     assert!(is_alive(pid), "it was taken back");
 }
+
+#[test]
+fn renewals_that_arrive_while_the_supervisor_is_frozen_count() {
+    let mut node = Node::with(None, 3000);
+    node.started(&task(&["sleep", "1000"]), 1);
+    let supervisor = supervisor_pid(&node);
+    lease(&mut node, 600_000);
+
+    testkit::processes::signal(supervisor.into(), testkit::Signal::STOP);
+    let stat = format!("/proc/{supervisor}/stat");
+    wait_until("it is frozen", || std::fs::read_to_string(&stat).unwrap().contains(") T "));
+    let expired = Lease { lease_ms: 600_000, deadline_ms: boot_ms(), term: 3 };
+    let current = Lease { deadline_ms: boot_ms() + 600_001, ..expired };
+    node.send(Request::Lease(expired));
+    node.send(Request::Lease(current));
+
+    testkit::processes::signal(supervisor.into(), testkit::Signal::CONT);
+    node.receive_until("the echo", |node| node.received.contains(&Event::Lease(current)));
+    node.stop(1, StopCause::Cancel);
+    assert_eq!(node.end(1).stopped, Some(StopCause::Cancel));
+}

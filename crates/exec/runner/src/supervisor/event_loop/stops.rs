@@ -6,7 +6,7 @@ use proto::supervisor::{Lease, from_supervisor::Kind as Event};
 use super::EventLoop;
 use crate::supervisor::held::State;
 use crate::supervisor::host_state::{Order, SIGNAL_DELAY_US};
-use crate::supervisor::{clock, log};
+use crate::supervisor::log;
 
 impl EventLoop {
     pub(super) fn stop_attempt(&mut self, attempt: Attempt, cause: StopCause) {
@@ -62,19 +62,27 @@ impl EventLoop {
         }
     }
 
-    /// Replaces the lease, and confirms that to the daemon.
+    /// Replaces the lease, and confirms that to the daemon. A lease that is over already is not
+    /// enforced here, since the next message may renew it, but before anything starts.
     pub(super) fn set_lease(&mut self, lease: Lease) {
         if self.lease.is_ending() {
             log::line(format_args!("contact with a leader is restored"));
         }
         self.lease.renew(lease);
-        // A daemon that was paused may send a lease that is over already.
-        self.enforce_lease(clock::boot_us());
         self.daemon.send(Event::Lease(lease));
     }
 
     /// Ends or kills tasks when the lease calls for it.
     pub(super) fn enforce_lease(&mut self, now: u64) {
+        // If this process was frozen, renewals are waiting to be read.
+        if self.lease.next().is_some_and(|due| due <= now)
+            && let Some(generation) = self.daemon.generation()
+        {
+            self.receive(generation);
+            // Starts that were read with them need another turn.
+            self.poll.wake();
+        }
+
         let Some(stage) = self.lease.advance(now) else { return };
         log::line(format_args!("the lease expires without contact with a leader: {stage:?}"));
         let leased: Vec<Attempt> = self
