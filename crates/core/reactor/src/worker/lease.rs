@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use model::{lease_heartbeat_ms, lease_term_ms};
+use model::{lease_heartbeat_ms, lease_kill_ms, lease_term_ms};
 use proto::supervisor::Lease as LeaseUpdate;
 
 /// The most requests to remember while they wait for an answer.
@@ -42,6 +42,14 @@ impl Lease {
     /// The lease that a hello claims.
     pub(super) fn claim_ms(&self) -> u64 {
         self.lease_ms
+    }
+
+    /// When the tasks have to be killed unless the lease is renewed; `None` without a lease.
+    pub(super) fn kill_at_ms(&self) -> Option<u64> {
+        if self.lease_ms == 0 {
+            return None;
+        }
+        Some(self.deadline_ms.saturating_sub(lease_kill_ms(self.lease_ms)))
     }
 
     /// Takes over the lease of a supervisor that was already running.

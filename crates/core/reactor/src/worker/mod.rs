@@ -174,6 +174,12 @@ impl Worker {
         self.epoch.is_some() && self.session_open
     }
 
+    /// When the node has to kill its supervisor, on the monotonic clock. One that does not respond
+    /// would let its tasks outlive the lease.
+    pub fn kill_supervisor_at_ms(&self) -> Option<u64> {
+        if self.supervisor_responds { None } else { self.lease.kill_at_ms() }
+    }
+
     /// Handles one event and returns the effects to perform.
     pub fn handle(&mut self, now: Now, event: Event) -> Vec<Effect> {
         self.handle_all(now, [event])

@@ -170,3 +170,36 @@ fn a_node_is_degraded_while_its_supervisor_does_not_respond() {
     }
     until("it is ready", || state() == "ready");
 }
+
+#[test]
+fn a_frozen_supervisor_is_killed_when_its_lease_ends() {
+    let harness = Harness::new();
+    let mut a = harness.start_first("a");
+    let worker = harness.join("w", &a, "worker");
+    until_state(&harness, &a, "w", "ready");
+    harness.json(&a, &["run", "-d", "--on", "w", "--", "sleep", "1000"]).unwrap();
+    until("its task runs", || !worker.tasks().is_empty());
+
+    worker.signal_guard_and_supervisor(testkit::Signal::STOP);
+    a.kill();
+    until("its task is gone", || worker.tasks().is_empty());
+}
+
+#[test]
+fn a_restart_replaces_a_frozen_supervisor() {
+    let harness = Harness::new();
+    let a = harness.start_first("a");
+    let mut worker = harness.join("w", &a, "worker");
+    until_state(&harness, &a, "w", "ready");
+    let frozen = until("it has one supervisor", || match worker.supervisors()[..] {
+        [pid] => Some(pid),
+        _ => None,
+    });
+
+    worker.signal_guard_and_supervisor(testkit::Signal::STOP);
+    worker.kill();
+    worker.restart(&harness);
+    until("it is gone", || !testkit::processes::runs(frozen));
+    until_state(&harness, &a, "w", "ready");
+    assert!(harness.ask(&a, &["run", "--on", "w", "--", "true"]).status.success());
+}

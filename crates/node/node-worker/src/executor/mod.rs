@@ -39,6 +39,11 @@ pub trait Connector: Send + 'static {
         std::future::ready(())
     }
 
+    /// Kills an executor that does not respond, with its tasks.
+    fn kill_unresponsive(&self, connection: Self::Connection) {
+        drop(connection);
+    }
+
     /// The error for an executor that cannot be reached in time to end its tasks.
     fn unreachable(&self) -> String {
         "no executor could be reached to end the tasks".to_owned()

@@ -11,6 +11,7 @@ use model::{Hint, NodeId, Resources};
 use runner::client;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use tokio::net::UnixStream;
+use tokio::time::Instant;
 
 use super::Connector;
 use super::cgroup_repair::CgroupRepair;
@@ -28,6 +29,8 @@ pub struct SupervisorConnector {
     child: Option<Child>,
     /// Launches since a supervisor last answered.
     launches: u32,
+    /// Since when a supervisor has been listening without answering a greeting.
+    silent_since: Option<Instant>,
     old_supervisor: OldSupervisor,
 }
 
@@ -59,6 +62,9 @@ enum ConnectError {
 const RETRIES: Backoff = Backoff::ms(2, 100);
 /// The pause before each launch after the first, in milliseconds.
 const RELAUNCH_MS: u64 = 2_000;
+/// A supervisor that has been silent for this long gets a last greeting, and is killed unless it answers that. With the
+/// timeout of that greeting, it is gone within the default lease, which nobody renews meanwhile.
+const SILENCE_MAX: Duration = Duration::from_secs(9);
 /// How long an idle supervisor gets to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a supervisor of a former incarnation gets to end its tasks, which have grace periods.
@@ -89,6 +95,10 @@ impl Connector for SupervisorConnector {
         }
     }
 
+    fn kill_unresponsive(&self, connection: SocketConnection) {
+        kill_unresponsive(process_of(&connection.stream));
+    }
+
     fn unreachable(&self) -> String {
         let log = self.data_dir.join(client::LOG);
         format!("no supervisor could be reached to end the tasks; see `{}`", log.display())
@@ -110,6 +120,7 @@ impl SupervisorConnector {
             capacity,
             child: None,
             launches: 0,
+            silent_since: None,
             old_supervisor: OldSupervisor::default(),
         }
     }
@@ -176,9 +187,35 @@ impl SupervisorConnector {
         }
     }
 
-    async fn greet(&self) -> io::Result<SocketConnection> {
+    async fn greet(&mut self) -> io::Result<SocketConnection> {
+        let silent_since = self.silent_since.take().unwrap_or_else(Instant::now);
         let stream = client::connect(&self.data_dir).map_err(io::Error::other)?;
-        SocketConnection::greet(UnixStream::from_std(stream)?, self.capacity).await
+        let stream = UnixStream::from_std(stream)?;
+        let process = process_of(&stream);
+
+        // Stored before the wait, which may be canceled.
+        self.silent_since = Some(silent_since);
+        let is_last_greeting = silent_since.elapsed() >= SILENCE_MAX;
+        let greeted = SocketConnection::greet(stream, self.capacity).await;
+
+        let has_timed_out =
+            matches!(&greeted, Err(error) if error.kind() == io::ErrorKind::TimedOut);
+        if !has_timed_out {
+            self.silent_since = None;
+        } else if is_last_greeting {
+            self.silent_since = None;
+            kill_unresponsive(process);
+        }
+        greeted
+    }
+}
+
+/// Kills a supervisor, whose guard then ends the tasks.
+fn kill_unresponsive(process: io::Result<Option<OwnedFd>>) {
+    tracing::error!("the supervisor does not respond, and is killed with its tasks");
+    let killed = process.and_then(|process| process.as_ref().map_or(Ok(()), kill));
+    if let Err(error) = killed {
+        tracing::error!(%error, "cannot kill the supervisor");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Notices a supervisor that no longer responds, so that its node does not look healthy.
 //!
-//! Such a supervisor must not be killed: it may only wait for a disk, and its tasks would end with it.
+//! Such a supervisor must not be killed while its lease lasts: it may recover, and its tasks would end with it.
 
 use std::time::Duration;
 
@@ -64,7 +64,10 @@ impl Liveness {
         self.silent_checks += 1;
         match self.silent_checks {
             1 => Some(Finding::Quiet),
-            SILENT_CHECKS_MAX => Some(Finding::Unresponsive),
+            SILENT_CHECKS_MAX => {
+                tracing::warn!("the supervisor does not respond, so the node takes no work");
+                Some(Finding::Unresponsive)
+            }
             _ => None,
         }
     }

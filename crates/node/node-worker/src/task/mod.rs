@@ -215,6 +215,7 @@ impl<C: Connector> Task<C> {
 
             let wake = self.timer.unwrap_or_else(|| Instant::now() + Duration::from_secs(3600));
             let release_at = self.local.as_ref().and_then(|local| local.host_change.release_at());
+            let kill_at = self.worker.kill_supervisor_at_ms().map(|at_ms| self.clock.at(at_ms));
             let collecting = self.local.as_ref().map_or(0, |local| local.staging.collecting());
             let has_ended = is_down && self.worker.running() <= collecting;
             ended_at = if has_ended { ended_at.or_else(|| Some(Instant::now())) } else { None };
@@ -248,6 +249,10 @@ impl<C: Connector> Task<C> {
                     Finding::Unresponsive => Event::SupervisorResponds(false),
                     Finding::Recovered => Event::SupervisorResponds(true),
                 },
+                () = tokio::time::sleep_until(kill_at.unwrap_or(wake)), if kill_at.is_some() => {
+                    self.connector.kill_unresponsive(connection);
+                    return ConnectionEnd::Lost;
+                }
                 Ok(()) = down.changed() => {
                     if !*down.borrow_and_update() {
                         continue;
