@@ -89,6 +89,6 @@ fn no_control_node() -> Refused {
 
     Refused::Unavailable(Hinted::new(
         "this node is a worker only, and no control node answers",
-        "try again; `windlass cluster status` on a control node shows which are available",
+        "try again; `windlass cluster status` on a control node shows which are available; if some are, check this machine's clock",
     ))
 }

@@ -153,19 +153,23 @@ fn a_node_is_degraded_while_its_supervisor_does_not_respond() {
     let harness = Harness::new();
     let a = harness.start("a", &["up"]);
     let state = || harness.json(&a, &["node", "ls"]).unwrap()["nodes"][0]["state"].clone();
+    harness.json(&a, &["run", "-d", "--cpus", "0.5", "--", "sleep", "1000"]).unwrap();
+    until("it runs", || {
+        text(&harness.ask(&a, &["why", "1"]).stdout).contains("it has run on node a")
+    });
 
     a.signal_guard_and_supervisor(testkit::Signal::STOP);
-    harness.json(&a, &["run", "-d", "--", "true"]).unwrap();
+    harness.json(&a, &["run", "-d", "--cpus", "0.5", "--", "true"]).unwrap();
     until("it is degraded", || state() == "degraded");
     harness.json(&a, &["run", "-d", "--", "true"]).unwrap();
-    for run in ["1", "2"] {
+    for run in ["1", "2", "3"] {
         until("`why` names the cause", || {
             text(&harness.ask(&a, &["why", run]).stdout).contains("its supervisor does not respond")
         });
     }
 
     a.signal_guard_and_supervisor(testkit::Signal::CONT);
-    for run in ["1", "2"] {
+    for run in ["2", "3"] {
         assert!(harness.ask(&a, &["wait", run]).status.success());
     }
     until("it is ready", || state() == "ready");

@@ -288,7 +288,7 @@ fn tasks_max(name: &str, node: &Node, crowding: &str) -> Reason {
         why if !node.has_driver() => Reason::new(
             ReasonCode::NodeNotReady,
             format!("node {name} takes no work: {why}"),
-            "that command succeeds; it is retried continuously",
+            "the node recovers; it is checked continuously",
         ),
         why => Reason::new(
             ReasonCode::NoRoom,

@@ -52,7 +52,7 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
             format!(
                 "it is placed on node {name}, which has not started it for {waited} and is degraded: {why}"
             ),
-            "the node recovers, or its machine is rebooted",
+            "the node recovers, or is restarted",
         );
     }
 

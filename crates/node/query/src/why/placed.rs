@@ -79,6 +79,12 @@ pub(super) fn groups(
             _ if context.has_not_rejoined(node) => not_rejoined(&name),
             _ => silent(&name, context.spec(task).on_lost),
         };
+        if matches!(state, TaskState::Running | TaskState::Stopping)
+            && let Some(connection) = context.view.connections.get(&node)
+            && !connection.degraded.is_empty()
+        {
+            reason.text.push_str(&format!("; the node is degraded: {}", connection.degraded));
+        }
         reason.node = name;
         group.reasons.push(reason);
 
