@@ -28,6 +28,13 @@ impl Clock {
         Clock(Arc::new(now_s))
     }
 
+    /// A clock that shows the same time now, and then runs on evenly even if this one is set.
+    pub(crate) fn without_jumps(&self) -> Clock {
+        let start_s = self.now_s();
+        let start = tokio::time::Instant::now();
+        Clock::from_fn(move || start_s + start.elapsed().as_secs())
+    }
+
     /// The current time, in seconds since 1970.
     pub fn now_s(&self) -> u64 {
         (self.0)()

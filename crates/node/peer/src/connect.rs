@@ -107,7 +107,11 @@ impl Connect for Tls {
 
         let end: EndSignal = match (credentials, certified) {
             (Some(credentials), Some(certified)) => {
-                Box::pin(async move { credentials.wait_until_refused(certified).await.to_string() })
+                // A jump of this machine's clock must not cut the node off, which would end its tasks.
+                let clock = credentials.clock().without_jumps();
+                Box::pin(async move {
+                    credentials.wait_until_refused(certified, clock).await.to_string()
+                })
             }
             _ => Box::pin(std::future::pending()),
         };

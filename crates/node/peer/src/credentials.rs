@@ -157,11 +157,15 @@ impl Credentials {
         &self.provider
     }
 
-    /// Returns the reason when this certificate is no longer trusted.
-    pub(crate) async fn wait_until_refused(self: Arc<Self>, certified: CertificateInfo) -> Refusal {
+    /// Returns the reason when this certificate is no longer trusted. `clock` decides when it expires.
+    pub(crate) async fn wait_until_refused(
+        self: Arc<Self>,
+        certified: CertificateInfo,
+        clock: Clock,
+    ) -> Refusal {
         let mut trust = self.trust.subscribe();
         loop {
-            let now_s = self.clock.now_s();
+            let now_s = clock.now_s();
             if let Err(refusal) = trust.borrow_and_update().check(&certified, now_s) {
                 return refusal;
             }

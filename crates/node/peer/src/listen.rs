@@ -248,8 +248,12 @@ impl Acceptor {
         let mut closing = self.closing.subscribe();
         let credentials = self.credentials.clone();
         let refused = async move {
+            // With its jumps: a caller can replace an expired certificate only while it is not connected.
+            let clock = credentials.clock().clone();
             match certified {
-                Some(certified) => credentials.wait_until_refused(certified).await.to_string(),
+                Some(certified) => {
+                    credentials.wait_until_refused(certified, clock).await.to_string()
+                }
                 None => {
                     tokio::time::sleep(UNCERTIFIED_TIMEOUT).await;
                     "nobody stays for long without a certificate".to_owned()

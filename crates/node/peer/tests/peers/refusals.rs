@@ -88,6 +88,26 @@ async fn expired_certificate_is_refused() {
 }
 
 #[tokio::test]
+async fn connection_outlasts_a_jump_of_the_callers_clock() {
+    let world = World::new();
+    let server = world.node(1, Roles::BOTH);
+    let own = world.own(&world.identity(2, Roles::BOTH), peer::ca::LIFE);
+    // Only its clock is used.
+    let of_caller = World::new();
+    let credentials = Credentials::new(world.trust(), &own, of_caller.clock()).unwrap();
+    let caller = Dialer::new(credentials.clone());
+    caller.set_address(server.id(), &server.address);
+    call(&caller, server.id()).await.unwrap();
+
+    for wrong_s in [0, 2 * world.now_s()] {
+        of_caller.now_s.store(wrong_s, Ordering::SeqCst);
+        // This makes open connections check their certificates at once.
+        credentials.change_trust(|_| ());
+        call(&caller, server.id()).await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn revocation_closes_connections_and_refuses_new_ones() {
     let world = World::new();
     let server = world.node(1, Roles::BOTH);
