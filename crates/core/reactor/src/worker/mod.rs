@@ -175,9 +175,15 @@ impl Worker {
     }
 
     /// When the node has to kill its supervisor, on the monotonic clock. One that does not respond
-    /// would let its tasks outlive the lease.
+    /// would let its tasks outlive the lease, or a shutdown.
     pub fn kill_supervisor_at_ms(&self) -> Option<u64> {
-        if self.supervisor_responds { None } else { self.lease.kill_at_ms() }
+        if self.supervisor_responds {
+            None
+        } else if self.leaving {
+            Some(0)
+        } else {
+            self.lease.kill_at_ms()
+        }
     }
 
     /// Handles one event and returns the effects to perform.

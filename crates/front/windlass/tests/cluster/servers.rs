@@ -207,3 +207,19 @@ fn a_restart_replaces_a_frozen_supervisor() {
     until_state(&harness, &a, "w", "ready");
     assert!(harness.ask(&a, &["run", "--on", "w", "--", "true"]).status.success());
 }
+
+#[test]
+fn down_does_not_wait_for_a_frozen_supervisor() {
+    let harness = Harness::new();
+    let mut a = harness.start("a", &["up"]);
+    harness.json(&a, &["run", "-d", "--", "sleep", "1000"]).unwrap();
+    until("it runs", || {
+        text(&harness.ask(&a, &["why", "1"]).stdout).contains("it has run on node a")
+    });
+
+    a.signal_guard_and_supervisor(testkit::Signal::STOP);
+    until_state(&harness, &a, "a", "degraded");
+    a.rest("POST", "/v1/node/down", Some(json!({})));
+    assert!(a.exits_cleanly());
+    until("its task is gone", || a.tasks().is_empty());
+}
