@@ -161,8 +161,7 @@ impl<'a> WaitingTasks<'a> {
         self.pending = pending;
     }
 
-    /// Whether there is nothing to do for a waiting task with this `shape`: nothing to explain, no
-    /// reservation to try, and no quota or locks to keep.
+    /// Whether waiting tasks with this `shape` need no explanation, reservation or claim.
     fn can_skip(&self, draft: &mut Draft<'a>, shape: &'a Shape) -> bool {
         !draft.input.explains
             && self.tried_demands.contains(&(Demand::of(shape), shape.gang))

@@ -124,8 +124,8 @@ impl<'a> Allowances<'a> {
         }
     }
 
-    /// Returns the first preempting task for which this plan keeps `lock`. The result is `None` if
-    /// `request` could not have taken `lock` even before this plan.
+    /// Returns the first preempting task whose promised `lock` blocks the waiting `request`. Returns
+    /// `None` if the lock was already unavailable before this plan.
     pub(crate) fn promised_to(&self, request: &Request<'_>, lock: &str) -> Option<QueuedTask> {
         let first = self.promised.iter().find(|other| other.locks().get(lock) > 0)?;
         let wanted = request.locks().get(lock).saturating_mul(request.shape.at_once());

@@ -36,8 +36,8 @@ pub(crate) struct Candidates<'a> {
     /// The most elements that the `pull` policy may prefetch to one node in this plan. It is the
     /// number of waiting elements divided by the number of nodes.
     prefetch_share: u64,
-    /// The number of elements that fit on nodes that have not asked for work yet, by demand. The
-    /// plan leaves this number of elements in the queue, because those nodes will ask soon.
+    /// For each [`Demand`], how many elements fit on the nodes that have not asked for work yet.
+    /// The plan leaves that many elements in the queue, because those nodes will ask soon.
     unoffered_capacity: BTreeMap<Demand<'a>, u64>,
     /// The last node chosen by the `round_robin` policy.
     pub(crate) round_robin_last: Option<NodeId>,

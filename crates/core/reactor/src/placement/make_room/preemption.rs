@@ -43,7 +43,8 @@ pub(crate) struct Preemption<'a> {
     /// The nodes on which this plan has preempted attempts to make room for a child task. The child
     /// will also borrow its parent's CPUs there.
     lender_nodes: BTreeSet<NodeId>,
-    /// The number of elements for which this plan has preempted, counted against `ELEMENTS_MAX`.
+    /// How much of `ELEMENTS_MAX` this plan has spent: one for each element that it made room for,
+    /// but at least `ALLOWANCE_SEARCH_COST` for a preemption that frees a quota or a lock.
     element_count: u64,
     pub(crate) commands: Vec<Preempt>,
 }

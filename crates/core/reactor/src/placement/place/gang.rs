@@ -12,9 +12,8 @@ use crate::placement::request::Request;
 
 /// The command that places a gang, with the commands that must be committed before it.
 pub(super) struct PlacedGang {
-    /// The plan's earlier placements on the gang's nodes. They must be committed before the gang,
-    /// or the state machine might refuse them. A task's `headroom` setting requires spare capacity
-    /// on its node, and the gang may use up that capacity.
+    /// The plan's earlier placements on the gang's nodes. They are committed before the gang, which
+    /// could otherwise use up the spare capacity that their `headroom` requires.
     pub(super) earlier_places: Vec<Place>,
     pub(super) command: PlaceGang,
 }
