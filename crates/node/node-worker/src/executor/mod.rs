@@ -61,7 +61,7 @@ pub trait Connection: Send + Sync {
         false
     }
 
-    /// Sends messages together.
+    /// Sends messages together. What the executor does not take at once may be sent during [`Connection::receive`].
     fn send(&mut self, messages: Vec<ToSupervisor>) -> impl Future<Output = io::Result<()>> + Send;
 
     /// Waits for the next message. It is cancel safe.

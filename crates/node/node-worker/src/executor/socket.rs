@@ -8,7 +8,7 @@ use proto::frame::{self, Decoder};
 use proto::supervisor::{
     Forget, FromSupervisor, Greeting, Hello, Shutdown, ToSupervisor, from_supervisor, to_supervisor,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
 
 use super::Connection;
@@ -24,6 +24,9 @@ pub struct SocketConnection {
     pub(super) stream: UnixStream,
     decoder: Decoder<FromSupervisor>,
     read: Vec<u8>,
+    /// What the socket has not taken yet. To wait for a frozen executor would stop the node's heartbeats. Such a node is
+    /// degraded and gets no more work, which bounds this.
+    unsent: Vec<u8>,
     pub(super) hello: Hello,
     pub(super) replaced_idle: bool,
     pub(super) cgroup_repair: Option<CgroupRepair>,
@@ -39,6 +42,7 @@ impl SocketConnection {
             stream,
             decoder: Decoder::new(),
             read: vec![0; READ_BYTES],
+            unsent: Vec::new(),
             hello: Hello::default(),
             replaced_idle: false,
             cgroup_repair: None,
@@ -54,6 +58,19 @@ impl SocketConnection {
             _ => return Err(io::Error::other("its first message is not a hello")),
         }
         Ok(connection)
+    }
+
+    /// Writes as much as the socket takes without waiting.
+    fn flush(&mut self) -> io::Result<()> {
+        while !self.unsent.is_empty() {
+            match self.stream.try_write(&self.unsent) {
+                Ok(count) => drop(self.unsent.drain(..count)),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
+                Err(error) => return Err(error),
+            }
+        }
+        self.unsent.shrink_to(READ_BYTES);
+        Ok(())
     }
 
     /// Has the executor stop and forget all of its attempts, and exit.
@@ -80,22 +97,30 @@ impl Connection for SocketConnection {
     }
 
     async fn send(&mut self, messages: Vec<ToSupervisor>) -> io::Result<()> {
-        let mut bytes = Vec::new();
         for mut message in messages {
             if let Some(repair) = &self.cgroup_repair {
                 repair.before_send(&mut message);
             }
-            frame::encode_into(&message, &mut bytes);
+            frame::encode_into(&message, &mut self.unsent);
         }
-        self.stream.write_all(&bytes).await
+        self.flush()
     }
 
     async fn receive(&mut self) -> io::Result<FromSupervisor> {
         loop {
+            self.flush()?;
             if let Some(message) = self.try_receive()? {
                 return Ok(message);
             }
-            let count = self.stream.read(&mut self.read).await?;
+
+            let (mut reader, writer) = self.stream.split();
+            let count = tokio::select! {
+                count = reader.read(&mut self.read) => count?,
+                writable = writer.writable(), if !self.unsent.is_empty() => {
+                    writable?;
+                    continue;
+                }
+            };
             if count == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
@@ -111,5 +136,37 @@ impl Connection for SocketConnection {
             repair.after_receive(message);
         }
         Ok(message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::supervisor::Start;
+    use tokio::io::AsyncWriteExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn sending_does_not_wait_for_an_executor_that_reads_nothing() {
+        const STDIN_BYTES: usize = 2 << 20;
+        let (stream, mut executor) = UnixStream::pair().unwrap();
+        let hello = FromSupervisor { kind: Some(from_supervisor::Kind::Hello(Hello::default())) };
+        executor.write_all(&frame::encode(&hello)).await.unwrap();
+        let mut connection = SocketConnection::greet(stream, Resources::default()).await.unwrap();
+
+        let start = Start {
+            stdin: Some(std::iter::repeat_n(7, STDIN_BYTES).collect()),
+            ..Start::default()
+        };
+        let start = ToSupervisor { kind: Some(to_supervisor::Kind::Start(start)) };
+        tokio::time::timeout(HELLO_TIMEOUT, connection.send(vec![start])).await.unwrap().unwrap();
+
+        let mut arrived = vec![0; STDIN_BYTES];
+        tokio::select! {
+            received = connection.receive() => panic!("nothing was sent: {received:?}"),
+            read = tokio::time::timeout(HELLO_TIMEOUT, executor.read_exact(&mut arrived)) => {
+                assert_eq!(read.unwrap().unwrap(), STDIN_BYTES);
+            }
+        }
     }
 }
