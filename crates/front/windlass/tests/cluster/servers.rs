@@ -181,8 +181,8 @@ fn a_frozen_supervisor_is_killed_when_its_lease_ends() {
     let mut a = harness.start_first("a");
     let worker = harness.join("w", &a, "worker");
     until_state(&harness, &a, "w", "ready");
-    harness.json(&a, &["run", "-d", "--on", "w", "--", "sleep", "1000"]).unwrap();
-    until("its task runs", || !worker.tasks().is_empty());
+    harness.json(&a, &["run", "-d", "--on", "w", "--", "sh", "-c", "sleep 1000 & wait"]).unwrap();
+    until("its task has a child", || worker.tasks().len() >= 2);
 
     worker.signal_guard_and_supervisor(testkit::Signal::STOP);
     a.kill();

@@ -9,7 +9,7 @@ use std::time::Duration;
 use backoff::Backoff;
 use model::{Hint, NodeId, Resources};
 use runner::client;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tokio::net::UnixStream;
 use tokio::time::Instant;
 
@@ -29,9 +29,15 @@ pub struct SupervisorConnector {
     child: Option<Child>,
     /// Launches since a supervisor last answered.
     launches: u32,
-    /// Since when a supervisor has been listening without answering a greeting.
-    silent_since: Option<Instant>,
+    silence: Option<Silence>,
     old_supervisor: OldSupervisor,
+}
+
+/// How long a supervisor has been listening without answering a greeting.
+#[derive(Clone, Copy, Debug)]
+struct Silence {
+    whole_periods: u32,
+    period_start: Instant,
 }
 
 /// What happened to a supervisor of an older version.
@@ -62,9 +68,10 @@ enum ConnectError {
 const RETRIES: Backoff = Backoff::ms(2, 100);
 /// The pause before each launch after the first, in milliseconds.
 const RELAUNCH_MS: u64 = 2_000;
-/// A supervisor that has been silent for this long gets a last greeting, and is killed unless it answers that. With the
-/// timeout of that greeting, it is gone within the default lease, which nobody renews meanwhile.
-const SILENCE_MAX: Duration = Duration::from_secs(9);
+/// Silence is counted in periods of at least this length, so that a long pause of the daemon counts only once.
+const SILENT_PERIOD: Duration = Duration::from_secs(9);
+/// A supervisor is killed after this many, because nobody renews its lease meanwhile.
+const SILENT_PERIODS_MAX: u32 = 2;
 /// How long an idle supervisor gets to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a supervisor of a former incarnation gets to end its tasks, which have grace periods.
@@ -96,7 +103,7 @@ impl Connector for SupervisorConnector {
     }
 
     fn kill_unresponsive(&self, connection: SocketConnection) {
-        kill_unresponsive(process_of(&connection.stream));
+        kill_unresponsive(&connection.stream);
     }
 
     fn unreachable(&self) -> String {
@@ -120,7 +127,7 @@ impl SupervisorConnector {
             capacity,
             child: None,
             launches: 0,
-            silent_since: None,
+            silence: None,
             old_supervisor: OldSupervisor::default(),
         }
     }
@@ -188,35 +195,52 @@ impl SupervisorConnector {
     }
 
     async fn greet(&mut self) -> io::Result<SocketConnection> {
-        let silent_since = self.silent_since.take().unwrap_or_else(Instant::now);
+        let silence = self.silence.take();
         let stream = client::connect(&self.data_dir).map_err(io::Error::other)?;
         let stream = UnixStream::from_std(stream)?;
-        let process = process_of(&stream);
 
-        // Stored before the wait, which may be canceled.
-        self.silent_since = Some(silent_since);
-        let is_last_greeting = silent_since.elapsed() >= SILENCE_MAX;
+        // This is decided before the wait, which each event of the session cancels.
+        let mut silence =
+            silence.unwrap_or(Silence { whole_periods: 0, period_start: Instant::now() });
+        if silence.period_start.elapsed() >= SILENT_PERIOD {
+            silence.whole_periods += 1;
+            silence.period_start = Instant::now();
+        }
+        if silence.whole_periods >= SILENT_PERIODS_MAX {
+            kill_unresponsive(&stream);
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        self.silence = Some(silence);
+
         let greeted = SocketConnection::greet(stream, self.capacity).await;
-
-        let has_timed_out =
-            matches!(&greeted, Err(error) if error.kind() == io::ErrorKind::TimedOut);
-        if !has_timed_out {
-            self.silent_since = None;
-        } else if is_last_greeting {
-            self.silent_since = None;
-            kill_unresponsive(process);
+        if !matches!(&greeted, Err(error) if error.kind() == io::ErrorKind::TimedOut) {
+            self.silence = None;
         }
         greeted
     }
 }
 
-/// Kills a supervisor, whose guard then ends the tasks.
-fn kill_unresponsive(process: io::Result<Option<OwnedFd>>) {
+/// Kills the supervisor at the other end. Its guard then ends the tasks.
+fn kill_unresponsive(stream: &UnixStream) {
     tracing::error!("the supervisor does not respond, and is killed with its tasks");
-    let killed = process.and_then(|process| process.as_ref().map_or(Ok(()), kill));
-    if let Err(error) = killed {
+    let guard = parent_of(stream);
+    if let Err(error) = process_of(stream).and_then(|process| process.as_ref().map_or(Ok(()), kill))
+    {
         tracing::error!(%error, "cannot kill the supervisor");
     }
+
+    // The guard may have been stopped together with the supervisor.
+    if let Some(guard) = guard {
+        let _ = kill_process(guard, Signal::CONT);
+    }
+}
+
+/// The parent of the process at the other end.
+fn parent_of(stream: &UnixStream) -> Option<Pid> {
+    let pid = stream.peer_cred().ok()?.pid()?;
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
+    Pid::from_raw(parent.trim().parse().ok()?)
 }
 
 /// Ends an idle supervisor, and kills it if it does not exit in time.

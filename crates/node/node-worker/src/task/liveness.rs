@@ -21,8 +21,6 @@ pub(super) enum Finding {
     Quiet,
     /// It has not answered that probe.
     Unresponsive,
-    /// It responds again.
-    Recovered,
 }
 
 /// Watches one connection to a supervisor.
@@ -39,9 +37,10 @@ impl Liveness {
         Liveness { checks, has_heard: false, silent_checks: 0 }
     }
 
-    /// Records a message from the supervisor.
-    pub(super) fn heard(&mut self) {
+    /// Records a message from the supervisor, and returns whether it was unresponsive until now.
+    pub(super) fn heard(&mut self) -> bool {
         self.has_heard = true;
+        std::mem::take(&mut self.silent_checks) >= SILENT_CHECKS_MAX
     }
 
     /// Waits for the next finding. Cancel safe.
@@ -56,9 +55,7 @@ impl Liveness {
 
     fn check(&mut self) -> Option<Finding> {
         if std::mem::take(&mut self.has_heard) {
-            let was_unresponsive = self.silent_checks >= SILENT_CHECKS_MAX;
-            self.silent_checks = 0;
-            return was_unresponsive.then_some(Finding::Recovered);
+            return None;
         }
 
         self.silent_checks += 1;
@@ -87,14 +84,14 @@ mod tests {
         let mut liveness = Liveness::new();
         for _ in 0..5 {
             assert_eq!(liveness.check(), Some(Finding::Quiet));
-            liveness.heard();
+            assert!(!liveness.heard());
             assert_eq!(liveness.check(), None);
         }
 
         let findings: Vec<_> = (0..10).filter_map(|_| liveness.check()).collect();
         assert_eq!(findings, [Finding::Quiet, Finding::Unresponsive]);
 
-        liveness.heard();
-        assert_eq!(liveness.check(), Some(Finding::Recovered));
+        assert!(liveness.heard());
+        assert_eq!(liveness.check(), None);
     }
 }

@@ -223,7 +223,9 @@ impl<C: Connector> Task<C> {
 
             let next = tokio::select! {
                 received = connection.receive() => {
-                    liveness.heard();
+                    if liveness.heard() {
+                        self.step(Event::SupervisorResponds(true), &mut out);
+                    }
                     match self.handle_received(received, &mut connection, &mut out) {
                         Ok(()) => continue,
                         Err(_) => return ConnectionEnd::Lost,
@@ -247,7 +249,6 @@ impl<C: Connector> Task<C> {
                         continue;
                     }
                     Finding::Unresponsive => Event::SupervisorResponds(false),
-                    Finding::Recovered => Event::SupervisorResponds(true),
                 },
                 () = tokio::time::sleep_until(kill_at.unwrap_or(wake)), if kill_at.is_some() => {
                     self.connector.kill_unresponsive(connection);
