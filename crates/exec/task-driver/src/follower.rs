@@ -326,3 +326,89 @@ impl Follower {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::Ordering::Relaxed;
+
+    use model::{Element, RunId};
+
+    use super::*;
+    use crate::interface::Call;
+
+    /// A service that does not find a job, and accepts only the second kill.
+    struct Forgetful {
+        begun: Instant,
+        kills: AtomicUsize,
+        polls_after_kill: AtomicUsize,
+        /// The status after that kill, by the number of polls since.
+        status_after_kill: fn(usize) -> Status,
+    }
+
+    impl Driver for Forgetful {
+        fn start<'a>(&'a self, _: &'a Job) -> Call<'a, Option<NotStarted>> {
+            panic!("a job that has run is started again")
+        }
+
+        fn status<'a>(&'a self, _: &'a Job) -> Call<'a, Status> {
+            let status = if self.kills.load(Relaxed) < 2 {
+                not_found()
+            } else {
+                (self.status_after_kill)(self.polls_after_kill.fetch_add(1, Relaxed))
+            };
+            Box::pin(async { Ok(status) })
+        }
+
+        fn kill<'a>(&'a self, _: &'a Job) -> Call<'a, bool> {
+            assert!(self.begun.elapsed().as_secs() >= 30, "it is killed too early");
+            Box::pin(async { Ok(self.kills.fetch_add(1, Relaxed) > 0) })
+        }
+
+        fn log<'a>(&'a self, _: &'a str, _: Option<&'a str>, _: u64) -> Call<'a, Vec<u8>> {
+            Box::pin(async { Ok(Vec::new()) })
+        }
+
+        fn probe(&self) -> Call<'_, ()> {
+            Box::pin(async { Ok(()) })
+        }
+    }
+
+    fn not_found() -> Status {
+        Status::NotFound("404".to_owned())
+    }
+
+    /// Follows a running job that goes missing. Returns how often it is polled between its kill and its loss.
+    async fn polls_until_lost(status_after_kill: fn(usize) -> Status) -> usize {
+        let service = Arc::new(Forgetful {
+            begun: Instant::now(),
+            kills: AtomicUsize::new(0),
+            polls_after_kill: AtomicUsize::new(0),
+            status_after_kill,
+        });
+        let attempt = Attempt { element: Element { run: RunId(1), task: 0, index: 0 }, number: 1 };
+        let follower = Follower::new(attempt, Job::default(), None, Knowledge::Started(1));
+        let (sender, mut news) = mpsc::channel(16);
+        tokio::time::timeout(10 * ASK_AGAIN, follower.run(service.clone(), sender)).await.unwrap();
+
+        let last = std::iter::from_fn(|| news.try_recv().ok()).last();
+        assert!(matches!(last, Some(News::Ended(_, outcome)) if outcome.ending == Ending::Gone));
+        assert_eq!(service.kills.load(Relaxed), 2);
+        service.polls_after_kill.load(Relaxed)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_job_that_stays_missing_is_lost_some_time_after_its_kill() {
+        assert!(polls_until_lost(|_| not_found()).await > 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_job_that_reappears_after_its_kill_is_lost_only_when_it_ends() {
+        let handles_sigterm = |polls| match polls {
+            0 => not_found(),
+            1 | 2 => Status::Running,
+            _ => Status::Stopped(Box::new(Ending::Exited { code: 0 }.into())),
+        };
+        assert_eq!(polls_until_lost(handles_sigterm).await, 4);
+    }
+}

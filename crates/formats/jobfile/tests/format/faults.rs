@@ -195,3 +195,22 @@ fn a_matrix_with_a_faulty_value_is_not_called_empty() {
     check(&task("matrix: {a: [null]}"), &["3:16 tasks[0].matrix.a[0]: has no value…as one text"]);
     check(&task("matrix: {}"), &["3:…tasks[0].matrix: has no names"]);
 }
+
+#[test]
+fn a_large_file_is_checked_like_a_small_one() {
+    let tasks: String =
+        (0..=5_000).map(|at| format!("- {{name: t{at}, command: [echo]}}\n")).collect();
+    let unknown = "tasks:\n- {name: a, needs: [b], command: [echo]}";
+    let twice = "tasks:\n- {name: t0, command: [echo]}";
+    let reference = "tasks:\n- {name: a, needs: [t0], env: {X: '${tasks.b.result}'}, command: [a]}";
+
+    for (head, fault) in [
+        (unknown, "2:21 tasks[0].needs: `b` is not a task of this job"),
+        (twice, "3:10 tasks[1].name: `t0` is the name of an earlier task"),
+        (reference, "2:…tasks[0].env.X: `b` is not a task of this job"),
+        ("namespace: ''\ntasks:", "1:12 namespace: `` is not a name"),
+        ("name: a b\ntasks:", "1:7 name: `a b` is not a name"),
+    ] {
+        check(&format!("{head}\n{tasks}"), &[fault]);
+    }
+}

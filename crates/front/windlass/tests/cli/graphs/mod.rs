@@ -96,28 +96,18 @@ fn a_job_larger_than_a_journal_entry_survives_a_restart() {
 }
 
 #[test]
-fn a_large_file_is_checked_like_a_small_one() {
+fn a_large_file_is_checked_before_it_is_submitted() {
     let node = Home::new().up();
     let task = |at| format!("- {{name: t{at}, command: [echo]}}\n");
     let tasks: String = (0..=5_000).map(task).collect();
-    let unknown = "tasks:\n- {name: a, needs: [b], command: [echo]}";
-    let twice = "tasks:\n- {name: t0, command: [echo]}";
-    let reference = "tasks:\n- {name: a, needs: [t0], env: {X: '${tasks.b.result}'}, command: [a]}";
-    // No node would find the last three: it fills in the namespace, and flags replace the others.
-    for (head, fault) in [
-        (unknown, "g.yaml:2:21: tasks[0].needs: `b` is not a task of this job"),
-        (twice, "g.yaml:3:10: tasks[1].name: `t0` is the name of an earlier task"),
-        (reference, "tasks[0].env.X: `b` is not a task of this job"),
-        ("namespace: ''\ntasks:", "g.yaml:1:12: namespace: `` is not a name"),
-        ("name: a b\ntasks:", "g.yaml:1:7: name: `a b` is not a name"),
-    ] {
-        write(&node, "g.yaml", &format!("{head}\n{tasks}"));
-        let run = ["run", "--file", "g.yaml", "--name", "g", "--env", "X=1"];
-        for flags in [&[][..], &["--detach"], &["--node", "no address"]] {
-            let shown = node.windlass(&[&run[..], flags].concat());
-            assert_eq!(shown.0.status.code(), Some(2), "{shown}");
-            assert!(shown.to_string().contains(fault), "{shown}");
-        }
+    // No node would find this fault, since a flag replaces the name.
+    write(&node, "g.yaml", &format!("name: a b\ntasks:\n{tasks}"));
+
+    let run = ["run", "--file", "g.yaml", "--name", "g"];
+    for flags in [&[][..], &["--detach"], &["--node", "no address"]] {
+        let shown = node.windlass(&[&run[..], flags].concat());
+        assert_eq!(shown.0.status.code(), Some(2), "{shown}");
+        assert!(shown.to_string().contains("g.yaml:1:7: name: `a b` is not a name"), "{shown}");
     }
     assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
 }

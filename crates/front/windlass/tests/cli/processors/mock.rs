@@ -202,16 +202,8 @@ fn lost_after(killed: fn(usize) -> &'static str) -> usize {
 
 #[test]
 fn a_job_that_stays_404_is_lost_once_its_kill_is_accepted_and_it_does_not_run() {
-    let killed: [fn(usize) -> &'static str; 3] = [
-        |_| NEVER_STARTED,
-        |_| UNKNOWN,
-        // It has handled SIGTERM.
-        |looks| *[NO_ROUTE, RUNNING, RUNNING].get(looks).unwrap_or(&GOOD),
-    ];
-    let [forgotten, unknown, running] = killed
-        .map(|one| std::thread::spawn(move || lost_after(one)))
-        .map(|one| one.join().unwrap());
-    assert!(forgotten == 1 && unknown > 1 && running == 4, "{forgotten} {unknown} {running}");
+    // The tests of `task-driver` have the other answers.
+    assert_eq!(lost_after(|_| NEVER_STARTED), 1);
 }
 
 #[test]
