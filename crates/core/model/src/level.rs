@@ -183,6 +183,8 @@ levels! {
         TIMEOUTS_OF_RERUNS,
         /// Shells, notebooks, polls and watches leave the guessed run times of their owner alone.
         TYPICAL_RUN_TIMES,
+        /// An element whose checkpoints cannot be stored runs without periodic ones.
+        UNSTORED_CHECKPOINTS,
         /// A move leaves the GPUs alone that a reservation needs, however much is free in total.
         RESERVED_GPUS,
     }

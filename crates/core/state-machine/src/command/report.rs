@@ -206,11 +206,15 @@ fn is_checkpoint_for_outage(
     }
     let Some(node) = state.node(live.node) else { return false };
     let Some(run) = state.runs.get_if_decoded(element.run) else { return false };
-    let Some(checkpoint) = &run.spec.tasks[element.task as usize].checkpoint else { return false };
+    let spec = &run.spec.tasks[element.task as usize];
+    let Some(checkpoint) = &spec.checkpoint else { return false };
+    let Some(ordinal) = spec.indices().ordinal(element.index) else { return false };
+    let progress = run.tasks[element.task as usize].progress.get(ordinal);
+    let is_periodic = checkpoint.every_ms > 0 && !progress.skips_periodic;
 
     let ran_ms = outcome.ended_us.saturating_sub(outcome.started_us) / 1000;
     // The interval and the outcome are measured with different clocks.
-    let was_due = checkpoint.every_ms > 0 && ran_ms + ran_ms / 100 >= checkpoint.every_ms;
+    let was_due = is_periodic && ran_ms + ran_ms / 100 >= checkpoint.every_ms;
     node.extensions.granted.contains_key(&live.seq) && !was_due
 }
 

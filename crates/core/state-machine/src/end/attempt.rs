@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::{
-    Attempt, Cause, Element, ItemList, Outcome, ParentEnd, RangeSet, RunId, TaskSpec, TaskState,
-    level,
+    Attempt, Cause, Element, ItemList, Outcome, ParentEnd, RangeSet, RunId, StopCause, TaskSpec,
+    TaskState, level,
 };
 
 use super::accounts::{note_run_time, occupancy, release};
@@ -77,7 +77,7 @@ pub(super) fn end(
     // Give the element its final state, or queue its retry.
     let checkpointed_ms = task.progress.get(ordinal).ran_ms;
     if spec.checkpoint.is_some() {
-        update_checkpoint(task, ordinal, &live, verdict, &outcome);
+        update_checkpoint(spec, task, ordinal, &live, verdict, &outcome, context.level);
     }
     match verdict {
         Verdict::Final(state) => finish_element(spec, task, ordinal, state, &outcome),
@@ -142,18 +142,26 @@ fn finish_element(
 /// Updates the checkpoint from which the element's retry resumes. The checkpoint is dropped if the
 /// element is not retried.
 fn update_checkpoint(
+    spec: &TaskSpec,
     task: &mut TaskRun,
     ordinal: u32,
     live: &ActiveAttempt,
     verdict: Verdict,
     outcome: &Outcome,
+    level: u32,
 ) {
-    let progress = match verdict {
-        Verdict::Final(_) => Progress::default(),
-        Verdict::Retry { failures, .. } => {
-            task.progress.get(ordinal).after(outcome, failures > live.failures)
-        }
+    let Verdict::Retry { failures, losses, .. } = verdict else {
+        return task.progress.set(ordinal, Progress::default());
     };
+    let mut progress = task.progress.get(ordinal).after(outcome, failures > live.failures);
+
+    // With CRIU, the task goes on after a dump that cannot be stored.
+    let exits_periodically =
+        spec.checkpoint.as_ref().is_some_and(|own| own.every_ms > 0 && !own.criu);
+    let is_unstored = outcome.stopped == Some(StopCause::Checkpoint) && losses > live.losses;
+    if exits_periodically && is_unstored && level >= level::UNSTORED_CHECKPOINTS {
+        progress.note_unstored(losses < spec.losses_max);
+    }
     task.progress.set(ordinal, progress);
 }
 

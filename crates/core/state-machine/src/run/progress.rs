@@ -15,6 +15,10 @@ pub struct Progress {
     pub ran_ms: u64,
     /// The node that its current attempt is being moved to.
     pub moves_to: Option<NodeId>,
+    /// Whether its latest checkpoint could not be stored.
+    pub is_latest_unstored: bool,
+    /// Whether its periodic checkpoints are off, until a requested one is stored.
+    pub skips_periodic: bool,
 }
 
 /// The progress of the unfinished elements of a task, by ordinal. Most tasks have none, and then it
@@ -32,7 +36,15 @@ impl Progress {
         };
         let ran_ms = outcome.ended_us.saturating_sub(outcome.started_us) / 1000;
         let ran_ms = self.ran_ms.saturating_add(ran_ms);
-        Progress { checkpoint: Some(*stored), ran_ms, moves_to: None }
+        Progress { checkpoint: Some(*stored), ran_ms, ..Progress::default() }
+    }
+
+    /// Notes a checkpoint that could not be stored. A task exits for each periodic checkpoint, so it
+    /// would repeat the same interval until it has lost too many attempts. One more is tried if the
+    /// element can afford that, because the cause may have been a reboot.
+    pub(crate) fn note_unstored(&mut self, has_losses_left: bool) {
+        self.skips_periodic = self.is_latest_unstored || !has_losses_left;
+        self.is_latest_unstored = true;
     }
 
     pub(crate) fn to_message(self, ordinal: u32) -> record::Progress {
@@ -41,6 +53,8 @@ impl Progress {
             checkpoint: self.checkpoint.map(Into::into),
             ran_ms: self.ran_ms,
             node_id: self.moves_to.map(|node| node.to_bytes()).unwrap_or_default(),
+            is_latest_unstored: self.is_latest_unstored,
+            skips_periodic: self.skips_periodic,
         }
     }
 
@@ -49,6 +63,8 @@ impl Progress {
             checkpoint: message.checkpoint.map(Artifacts::try_from).transpose()?,
             ran_ms: message.ran_ms,
             moves_to: NodeId::from_bytes(&message.node_id),
+            is_latest_unstored: message.is_latest_unstored,
+            skips_periodic: message.skips_periodic,
         })
     }
 }

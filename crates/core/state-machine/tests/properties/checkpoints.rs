@@ -16,6 +16,7 @@ const FAIL_IF_LOST: u16 = 1;
 /// The ways to end that `report` knows.
 const SUCCEEDS: u8 = 1;
 const FAILS: u8 = 3;
+const GONE: u8 = 5;
 const UNSTARTED: u8 = 12;
 const UNSTORED: u8 = 13;
 const STORED: u8 = 14;
@@ -98,6 +99,33 @@ fn the_last_checkpoint_outlasts_a_loss_a_failure_and_one_that_cannot_be_stored()
     assert_eq!(progress(&world), (Some(1), 0), "a retry has its whole timeout");
     world.apply(cancel(&world.state, 0, 0, 0), (1, 1));
     assert!(world.state.trees().is_empty());
+}
+
+#[test]
+fn periodic_checkpoints_are_off_after_two_unstored_ones_on_any_nodes() {
+    for (level, is_off) in [(12, false), (level::HIGHEST, true)] {
+        let mut world = running(0);
+        for node in [0, 1] {
+            assert!(!task(&world).progress.get(0).skips_periodic);
+            world.apply_at(level, report(&world.state, node, 0, UNSTORED, false).unwrap(), (1, 1));
+            put(&mut world, 1 - node, false);
+        }
+        assert_eq!(task(&world).progress.get(0).skips_periodic, is_off);
+
+        ends(&mut world, 0, STORED);
+        assert!(!task(&world).progress.get(0).skips_periodic);
+    }
+}
+
+#[test]
+fn an_element_does_not_risk_its_last_attempt_for_a_periodic_checkpoint() {
+    let mut world = running(0);
+    for _ in 1..world.state.run(RunId(1)).unwrap().spec.tasks[0].losses_max {
+        ends(&mut world, 0, GONE);
+        put(&mut world, 0, false);
+    }
+    ends(&mut world, 0, UNSTORED);
+    assert!(task(&world).progress.get(0).skips_periodic);
 }
 
 #[test]

@@ -43,9 +43,6 @@ struct Note {
     /// Whether CRIU dumps the attempt.
     #[serde(default)]
     is_dumped: bool,
-    /// Whether the attempt is asked for periodic checkpoints.
-    #[serde(default)]
-    is_periodic: bool,
 }
 
 /// What an attempt has left.
@@ -114,10 +111,6 @@ impl Directories {
             owner: owner.map(|(uid, _)| uid),
             boot_id: boot_id(),
             is_dumped: stage.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.criu),
-            is_periodic: stage
-                .checkpoint
-                .as_ref()
-                .is_some_and(|checkpoint| checkpoint.every_ms > 0),
         };
         DirBuilder::new().recursive(true).mode(0o700).create(&self.own).map_err(failed)?;
         let note = serde_json::to_vec(&note).map_err(io::Error::other).map_err(failed)?;
@@ -245,11 +238,6 @@ impl Directories {
     /// Whether CRIU dumps the attempt.
     pub(super) fn is_dumped(&self, attempt: Attempt) -> bool {
         self.note(attempt).is_ok_and(|note| note.is_dumped)
-    }
-
-    /// Whether the attempt writes periodic checkpoints itself, and exits for each.
-    pub(super) fn exits_periodically(&self, attempt: Attempt) -> bool {
-        self.note(attempt).is_ok_and(|note| note.is_periodic && !note.is_dumped)
     }
 
     /// Where an attempt of the node's own user has its checkpoint.

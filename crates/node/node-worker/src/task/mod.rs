@@ -11,7 +11,6 @@ mod images;
 mod liveness;
 pub mod load;
 mod local_tasks;
-mod refused_checkpoints;
 mod staging;
 mod task_users;
 mod unstored;
@@ -334,7 +333,6 @@ impl<C: Connector> Task<C> {
                     if let Some(local) = &mut self.local {
                         if let Some(to_supervisor::Kind::Start(start)) = &mut message.kind {
                             local.staging.users.add_to(start);
-                            local.staging.refused_checkpoints.apply_to(start);
                         }
                         local.name(&message);
                         local.forget(&message);

@@ -23,7 +23,6 @@ use tokio::task::JoinSet;
 
 use super::directory::{Collected, Directories, checkpoint_dir};
 use super::images::{Images, Provided, Wanted};
-use super::refused_checkpoints::RefusedCheckpoints;
 use super::task_users::TaskUsers;
 use super::unstored::Waiting;
 
@@ -46,7 +45,6 @@ pub(super) enum Done {
 pub struct Staging {
     pub(super) images: Arc<Images>,
     pub(super) waiting: Waiting,
-    pub(super) refused_checkpoints: RefusedCheckpoints,
     pub(super) users: TaskUsers,
     /// The node's CRIU; empty if it has none.
     criu: String,
@@ -76,7 +74,6 @@ struct Turn {
     lock: Arc<Mutex<()>>,
     slots: Arc<Semaphore>,
     waiting: Waiting,
-    refused_checkpoints: RefusedCheckpoints,
 }
 
 impl Turn {
@@ -168,19 +165,9 @@ impl Turn {
     /// Adds the checkpoint to an outcome, or the reason why there is none.
     async fn collect_checkpoint(self, outcome: &mut Outcome) {
         let results = outcome.results.get_or_insert_default();
-        let stored = self.store_checkpoint().await;
-        let is_refused = self.refused_checkpoints.note(self.attempt.element, stored.as_ref().err());
-        match stored {
+        match self.store_checkpoint().await {
             Ok(stored) => results.checkpoint = Some(Box::new(stored.into())),
             Err(error) => results.fault = format!("its checkpoint cannot be kept: {error}"),
-        }
-
-        if is_refused {
-            let asked =
-                self.run(|directories, attempt| Ok(directories.exits_periodically(attempt)));
-            if asked.await == Ok(true) {
-                results.fault.push_str("; its periodic checkpoints are now off on this node");
-            }
         }
     }
 
@@ -221,7 +208,6 @@ impl Staging {
             directories,
             images,
             waiting: Waiting::default(),
-            refused_checkpoints: RefusedCheckpoints::default(),
             users: TaskUsers::new(),
             criu: criu.map(|path| path.display().to_string()).unwrap_or_default(),
             dumped: BTreeMap::new(),
@@ -243,7 +229,6 @@ impl Staging {
             lock,
             slots: slots.clone(),
             waiting: self.waiting.clone(),
-            refused_checkpoints: self.refused_checkpoints.clone(),
         })
     }
 

@@ -372,6 +372,9 @@ fn runs(
     if let Some(checkpoint) = progress.checkpoint {
         description.push_str(&format!(", from a checkpoint of {}", text::size(checkpoint.bytes)));
     }
+    if progress.skips_periodic {
+        description.push_str("; its periodic checkpoints are off, as the last could not be stored");
+    }
 
     // An id with many ranges is too long to be copied.
     let id = if context.spec(task).array.is_some() && group.id.len() <= ID_CHARS_MAX {

@@ -229,6 +229,9 @@ fn names_to_fill(spec: &model::TaskSpec) -> job::Sweep {
 fn resume(task: &mut job::Task, progress: Progress) {
     if let Some(checkpoint) = &mut task.checkpoint {
         checkpoint.from = progress.checkpoint.map(Into::into);
+        if progress.skips_periodic {
+            checkpoint.every_ms = 0;
+        }
     }
     if task.timeout_ms > 0 && progress.ran_ms > 0 {
         task.timeout_ms = task.timeout_ms.saturating_sub(progress.ran_ms).max(1);
@@ -277,4 +280,20 @@ pub(super) fn record_report(
     ends: Vec<AttemptEnd>,
 ) -> Kind {
     Kind::Report(record::Report { node_id: node.to_bytes(), epoch, starts, ends })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_gets_no_interval_while_periodic_checkpoints_are_off() {
+        for (skips_periodic, every_ms) in [(false, 1_000), (true, 0)] {
+            let checkpoint = job::Checkpoint { every_ms: 1_000, ..Default::default() };
+            let mut task =
+                job::Task { checkpoint: Some(Box::new(checkpoint)), ..Default::default() };
+            resume(&mut task, Progress { skips_periodic, ..Progress::default() });
+            assert_eq!(task.checkpoint.unwrap().every_ms, every_ms);
+        }
+    }
 }
