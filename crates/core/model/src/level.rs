@@ -165,6 +165,8 @@ levels! {
         EXTENSIONS,
         /// The numbers of a node's GPUs can have gaps, and the state knows which GPUs are slices.
         GPU_IDENTITIES,
+        /// Idempotency keys are counted by owner, and one owner cannot take all room for them.
+        KEYS_BY_OWNER,
         /// The cluster knows the key of each worker, with which it can renew a certificate that has expired.
         MEMBER_KEYS,
         /// The state knows why a node is degraded, and since when it takes no work. Pools replace such machines.

@@ -23,8 +23,6 @@ impl QueueUse {
 /// Why `owner`, who holds `own` of `all`, may not add a run. `None` if it may.
 pub(crate) fn refusal(owner: &str, own: QueueUse, all: QueueUse) -> Option<String> {
     let max = QueueUse::MAX;
-    let is_too_much = |own: u64, all: u64, max: u64| own >= FREE_FACTOR * max.saturating_sub(all);
-
     let held = if is_too_much(own.runs, all.runs, max.runs) {
         format!("{} of at most {} unfinished runs", own.runs, max.runs)
     } else if is_too_much(own.bytes, all.bytes, max.bytes) {
@@ -35,6 +33,11 @@ pub(crate) fn refusal(owner: &str, own: QueueUse, all: QueueUse) -> Option<Strin
     Some(format!(
         "the queue has no more room for `{owner}`, who has {held}; wait for runs to end, or cancel some"
     ))
+}
+
+/// Whether an owner who holds `own` of `all` may not add anything under the limit `max`.
+pub(crate) fn is_too_much(own: u64, all: u64, max: u64) -> bool {
+    own >= FREE_FACTOR * max.saturating_sub(all)
 }
 
 #[cfg(test)]

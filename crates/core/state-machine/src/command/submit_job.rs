@@ -11,7 +11,7 @@ use crate::change::{Action, Change};
 use crate::cluster_time::TimeFault;
 use crate::context::Context;
 use crate::graph::admission;
-use crate::keys::{IdempotencyKeys, KeyAnswer, KeyHash, PayloadHash};
+use crate::keys::{KeyAnswer, KeyHash, OwnerHash, PayloadHash};
 use crate::run::{Failure, Run, TaskResults};
 use crate::state::State;
 use crate::{each_node, new_run};
@@ -28,14 +28,15 @@ pub(crate) fn apply(
         return Err(proto::InvalidField("tasks").into());
     }
 
-    if !state.keeps_expired() || state.keys.len() >= IdempotencyKeys::MAX {
+    let owner = OwnerHash::of(&spec.owner, context.level);
+    if !state.keeps_expired() || state.keys.is_full_for(owner) {
         state.keys.remove_expired(now_ms);
     }
     let payload_hash = payload_hash(&submit.payload_hash);
     let key = (!submit.idempotency_key.is_empty())
         .then(|| KeyHash::of(&spec.owner, &submit.idempotency_key));
     if let Some(key) = key
-        && let Some(run) = earlier_submission(state, key, payload_hash)?
+        && let Some(run) = earlier_submission(state, owner, key, payload_hash)?
     {
         return Ok(Answer::Submitted { run, already_existed: true });
     }
@@ -74,7 +75,7 @@ pub(crate) fn apply(
     let encoded = staged.as_deref().unwrap_or(&submit.job);
     let run = existing_child.unwrap_or_else(|| new_run::insert(state, context, new, encoded));
     if let Some(key) = key {
-        state.keys.insert(key, KeyAnswer { payload_hash, run, at_ms: now_ms });
+        state.keys.insert(key, KeyAnswer { payload_hash, run, at_ms: now_ms, owner });
     }
     if existing_child.is_some() {
         return Ok(Answer::Submitted { run, already_existed: true });
@@ -94,6 +95,7 @@ pub(crate) fn apply(
 /// if no more can be stored.
 fn earlier_submission(
     state: &State,
+    owner: OwnerHash,
     key: KeyHash,
     payload_hash: PayloadHash,
 ) -> Result<Option<RunId>, Refusal> {
@@ -103,7 +105,7 @@ fn earlier_submission(
         }
         return Ok(Some(answer.run));
     }
-    if state.keys.len() >= IdempotencyKeys::MAX {
+    if state.keys.is_full_for(owner) {
         return Err(Refusal::KeysFull);
     }
     Ok(None)

@@ -15,7 +15,7 @@ use super::run_builder::RunBuilder;
 use crate::cluster_time::ClusterTime;
 use crate::command;
 use crate::extensions::{Extensions, Outlast};
-use crate::keys::{KeyAnswer, KeyHash};
+use crate::keys::{KeyAnswer, KeyHash, OwnerHash};
 use crate::node::{Assigned, Drain, Node, Reboot};
 use crate::run::Run;
 use crate::runs::StoredRun;
@@ -285,7 +285,8 @@ impl StateBuilder {
         if self.state.keys.get(key_hash).is_some() {
             return Err("an idempotency key occurs twice".to_owned());
         }
-        let answer = KeyAnswer { payload_hash, run: RunId(key.run), at_ms: key.at_ms };
+        let owner = OwnerHash(key.owner_hash);
+        let answer = KeyAnswer { payload_hash, run: RunId(key.run), at_ms: key.at_ms, owner };
         self.state.keys.insert(key_hash, answer);
         Ok(())
     }

@@ -44,6 +44,7 @@ pub fn encode_with_unsuccessful<'a>(
         payload_hash: answer.payload_hash.to_vec(),
         run: answer.run.0,
         at_ms: answer.at_ms,
+        owner_hash: answer.owner.0,
     });
     let staged =
         state.staged.iter().map(|(part, at_ms)| SnapshotStaged { part: Some(part), at_ms });
