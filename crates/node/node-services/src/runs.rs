@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use model::{Hinted, JobSpec, Observer, Refused, RunId, RunSelector, Selector, Sight, TaskState};
+use model::{
+    Hinted, JobSpec, Observer, Parent, Refused, RunId, RunSelector, Selector, Sight, TaskState,
+};
 use node_base::disk::Disk;
 use node_base::stopping::StopReason;
 use node_cluster::read::StateReader;
@@ -23,6 +25,8 @@ use crate::items::ItemReader;
 /// How much `why` quotes of a task's output, and how long it waits for that.
 const QUOTED_BYTES_MAX: usize = 300;
 const QUOTE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+/// How often the wait of a task is compared with its owner's quota.
+const QUOTA_CHECK_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Answers questions about runs.
 #[derive(Clone, Copy)]
@@ -196,6 +200,39 @@ impl Runs<'_> {
                 changed = news.changed() => changed.map_err(|_| Refused::stopping())?,
                 _ = stopped.wait_for(|stopped| stopped.is_some()) => return Err(Refused::stopping()),
             }
+        }
+    }
+
+    /// Awaits `waiting`, which lasts until the end of `id`. If `waiter` is a task, this fails as soon
+    /// as `id` needs quota that the task holds, because the two would wait for each other for ever.
+    pub async fn unless_deadlocked<T>(
+        self,
+        waiter: Option<Parent>,
+        id: &str,
+        waiting: impl Future<Output = T>,
+    ) -> Result<T, Refused> {
+        tokio::select! {
+            biased;
+            done = waiting => Ok(done),
+            Some(refused) = self.until_deadlocked(waiter, id) => Err(refused),
+        }
+    }
+
+    async fn until_deadlocked(self, waiter: Option<Parent>, id: &str) -> Option<Refused> {
+        let waiter = waiter?;
+        // Half an interval, so that a wait with a timeout of one second is checked too.
+        tokio::time::sleep(QUOTA_CHECK_INTERVAL / 2).await;
+        loop {
+            let view = self.state.applied_view();
+            let has_quotas = view.state.sharing().quotas().next().is_some();
+            if has_quotas
+                && let Ok(awaited) = self.history.resolve(&view, id).await
+                && let Err(refused) = query::check_wait(&view.state, waiter, &awaited)
+            {
+                return Some(refused);
+            }
+            drop(view);
+            tokio::time::sleep(QUOTA_CHECK_INTERVAL).await;
         }
     }
 

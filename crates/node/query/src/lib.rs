@@ -42,6 +42,7 @@ pub mod summary;
 #[cfg(test)]
 mod tests;
 mod view;
+mod waiting_parent;
 mod watchers;
 mod why;
 
@@ -66,5 +67,6 @@ pub use status::{
     RunPage,
 };
 pub use view::View;
+pub use waiting_parent::check_wait;
 pub use watchers::Watchers;
 pub use why::{GROUPS_MAX, Holder, NodeConditions, Reason, ReasonCode, Why, why};

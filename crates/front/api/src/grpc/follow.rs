@@ -31,8 +31,13 @@ pub(super) async fn run(
     let request = node_services::LogsRequest { follow: true, ..Default::default() };
     let logs = handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
     let wrap = move |chunk| event(Kind::Output(chunk));
-    output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;
-    let end = handle.runs().wait(&id, |_| ()).await.map_err(|refused| status(&refused))?;
+
+    let following = async {
+        output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;
+        handle.runs().wait(&id, |_| ()).await.map_err(|refused| status(&refused))
+    };
+    let followed = handle.runs().unless_deadlocked(caller.parent(), &id, following).await;
+    let end = followed.map_err(|refused| status(&refused))??;
     responses.send(event(Kind::Ended(caller.seen_end(end)))).await
 }
 
@@ -52,7 +57,8 @@ pub(super) async fn wait(
     let mut ends = FuturesOrdered::new();
     for (at, id) in ids.iter().enumerate() {
         let report = move |of_run| progress.send_modify(|all| all[at] = of_run);
-        ends.push_back(handle.runs().wait(id, report));
+        let waiting = handle.runs().wait(id, report);
+        ends.push_back(handle.runs().unless_deadlocked(caller.parent(), id, waiting));
     }
 
     loop {
@@ -60,7 +66,7 @@ pub(super) async fn wait(
             biased;
             end = ends.next() => match end {
                 Some(end) => {
-                    let end = end.map_err(|refused| status(&refused))?;
+                    let end = end.flatten().map_err(|refused| status(&refused))?;
                     responses.send(event(Kind::Ended(caller.seen_end(end)))).await?;
                 }
                 None => return Ok(()),

@@ -145,6 +145,7 @@ fn add_refusals(path: &str, operation: &mut Operation) {
         common.push(("404", "The object does not exist"));
     }
     let conflict = match id {
+        "wait_for_run" => Some("The caller is a task that holds the quota which the run needs"),
         "add_node" => Some("Another node has that name"),
         "resume_node" => Some("A pool is ending its machine"),
         "remove_node" => Some("Tasks may still be running on the node"),

@@ -246,8 +246,9 @@ pub(super) async fn wait(
     // If it has already ended, the result is returned even with a timeout of 0.
     let wait_max = Duration::from_secs(if progress.is_done { 60 } else { seconds });
     let waiting = handle.runs().wait(&id, |now| progress = now);
+    let waiting = handle.runs().unless_deadlocked(caller.parent(), &id, waiting);
     let ended = match tokio::time::timeout(wait_max, waiting).await {
-        Ok(end) => Some(Ended::from(&caller.seen_end(end?))),
+        Ok(end) => Some(Ended::from(&caller.seen_end(end??))),
         Err(_) => None,
     };
     Ok(Json(Waited { ended, elements_ended: progress.ended, elements: progress.total }))

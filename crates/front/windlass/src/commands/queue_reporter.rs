@@ -1,5 +1,5 @@
 //! Tells a user at a terminal why a run is queued, once none of its elements has run for a second.
-//! A script is told only of the long wait after a restore, and of a child that waits for its parent's quota.
+//! A script is told only of the long wait after a restore.
 //!
 //! This is optional information, so errors are ignored.
 
@@ -42,23 +42,11 @@ impl QueueReporter {
     /// Starts polling for a run or some of its elements; `client` may be a new connection.
     pub(crate) fn begin(&mut self, client: &Client, id: &str) {
         let is_terminal = self.is_terminal;
-        let is_in_task = std::env::var_os("WINDLASS_RUN").is_some();
         // Messages are not consumed while the user is being asked something. One buffered message is enough then.
         let (sender, words) = mpsc::channel(1);
         let mut rpc = client.rpc.clone();
         let id = id.to_owned();
         let task = background::Isolated.spawn("queue reporter", async move {
-            // A parent that waits for such a child may wait for ever.
-            if is_in_task && !is_terminal {
-                tokio::time::sleep(FIRST_AFTER).await;
-                if let Ok(answer) = rpc.why(WhyRequest { id: id.clone() }).await
-                    && let Some(words) = parent_quota_message(&id, &answer.get_ref().groups)
-                    && sender.send(words).await.is_err()
-                {
-                    return;
-                }
-            }
-
             let mut pause = if is_terminal { FIRST_AFTER } else { RECOVERY_AFTER };
             let mut last_kind = None;
             loop {
@@ -125,13 +113,6 @@ fn waits_for_recovery(why: &Why) -> bool {
     why.reasons.iter().any(|reason| reason.code == "recovering")
 }
 
-/// The message for a child that waits for a quota of which an ancestor holds a part.
-fn parent_quota_message(id: &str, groups: &[Why]) -> Option<String> {
-    let mut why = queued(groups)?.clone();
-    why.reasons.retain(|reason| reason.code == "quota" && reason.text.contains("its ancestor"));
-    (!why.reasons.is_empty()).then(|| message(id, &why))
-}
-
 /// Identifies a set of reasons. A change in other details is not reported again.
 fn kind(why: &Why) -> Vec<(String, String, u64)> {
     let kind = |reason: &Reason| (reason.code.clone(), reason.node.clone(), reason.until_ms);
@@ -181,20 +162,6 @@ mod tests {
         check(&["scheduled"], false);
         check(&["succeeded"], false);
         check(&[], false);
-    }
-
-    #[test]
-    fn a_task_is_told_only_of_a_quota_that_an_ancestor_holds() {
-        let told = |code: &str, text: &str| {
-            let mut group = why("queued", "behind");
-            let reason = Reason { code: code.into(), text: text.into(), ..Default::default() };
-            group.reasons.push(reason);
-            parent_quota_message("7", &[group])
-        };
-        let held = "its ancestor, run 3, holds some of these resources";
-        assert!(told("quota", held).unwrap().contains(held));
-        assert_eq!(told("quota", "the quota allows 2 tasks"), None);
-        assert_eq!(told("no_room", held), None);
     }
 
     #[test]

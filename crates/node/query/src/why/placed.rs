@@ -383,7 +383,12 @@ fn runs(
         context.resolved.run.to_string()
     };
     let cancel = model::words::shell_line(["windlass", "cancel", &id]);
-    let mut change = format!("it ends by itself; `{cancel}` ends it now");
+    let mut change = match unfinished_child(context, run, live) {
+        Some(child) => format!(
+            "it may be waiting for its child, which `windlass why {child}` explains; `{cancel}` ends it now"
+        ),
+        None => format!("it ends by itself; `{cancel}` ends it now"),
+    };
 
     let timeout_ms = context.spec(task).timeout_ms;
     let mut until_ms = 0;
@@ -408,6 +413,18 @@ fn runs(
         }
     }
     Reason { until_ms, ..Reason::new(ReasonCode::Runs, description, change) }
+}
+
+/// The first child of the attempt's element that has not ended.
+fn unfinished_child(
+    context: &Context<'_>,
+    run: &Run,
+    live: &ActiveAttempt,
+) -> Option<model::RunId> {
+    let assigned = context.view.state.node(live.node)?.assigned.get(&live.seq)?;
+    let children = &run.graph.as_ref()?.children;
+    let (child, _) = children.live_of(assigned.task, assigned.ordinal..=assigned.ordinal).next()?;
+    Some(child)
 }
 
 /// The reason for an attempt that is asked for a checkpoint.

@@ -72,6 +72,19 @@ fn children_use_the_cpus_of_their_waiting_parent() {
 }
 
 #[test]
+fn a_child_that_needs_the_quota_of_its_parent_cannot_be_awaited_but_runs_after_it() {
+    let node = Home::new().up();
+    done(line(&node, "quota set --default --memory 30MiB"));
+    let child = format!("{} run --memory 20MiB", testkit::binary().display());
+    let parent = format!("run --children --memory 20MiB -- {child}");
+
+    let waited = line(&node, &format!("{parent} -- true")).to_string();
+    assert!(waited.contains("run 2 cannot start while this task waits for it"), "{waited}");
+    done(line(&node, &format!("{parent} -d -- true")));
+    done(line(&node, "wait 4"));
+}
+
+#[test]
 fn a_tick_over_the_quota_is_refused() {
     let node = Home::new().up();
     done(line(&node, "run --name often --every 1s --cpus 2 -- true"));

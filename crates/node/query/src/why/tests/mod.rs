@@ -19,6 +19,7 @@ use super::*;
 mod failing_nodes;
 mod locks;
 mod mass_silence;
+mod parents;
 mod planner;
 mod pools;
 mod queue;

@@ -139,6 +139,10 @@ impl Follow {
                 },
             };
             if let Some(failure) = failed {
+                // A node that refuses to wait is not away.
+                if status.code() == Code::FailedPrecondition {
+                    return Err(failure);
+                }
                 return Err(self.with_reconnect_hint(failure));
             }
             if backoff.is_long_outage() {
