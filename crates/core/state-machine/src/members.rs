@@ -153,7 +153,8 @@ impl Members {
         *self = Members::default();
     }
 
-    pub(crate) fn is_revoked(&self, node: NodeId) -> bool {
+    /// Whether the node was removed or cut off, so that it can never connect again.
+    pub fn is_revoked(&self, node: NodeId) -> bool {
         self.revoked.contains_key(&node)
     }
 

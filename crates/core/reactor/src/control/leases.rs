@@ -200,7 +200,8 @@ impl Leases {
             // The nodes return one after the other, so the last third of them gets another lease.
             let is_spared =
                 self.mass_silence_ms.is_some_and(|at_ms| now_ms < at_ms + node.lease_ms);
-            if is_spared && now_ms < expires_ms + MASS_SILENCE_WAIT_MS {
+            let can_return = !state.members().is_revoked(id);
+            if is_spared && can_return && now_ms < expires_ms + MASS_SILENCE_WAIT_MS {
                 self.spared.insert(id);
                 self.schedule_check(id, now_ms + CHECK_MS_MAX);
                 continue;

@@ -268,6 +268,18 @@ fn an_operator_ends_the_wait_of_a_mass_silence_but_not_a_lease() {
 }
 
 #[test]
+fn a_node_that_is_being_removed_is_not_awaited_in_a_mass_silence() {
+    let mut world = Leader::of(20);
+    let member = record::Member { node_id: node_id(20), worker: true, ..Default::default() };
+    world.request(record::command::Kind::SetMember(record::SetMember { member: Some(member) }));
+    let remove = record::RemoveNode { node_id: node_id(20), cut_off: true, ..Default::default() };
+    world.request(record::command::Kind::RemoveNode(remove));
+
+    assert_eq!(world.lost_after(11, 0), 0, "its lease has not expired");
+    assert_eq!(world.lost_after(2, 0), 1);
+}
+
+#[test]
 fn the_last_nodes_of_a_mass_silence_get_another_lease() {
     let mut world = Leader::of(20);
     assert_eq!(world.lost_after(60, 0), 0);
