@@ -56,8 +56,8 @@ pub enum Refused {
         /// When to retry.
         retry_after: Duration,
     },
-    /// Not enough disk space.
-    #[error("{why}; try again in {} s", retry_after.as_secs().max(1))]
+    /// Not enough disk space. The message names no time, since waiting alone rarely helps.
+    #[error("{why}")]
     NoSpace {
         /// Which disk is full, and how to free space.
         why: String,

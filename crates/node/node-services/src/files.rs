@@ -55,10 +55,9 @@ impl FileService {
             return Err(Refused::invalid("at most 8,192 chunks can be sent at once"));
         }
         self.with(move |files| match files.store.upload_for(&owner).put(chunks) {
-            // The size of the whole upload is not known here.
-            Err(Error::NoSpace(why)) => Err(Error::NoSpace(format!(
-                "{why} (waiting does not help if the upload alone is too large)"
-            ))),
+            Err(Error::NoSpace(why)) => {
+                Err(Error::NoSpace(format!("the upload does not fit: with it, {why}")))
+            }
             stored => stored,
         })
         .await

@@ -187,6 +187,8 @@ fn no_run(view: &View, history: &History, run: RunId) -> Refused {
     let is_restored = view.state.cluster().is_some_and(|cluster| cluster.incarnation > 1);
     let gap = if may_have_existed && is_restored {
         ", or its history was left behind when the cluster was restored or recovered"
+    } else if may_have_existed && run.0 > 0 {
+        " any more: it was purged, has expired, or had to make room at the limit of `up --history-disk`"
     } else {
         ""
     };

@@ -1,5 +1,6 @@
 //! The indices of an array task.
 
+use std::num::IntErrorKind;
 use std::ops::RangeInclusive;
 
 use crate::text;
@@ -53,7 +54,16 @@ impl ArraySpec {
             text: text.to_owned(),
             expected: "an array such as `1-1000`, `1,3,5-7`, `0-98:2` (step) or `1-1000%50` (at most 50 at once)",
         };
-        let number = |text: &str| text.parse::<u32>().map_err(|_| fault());
+        let too_large = || text::InvalidAmount {
+            text: text.to_owned(),
+            expected: "within the limits of an array: 10,000,000 elements, with indices up to 4,294,967,294",
+        };
+        let number = |text: &str| match text.parse::<u32>() {
+            Ok(number) => Ok(number),
+            Err(error) if *error.kind() == IntErrorKind::PosOverflow => Err(too_large()),
+            Err(_) => Err(fault()),
+        };
+
         let (rest, parallel_max) = match text.split_once('%') {
             Some((rest, most)) => (rest, number(most)?.max(1)),
             None => (text, 0),
@@ -66,8 +76,11 @@ impl ArraySpec {
             Some((first, last)) => (number(first)?, number(last)?),
             None => (number(rest)?, number(rest)?),
         };
-        if first > last || step == 0 || last == u32::MAX {
+        if first > last || step == 0 {
             return Err(fault());
+        }
+        if last == u32::MAX {
+            return Err(too_large());
         }
         Ok(ArraySpec { first, last, step, parallel_max })
     }
@@ -86,6 +99,17 @@ mod tests {
         assert_eq!((array.ordinal(7), array.ordinal(8), array.ordinal(13)), (Some(2), None, None));
         for bad in ["", "5-1", "1-9:0", "a-b", "1-", "-3"] {
             assert!(ArraySpec::parse(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_huge_array_is_told_the_limits() {
+        for huge in ["1-10000000000000", "4294967295"] {
+            let error = ArraySpec::parse(huge).unwrap_err().to_string().replace(',', "");
+            assert!(
+                error.contains(&format!(" {} elements", crate::job::limits::ELEMENTS_MAX)),
+                "{error}"
+            );
         }
     }
 

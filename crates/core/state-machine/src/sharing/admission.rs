@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use model::job::Limits;
+use model::quota::Limited;
 use model::{JobSpec, Quota, TaskSpec, level};
 
 use super::Sharing;
@@ -86,6 +87,9 @@ fn resource_violation(quota: &Quota, task: &TaskSpec) -> Option<String> {
     let shortage = quota.check_alone(&task.amounts(), task.at_once()).err()?;
 
     let limit = shortage.resource.describe(shortage.limit);
+    if shortage.resource == Limited::Tasks && shortage.limit == 0 {
+        return Some(format!("{limit}; an operator can raise it with `windlass quota set`"));
+    }
     let wanted = shortage.resource.describe(shortage.wanted);
     Some(format!("{limit}, and the task `{}` needs {wanted} at once; ask for less", task.name))
 }

@@ -168,7 +168,7 @@ fn runs_are_found_by_filters_and_purged() {
     check!(node, ["status", "1"], @r"
     exit code: 1
     --- stderr ---
-    error: cannot show `1`: there is no run 1
+    error: cannot show `1`: there is no run 1 any more: it was purged, has expired, or had to make room at the limit of `up --history-disk`
     hint: `windlass ps --all` lists all runs
     ");
     assert_eq!(purge(&["--all", "-y"]), (1, 1), "active runs are kept");
