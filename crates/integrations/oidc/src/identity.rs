@@ -32,6 +32,14 @@ pub struct Identity {
     pub groups: BTreeSet<String>,
 }
 
+/// Whether a login depends on the provider's endpoint for claims.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    Required,
+    /// The ID token has the name and the groups, and is enough if the endpoint is closed to this client.
+    Optional,
+}
+
 type Claims = Map<String, Value>;
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -67,7 +75,7 @@ impl Provider {
     ) -> Result<Option<Identity>, Error> {
         let claims = match &tokens.id_token {
             Some(id_token) => self.verify(id_token, None).await?,
-            None => match self.user_info(tokens, subject).await? {
+            None => match self.user_info(tokens, subject, Need::Required).await? {
                 // What only ID tokens have stays as it was.
                 Some(claims) if claim(&claims, &self.settings.groups_claim).is_some() => claims,
                 _ => return Ok(None),
@@ -81,13 +89,10 @@ impl Provider {
 
     /// Many providers have claims only at their endpoint for them.
     async fn complete(&self, mut claims: Claims, tokens: &Tokens) -> Result<Identity, Error> {
-        let Settings { groups_claim, user_claim, .. } = &self.settings;
-        if [groups_claim.as_str(), user_claim, "email"]
-            .iter()
-            .any(|name| claim(&claims, name).is_none())
-        {
+        let metadata = self.metadata().await?;
+        if let Some(need) = self.need_of_user_info(&claims, &metadata) {
             let subject = claims.get("sub").and_then(Value::as_str).unwrap_or_default();
-            let mut more = self.user_info(tokens, subject).await?.unwrap_or_default();
+            let mut more = self.user_info(tokens, subject, need).await?.unwrap_or_default();
             // That one is about the address beside it.
             if claims.contains_key("email") && claims.get("email") != more.get("email") {
                 more.remove("email_verified");
@@ -96,6 +101,20 @@ impl Provider {
             claims = more;
         }
         identity(&claims, &self.settings)
+    }
+
+    /// Returns `None` if the endpoint has nothing to add to these claims.
+    fn need_of_user_info(&self, claims: &Claims, metadata: &Metadata) -> Option<Need> {
+        let lacks = |name: &str| claim(claims, name).is_none();
+        if lacks(&self.settings.groups_claim) || lacks(&self.settings.user_claim) {
+            return Some(Need::Required);
+        }
+
+        // Okta has `email_verified` only at the endpoint. Entra ID has it nowhere, and does not list it.
+        let may_verify = metadata
+            .claims_supported()
+            .is_none_or(|all| all.iter().any(|name| name.as_str() == "email_verified"));
+        (lacks("email") || (lacks("email_verified") && may_verify)).then_some(Need::Optional)
     }
 
     async fn verify(&self, id_token: &str, nonce: Option<&str>) -> Result<Claims, Error> {
@@ -150,7 +169,12 @@ impl Provider {
 
     /// Asks the provider for a user's claims. A failure is an error, not an empty answer: without their groups,
     /// users would lose their rights, or pass a rule that denies them.
-    async fn user_info(&self, tokens: &Tokens, subject: &str) -> Result<Option<Claims>, Error> {
+    async fn user_info(
+        &self,
+        tokens: &Tokens,
+        subject: &str,
+        need: Need,
+    ) -> Result<Option<Claims>, Error> {
         let metadata = self.metadata().await?;
         let Some(url) = metadata.userinfo_endpoint() else { return Ok(None) };
         let request = Request::get(url.as_str())
@@ -163,11 +187,15 @@ impl Provider {
         } else {
             None
         };
+        // AD FS has all claims in its ID tokens, and answers 401 unless the access token is for this endpoint alone.
+        let is_dispensable = need == Need::Optional || metadata.additional_metadata().is_ad_fs();
+        let is_closed = matches!(response.status().as_u16(), 401 | 403);
         match claims {
             Some(claims) if claims.get("sub").and_then(Value::as_str) == Some(subject) => {
                 Ok(Some(claims))
             }
             Some(_) => Err(Error::Refused("has sent the claims of somebody else".to_owned())),
+            None if is_dispensable && is_closed => Ok(None),
             None => Err(Error::Away(format!(
                 "has answered with {} and no JSON when asked for claims",
                 response.status()

@@ -3,6 +3,7 @@
 //! It keeps nothing about a login, so that any node can go on with one. It must never take an identity from a token
 //! that it has not verified, nor take a provider that is away for one that refuses.
 
+mod credentials;
 mod identity;
 mod provider;
 mod tokens;
@@ -23,6 +24,9 @@ pub enum Error {
     /// Trying again does not help.
     #[error("the provider {0}")]
     Refused(String),
+    /// A refresh token is refused in the way of Dex, which keeps only that of a person's latest login.
+    #[error("the provider {0}")]
+    Superseded(String),
     /// Trying again may help.
     #[error("the provider {0}")]
     Away(String),

@@ -42,16 +42,25 @@ pub struct Settings {
     pub ca: String,
 }
 
-/// RFC 8628, section 4.
+/// What a provider says about itself beyond OpenID Connect Discovery.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct ForDevices {
+pub(crate) struct OtherMetadata {
+    /// RFC 8628, section 4.
     pub(crate) device_authorization_endpoint: Option<String>,
+    /// An extension of AD FS.
+    access_token_issuer: Option<String>,
 }
 
-impl AdditionalProviderMetadata for ForDevices {}
+impl OtherMetadata {
+    pub(crate) fn is_ad_fs(&self) -> bool {
+        self.access_token_issuer.is_some()
+    }
+}
+
+impl AdditionalProviderMetadata for OtherMetadata {}
 
 pub(crate) type Metadata = ProviderMetadata<
-    ForDevices,
+    OtherMetadata,
     CoreAuthDisplay,
     CoreClientAuthMethod,
     CoreClaimName,

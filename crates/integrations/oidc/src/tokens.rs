@@ -5,19 +5,14 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::{Request, StatusCode};
 use openidconnect::core::{CoreAuthenticationFlow, CoreClient, CoreClientAuthMethod};
-use openidconnect::url::form_urlencoded;
 use openidconnect::{ClientId, CsrfToken, Nonce, PkceCodeChallenge, RedirectUrl, Scope};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::credentials::{Answer, Credentials};
 use crate::provider::is_private;
-use crate::{Error, Provider, short};
+use crate::{Error, Provider};
 
 /// What finishes a login that a browser has begun. It is a secret.
 #[derive(Clone, Deserialize, Serialize)]
@@ -31,21 +26,30 @@ pub struct CodeFlow {
 }
 
 /// A login that somebody confirms on another device.
-#[derive(Clone, Deserialize)]
+#[derive(Clone)]
 pub struct DeviceFlow {
     /// What finishes it. It is a secret.
     pub device_code: String,
     /// What the person enters.
     pub user_code: String,
-    /// Where she does.
-    #[serde(alias = "verification_url")]
-    pub verification_uri: String,
-    /// The same with the code filled in.
-    pub verification_uri_complete: Option<String>,
-    /// The seconds that she has.
-    pub expires_in: u64,
+    /// Where she does, if possible with the code filled in.
+    pub url: String,
     /// The seconds between two polls.
     pub interval: Option<u64>,
+    /// What each poll has to prove, if the provider requires PKCE. It is a secret.
+    pub verifier: Option<String>,
+}
+
+/// RFC 8628, section 3.2.
+#[derive(Deserialize)]
+struct DeviceCodes {
+    device_code: String,
+    user_code: String,
+    verification_uri_complete: Option<String>,
+    verification_uri: Option<String>,
+    /// Google's name for `verification_uri`.
+    verification_url: Option<String>,
+    interval: Option<Value>,
 }
 
 /// What a provider has granted. Nothing in it is verified yet.
@@ -55,16 +59,19 @@ pub struct Tokens {
     pub(crate) id_token: Option<String>,
     /// What renews it.
     pub refresh_token: Option<String>,
-    /// Some providers send a text.
     expires_in: Option<Value>,
 }
 
 impl Tokens {
     /// How long the provider stands by it.
     pub fn life(&self) -> Option<Duration> {
-        let seconds = self.expires_in.as_ref()?;
-        seconds.as_u64().or_else(|| seconds.as_str()?.parse().ok()).map(Duration::from_secs)
+        seconds(self.expires_in.as_ref()?).map(Duration::from_secs)
     }
+}
+
+/// Reads a number of seconds, which some providers send as a text.
+fn seconds(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
 impl Provider {
@@ -114,7 +121,7 @@ impl Provider {
             ("code_verifier", &flow.verifier),
             ("redirect_uri", &flow.redirect_uri),
         ];
-        self.grant("authorization_code", &proof).await
+        self.grant("authorization_code", &proof).await?.parse()
     }
 
     /// Gets the codes for a device.
@@ -130,82 +137,70 @@ impl Provider {
         let scope = [&["openid".to_owned()], &self.scopes(&metadata)[..]].concat().join(" ");
         let params =
             self.settings.params.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        self.post(url, &Vec::from_iter(params.chain([("scope", scope.as_str())]))).await
+        let fields = Vec::from_iter(params.chain([("scope", scope.as_str())]));
+
+        // The form comes first: Dex ignores the header here, and fails only after the person has confirmed.
+        let places = [Credentials::InForm, Credentials::InHeader, Credentials::OnlyId];
+        let mut answer = self.post(url, &fields, &places).await?;
+
+        // Keycloak can require PKCE. RFC 8628 does not have it, so other providers are not sent it.
+        let mut verifier = None;
+        if answer.error_code() == Some("invalid_request") {
+            let (challenge, secret) = PkceCodeChallenge::new_random_sha256();
+            let pkce = [("code_challenge", challenge.as_str()), ("code_challenge_method", "S256")];
+            answer = self.post(url, &[&fields[..], &pkce[..]].concat(), &places).await?;
+            verifier = Some(secret.into_secret());
+        }
+
+        let codes: DeviceCodes = answer.parse()?;
+        let url =
+            codes.verification_uri_complete.or(codes.verification_uri).or(codes.verification_url);
+        Ok(DeviceFlow {
+            device_code: codes.device_code,
+            user_code: codes.user_code,
+            url: url.ok_or_else(|| Error::Refused("has named no page for the login".to_owned()))?,
+            interval: codes.interval.as_ref().and_then(seconds),
+            verifier,
+        })
     }
 
     /// Asks once whether the person has confirmed.
-    pub async fn poll_device(&self, device_code: &str) -> Result<Tokens, Error> {
-        self.grant("urn:ietf:params:oauth:grant-type:device_code", &[("device_code", device_code)])
-            .await
+    pub async fn poll_device(
+        &self,
+        device_code: &str,
+        verifier: Option<&str>,
+    ) -> Result<Tokens, Error> {
+        let mut proof = vec![("device_code", device_code)];
+        if let Some(verifier) = verifier {
+            proof.push(("code_verifier", verifier));
+        }
+        // Its documentation has both names.
+        if self.metadata().await?.additional_metadata().is_ad_fs() {
+            proof.push(("code", device_code));
+        }
+        self.grant("urn:ietf:params:oauth:grant-type:device_code", &proof).await?.parse()
     }
 
     /// Asks whether the provider still stands by a login.
     pub async fn refresh(&self, refresh_token: &str) -> Result<Tokens, Error> {
-        self.grant("refresh_token", &[("refresh_token", refresh_token)]).await
+        let answer = self.grant("refresh_token", &[("refresh_token", refresh_token)]).await?;
+        match answer.parse() {
+            Err(Error::Refused(why)) if answer.is_superseded() => Err(Error::Superseded(why)),
+            other => other,
+        }
     }
 
-    async fn grant(&self, kind: &str, proof: &[(&str, &str)]) -> Result<Tokens, Error> {
+    async fn grant(&self, kind: &str, proof: &[(&str, &str)]) -> Result<Answer, Error> {
         let metadata = self.metadata().await?;
         let url = metadata
             .token_endpoint()
             .ok_or_else(|| Error::Refused("has no endpoint for tokens".to_owned()))?;
-        self.post(url, &[&[("grant_type", kind)], proof].concat()).await
-    }
 
-    /// A request with the client's credentials, as in RFC 6749, sections 2.3.1 and 5.2.
-    async fn post<T: DeserializeOwned>(
-        &self,
-        url: &str,
-        fields: &[(&str, &str)],
-    ) -> Result<T, Error> {
-        let id = self.settings.client_id.as_str();
-        let secret = self.settings.client_secret.as_str();
-        let metadata = self.metadata().await?;
         let methods = metadata.token_endpoint_auth_methods_supported();
-        let is_basic = !secret.is_empty()
-            && methods.is_none_or(|all| all.contains(&CoreClientAuthMethod::ClientSecretBasic));
-
-        let mut request = Request::post(url)
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .header(ACCEPT, "application/json");
-        if is_basic {
-            let pair = [id, secret]
-                .map(|text| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes())));
-            request =
-                request.header(AUTHORIZATION, format!("Basic {}", BASE64.encode(pair.join(":"))));
+        let mut places = vec![Credentials::InForm, Credentials::OnlyId];
+        if methods.is_none_or(|all| all.contains(&CoreClientAuthMethod::ClientSecretBasic)) {
+            places.insert(0, Credentials::InHeader);
         }
-        let credentials = [("client_id", id), ("client_secret", secret)]
-            .into_iter()
-            .filter(|(_, value)| !is_basic && !value.is_empty());
-        let body = form_urlencoded::Serializer::new(String::new())
-            .extend_pairs(fields)
-            .extend_pairs(credentials)
-            .finish();
-
-        let response = self.send(request.body(body.into_bytes())).await?;
-        Self::parse_answer(response.status(), response.body())
-    }
-
-    fn parse_answer<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, Error> {
-        let answer = serde_json::from_slice::<Value>(body).unwrap_or_default();
-        match answer["error"].as_str() {
-            Some("authorization_pending") => Err(Error::Pending { is_too_early: false }),
-            Some("slow_down") => Err(Error::Pending { is_too_early: true }),
-            Some(error)
-                if !status.is_server_error()
-                    && status != 429
-                    && error != "temporarily_unavailable" =>
-            {
-                let detail = answer["error_description"]
-                    .as_str()
-                    .map(|text| format!(": {text}"))
-                    .unwrap_or_default();
-                Err(Error::Refused(short(&format!("says `{error}`{detail}"))))
-            }
-            // The error of the decoder could quote a token.
-            _ => serde_json::from_value(answer).map_err(|_| {
-                Error::Away(format!("has answered with {status}, and not as expected"))
-            }),
-        }
+        self.post(url, &[&[("grant_type", kind)], proof].concat(), &places).await
     }
 }

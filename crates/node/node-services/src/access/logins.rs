@@ -3,12 +3,7 @@
 //! The provider's tokens never leave the cluster. A person gets a text of its own, which works for as long as the
 //! leader gets the provider's word for it again, so clients need not know of renewals.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use futures::StreamExt;
 use model::{Actor, Cause, Hinted, Refused};
-use node_base::age_clock::AgeClock;
 use node_base::random::random_bytes;
 use oidc::{CodeFlow, Identity, Tokens};
 use proto::api::{BeginLoginResponse, FinishLoginResponse};
@@ -24,7 +19,7 @@ use crate::tokens::constant_time_eq;
 
 const PREFIX: &str = "windlass-sso-";
 const FLOW: &str = "flow of a login";
-const REFRESH_TOKEN: &str = "refresh token";
+pub(super) const REFRESH_TOKEN: &str = "refresh token";
 
 const MINUTE_MS: u64 = 60_000;
 const FLOW_MS: u64 = 30 * MINUTE_MS;
@@ -34,16 +29,13 @@ const UNRENEWED_MS: u64 = 60 * MINUTE_MS;
 /// When a login ends in any case.
 const OF_BROWSER_MS: u64 = 12 * 60 * MINUTE_MS;
 const OF_DEVICE_MS: u64 = 7 * 24 * 60 * MINUTE_MS;
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The pause after the provider has not answered.
-const RETRY_MS: u64 = 10_000;
-const RENEWALS_MAX: usize = 8;
 
 /// What a login that has begun needs. The client keeps it, sealed, so that any control node can finish.
 #[derive(Deserialize, Serialize)]
 enum Flow {
     Code(CodeFlow),
     Device(String),
+    DeviceWithPkce { code: String, verifier: String },
 }
 
 impl Access<'_> {
@@ -53,10 +45,13 @@ impl Access<'_> {
         let mut begun = BeginLoginResponse::default();
         let flow = if redirect_uri.is_empty() {
             let device = provider.begin_device_flow().await.map_err(refusal)?;
-            begun.url = device.verification_uri_complete.unwrap_or(device.verification_uri);
+            begun.url = device.url;
             begun.user_code = device.user_code;
             begun.interval_ms = device.interval.unwrap_or(5).clamp(1, 60) * 1000;
-            Flow::Device(device.device_code)
+            match device.verifier {
+                Some(verifier) => Flow::DeviceWithPkce { code: device.device_code, verifier },
+                None => Flow::Device(device.device_code),
+            }
         } else {
             let (url, code) = provider.begin_code_flow(redirect_uri).await.map_err(refusal)?;
             begun.url = url;
@@ -86,7 +81,10 @@ impl Access<'_> {
             Flow::Code(flow) => {
                 (provider.exchange_code(flow, code).await, Some(flow.nonce.as_str()))
             }
-            Flow::Device(code) => (provider.poll_device(code).await, None),
+            Flow::Device(code) => (provider.poll_device(code, None).await, None),
+            Flow::DeviceWithPkce { code, verifier } => {
+                (provider.poll_device(code, Some(verifier.as_str())).await, None)
+            }
         };
         let tokens = match granted {
             Err(oidc::Error::Pending { is_too_early }) => {
@@ -151,93 +149,11 @@ impl Access<'_> {
         Some(admitted)
     }
 
-    /// Renews logins, and ends those that are over. This never returns, and only the leader runs it: a provider may
-    /// end a login whose refresh token is used twice.
-    pub async fn renew_logins(&self, age_clock: &AgeClock) {
-        let mut retry_at_ms = BTreeMap::new();
-        loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            retry_at_ms.retain(|_, at_ms| *at_ms > now_ms());
-            let mut due = self.due_logins(age_clock.now_ms());
-            due.retain(|id| !retry_at_ms.contains_key(id));
-
-            let renew =
-                |id: String| async move { self.renew(&id).await.err().map(|why| (id, why)) };
-            let failed: Vec<_> = futures::stream::iter(due)
-                .map(renew)
-                .buffer_unordered(RENEWALS_MAX)
-                .filter_map(std::future::ready)
-                .collect()
-                .await;
-
-            if let Some((_, why)) = failed.first() {
-                tracing::warn!(logins = failed.len(), %why, "cannot renew logins");
-            }
-            retry_at_ms.extend(failed.into_iter().map(|(id, _)| (id, now_ms() + RETRY_MS)));
-        }
-    }
-
-    /// The ids of the logins that have to be renewed or ended.
-    fn due_logins(&self, trusted_ms: u64) -> Vec<String> {
-        let view = self.state.applied_view();
-        let mut due = Vec::new();
-        for login in view.state.access().logins() {
-            // A login that has expired only by a clock that has just jumped is refused, but kept.
-            let ends_ms =
-                if login.refresh_token.is_some() { login.ends_ms } else { login.renew_ms };
-            let is_in_doubt = trusted_ms < ends_ms && ends_ms <= now_ms();
-            if login.renew_ms <= now_ms() && !is_in_doubt {
-                due.push(login.id.clone());
-            }
-        }
-        due
-    }
-
-    async fn renew(&self, id: &str) -> Result<(), Refused> {
-        let view = self.state.view().await?;
-        let Some(login) = view.state.access().login(id).filter(|login| login.renew_ms <= now_ms())
-        else {
-            return Ok(());
-        };
-        let subject =
-            view.state.access().person(&login.person).and_then(|person| person.aliases.first());
-        let (sealed, subject) = match login.refresh_token.as_ref().zip(subject) {
-            Some(renewable) if now_ms() < login.ends_ms => renewable,
-            _ => return self.end_login(id, Cause::new(Actor::Timeout, "its time was over")).await,
-        };
-
-        let (issuer, provider) = self.provider()?;
-        let mut renewed = Login::clone(login);
-        let found = match provider.refresh(&self.unseal(REFRESH_TOKEN, sealed)?).await {
-            Ok(tokens) => {
-                // The old refresh token may be used up, even if the next call fails.
-                renewed = self.with_refresh_token(renewed, &tokens)?;
-                provider.identify_again(&tokens, subject).await.map(|identity| (identity, tokens))
-            }
-            Err(error) => Err(error),
-        };
-
-        let outcome = match found {
-            Err(error @ oidc::Error::Refused(_)) => {
-                return self.end_login(id, Cause::new(Actor::Timeout, error.to_string())).await;
-            }
-            Err(away) => Err(refusal(away)),
-            Ok((Some(identity), tokens)) => {
-                self.record_identity(issuer, identity).await.map(|_| tokens)
-            }
-            Ok((None, tokens)) => Ok(tokens),
-        };
-
-        if let Ok(tokens) = &outcome {
-            renewed = agreed(renewed, tokens);
-        }
-        if renewed != **login {
-            self.commit(Kind::RenewLogin(renewed), Cause::default()).await?;
-        }
-        outcome.map(drop)
-    }
-
-    fn with_refresh_token(&self, login: Login, tokens: &Tokens) -> Result<Login, Refused> {
+    pub(super) fn with_refresh_token(
+        &self,
+        login: Login,
+        tokens: &Tokens,
+    ) -> Result<Login, Refused> {
         let new = tokens
             .refresh_token
             .as_ref()
@@ -247,7 +163,7 @@ impl Access<'_> {
     }
 
     /// Records what the provider says about a person, and returns the person's id.
-    async fn record_identity(
+    pub(super) async fn record_identity(
         &self,
         issuer: String,
         Identity { subject, name, email, groups }: Identity,
@@ -296,7 +212,7 @@ impl Access<'_> {
 }
 
 /// A login to which the provider has just agreed.
-fn agreed(login: Login, tokens: &Tokens) -> Login {
+pub(super) fn agreed(login: Login, tokens: &Tokens) -> Login {
     let now_ms = now_ms();
     let is_renewed = login.refresh_token.is_some();
     let life_ms = tokens.life().map_or(u64::MAX, |life| life.as_secs().saturating_mul(1000));
@@ -309,7 +225,7 @@ fn agreed(login: Login, tokens: &Tokens) -> Login {
     }
 }
 
-fn refusal(error: oidc::Error) -> Refused {
+pub(super) fn refusal(error: oidc::Error) -> Refused {
     match error {
         oidc::Error::Away(_) => Refused::unavailable(error.to_string()),
         _ => Refused::forbidden(error.to_string()),

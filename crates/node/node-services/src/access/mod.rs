@@ -2,6 +2,7 @@
 
 mod logins;
 mod provider;
+mod renewals;
 mod rules;
 mod unix;
 

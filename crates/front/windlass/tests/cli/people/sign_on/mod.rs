@@ -124,6 +124,21 @@ fn a_login_follows_the_provider_and_a_schedule_outlasts_it() {
 }
 
 #[test]
+fn logins_share_the_only_refresh_token_that_the_provider_keeps() {
+    let (node, mut provider) = with_provider(Home::new().up());
+    provider.set_fault("one-token");
+    let tokens = ["u1", "u1"].map(|subject| provider.log_in([node.api(); 2], subject).unwrap());
+    let works = |token: &String| whoami(&node, token)["actor"] == "oidc:ann";
+
+    provider.set_fault("away");
+    until("both need a renewal", || !tokens.iter().any(works));
+    provider.set_fault("one-token");
+    for token in &tokens {
+        until("it is renewed", || works(token));
+    }
+}
+
+#[test]
 fn a_mapping_yields_only_the_account_of_a_person() {
     let site = Site::start();
     let (node, mut provider) = with_provider(up(&site));

@@ -86,6 +86,18 @@ async function confirm(ctx) {
   ctx.body = "confirmed";
 }
 
+/** Accepts only the refresh token that was issued last, as Dex does for each person. */
+let latest;
+function keepOneToken(ctx) {
+  const used = ctx.oidc.params.refresh_token;
+  if (used && used !== latest) {
+    ctx.status = 400;
+    ctx.body = { error: "invalid_request" };
+  } else if (ctx.body.refresh_token) {
+    latest = ctx.body.refresh_token;
+  }
+}
+
 provider.use(async (ctx, next) => {
   const { fault } = settings();
   if (fault === "away") ctx.throw(503);
@@ -94,6 +106,7 @@ provider.use(async (ctx, next) => {
   await next();
   if (ctx.path === "/jwks" && fault === "rotated") ctx.body = { keys: [second.shown] };
   if (ctx.body?.user_code) ctx.body.interval = 1;
+  if (ctx.path === "/token" && fault === "one-token") return keepOneToken(ctx);
   if (ctx.body?.id_token && fault) ctx.body.id_token = await FAULTS[fault](jose.decodeJwt(ctx.body.id_token));
 });
 server.on("request", provider.callback());
