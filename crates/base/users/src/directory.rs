@@ -21,10 +21,17 @@ const ENTRIES_MAX: usize = 20_000;
 /// Finds users. Its clones share what is remembered.
 #[derive(Clone)]
 pub struct Directory {
-    /// Whether users have all their groups with names. Otherwise the directory is not asked about a local user.
-    with_names: bool,
+    groups: Groups,
     entries: Arc<Mutex<BTreeMap<Key, Entry>>>,
     lookups: Arc<Semaphore>,
+}
+
+/// What is needed of a user's groups.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Groups {
+    Nothing,
+    Ids,
+    Names,
 }
 
 /// The result of a lookup.
@@ -51,14 +58,19 @@ struct Entry {
 impl Default for Directory {
     fn default() -> Directory {
         let lookups = Arc::new(Semaphore::new(LOOKUPS_MAX));
-        Directory { with_names: false, entries: Arc::default(), lookups }
+        Directory { groups: Groups::Nothing, entries: Arc::default(), lookups }
     }
 }
 
 impl Directory {
+    /// One whose local users also have the groups that the directory gives them.
+    pub fn with_group_ids() -> Directory {
+        Directory { groups: Groups::Ids, ..Directory::default() }
+    }
+
     /// One whose users have the names of their groups, which takes longer.
     pub fn with_group_names() -> Directory {
-        Directory { with_names: true, ..Directory::default() }
+        Directory { groups: Groups::Names, ..Directory::default() }
     }
 
     /// The result of a recent lookup.
@@ -80,7 +92,7 @@ impl Directory {
 
         let at_ms = system::now_ms();
         if let Some(user) = key.in_files()
-            && (!self.with_names || !getent::has_directory())
+            && !self.asks_about_local_users()
         {
             return self.remember(key, Ok(user), at_ms, OF_FILES);
         }
@@ -96,6 +108,14 @@ impl Directory {
         }
     }
 
+    fn asks_about_local_users(&self) -> bool {
+        match self.groups {
+            Groups::Nothing => false,
+            Groups::Ids => getent::has_directory_of_groups(),
+            Groups::Names => getent::has_directory(),
+        }
+    }
+
     /// The lookup that runs for this key; starts one if there is none.
     fn running(&self, key: &Key) -> (Instant, watch::Receiver<Option<Lookup>>) {
         let start = || {
@@ -105,7 +125,7 @@ impl Directory {
             background::Essential.spawn("user lookup", async move {
                 let _turn = own.lookups.acquire().await;
                 let at_ms = system::now_ms();
-                let with_names = own.with_names;
+                let with_names = own.groups == Groups::Names;
                 let wanted = key.clone();
                 let found =
                     tokio::task::spawn_blocking(move || getent::find(&wanted, with_names)).await;

@@ -32,6 +32,7 @@ pub(crate) fn users(passwd: &str) -> impl Iterator<Item = User> {
             group_names: Vec::new(),
             home: or(home, "/"),
             shell: or(shell, "/bin/sh"),
+            is_of_directory: false,
         })
     })
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::{Error, Key, User, files};
+use crate::{Error, Key, SHARED_UIDS, User, files};
 
 /// The limit for all commands of one lookup.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -21,7 +21,12 @@ const LOCAL: [&str; 7] = ["files", "compat", "db", "cache", "altfiles", "extraus
 
 /// Whether the name service asks any server.
 pub(crate) fn has_directory() -> bool {
-    !directories().is_empty()
+    !directories("passwd").is_empty()
+}
+
+/// Whether a server can add groups to a user, also to one in `/etc/passwd`.
+pub fn has_directory_of_groups() -> bool {
+    !directories("group").is_empty() || !directories("initgroups").is_empty()
 }
 
 /// The user with all its groups, and their names if `with_names`.
@@ -34,7 +39,7 @@ pub(crate) fn find(key: &Key, with_names: bool) -> Result<User, Error> {
     if has_directory() {
         let again = getent.user(key, with_names)?;
         getent.probe()?;
-        let size = |user: &User| user.groups.len() + user.group_names.len();
+        let size = |user: &User| (user.groups.len() + user.group_names.len(), user.is_of_directory);
         found = found.into_iter().chain(again).max_by_key(size);
     }
     found.ok_or(Error::Unknown)
@@ -79,14 +84,30 @@ impl Getent {
                 ["group"].into_iter().chain(gids.iter().map(String::as_str)).collect();
             files::add_groups(&mut user, &self.run(&args)?);
         }
+        user.is_of_directory = SHARED_UIDS.contains(&user.uid) && self.is_of_directory(&user)?;
         Ok(Some(user))
+    }
+
+    /// Whether a directory has this user, as opposed to the files or systemd.
+    fn is_of_directory(&self, user: &User) -> Result<bool, Error> {
+        // SSSD can serve the users of the files too.
+        if files::find(&Key::Uid(user.uid)).is_some() {
+            return Ok(false);
+        }
+        for service in directories("passwd") {
+            let lines = self.run(&["-s", &service, "passwd", &user.uid.to_string()])?;
+            if files::users(&lines).any(|found| found.name == user.name) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Fails if a directory does not answer.
     ///
     /// Each is asked for root, with the files behind it. They are only reached if it is unavailable (nsswitch.conf(5)).
     fn probe(&self) -> Result<(), Error> {
-        for service in directories() {
+        for service in directories("passwd") {
             let has_root =
                 |services: &str| Ok(!self.run(&["-s", services, "passwd", "root"])?.is_empty());
             if has_root(&format!("{service} [NOTFOUND=return] files"))? && !has_root(&service)? {
@@ -144,9 +165,9 @@ impl Getent {
     }
 }
 
-/// The services for users that ask a server.
-fn directories() -> Vec<String> {
-    let mut all = services(&files::read("/etc/nsswitch.conf"));
+/// The services that ask a server, for a database of the name service such as `passwd`.
+fn directories(database: &str) -> Vec<String> {
+    let mut all = services(&files::read("/etc/nsswitch.conf"), database);
     // Red Hat's systems and Ubuntu name it whether or not it is set up.
     let has_sssd = || {
         ["/var/lib/sss/pipes/nss", "/etc/sssd/sssd.conf"]
@@ -157,8 +178,9 @@ fn directories() -> Vec<String> {
     all
 }
 
-fn services(nsswitch: &str) -> Vec<String> {
-    let line = nsswitch.lines().find_map(|line| line.trim().strip_prefix("passwd:"));
+fn services(nsswitch: &str, database: &str) -> Vec<String> {
+    let line =
+        nsswitch.lines().find_map(|line| line.trim().strip_prefix(database)?.strip_prefix(':'));
     let words = line.unwrap_or_default().split('#').next().unwrap_or_default().split_whitespace();
     let is_service = |word: &&str| !word.contains(['[', '=', ']']) && !LOCAL.contains(word);
     words.filter(is_service).map(str::to_owned).collect()
@@ -170,8 +192,12 @@ mod tests {
 
     #[test]
     fn only_services_with_a_server_are_directories() {
-        assert_eq!(services("#passwd: nis\npasswd:  files systemd # ldap\n"), [""; 0]);
-        assert_eq!(services("passwd: sss [ NOTFOUND=return ] files ldap\n"), ["sss", "ldap"]);
+        assert_eq!(services("#passwd: nis\npasswd:  files systemd # ldap\n", "passwd"), [""; 0]);
+        assert_eq!(
+            services("passwd: sss [ NOTFOUND=return ] files ldap\n", "passwd"),
+            ["sss", "ldap"]
+        );
+        assert_eq!(services("passwd: files\ngroup: files ldap\n", "group"), ["ldap"]);
     }
 
     #[test]

@@ -8,12 +8,14 @@ mod files;
 mod getent;
 
 pub use directory::{Directory, Lookup};
-pub use getent::lacks_group;
+pub use getent::{has_directory_of_groups, lacks_group};
 
 /// The lowest id that `useradd` gives to a person, unless `/etc/login.defs` has another.
 const UID_MIN_DEFAULT: u32 = 1_000;
-/// The dynamic users of systemd's services, and `nobody`.
-const SYSTEM_UIDS_HIGH: std::ops::RangeInclusive<u32> = 61_184..=65_535;
+/// The ids of systemd's dynamic users and of some services of Debian. A directory may give them to people.
+const SHARED_UIDS: std::ops::RangeInclusive<u32> = 61_184..=65_533;
+/// `nobody`, and the id that means no user in 16 bits.
+const NOBODY_UIDS: [u32; 2] = [65_534, 65_535];
 
 /// A user that processes can run as.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,6 +34,8 @@ pub struct User {
     pub home: String,
     /// The login shell.
     pub shell: String,
+    /// Whether the user comes from a directory. This is only looked up for the ids that services have too.
+    pub is_of_directory: bool,
 }
 
 /// What a user is looked up by.
@@ -93,6 +97,29 @@ impl User {
     /// Whether it is root or the user of a service, and not that of a person.
     pub fn is_system(&self) -> bool {
         let uid_min = files::uid_min().unwrap_or(UID_MIN_DEFAULT).max(1);
-        self.uid < uid_min || SYSTEM_UIDS_HIGH.contains(&self.uid)
+        if SHARED_UIDS.contains(&self.uid) && (!self.is_of_directory || self.name == "nobody") {
+            return true;
+        }
+        self.uid < uid_min || NOBODY_UIDS.contains(&self.uid)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_directory_has_people_among_the_ids_of_dynamic_users() {
+        for (name, uid, is_of_directory, is_system) in [
+            ("ann", 61_183, false, false),
+            ("ann", 61_184, true, false),
+            ("ann", 65_533, true, false),
+            ("dynamic", 61_184, false, true),
+            ("nobody", 65_533, true, true),
+            ("nfsnobody", 65_534, true, true),
+        ] {
+            let user = User { name: name.into(), uid, is_of_directory, ..User::default() };
+            assert_eq!(user.is_system(), is_system, "{user:?}");
+        }
     }
 }

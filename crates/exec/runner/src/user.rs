@@ -1,7 +1,7 @@
 //! The user that a task runs as.
 //!
 //! A supervisor must never wait for a server, so it knows only the users in `/etc/passwd`. The daemon sends it those
-//! of the machine's directory.
+//! of the machine's directory, and the groups that the directory gives to local users.
 
 use proto::supervisor::{self, Start};
 use users::Key;
@@ -35,8 +35,11 @@ pub fn to_look_up(run_as: &str, own: &User) -> Option<Key> {
     if own.uid != 0 {
         return (own.name == own.uid.to_string()).then_some(Key::Uid(own.uid));
     }
-    let key = (!run_as.is_empty()).then(|| Key::Name(run_as.to_owned()))?;
-    key.in_files().is_none().then_some(key)
+    if run_as.is_empty() || run_as == own.name {
+        return None;
+    }
+    let key = Key::Name(run_as.to_owned());
+    (key.in_files().is_none() || users::has_directory_of_groups()).then_some(key)
 }
 
 /// Whether the daemon has yet to say whom these attempts run as.
@@ -56,9 +59,9 @@ pub fn resolve(
         uid,
         gid,
         groups,
-        group_names: Vec::new(),
         home,
         shell,
+        ..User::default()
     });
 
     let own = if own.uid == 0 { own } else { found.as_ref().unwrap_or(own) };
@@ -75,7 +78,7 @@ pub fn resolve(
 
 /// A user as the daemon sends it.
 pub fn message(user: &User) -> supervisor::User {
-    let User { name, uid, gid, groups, home, shell, group_names: _ } = user.clone();
+    let User { name, uid, gid, groups, home, shell, .. } = user.clone();
     supervisor::User { name, uid, gid, groups, home, shell }
 }
 
@@ -102,10 +105,11 @@ mod tests {
     }
 
     #[test]
-    fn only_users_that_the_files_lack_come_from_the_directory() {
+    fn the_directory_is_asked_only_for_what_the_files_may_lack() {
         let (root, ann, nameless) = (user("root", 0), user("ann", 5001), user("5001", 5001));
         let wanted = ["", "nobody", "far"].map(|run_as| to_look_up(run_as, &root));
-        assert_eq!(wanted, [None, None, Some(Key::Name("far".into()))]);
+        let local = users::has_directory_of_groups().then(|| Key::Name("nobody".into()));
+        assert_eq!(wanted, [None, local, Some(Key::Name("far".into()))]);
         assert_eq!(
             [&ann, &nameless].map(|own| to_look_up("far", own)),
             [None, Some(Key::Uid(5001))]

@@ -13,7 +13,7 @@ pub(super) struct TaskUsers {
 
 impl TaskUsers {
     pub(super) fn new() -> TaskUsers {
-        TaskUsers { own: user::own(), directory: Directory::default() }
+        TaskUsers { own: user::own(), directory: Directory::with_group_ids() }
     }
 
     /// Adds a user that was found a moment ago, so that the supervisor need not ask for each attempt.
@@ -30,8 +30,15 @@ impl TaskUsers {
     /// What the directory has for a task; `None` if the files decide. The error says that it does not answer.
     pub(super) async fn find(&self, run_as: &str) -> Result<Option<supervisor::User>, String> {
         let Some(key) = user::to_look_up(run_as, &self.own) else { return Ok(None) };
-        let found = self.of(&key, self.directory.find(&key).await.user);
-        found.map_err(|error| match key {
+        let found = self.directory.find(&key).await.user;
+        if let Err(why @ Error::Away(_)) = &found
+            && self.directory.last_known(&key).is_none()
+            && key.in_files().is_some()
+        {
+            tracing::warn!(user = run_as, %why, "a task starts with only the local groups of its user");
+        }
+
+        self.of(&key, found).map_err(|error| match key {
             Key::Name(name) => format!("the user `{name}` cannot be looked up: {error}"),
             Key::Uid(_) => format!("the node's own user cannot be looked up: {error}"),
         })
@@ -42,6 +49,16 @@ impl TaskUsers {
         key: &Key,
         found: Result<std::sync::Arc<User>, Error>,
     ) -> Result<Option<supervisor::User>, Error> {
+        // Local users must be able to work while the directory is away, with the groups that it gave them last.
+        if let Some(mut local) = key.in_files() {
+            if let Some(known) = self.directory.last_known(key) {
+                let mut more = known.groups.clone();
+                more.retain(|gid| !local.groups.contains(gid));
+                local.groups.extend(more);
+            }
+            return Ok(Some(user::message(&local)));
+        }
+
         match (found, key) {
             (Ok(found), _) => Ok(Some(user::message(&found))),
             (Err(Error::Unknown), Key::Name(_)) => Ok(None),

@@ -30,6 +30,17 @@ fn a_task_runs_as_a_user_of_the_directory_with_its_groups() {
 }
 
 #[test]
+fn a_task_of_a_local_user_has_the_groups_of_the_directory() {
+    let site = Site::start();
+    site.change("dn: cn=lab,dc=lab\nchangetype: modify\nadd: memberUid\nmemberUid: nobody\n");
+    let node = up(&site);
+    // A local user does not wait for a slow lookup.
+    until("it has the group", || {
+        admin(&node, "run --run-as nobody", "id -G") == format!("65534 {LAB}")
+    });
+}
+
+#[test]
 fn a_container_runs_as_a_user_of_the_directory() {
     let site = Site::start();
     let node = up(&site);
