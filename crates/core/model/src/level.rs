@@ -175,6 +175,8 @@ levels! {
         QUEUE_BY_OWNER,
         /// A task can reboot its node, and the state knows the boot id of each node.
         REBOOTS,
+        /// A denial matches the shown name of a person, and the names of a domain map to Unix users.
+        SIGN_ON_NAMES,
         /// A run can wait for a time that counts from its submission.
         START_DELAYS,
         /// A quota can limit the number of tasks, and make requests of memory binding.

@@ -173,14 +173,24 @@ pub struct Provider {
     pub groups_claim: Option<String>,
     /// The claim with her name; `preferred_username` by default.
     pub user_claim: Option<String>,
+    /// If set, `ann@DOMAIN` maps to the Unix user `ann`, and other names map to no user. Needs `user_claim`.
+    pub user_domain: Option<String>,
     /// The authorities for its certificate, in PEM; by default the system's.
     pub ca: Option<String>,
 }
 
 impl From<job::SignOnProvider> for Provider {
     fn from(provider: job::SignOnProvider) -> Provider {
-        let job::SignOnProvider { issuer, client_id, scopes, params, groups_claim, user_claim, ca } =
-            provider;
+        let job::SignOnProvider {
+            issuer,
+            client_id,
+            scopes,
+            params,
+            groups_claim,
+            user_claim,
+            user_domain,
+            ca,
+        } = provider;
         Provider {
             issuer,
             client_id,
@@ -188,6 +198,7 @@ impl From<job::SignOnProvider> for Provider {
             params,
             groups_claim: text(&groups_claim),
             user_claim: text(&user_claim),
+            user_domain: text(&user_domain),
             ca: text(&ca),
         }
     }
@@ -220,9 +231,18 @@ impl From<SetProvider> for api::SetProviderRequest {
         SetProvider { provider, client_secret, reason, actor, dry_run, remove: _ }: SetProvider,
     ) -> api::SetProviderRequest {
         let provider = provider.map(
-            |Provider { issuer, client_id, scopes, params, groups_claim, user_claim, ca }| {
-                let [groups_claim, user_claim, ca] =
-                    [groups_claim, user_claim, ca].map(Option::unwrap_or_default);
+            |Provider {
+                 issuer,
+                 client_id,
+                 scopes,
+                 params,
+                 groups_claim,
+                 user_claim,
+                 user_domain,
+                 ca,
+             }| {
+                let [groups_claim, user_claim, user_domain, ca] =
+                    [groups_claim, user_claim, user_domain, ca].map(Option::unwrap_or_default);
                 job::SignOnProvider {
                     issuer,
                     client_id,
@@ -231,6 +251,7 @@ impl From<SetProvider> for api::SetProviderRequest {
                     groups_claim,
                     user_claim,
                     ca,
+                    user_domain,
                 }
             },
         );

@@ -13,7 +13,7 @@ use model::{NodeId, SubjectKind};
 use proto::job::{AccessRule, SignOnProvider};
 use proto::record::{Login, Person, SignOn};
 
-pub use rights::{Rights, Unadmitted, is_named_by};
+pub use rights::{Rights, Unadmitted, is_named_by, is_shown_as};
 
 /// The rules and the people.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

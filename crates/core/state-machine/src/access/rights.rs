@@ -86,6 +86,14 @@ pub fn is_named_by(person: &Person, subject: &str) -> bool {
         }
 }
 
+/// Whether a subject has the name under which a person with single sign-on is shown. She may have chosen that name
+/// herself, so it is enough to deny her, but never to allow her.
+pub fn is_shown_as(person: &Person, subject: &str) -> bool {
+    let Some((SubjectKind::OidcUser, name)) = SubjectKind::split(subject) else { return false };
+    let is_same_address = name.contains('@') && person.name.eq_ignore_ascii_case(name);
+    !person.issuer.is_empty() && (person.name == name || is_same_address)
+}
+
 pub(super) fn of<'a>(
     all: impl Iterator<Item = &'a AccessRule>,
     person: &Person,
@@ -151,7 +159,9 @@ fn matching_rules<'a>(
             "" => is_named_by(person, &rule.subject),
             id => id == person.id,
         };
-        if applies {
+        let denies_name =
+            rule.is_denied && rule.denies_shown_name && is_shown_as(person, &rule.subject);
+        if applies || denies_name {
             rules.push(rule);
         } else if rule.is_denied && rule.subject.strip_prefix("user:") == Some(&person.user) {
             user_denial.get_or_insert(rule);
@@ -264,6 +274,24 @@ mod tests {
             of(rules[..1].iter(), &Person { user: String::new(), ..ann() }),
             Err(Unadmitted::Left)
         );
+    }
+
+    #[test]
+    fn an_unverified_name_denies_but_never_allows() {
+        let subject = "oidc-user:ann@example.org";
+        let unverified =
+            Person { name: "Ann@example.org".into(), aliases: vec!["u8".into()], ..signed_on() };
+        assert_eq!(of([rule(subject, "viewer")].iter(), &unverified), Err(Unadmitted::NoRule));
+
+        // A denial of an earlier version replays as it did.
+        let mut rules = [rule(subject, ""), rule("oidc-group:lab", "operator")];
+        assert!(of(rules.iter(), &unverified).is_ok());
+
+        rules[0].denies_shown_name = true;
+        for person in [&unverified, &signed_on()] {
+            assert_eq!(of(rules.iter(), person), Err(Unadmitted::Denied(subject.into())));
+        }
+        assert!(of(rules.iter(), &Person { name: "bob@example.org".into(), ..unverified }).is_ok());
     }
 
     #[test]

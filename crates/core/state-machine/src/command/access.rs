@@ -70,6 +70,19 @@ pub(crate) fn apply(
     Ok(Answer::Done)
 }
 
+/// The lowest level that knows all fields of a change.
+pub(crate) fn level_of(change: &ChangeAccess) -> u32 {
+    match &change.kind {
+        Some(Kind::SetRule(rule)) if rule.denies_shown_name => level::SIGN_ON_NAMES,
+        Some(Kind::SetSignOn(SignOn { provider: Some(provider), .. }))
+            if !provider.user_domain.is_empty() =>
+        {
+            level::SIGN_ON_NAMES
+        }
+        _ => level::NARROWING,
+    }
+}
+
 fn set_rule(access: &mut Access, rule: AccessRule) -> Result<(Action, String), Refusal> {
     let replaced: Vec<_> = access.replaced_by(&rule).map(key).collect();
     // There is always room to keep somebody out.

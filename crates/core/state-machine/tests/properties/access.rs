@@ -114,6 +114,19 @@ fn a_batch_that_older_nodes_apply_changes_no_rule() {
 }
 
 #[test]
+fn a_batch_that_older_nodes_apply_stores_no_field_that_they_lack() {
+    let denial = AccessRule { is_denied: true, denies_shown_name: true, ..Default::default() };
+    let provider = SignOnProvider { user_domain: "example.org".into(), ..Default::default() };
+    let sign_on = SignOn { provider: Some(provider), client_secret: None };
+
+    let mut state = founded(level::SIGN_ON_NAMES - 1);
+    for one in [Change::SetRule(denial), Change::SetSignOn(sign_on)] {
+        apply(&mut state, level::SIGN_ON_NAMES - 1, command(one));
+    }
+    assert_eq!(state.access(), State::new().access());
+}
+
+#[test]
 fn what_was_asked_earlier_brings_nothing_back() {
     let mut state = with_login();
     for one in [

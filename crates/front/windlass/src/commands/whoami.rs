@@ -5,6 +5,7 @@ use proto::api::{WhoAmIRequest, WhoAmIResponse};
 
 use crate::failure::Failure;
 use crate::show::out;
+use crate::show::table::printable;
 use crate::user;
 
 const EXAMPLES: &str = "\
@@ -53,6 +54,7 @@ fn lines(me: &WhoAmIResponse) -> Vec<String> {
     let unless_only_jobs = |text: String| if me.only_jobs { String::new() } else { text };
     let facts = [
         ("known by", known_by.to_owned()),
+        ("subject", me.subject.clone()),
         ("role", format!("{}{}", me.role, if me.allow_exec { ", with exec" } else { "" })),
         ("owner", me.owner.clone()),
         ("runs as", unless_only_jobs(runs_as)),
@@ -65,5 +67,22 @@ fn lines(me: &WhoAmIResponse) -> Vec<String> {
     [me.actor.clone()]
         .into_iter()
         .chain(facts.map(|(name, text)| format!("  {name:<11}{text}")))
+        .map(|line| printable(&line))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subject_and_groups_are_shown_without_control_characters() {
+        let me = WhoAmIResponse {
+            subject: "u\n7".into(),
+            groups: vec!["ops\u{1b}[2J".into()],
+            ..WhoAmIResponse::default()
+        };
+        let text = lines(&me).concat();
+        assert!(text.contains("subject    u 7") && text.contains("ops [2J"), "{text:?}");
+    }
 }

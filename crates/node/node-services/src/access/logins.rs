@@ -94,6 +94,7 @@ impl Access<'_> {
         };
 
         let identity = provider.identify(&tokens, nonce).await.map_err(refusal)?;
+        let reason = format!("subject {}", identity.subject);
         let person = self.record_identity(issuer, identity).await?;
         let who = actor(&self.admitted(&person)?.person);
 
@@ -111,7 +112,7 @@ impl Access<'_> {
         };
         let login = agreed(self.with_refresh_token(login, &tokens)?, &tokens);
         let ends_ms = login.ends_ms;
-        self.commit(Kind::BeginLogin(login), Cause::new(Actor::parse(who), "")).await?;
+        self.commit(Kind::BeginLogin(login), Cause::new(Actor::parse(who), reason)).await?;
         Ok(FinishLoginResponse { token, ends_ms, slow_down: false })
     }
 
@@ -170,8 +171,16 @@ impl Access<'_> {
     ) -> Result<String, Refused> {
         let id =
             format!("oidc:{}", hex::encode(&Sha256::digest(format!("{issuer}\0{subject}"))[..16]));
-        let user =
-            self.unix_user(&id, name.as_deref().unwrap_or_default()).await.unwrap_or_default();
+        let domain = self
+            .state
+            .applied_view()
+            .state
+            .access()
+            .provider()
+            .map(|provider| provider.user_domain.clone());
+        let claimed =
+            claimed_user(name.as_deref().unwrap_or_default(), &domain.unwrap_or_default());
+        let user = self.unix_user(&id, &claimed).await.unwrap_or_default();
 
         let plain = |c: char| if c.is_alphanumeric() || "-_.@".contains(c) { c } else { '_' };
         let name = name.as_ref().or(email.as_ref()).unwrap_or(&subject);
@@ -211,6 +220,20 @@ impl Access<'_> {
     }
 }
 
+/// The name of the Unix user for a name at the provider; empty if there is none.
+fn claimed_user(name: &str, user_domain: &str) -> String {
+    if user_domain.is_empty() {
+        return name.to_owned();
+    }
+    match name.split_once('@') {
+        // Providers ignore the case of addresses, but send them as they were typed: `Ann@Example.org`.
+        Some((user, domain)) if domain.eq_ignore_ascii_case(user_domain) => {
+            user.to_ascii_lowercase()
+        }
+        _ => String::new(),
+    }
+}
+
 /// A login to which the provider has just agreed.
 pub(super) fn agreed(login: Login, tokens: &Tokens) -> Login {
     let now_ms = now_ms();
@@ -229,5 +252,19 @@ pub(super) fn refusal(error: oidc::Error) -> Refused {
     match error {
         oidc::Error::Away(_) => Refused::unavailable(error.to_string()),
         _ => Refused::forbidden(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_addresses_of_the_named_domain_map_to_users() {
+        assert_eq!(claimed_user("Ann@Example.org", "example.org"), "ann");
+        assert_eq!(claimed_user("ann@example.org", ""), "ann@example.org");
+        for name in ["ann", "ann@other.org", "ann@sub.example.org", "ann@other.org@example.org"] {
+            assert_eq!(claimed_user(name, "example.org"), "", "{name}");
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use model::{Cause, Hinted, Refused};
+use model::{Cause, Hinted, Refused, level};
 use prost::Message;
 use proto::api::SetProviderResponse;
 use proto::job::{Secret, SignOnProvider};
@@ -51,6 +51,9 @@ impl Access<'_> {
         match provider {
             Some(provider) => {
                 let provider = checked(provider, client_secret)?;
+                if !provider.user_domain.is_empty() {
+                    self.committer.require_level(level::SIGN_ON_NAMES).await?;
+                }
                 let has_device_flow =
                     connect(&provider, client_secret.to_owned())?.has_device_flow().await;
                 if !has_device_flow.map_err(|error| Refused::invalid(format!("issuer: {error}")))? {
@@ -128,6 +131,7 @@ fn no_provider() -> Refused {
 
 /// Fills in the defaults of a provider's settings, and checks them.
 fn checked(mut provider: SignOnProvider, client_secret: &str) -> Result<SignOnProvider, Refused> {
+    check_user_domain(&provider)?;
     if provider.groups_claim.is_empty() {
         provider.groups_claim = "groups".to_owned();
     }
@@ -160,9 +164,37 @@ fn checked(mut provider: SignOnProvider, client_secret: &str) -> Result<SignOnPr
     Ok(provider)
 }
 
+fn check_user_domain(provider: &SignOnProvider) -> Result<(), Refused> {
+    let domain = &provider.user_domain;
+    if domain.is_empty() {
+        return Ok(());
+    }
+
+    let is_label =
+        |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || c == '-');
+    if !domain.split('.').all(is_label) {
+        return Err(Refused::invalid("user_domain: must be one domain, such as `example.org`"));
+    }
+    if provider.user_claim.is_empty() {
+        return Err(Refused::Invalid(Hinted::new(
+            "user_domain: needs the claim that you trust to have a person's address",
+            "name one that people cannot change, such as `--user-claim upn` or `--user-claim email`",
+        )));
+    }
+    Ok(())
+}
+
 fn connect(provider: &SignOnProvider, client_secret: String) -> Result<oidc::Provider, Refused> {
-    let SignOnProvider { issuer, client_id, scopes, params, groups_claim, user_claim, ca } =
-        provider.clone();
+    let SignOnProvider {
+        issuer,
+        client_id,
+        scopes,
+        params,
+        groups_claim,
+        user_claim,
+        ca,
+        user_domain: _,
+    } = provider.clone();
     let params = params
         .iter()
         .filter_map(|param| param.split_once('='))

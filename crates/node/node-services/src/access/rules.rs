@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Hinted, Refused, Role, Subject, SubjectKind};
+use model::{Cause, Hinted, Refused, Role, Subject, SubjectKind, level};
 use proto::api::{ChangeRuleResponse, GetAccessResponse};
 use proto::job::AccessRule;
 use proto::record::Person;
 use proto::record::change_access::Kind;
 use state_machine::State;
+use state_machine::access::is_shown_as;
 use users::{Error, Key};
 
-use super::{Access, Rights, actor, is_named_by};
+use super::{Access, Rights, Unadmitted, actor, is_named_by};
 
 /// What becomes of the rules of a subject.
 #[derive(Clone, Debug)]
@@ -56,10 +57,15 @@ impl Access<'_> {
             }
             RuleChange::Set(rule) => {
                 let (id, subject) = resolve(&view.state, subject)?;
+                let is_open_denial =
+                    rule.is_denied && subject.kind == SubjectKind::OidcUser && id.is_empty();
+                let denies_shown_name =
+                    is_open_denial && self.can_deny_shown_name(&view.state, &subject).await?;
                 let created_ms = system::now_ms();
                 let rule = AccessRule {
                     subject: subject.to_string(),
                     id,
+                    denies_shown_name,
                     created_ms,
                     creator: because.actor.to_string(),
                     ..*rule
@@ -75,6 +81,24 @@ impl Access<'_> {
         answer.warnings.extend(new_owner(&view.state, &answer));
         answer.paused = self.change(kind, because, is_dry_run).await?;
         Ok(answer)
+    }
+
+    /// Whether all control nodes can deny a shown name. Until then, a denial that would miss its person is refused.
+    async fn can_deny_shown_name(&self, state: &State, subject: &Subject) -> Result<bool, Refused> {
+        match self.committer.require_level(level::SIGN_ON_NAMES).await {
+            Ok(()) => return Ok(true),
+            Err(away @ Refused::Unavailable(_)) => return Err(away),
+            Err(_) => {}
+        }
+        match subject_behind_unverified_name(state, &subject.to_string()) {
+            Some(sure) => Err(Refused::Conflict(Hinted::new(
+                format!(
+                    "`{subject}` cannot be denied by that name until all control nodes are upgraded"
+                ),
+                format!("deny `{sure}`, which is the same person"),
+            ))),
+            None => Ok(false),
+        }
     }
 
     /// A warning if a rule may match nobody, or not the intended person.
@@ -94,8 +118,6 @@ impl Access<'_> {
             return Some("there is no provider for single sign-on yet; `windlass access provider set` names one".to_owned());
         }
 
-        let means_somebody =
-            || state.access().people().any(|person| is_named_by(person, &rule.subject));
         match kind {
             SubjectKind::User => match self.directory.find(&Key::Name(name.clone())).await.user {
                 Err(Error::Unknown) => Some(format!("this node knows no user `{name}`")),
@@ -111,28 +133,7 @@ impl Access<'_> {
                     tokio::task::spawn_blocking(move || users::lacks_group(&group)).await;
                 is_missing.ok()?.then(|| format!("this node knows no group `{name}`"))
             }
-            SubjectKind::OidcUser if !rule.id.is_empty() => {
-                let has_same_name = |person: &&Arc<Person>| {
-                    person.name.split_once('+').is_some_and(|(first, _)| first == name)
-                };
-                let others: Vec<_> = state
-                    .access()
-                    .people()
-                    .filter(has_same_name)
-                    .take(10)
-                    .map(|person| actor(person))
-                    .collect();
-                if others.is_empty() {
-                    return None;
-                }
-                let others = others.join("`, `");
-                Some(format!(
-                    "this matches only the first person who logged in as `{name}`, and not `{others}`"
-                ))
-            }
-            SubjectKind::OidcUser if !means_somebody() => Some(format!(
-                "nobody known as `{name}` has logged in so far, so the rule applies to anyone who has that name as subject or verified mail address"
-            )),
+            SubjectKind::OidcUser => person_warning(state, name, rule),
             _ => None,
         }
     }
@@ -180,15 +181,60 @@ fn resolve(state: &State, subject: Subject) -> Result<(String, Subject), Refused
             }
         }
         SubjectKind::OidcUser => {
-            let mut people = state.access().people().filter(|person| {
-                state.access().provider().is_some_and(|it| it.issuer == person.issuer)
-            });
             // A mail address means whoever has proved it, not somebody who calls herself that.
-            let named = people.find(|person| person.name == name && !name.contains('@'));
+            let named =
+                people_of_provider(state).find(|person| person.name == name && !name.contains('@'));
             Ok((named.map(|person| person.id.clone()).unwrap_or_default(), subject))
         }
         _ => Ok((String::new(), subject)),
     }
+}
+
+/// Those who have logged in at the current provider.
+fn people_of_provider(state: &State) -> impl Iterator<Item = &Arc<Person>> {
+    let issuer = state.access().provider().map(|provider| &provider.issuer);
+    state.access().people().filter(move |person| Some(&person.issuer) == issuer)
+}
+
+/// `oidc-user:SUBJECT` for the person who is shown under a name that the provider has not verified.
+fn subject_behind_unverified_name(state: &State, subject: &str) -> Option<String> {
+    let person = people_of_provider(state)
+        .find(|person| is_shown_as(person, subject) && !is_named_by(person, subject))?;
+    Some(format!("oidc-user:{}", person.aliases.first()?))
+}
+
+/// A warning if a rule for `oidc-user:NAME` matches nobody, or only one of several people with that name.
+fn person_warning(state: &State, name: &str, rule: &AccessRule) -> Option<String> {
+    let is_matched =
+        |person: &Person| Rights::by(std::iter::once(rule), person) != Err(Unadmitted::NoRule);
+
+    if !rule.id.is_empty() || rule.denies_shown_name {
+        let namesakes: Vec<_> = people_of_provider(state)
+            .filter(|person| person.name.split_once('+').is_some_and(|(first, _)| first == name))
+            .filter(|person| !is_matched(person))
+            .take(10)
+            .map(|person| actor(person))
+            .collect();
+        if !namesakes.is_empty() {
+            let others = namesakes.join("`, `");
+            return Some(format!(
+                "this matches only the first person who logged in as `{name}`, and not `{others}`"
+            ));
+        }
+    }
+    if people_of_provider(state).any(|person| is_matched(person)) {
+        return None;
+    }
+
+    if let Some(sure) = subject_behind_unverified_name(state, &rule.subject) {
+        return Some(format!(
+            "this does not match `oidc:{name}`, because the provider has not verified that address; `{sure}` does"
+        ));
+    }
+    let forms = if rule.denies_shown_name { "user name, subject" } else { "subject" };
+    Some(format!(
+        "nobody known as `{name}` has logged in so far, so the rule applies to anyone who has that name as {forms} or verified mail address"
+    ))
 }
 
 /// A warning if tokens can run commands as the user whom a rule admits.

@@ -83,6 +83,7 @@ impl Service {
             details: Details::of(caller.narrowing.is_own_details).to_string(),
             jobs: caller.narrowing.jobs.iter().map(ToString::to_string).collect(),
             only_jobs: caller.narrowing.is_only_jobs,
+            subject: person.and_then(|person| person.aliases.first().cloned()).unwrap_or_default(),
             groups: person.map(|person| person.groups.clone()).unwrap_or_default(),
             rules: admitted.map(|admitted| admitted.rights.rules).unwrap_or_default(),
         })

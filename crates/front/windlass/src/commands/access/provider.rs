@@ -45,11 +45,16 @@ pub(super) struct SetArgs {
     /// Take groups from CLAIM, such as `realm_access.roles`
     #[arg(long, value_name = "CLAIM", default_value = "groups")]
     groups_claim: String,
-    /// Take a person's name from CLAIM
+    /// Take a person's name from CLAIM (default: `preferred_username`)
     ///
     /// With `--map-user`, this claim selects the Unix user, so people must not be able to change it.
-    #[arg(long, value_name = "CLAIM", default_value = "preferred_username")]
+    #[arg(long, value_name = "CLAIM", default_value = "", hide_default_value = true)]
     user_claim: String,
+    /// With `--map-user`, map `ann@DOMAIN` to the Unix user `ann`
+    ///
+    /// Other names map to no user. Needs `--user-claim`.
+    #[arg(long, value_name = "DOMAIN", default_value = "", hide_default_value = true)]
+    user_domain: String,
     /// Ask for SCOPE (can be repeated)
     ///
     /// Default: those of `profile`, `email`, `groups` and `offline_access` that the provider has.
@@ -88,14 +93,23 @@ pub(super) async fn execute(client: &Client, command: Command) -> Result<u8, Fai
                 secret_file,
                 groups_claim,
                 user_claim,
+                user_domain,
                 scopes,
                 params,
                 provider_ca,
                 common,
             } = *args;
             let ca = read(provider_ca.as_deref())?;
-            let provider =
-                SignOnProvider { issuer, client_id, scopes, params, groups_claim, user_claim, ca };
+            let provider = SignOnProvider {
+                issuer,
+                client_id,
+                scopes,
+                params,
+                groups_claim,
+                user_claim,
+                ca,
+                user_domain,
+            };
             (Some(provider), read(secret_file.as_deref())?, common)
         }
     };

@@ -154,6 +154,29 @@ fn a_mapping_yields_only_the_account_of_a_person() {
 }
 
 #[test]
+fn an_unverified_address_maps_to_a_user_and_can_be_denied() {
+    let site = Site::start();
+    // Her id is among those that systemd gives to dynamic users.
+    site.change("dn: uid=eve,dc=lab\nchangetype: modify\nreplace: uidNumber\nuidNumber: 62000\n");
+    let (node, mut provider) = with_provider(up(&site));
+    let flags = "--client-id windlass --secret-file secret --user-claim preferred_username --user-domain example.org";
+    admin(&node, &format!("access provider set {} {flags}", provider.issuer), "");
+    admin(&node, "access allow oidc-group:lab --role submitter --map-user", "");
+
+    provider.set_person("u3", "eve@example.org", &["lab"]);
+    let token = provider.log_in([node.api(); 2], "u3").unwrap();
+    until("she is mapped", || {
+        let me = whoami(&node, &token);
+        me["run_as"][0] == "eve" && me["subject"] == "u3"
+    });
+    until("it is audited", || admin(&node, "audit --json", "").contains("subject u3"));
+
+    admin(&node, "access deny oidc:eve@example.org", "");
+    assert_eq!(whoami(&node, &token)["status"], 401);
+    assert!(provider.log_in([node.api(); 2], "u3").unwrap_err().contains("is denied"));
+}
+
+#[test]
 fn two_people_of_one_name_are_two_owners() {
     let (node, mut provider) = with_provider(Home::new().up());
     provider.set_person("u2", "ann", &["ops"]);
@@ -199,6 +222,8 @@ fn a_provider_that_cannot_work_is_refused() {
         (format!("{issuer}/"), "unexpected issuer"),
         (format!("{issuer}/.well-known/openid-configuration"), "before `/.well-known/`"),
         (format!("{issuer} --param state=1"), "one that Windlass sets"),
+        (format!("{issuer} --user-domain example.org"), "the claim that you trust"),
+        (format!("{issuer} --user-domain @example.org --user-claim upn"), "must be one domain"),
         (format!("{issuer} --provider-ca secret"), "no certificate"),
     ] {
         refused(
