@@ -23,6 +23,12 @@ pub(super) const RULES: &[Rule] = &[
         to: "None if child.is_element_wise => {}",
     },
     Rule {
+        name: "ordered run does not wait for its turn",
+        file: "crates/core/state-machine/src/graph/mod.rs",
+        from: "let has_turn = state.run_ahead_of(id).is_none();",
+        to: "let has_turn = true;",
+    },
+    Rule {
         name: "finally before the other tasks",
         file: "crates/core/state-machine/src/graph/mod.rs",
         from: "&& graph.counts.main_tasks_left == 0",

@@ -171,6 +171,8 @@ levels! {
         MEMBER_KEYS,
         /// The state knows why a node is degraded, and since when it takes no work. Pools replace such machines.
         NODE_CONDITIONS,
+        /// The runs of a webhook or a watch can take turns, oldest first.
+        ORDERED_TRIGGERS,
         /// A nearly full queue refuses the ticks and triggers of its largest owners.
         QUEUE_BY_OWNER,
         /// A task can reboot its node, and the state knows the boot id of each node.

@@ -55,6 +55,7 @@ pub mod timers;
 pub mod token;
 mod track_records;
 pub mod triggers;
+mod turns;
 mod withdrawal;
 
 pub use answer::{Answer, AppliedJob, Refusal};

@@ -28,6 +28,7 @@ use crate::staged::Staged;
 use crate::timers::{self, Timer, Timers};
 use crate::token::{Token, Tokens};
 use crate::track_records::TrackRecords;
+use crate::turns::Turns;
 
 /// The replicated state of a cluster.
 #[derive(Clone, Debug, Default)]
@@ -78,12 +79,15 @@ pub(crate) struct GraphIndex {
     pub(crate) followers: OrdSet<(RunId, RunId)>,
     /// The runs with children that have not ended.
     pub(crate) parents: OrdSet<RunId>,
+    /// The runs that take turns within their job.
+    pub(crate) turns: Turns,
 }
 
 impl GraphIndex {
     pub(crate) fn insert(&mut self, id: RunId, run: &Run) {
         let Some(graph) = &run.graph else { return };
         self.count += 1;
+        self.turns.insert(id, &run.spec);
         self.followers.extend(run.spec.graph.after.iter().map(|after| (after.run, id)));
         if !graph.children.live().is_empty() {
             self.parents.insert(id);
@@ -489,6 +493,7 @@ impl State {
         self.sharing.run_times.end_run(id);
         self.track_records.end_run(id, &run);
         self.graphs.count -= u64::from(run.graph.is_some());
+        self.graphs.turns.remove(id, spec);
         for after in &spec.graph.after {
             self.graphs.followers.remove(&(after.run, id));
         }

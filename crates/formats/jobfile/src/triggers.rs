@@ -22,6 +22,7 @@ pub(crate) fn take_webhook(job: &mut Map<String, Value>) -> Option<Box<IncomingW
         secret: SecretRef::new(&text(&webhook["secret"])),
         params: params.map(|(name, value)| (name.clone(), text(value))).collect(),
         condition: text(&webhook["if"]),
+        in_order: webhook["in_order"] == true,
     }))
 }
 
@@ -36,17 +37,25 @@ pub(crate) fn take_watch(job: &mut Map<String, Value>, faults: &mut Faults) -> O
         every_ms: every.unwrap_or(u64::MAX),
         skip_existing: watch["skip_existing"] == true,
         alert_after_failures: failures.unwrap_or(Watch::ALERT_AFTER_DEFAULT),
+        in_order: watch["in_order"] == true,
     }))
 }
 
 pub(crate) fn write_webhook(webhook: &IncomingWebhook) -> Value {
     let params =
         Map::from_iter(webhook.params.iter().map(|(name, text)| (name.clone(), json!(text))));
-    json!({ "secret": webhook.secret.name, "params": params, "if": webhook.condition })
+    json!({ "secret": webhook.secret.name, "params": params, "if": webhook.condition, "in_order": webhook.in_order })
 }
 
 pub(crate) fn write_watch(watch: &Watch) -> Value {
-    let Watch { task, param, every_ms, skip_existing, alert_after_failures } = watch;
+    let Watch { task, param, every_ms, skip_existing, alert_after_failures, in_order } = watch;
     let every = model::text::exact_duration_ms(*every_ms).replace(' ', "");
-    json!({ "task": task, "param": param, "every": every, "skip_existing": skip_existing, "alert_after_failures": alert_after_failures })
+    json!({
+        "task": task,
+        "param": param,
+        "every": every,
+        "skip_existing": skip_existing,
+        "alert_after_failures": alert_after_failures,
+        "in_order": in_order,
+    })
 }

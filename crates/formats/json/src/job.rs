@@ -173,6 +173,7 @@ impl Job {
                 not_before_ms: self.not_before.map_or(0, |at| at.0),
                 start_delay_ms: self.start_delay_ms.unwrap_or_default(),
                 starts_held: self.hold,
+                in_order: false,
                 parent: None,
             }
             .into(),

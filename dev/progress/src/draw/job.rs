@@ -211,6 +211,8 @@ fn graph(draw: Draw<'_>) -> JobGraph {
         not_before_ms: draw.with(F::Delayed, &[0, BUSY_S / 2]) * SECOND,
         start_delay_ms: draw.with(F::Delayed, &[2, 10]) * SECOND,
         starts_held: draw.has(F::Held),
+        // A watch sets it when it starts the job.
+        in_order: false,
         // The parent sets it when it submits the job.
         parent: None,
     }
@@ -246,6 +248,7 @@ fn watch(random: &Random) -> Watch {
         task: LOOK.to_owned(),
         param: key_parameter().name,
         every_ms: random.pick(&[5, 20]) * SECOND,
+        in_order: random.chance(300),
         // Exempt: it decides which lines of a look are keys, and the simulation draws the keys.
         skip_existing: false,
         // Exempt: it only raises alerts.

@@ -17,6 +17,8 @@ pub(super) fn job(tasks: Vec<TaskSpec>) -> JobSpec {
         // Drawn in `features`.
         starts_held: false,
         parent: None,
+        // Drawn in `schedules::triggers`.
+        in_order: false,
         // Not drawn: these are timers and links within the state machine, whose tests cover them.
         timeout_ms: 0,
         finally_timeout_ms: 0,

@@ -117,7 +117,9 @@ impl Oracle {
             if (1..placed).contains(&(run.spec.graph.parallel_max as usize)) {
                 return Some(format!("run {id} has placed {placed} elements, more than it may"));
             }
-            if self.state.time_ms() < live.earliest_start_ms() {
+            if self.state.time_ms() < live.earliest_start_ms()
+                || self.state.run_ahead_of(id).is_some()
+            {
                 continue;
             }
             for ((of, spec), task) in live.tasks.iter().zip(&run.spec.tasks).zip(0..) {

@@ -186,6 +186,8 @@ impl JobDefinition {
         let levels = [
             (self.needs_alerts_level(), level::ALERTS),
             (self.has_triggers(), level::TRIGGERS),
+            (self.webhook.as_ref().is_some_and(|hook| hook.in_order), level::ORDERED_TRIGGERS),
+            (self.watch.as_ref().is_some_and(|watch| watch.in_order), level::ORDERED_TRIGGERS),
             (!self.source.is_empty(), level::JOB_SOURCES),
             (self.schedules.iter().any(|one| one.alert_after_failures > 0), level::MORE_ALERTS),
         ];

@@ -21,6 +21,8 @@ pub struct IncomingWebhook {
     pub params: Vec<(String, String)>,
     /// A condition with the same references; a delivery for which it is false is ignored. May be empty.
     pub condition: String,
+    /// Whether its runs go one at a time, oldest first.
+    pub in_order: bool,
 }
 
 /// A task of a job that is run every so often. Each new line that it prints starts the other tasks.
@@ -36,6 +38,8 @@ pub struct Watch {
     pub skip_existing: bool,
     /// After how many failed looks in a row an alert is raised.
     pub alert_after_failures: u32,
+    /// Whether its runs go one at a time, oldest first.
+    pub in_order: bool,
 }
 
 /// What a reference of a webhook stands for.
@@ -329,6 +333,7 @@ mod tests {
             every_ms: 1_000,
             skip_existing: false,
             alert_after_failures: 3,
+            in_order: false,
         };
         let job = JobSpec {
             namespace: "default".to_owned(),
@@ -388,6 +393,7 @@ mod tests {
                 secret: SecretRef::new("s"),
                 params,
                 condition: "${params.file} == a".to_owned(),
+                in_order: false,
             }));
         };
         assert_eq!(fields(leaks), "webhook.params.file webhook.if");

@@ -15,6 +15,9 @@ impl JobSpec {
         if self.tasks.iter().any(|task| task.outlast_ms.is_some()) {
             return of_tasks.max(level::EXTENSIONS);
         }
+        if self.graph.in_order {
+            return of_tasks.max(level::ORDERED_TRIGGERS);
+        }
         if self.graph.start_delay_ms > 0 {
             return of_tasks.max(level::START_DELAYS);
         }

@@ -76,6 +76,7 @@ impl From<&JobGraph> for job::JobGraph {
             not_before_ms: graph.not_before_ms,
             start_delay_ms: graph.start_delay_ms,
             starts_held: graph.starts_held,
+            in_order: graph.in_order,
             parent: graph.parent.map(|parent| parent.attempt.into()),
             parent_fence: graph.parent.map_or(0, |parent| parent.fence.0),
         }
@@ -98,6 +99,7 @@ impl TryFrom<job::JobGraph> for JobGraph {
             not_before_ms: graph.not_before_ms,
             start_delay_ms: graph.start_delay_ms,
             starts_held: graph.starts_held,
+            in_order: graph.in_order,
             parent: graph.parent.map(|attempt| Parent { attempt: attempt.into(), fence }),
         })
     }

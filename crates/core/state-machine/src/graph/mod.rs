@@ -23,13 +23,25 @@ use crate::run::Run;
 use crate::state::State;
 use crate::{end, termination};
 
+impl State {
+    /// The oldest run that has to end before it is the turn of this run of a trigger with `in_order`.
+    pub fn run_ahead_of(&self, id: RunId) -> Option<RunId> {
+        let run = self.runs.get_if_decoded(id)?;
+        self.graphs.turns.current(&run.spec).filter(|current| *current != id)
+    }
+}
+
 /// Follows up on everything that the last command has done to graphs.
 pub(crate) fn settle(state: &mut State, context: &mut Context) {
     while let Some(id) = context.unsettled.pop_first() {
-        begin(state, context, id);
+        // Even the `finally` tasks of a canceled run wait for its turn.
+        let has_turn = state.run_ahead_of(id).is_none();
+        if has_turn {
+            begin(state, context, id);
+        }
         release_all(state, context, id);
         cancel_abandoned(state, context, id);
-        if begin_finally(state, context, id) {
+        if has_turn && begin_finally(state, context, id) {
             context.unsettled.insert(id);
         }
         end::remove_run_if_ended(state, context, id);

@@ -72,7 +72,8 @@ fn start(
     let params = Vec::from_iter(
         delivery.params.iter().map(|param| (param.name.clone(), param.value.clone())),
     );
-    let run = match job.instance(&params) {
+    let in_order = job.definition.webhook.as_ref().is_some_and(|webhook| webhook.in_order);
+    let run = match job.instance(&params, in_order) {
         Ok(instance) => job.start(state, context, instance, "webhook"),
         Err(why) => return ("refused", Err(why)),
     };

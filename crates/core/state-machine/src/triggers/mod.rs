@@ -120,8 +120,12 @@ struct Job {
 }
 
 impl Job {
-    fn instance(&self, params: &[(String, String)]) -> Result<JobSpec, String> {
-        self.definition.instantiate(params, self.now).map_err(first)
+    fn instance(&self, params: &[(String, String)], in_order: bool) -> Result<JobSpec, String> {
+        let mut job = self.definition.instantiate(params, self.now).map_err(first)?;
+        if in_order {
+            job.graph.in_order = true;
+        }
+        Ok(job)
     }
 
     /// Makes a run with the rights of a schedule.

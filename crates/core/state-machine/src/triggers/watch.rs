@@ -92,7 +92,7 @@ fn start(state: &mut State, context: &mut Context, job: &Job, watch: &Watch, key
             job.id
         ))
     } else {
-        job.instance(&[(watch.param.clone(), key.to_owned())])
+        job.instance(&[(watch.param.clone(), key.to_owned())], watch.in_order)
     };
     let started = instance.and_then(|instance| job.start(state, context, instance, "watch"));
 

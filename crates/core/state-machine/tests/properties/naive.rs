@@ -62,6 +62,11 @@ pub(crate) fn timers(state: &State) -> Timers {
             let begin = Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Begin };
             timers.entry(begin).or_default();
         }
+        if let Some(since_ms) = run.graph.as_ref().and_then(|graph| graph.finally_ms) {
+            let at_ms = since_ms + graph.finally_limit_ms();
+            let limit = Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Run };
+            timers.entry(limit).or_default();
+        }
 
         for ((task, spec), position) in run.tasks.iter().zip(&run.spec.tasks).zip(0..) {
             let timer = |at_ms, purpose| Timer::Task { at_ms, run: id, task: position, purpose };

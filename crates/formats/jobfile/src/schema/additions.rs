@@ -292,6 +292,7 @@ fn triggers(types: &mut Value) {
         "secret": text("The named secret that requests are signed with."),
         "params": { "type": "object", "additionalProperties": { "type": "string" }, "default": {}, "description": params },
         "if": with_default(text("A condition, which may use the same references as `params`. Requests for which it is false are ignored."), ""),
+        "in_order": flag("Whether its runs go one at a time, in the order in which the requests arrived."),
     });
     types["IncomingWebhook"] = object("How requests from outside start a job.", properties);
     types["IncomingWebhook"]["required"] = json!(["secret"]);
@@ -305,6 +306,7 @@ fn triggers(types: &mut Value) {
         "every": text("The time from the end of one look to the next, such as `30s`."),
         "skip_existing": flag("Whether the keys of the first look are only recorded, without starting runs."),
         "alert_after_failures": with_default(failures, model::definition::Watch::ALERT_AFTER_DEFAULT),
+        "in_order": flag("Whether its runs go one at a time, in the order in which the keys were printed."),
     });
     types["Watch"] =
         object("A task that runs at an interval, and whose new keys start runs.", properties);

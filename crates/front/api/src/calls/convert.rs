@@ -59,7 +59,8 @@ pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refus
     (job.source, job.narrowing) = Default::default();
     caller.narrow(job);
     job.set_alert_author(&Default::default());
-    job.graph = JobGraph { parent: caller.parent(), ..JobGraph::clone(&job.graph) }.into();
+    job.graph =
+        JobGraph { parent: caller.parent(), in_order: false, ..JobGraph::clone(&job.graph) }.into();
     job.tasks.iter_mut().try_for_each(accept_task)?;
     fill_defaults(job);
     Ok(())

@@ -68,6 +68,7 @@ pub fn plan(
         not_before_ms: 0,
         start_delay_ms: 0,
         starts_held: false,
+        in_order: false,
         ..JobGraph::clone(&spec.graph)
     }
     .into();

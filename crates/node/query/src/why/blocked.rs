@@ -47,6 +47,13 @@ pub(super) fn children(context: &Context<'_>, run: &Run, task: TaskPosition) -> 
 fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition) -> Reason {
     let id = context.resolved.run;
     let spec = context.spec(task);
+    if let Some(ahead) = context.view.state.run_ahead_of(id) {
+        return Reason::new(
+            ReasonCode::After,
+            format!("its trigger has `in_order`, and it is the turn of run {ahead}"),
+            format!("the earlier runs end, in any state; see `windlass why {ahead}`"),
+        );
+    }
     if run.awaits_approval(task) {
         return waits_for_approval(context, run, task);
     }

@@ -1,11 +1,12 @@
 //! A job with a webhook and a watch, which runs on each node.
 //!
 //! Whoever leads, a delivery or a key that was taken has exactly one run, and each element runs on its own node.
+//! With `in_order`, a run is placed only after all earlier ones have ended, and then waits no longer.
 
 use std::collections::BTreeMap;
 
 use model::definition::{IncomingWebhook, ParamSpec, ParamType, Watch};
-use model::{EachNode, JobDefinition, JobSpec, RunId, TaskSpec};
+use model::{EachNode, JobDefinition, JobId, JobSpec, RunId, TaskSpec};
 use proto::job::{TriggerEvent, Variable};
 use proto::record::change_triggers::Kind as Change;
 use proto::record::{self, Batch, command::Kind};
@@ -26,7 +27,11 @@ const WEEK_MS: u64 = 7 * 86_400_000;
 /// The run of each delivery and key, and its time.
 pub(in crate::world) type Taken = BTreeMap<String, (RunId, u64)>;
 
-fn definition() -> JobDefinition {
+fn job_id() -> JobId {
+    JobId::new("default", JOB)
+}
+
+fn definition(in_order: bool) -> JobDefinition {
     let task = |name: &str| {
         let command = Behaviour::simple((0, 500 * MS), OnSigterm::Dies).command();
         TaskSpec { name: name.to_owned(), ..TaskSpec::new(command) }
@@ -44,8 +49,8 @@ fn definition() -> JobDefinition {
     };
     JobDefinition {
         params: vec![key],
-        webhook: Some(Box::new(IncomingWebhook::default())),
-        watch: Some(Box::new(Watch { task, param, every_ms: 1_000, ..Watch::default() })),
+        webhook: Some(Box::new(IncomingWebhook { in_order, ..IncomingWebhook::default() })),
+        watch: Some(Box::new(Watch { task, param, every_ms: 1_000, in_order, ..Watch::default() })),
         ..JobDefinition::new(JobSpec { name, namespace, owner, tasks, ..JobSpec::default() })
     }
 }
@@ -53,10 +58,9 @@ fn definition() -> JobDefinition {
 impl World {
     /// Applies the job, sends a delivery, or does for the watch what the leader's node does.
     pub(super) fn act_on_triggers(&mut self) {
-        let id = definition().id();
-        let Some(triggers) = self.oracle.state.triggers().get(&id) else {
+        let Some(triggers) = self.oracle.state.triggers().get(&job_id()) else {
             let job = record::JobToApply {
-                definition: proto::encode_definition(&definition()),
+                definition: proto::encode_definition(&definition(self.rng.chance(500))),
                 digest: vec![0; 16],
                 if_version: None,
             };
@@ -90,12 +94,33 @@ impl World {
         self.request(ClientRequest::Jobs(Kind::ChangeTriggers(Box::new(change))));
     }
 
+    /// Checks that only the oldest run of a job with `in_order` is under way.
+    fn check_order(&self) -> Result<(), String> {
+        let state = &self.oracle.state;
+        let Some(job) = state.jobs().get(&job_id()) else { return Ok(()) };
+        if !job.current().definition().webhook.is_some_and(|webhook| webhook.in_order) {
+            return Ok(());
+        }
+
+        let is_triggered = |spec: &JobSpec| spec.name == JOB && spec.source.is_some();
+        let mut runs = state.runs().iter().filter(|(_, run)| is_triggered(&run.spec));
+        let Some((oldest, run)) = runs.next() else { return Ok(()) };
+        if !run.tasks[0].blocked.is_empty() {
+            return Err(format!("run {oldest} waits although it is its turn"));
+        }
+        match runs.find(|(_, run)| !run.tasks[0].live.is_empty()) {
+            Some((later, _)) => Err(format!("run {later} is placed before run {oldest} has ended")),
+            None => Ok(()),
+        }
+    }
+
     /// Checks the runs that a batch has made and placed, and what it has answered to deliveries.
     pub(super) fn check_triggers(
         &mut self,
         batch: &Batch,
         applied: &Applied,
     ) -> Result<(), String> {
+        self.check_order()?;
         let (now_ms, oracle) = (self.oracle.state.time_ms(), &mut self.oracle);
         oracle.taken.retain(|key, (_, at_ms)| key.starts_with("key") || *at_ms + WEEK_MS >= now_ms);
         for event in &applied.events {
@@ -145,7 +170,7 @@ impl World {
                 ));
             }
         }
-        let Some(triggers) = oracle.state.triggers().get(&definition().id()) else { return Ok(()) };
+        let Some(triggers) = oracle.state.triggers().get(&job_id()) else { return Ok(()) };
         let mut keys = (0..KEYS).map(|number| format!("key {number}"));
         match keys.find(|key| {
             triggers.keys.contains(&hash(key.as_bytes())) != oracle.taken.contains_key(key)

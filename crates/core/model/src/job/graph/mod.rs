@@ -106,6 +106,8 @@ pub struct JobGraph {
     pub start_delay_ms: u64,
     /// Whether it is held from its submission on.
     pub starts_held: bool,
+    /// Whether it waits for the earlier runs of its job that have this too. Only triggers set it.
+    pub in_order: bool,
     /// The task that has submitted it, if it is a child.
     pub parent: Option<Parent>,
 }

@@ -13,4 +13,5 @@ mod schedules;
 mod secrets;
 mod stored;
 mod support;
+mod triggers;
 mod versions;

@@ -84,6 +84,24 @@ fn a_webhook_that_is_paused_or_over_its_quota_asks_for_the_delivery_again() {
 }
 
 #[test]
+fn an_ordered_delivery_waits_for_the_earlier_one_but_its_rerun_does_not() {
+    let node = with_webhook();
+    let ordered = DEPLOY.replace("secret: hook", "secret: hook\n  in_order: true");
+    apply(&node, &ordered.replace("{script:", "{approval: true, script:"));
+    deliver(&node, "1", "open sesame", &push("a")).with(201);
+    apply(&node, &ordered);
+    deliver(&node, "2", "open sesame", &push("b")).with(201);
+    deliver(&node, "3", "open sesame", &push("c")).with(201);
+
+    done(line(&node, "cancel 2"));
+    done(line(&node, "rerun 2"));
+    done(line(&node, "wait 4"));
+    assert!(done(line(&node, "why 3")).contains("it is the turn of run 1"));
+    done(line(&node, "cancel 1"));
+    done(line(&node, "wait 3"));
+}
+
+#[test]
 fn the_example_of_github_starts_a_run() {
     let node = Home::new().up();
     set_secret(&node, "hook", "It's a Secret to Everybody");

@@ -1,0 +1,99 @@
+//! Which deliveries to a webhook start a run, and when it is the turn of that run.
+
+use model::definition::IncomingWebhook;
+use model::{JobDefinition, RunId, TaskSpec, level};
+use proto::job::TriggerEvent;
+use proto::record::{ChangeTriggers, Delivery, change_triggers, command::Kind};
+
+use super::support::{FAILURE, SUCCESS, apply, cancel, job};
+use crate::world::World;
+
+fn with_webhook(name: &str, in_order: bool) -> JobDefinition {
+    let webhook = IncomingWebhook { in_order, ..IncomingWebhook::default() };
+    JobDefinition { webhook: Some(Box::new(webhook)), ..job(name) }
+}
+
+fn delivery(key: u8) -> Delivery {
+    let event = Some(TriggerEvent::default());
+    Delivery { version: 1, key: vec![key; 16], event, ..Delivery::default() }
+}
+
+fn deliver(job: &str, delivery: Delivery) -> Kind {
+    let kind = Some(change_triggers::Kind::Delivery(delivery));
+    Kind::ChangeTriggers(Box::new(ChangeTriggers { job: job.to_owned(), kind, offset_s: 0 }))
+}
+
+/// A cluster in which three deliveries have started the runs 1 to 3.
+fn after_three_deliveries(definition: &JobDefinition) -> World {
+    let mut world = World::with_job(definition);
+    for key in 1..=3 {
+        world.accept(deliver(&definition.job.name, delivery(key)));
+    }
+    world
+}
+
+/// The runs with an element that waits only for a node or for its retry.
+fn released(world: &World) -> Vec<u64> {
+    let runs = world.state.runs().iter();
+    runs.filter(|(_, run)| run.tasks.iter().any(|task| task.waiting() > 0))
+        .map(|(id, _)| id.0)
+        .collect()
+}
+
+#[test]
+fn only_ordered_triggers_take_turns_and_need_the_level() {
+    let unordered = with_webhook("deploy", false);
+    assert_eq!(released(&after_three_deliveries(&unordered)), [1, 2, 3]);
+    assert_eq!(unordered.level(), level::TRIGGERS);
+    assert_eq!(with_webhook("deploy", true).level(), level::ORDERED_TRIGGERS);
+}
+
+#[test]
+fn a_run_keeps_its_turn_for_a_retry() {
+    let mut definition = with_webhook("deploy", true);
+    definition.job.tasks[0].retries.attempts = 1;
+    let mut world = after_three_deliveries(&definition);
+    world.end(1, FAILURE);
+    assert_eq!(released(&world), [1]);
+}
+
+#[test]
+fn any_end_passes_the_turn_on_within_the_job() {
+    let mut world = after_three_deliveries(&with_webhook("deploy", true));
+    world.accept(apply(&with_webhook("other", true)));
+    world.accept(deliver("other", delivery(1)));
+    assert_eq!(released(&world), [1, 4]);
+    world.end(1, FAILURE);
+    assert_eq!(released(&world), [2, 4]);
+    world.end(2, SUCCESS);
+    assert_eq!(released(&world), [3, 4]);
+}
+
+#[test]
+fn canceling_a_waiting_run_releases_no_later_one() {
+    let mut world = after_three_deliveries(&with_webhook("deploy", true));
+    world.accept(cancel(2));
+    assert_eq!(world.live_runs(), [1, 3]);
+    assert_eq!(released(&world), [1]);
+    assert_eq!(world.state.run_ahead_of(RunId(3)), Some(RunId(1)));
+    world.accept(cancel(1));
+    assert_eq!(released(&world), [3]);
+}
+
+#[test]
+fn the_finally_task_of_a_canceled_run_waits_for_its_turn() {
+    let mut definition = with_webhook("deploy", true);
+    let mut world = World::with_job(&definition);
+    world.accept(deliver("deploy", delivery(1)));
+
+    let mut cleanup = TaskSpec { name: "cleanup".into(), ..TaskSpec::new(vec!["true".into()]) };
+    cleanup.graph.is_finally = true;
+    definition.job.tasks.push(cleanup);
+    world.accept(apply(&definition));
+    world.accept(deliver("deploy", Delivery { version: 2, ..delivery(2) }));
+
+    world.accept(cancel(2));
+    assert_eq!(released(&world), [1]);
+    world.end(1, SUCCESS);
+    assert_eq!(released(&world), [2]);
+}
