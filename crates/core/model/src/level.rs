@@ -159,6 +159,8 @@ levels! {
         /// The cluster's time can be shifted, schedules follow a clock that goes back, and what looks expired after
         /// a leap of the time is kept for a while.
         CLOCKS,
+        /// Deliveries with one event id of GitLab differ by their bodies.
+        DELIVERY_BODIES,
         /// Tasks avoid nodes on which they keep failing, and a failed start is tried on another node.
         FAILING_NODES,
         /// Attempts can run for longer than the lease of their node.

@@ -1,6 +1,6 @@
 //! A delivery to a webhook starts a run, unless it has had one in the last seven days.
 
-use model::RunId;
+use model::{RunId, level};
 use proto::record::Delivery;
 
 use super::{Hash, Job};
@@ -18,7 +18,11 @@ pub(super) fn apply(
     job: &Job,
     delivery: &Delivery,
 ) -> Result<Answer, Refusal> {
-    let key = Hash::try_from(&delivery.key[..]).map_err(|_| proto::InvalidField("key"))?;
+    let plain_key = Hash::try_from(&delivery.key[..]).map_err(|_| proto::InvalidField("key"))?;
+    let key = match Hash::try_from(&delivery.key_with_body[..]) {
+        Ok(with_body) if context.level >= level::DELIVERY_BODIES => with_body,
+        _ => plain_key,
+    };
     let mut event = proto::required(delivery.event.clone(), "event")?;
     if delivery.version != job.version.number {
         return Err(Refusal::OtherVersion {
@@ -36,7 +40,8 @@ pub(super) fn apply(
         triggers.by_age.pop_front();
     }
 
-    let decided = match triggers.deliveries.get(&key) {
+    let known = triggers.deliveries.get(&key).or_else(|| triggers.deliveries.get(&plain_key));
+    let decided = match known {
         Some(run) => Some(("repeated", Ok(*run))),
         None if !event.outcome.is_empty() => None,
         None => Some(start(state, context, job, key, delivery)),

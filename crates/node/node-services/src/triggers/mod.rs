@@ -100,6 +100,7 @@ impl Triggers<'_> {
         let delivery = Delivery {
             version: found.version.number,
             key: verified.key.to_vec(),
+            key_with_body: verified.key_with_body.map(Vec::from).unwrap_or_default(),
             event: Some(TriggerEvent {
                 sender: verified.sender.to_owned(),
                 id: format!("{:.100}", verified.id),

@@ -24,6 +24,8 @@ pub(super) struct Verified {
     pub(super) id: String,
     /// What its repeats have too.
     pub(super) key: Hash,
+    /// A key that also covers the body, if other deliveries can have the same id.
+    pub(super) key_with_body: Option<Hash>,
 }
 
 fn mac(key: &[u8], parts: &[&[u8]]) -> Hmac<Sha256> {
@@ -72,7 +74,7 @@ fn verify_standard(secret: &str, header: Headers<'_>, body: &[u8], now_s: u64) -
         .split(' ')
         .filter_map(|signature| STANDARD.decode(signature.strip_prefix("v1,")?).ok())
         .any(|signature| mac.clone().verify_slice(&signature).is_ok());
-    is_signed.then(|| Verified { sender: "standard", key: key_of_id(&id), id })
+    is_signed.then(|| Verified { sender: "standard", key: key_of_id(&id), key_with_body: None, id })
 }
 
 /// GitHub's signature does not cover the id, so anybody who has seen a delivery could give it a new
@@ -84,6 +86,7 @@ fn verify_github(secret: &str, header: Headers<'_>, body: &[u8]) -> Option<Verif
         sender: "github",
         id: header("x-github-delivery").unwrap_or_default(),
         key: hash(body),
+        key_with_body: None,
     })
 }
 
@@ -94,7 +97,11 @@ fn verify_gitlab(secret: &str, header: Headers<'_>, body: &[u8]) -> Option<Verif
 
     let id = header("idempotency-key").or_else(|| header("x-gitlab-event-uuid"));
     let key = id.as_deref().map_or_else(|| hash(body), key_of_id);
-    Some(Verified { sender: "gitlab", key, id: id.unwrap_or_default() })
+
+    // GitLab uses the event id to detect recursion, so different events can share it.
+    let is_event_id = id.is_some() && header("idempotency-key").is_none();
+    let key_with_body = is_event_id.then(|| hash(&[key, hash(body)].concat()));
+    Some(Verified { sender: "gitlab", key, key_with_body, id: id.unwrap_or_default() })
 }
 
 /// The key by which a repeated delivery with this id is recognized.
@@ -167,6 +174,19 @@ mod tests {
             ],
             [true, false, false, false]
         );
+    }
+
+    #[test]
+    fn only_an_event_id_of_gitlab_is_combined_with_the_body() {
+        let token = ("X-Gitlab-Token", "sesame");
+        let event =
+            |id, body| sent("sesame", &[token, ("X-Gitlab-Event-UUID", id)], body, 0).unwrap();
+        assert_eq!(event("1", "a").key, hash(b"id 1"), "as 0.2.0 has stored it");
+        assert_ne!(event("1", "a").key_with_body, event("1", "b").key_with_body);
+        assert_ne!(event("1", "a").key_with_body, event("2", "a").key_with_body);
+
+        let both = [token, ("X-Gitlab-Event-UUID", "1"), ("Idempotency-Key", "2")];
+        assert_eq!(sent("sesame", &both, "a", 0).unwrap().key_with_body, None);
     }
 
     #[test]

@@ -69,12 +69,19 @@ impl World {
         };
         let change = match (self.rng.chance(400), triggers.watch.run) {
             (true, _) => {
-                let value = format!("delivery {}", self.rng.below(KEYS));
-                let (key, event) = (hash(value.as_bytes()).to_vec(), Some(TriggerEvent::default()));
+                let number = self.rng.below(KEYS);
+                let value = format!("delivery {number}");
+                let own_key = hash(value.as_bytes()).to_vec();
+                // Half of the deliveries share an id, and differ only by their bodies.
+                let (key, key_with_body) = match number % 2 {
+                    0 => (own_key, Vec::new()),
+                    _ => (hash(b"event").to_vec(), own_key),
+                };
                 Change::Delivery(record::Delivery {
                     version: 1,
                     key,
-                    event,
+                    key_with_body,
+                    event: Some(TriggerEvent::default()),
                     params: vec![Variable { name: "key".to_owned(), value }],
                 })
             }

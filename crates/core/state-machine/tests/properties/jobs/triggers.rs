@@ -4,6 +4,7 @@ use model::definition::IncomingWebhook;
 use model::{JobDefinition, RunId, TaskSpec, level};
 use proto::job::TriggerEvent;
 use proto::record::{ChangeTriggers, Delivery, change_triggers, command::Kind};
+use state_machine::Answer;
 
 use super::support::{FAILURE, SUCCESS, apply, cancel, job};
 use crate::world::World;
@@ -96,4 +97,19 @@ fn the_finally_task_of_a_canceled_run_waits_for_its_turn() {
     assert_eq!(released(&world), [1]);
     world.end(1, SUCCESS);
     assert_eq!(released(&world), [2]);
+}
+
+#[test]
+fn bodies_tell_deliveries_apart_and_those_from_before_the_upgrade_stay_known() {
+    let mut world = World::with_job(&with_webhook("deploy", false));
+    let mut send = |level, id, body: u8| {
+        let sent = Delivery { key_with_body: vec![body; 16], ..delivery(id) };
+        match world.apply_at(level, deliver("deploy", sent), (1, 1)).remove(0) {
+            Answer::Delivered(event) => event.run.unwrap(),
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!([10, 11].map(|body| send(level::TRIGGERS, 1, body)), [1, 1]);
+    assert_eq!(send(level::DELIVERY_BODIES, 1, 10), 1);
+    assert_eq!([20, 21, 20].map(|body| send(level::DELIVERY_BODIES, 2, body)), [2, 3, 2]);
 }
