@@ -91,7 +91,10 @@ impl Triggers<'_> {
             Ok(Some(params)) => check_params(&found, &params).map(|()| Some(params)),
             other => other,
         };
+        // GitHub sends this when somebody saves the webhook.
+        let is_ping = header("x-github-event").is_some_and(|event| event == "ping");
         let (outcome, detail, params) = match read {
+            _ if is_ping => ("ignored", "it is a ping".to_owned(), Vec::new()),
             Ok(Some(params)) => ("", String::new(), params),
             Ok(None) => ("ignored", "the condition is false".to_owned(), Vec::new()),
             Err(why) => ("refused", format!("{why:.300}"), Vec::new()),

@@ -63,7 +63,9 @@ fn a_delivery_has_one_run_whatever_the_version_and_across_a_crash() {
     deliver(&node, "2", "open sesame", &json!({ "ref": "refs/heads/other" })).with(200);
     deliver(&node, "3", "open sesame", &json!({ "ref": "refs/heads/main" })).with(422);
     deliver(&node, "4", "guessed", &push("abc")).with(401);
-    assert_eq!(outcomes(&node, "deploy"), ["ran", "repeated", "ignored", "refused"]);
+    let ping = Call::post(&node, "/hooks/deploy", &push("abc")).header("x-github-event", "ping");
+    ping.header("x-gitlab-token", "open sesame").answer().with(200);
+    assert_eq!(outcomes(&node, "deploy"), ["ran", "repeated", "ignored", "refused", "ignored"]);
     assert_eq!(line(&node, "ps --all --json").json()["runs"][0]["run"], 1);
 }
 
