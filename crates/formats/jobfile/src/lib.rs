@@ -9,6 +9,7 @@
 mod advice;
 mod read;
 mod warnings;
+mod webhook_warnings;
 mod write;
 
 mod api_types;

@@ -6,7 +6,7 @@ use model::{JobDefinition, ScheduleSpec, TaskSpec};
 use timetable::{Timetable, Zones};
 
 use crate::shell_code::ShellScript;
-use crate::{placeholders, script};
+use crate::{placeholders, script, webhook_warnings};
 
 /// More would only repeat the first ones.
 const WARNINGS_MAX: usize = 10;
@@ -32,6 +32,7 @@ pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
     let remedy = "give the task a `pending_timeout`, or the job `on: {missed: …}`";
     of_schedules
         .chain(tied_task_warning(definition, remedy))
+        .chain(definition.webhook.as_deref().into_iter().flat_map(webhook_warnings::find))
         .chain(of_tasks)
         .take(WARNINGS_MAX)
         .collect()

@@ -49,6 +49,28 @@ fn references_in_the_spelling_of_other_programs() {
 }
 
 #[test]
+fn webhooks_that_match_no_request() {
+    let file = |condition: &str| job(&format!("webhook: {{secret: s, if: '{condition}'}}"));
+    for (condition, expected) in [
+        ("body.ref == main", "`body.ref` is only text; write `${body.ref}`"),
+        ("${body.a} && header.Event == push", "write `${header.Event}`"),
+        ("${body.ref} == refs/tags/*", ">= refs/tags/ && ${…} < refs/tags0"),
+        ("${body.ref} != v*.0", "matches only a `*`; compare whole values"),
+        ("${body.commits[0].id} == a", "write `${body.commits.0.id}`"),
+        ("${body.commits.*.id} == a", "has no patterns"),
+        ("github.ref == main", "the same for every request"),
+    ] {
+        check(&file(condition), &[expected]);
+    }
+    for condition in ["", "false", "${body.commits.0.id} != a && ${header.Event} == push"] {
+        check(&file(condition), &[]);
+    }
+
+    let params = "params: {id: x}\nwebhook: {secret: s, params: {id: 'v${body.all[0]}'}}";
+    check(&job(params), &["webhook.params.id: `${body.all[0]}` finds nothing"]);
+}
+
+#[test]
 fn scripts_that_a_shell_reads_otherwise() {
     check(r#"{"tasks": [{"script": "a\r\nb"}]}"#, &["tasks[0].script: has CR LF"]);
     check("tasks:\r\n- script: |\r\n    #!/bin/bash\r\n    a\r\n", &[]);

@@ -104,6 +104,14 @@ pub fn references(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// The words and quoted texts of a condition; none if it is faulty.
+pub fn literals(text: &str) -> impl Iterator<Item = String> {
+    tokenize(text).unwrap_or_default().into_iter().filter_map(|(_, token)| match token {
+        Token::Text(literal) => Some(literal),
+        _ => None,
+    })
+}
+
 /// The condition with quoted texts in place of the references that have a value.
 pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
     let mut filled = text.to_owned();
