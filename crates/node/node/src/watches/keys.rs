@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::definition::Watch;
+use model::{JobDefinition, Moment};
 use proto::record::Look;
 use state_machine::triggers::{Hash, Triggers, hash};
 
@@ -58,6 +59,28 @@ pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look
         parts.extend(new.chunks(KEYS_MAX).map(started));
     }
     (parts, last)
+}
+
+/// Removes the keys that the job cannot take as its parameter, and describes the first of them.
+/// The state would refuse them too, but its refusal ends the look, as for a full queue.
+pub(super) fn remove_unsuitable(
+    keys: &mut Vec<String>,
+    definition: &JobDefinition,
+    now: Moment,
+) -> Option<String> {
+    let param = &definition.watch.as_ref()?.param;
+    let mut refusal = None;
+    keys.retain(|key| {
+        let Err(faults) = definition.instantiate(&[(param.clone(), key.clone())], now) else {
+            return true;
+        };
+        refusal.get_or_insert_with(|| {
+            let why = faults.first().map(ToString::to_string).unwrap_or_default();
+            format!("the key `{key:.300}` has no run yet: {why:.300}")
+        });
+        false
+    });
+    refusal
 }
 
 #[cfg(test)]

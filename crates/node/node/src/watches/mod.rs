@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use journal::{Leadership, while_leading};
 use model::definition::Watch;
-use model::{JobId, Refused, TaskState};
+use model::{JobId, Moment, Refused, TaskState};
 use node_cluster::commit::Committer;
 use node_services::parts::Parts;
 use node_services::triggers::change;
@@ -19,6 +19,7 @@ use proto::record::Look;
 use proto::record::change_triggers::Kind;
 use query::View;
 use state_machine::triggers::Triggers;
+use system::blocking::in_place;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -122,15 +123,25 @@ impl Watches {
         let known = self.triggers_of(id).await?;
         let job = self.handle.jobs().find(id, None).await?;
         let watch = job.definition.watch.clone().unwrap_or_default();
-        let (parts, last) = match output {
-            Ok(output) => system::blocking::in_place(|| keys::parts(&output, &known, &watch)),
+        let (parts, mut last) = match output {
+            Ok(output) => in_place(|| keys::parts(&output, &known, &watch)),
             Err(error) => (Vec::new(), Look { is_last: true, error, ..Look::default() }),
         };
 
         let commit = async |part| {
             self.committer.commit_done(change(&job, Kind::Look(Look { run, ..part }))).await
         };
-        for part in parts {
+        let now = Moment { at_ms: system::now_ms(), offset_s: 0 };
+        for mut part in parts {
+            let refusal =
+                in_place(|| keys::remove_unsuitable(&mut part.keys, &job.definition, now));
+            if last.refusal.is_empty() {
+                last.refusal = refusal.unwrap_or_default();
+            }
+            if part == Look::default() {
+                continue;
+            }
+
             commit(part).await?;
             // A full queue would refuse all the others too, at each look again.
             if !self.triggers_of(id).await?.watch.refusal.is_empty() {

@@ -205,6 +205,18 @@ fn a_look_that_fails_starts_nothing_and_raises_an_alert_in_the_end() {
 }
 
 #[test]
+fn keys_that_do_not_suit_the_parameter_block_no_others() {
+    let node = Home::new().up();
+    let unsuitable = Vec::from_iter((0..600).map(|number| format!("old-{number}")));
+    write(&node, "keys", &(unsuitable.join("\n") + "\n7\n"));
+    apply(&node, &in_home(&node, &LOAD.replace("file: {}", "file: {type: integer}")));
+    until(|| loaded(&node) == ["7"]);
+    node.until(&["trigger", "history", "load", "--json"], |trigger| {
+        trigger["watch"]["error"].to_string().contains("`old-0` is not a whole number")
+    });
+}
+
+#[test]
 fn the_keys_of_the_first_look_can_be_skipped() {
     let node = Home::new().up();
     write(&node, "keys", "old\n");
