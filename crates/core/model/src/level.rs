@@ -169,6 +169,8 @@ levels! {
         GPU_IDENTITIES,
         /// Idempotency keys are counted by owner, and one owner cannot take all room for them.
         KEYS_BY_OWNER,
+        /// The keys of a watch have no byte order mark. Only the leader needs to know it.
+        KEYS_WITHOUT_BOM,
         /// The cluster knows the key of each worker, with which it can renew a certificate that has expired.
         MEMBER_KEYS,
         /// The state knows why a node is degraded, and since when it takes no work. Pools replace such machines.

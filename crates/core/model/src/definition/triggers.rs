@@ -103,7 +103,8 @@ impl IncomingWebhook {
         body: &[u8],
         header: impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Vec<(String, String)>>, String> {
-        let json = std::cell::LazyCell::new(|| serde_json::from_slice::<&RawValue>(body));
+        let without_bom = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+        let json = std::cell::LazyCell::new(|| serde_json::from_slice::<&RawValue>(without_bom));
         let value = |reference: &str| match Place::parse(reference)? {
             Place::Header(name) => Ok(header(name)),
             Place::Body("") => Ok(Some(String::from_utf8_lossy(body).into_owned())),
@@ -312,6 +313,7 @@ mod tests {
             [read(r#"{"ref": "main || 1 == 1"}"#), read(r#"{"zen": "a ping"}"#)],
             [Ok(None), Ok(None)]
         );
+        assert!(read("\u{feff}{\"ref\": \"main\"}").unwrap().is_some());
         assert!(read("payload=%7B%7D").unwrap_err().contains("application/json"));
     }
 
