@@ -192,6 +192,9 @@ mod tests {
             (r"need\sle", ""),
             ("(?i)ähre", "Ähre\n"),
             ("^$", "\n"),
+            (r"\bneed\b", "need\n"),
+            (r"\<Ähre\>", "Ähre\n"),
+            (r"\bhre", ""),
         ] {
             for (size, is_sieved) in (1..=text.len()).flat_map(|size| [(size, false), (size, true)])
             {
