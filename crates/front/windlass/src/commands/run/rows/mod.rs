@@ -62,7 +62,10 @@ impl Rows {
         let declared = separator::declared(text);
         let (written, lines_before) = declared.map_or((text, 0), |(_, rest)| (rest, 1));
         let known = chosen.or(declared.map(|(separator, _)| separator));
-        let separator = known.map_or_else(|| separator::choose(written), Ok)?;
+        let (separator, separator_doubt) = match known {
+            Some(separator) => (separator, None),
+            None => separator::choose(written)?,
+        };
 
         // Spaces belong to a value, unless the heading shows that they only align the columns.
         let first = separator::records(written, separator).map_while(Result::ok).next();
@@ -84,7 +87,7 @@ impl Rows {
         let columns = Columns::of(&heading, || rows.any(|row| !row[0].is_empty()));
 
         let mut json = String::from("[");
-        let mut doubt = doubt(&heading, text);
+        let mut doubt = separator_doubt.or_else(|| doubt(&heading, text));
         for row in records {
             let row = row.map_err(|error| error.to_string())?;
             if doubt.is_none() && row.len() > 1 && row == heading {
@@ -247,6 +250,23 @@ mod tests {
     }
 
     #[test]
+    fn one_column_with_separators_in_its_values_gets_a_warning() {
+        let queries = "query\nVACUUM a;\nVACUUM b;\n";
+        let json = Rows::parse(queries, None).unwrap().json;
+        assert_eq!(json, r#"[{"query":"VACUUM a;"},{"query":"VACUUM b;"}]"#);
+        assert_eq!(Rows::parse(queries, Some(b',')).unwrap().doubt, None);
+
+        for (text, expected) in [
+            (queries, "one column, with semicolons"),
+            ("Report\n\na;b\n1;2\n", "remove a title"),
+            ("Report\nof May\na\tb\n1\t2\n", "one column, with tabs"),
+        ] {
+            let warning = Rows::parse(text, None).unwrap().doubt.unwrap();
+            assert!(warning.contains(expected), "{text:?}: {warning}");
+        }
+    }
+
+    #[test]
     fn no_value_is_lost_without_a_word() {
         for (text, expected) in [
             ("", "is empty"),
@@ -257,8 +277,7 @@ mod tests {
             ("sample;mass, g\nA;1,5\n", "can be split at its semicolons or at its commas"),
             ("a,b\n1,\"x\n2,y\n3,\"z z\"\n", "has a quote in line 2 whose value continues"),
             ("a\tb\n1\t\"x\" or y\n", "has a quote in line 2 whose value continues"),
-            ("Report\n\na;b\n1;2\n", "has semicolons in its rows, but none in the first"),
-            ("Report\nof May\na\tb\n1\t2\n", "has tabs in its rows"),
+            ("Report\n\na,b\n1,2\n", "has commas in its rows, but none in the first"),
             ("a,b\n1,\"x\n2,y\n", "has a quote in line 2"),
         ] {
             let problem = Rows::parse(text, None).unwrap_err();

@@ -86,13 +86,13 @@ impl Reading {
     }
 }
 
-/// The one separator with which the first rows are a table. An error is worded to follow the name
-/// of the file.
-pub(super) fn choose(text: &str) -> Result<u8, String> {
+/// The one separator with which the first rows are a table, and perhaps a warning. An error is
+/// worded to follow the name of the file.
+pub(super) fn choose(text: &str) -> Result<(u8, Option<String>), String> {
     let readings = USUAL.map(|usual| Reading::of(text, usual));
     let mut fitting = readings.iter().filter(|one| one.fits).map(|one| one.separator);
     match (fitting.next(), fitting.next()) {
-        (Some(only), None) => return Ok(only.byte),
+        (Some(only), None) => return Ok((only.byte, None)),
         (Some(one), Some(other)) => {
             return Err(format!(
                 "can be split at its {} or at its {}; choose with `--separator {}` or `--separator {}`",
@@ -105,14 +105,18 @@ pub(super) fn choose(text: &str) -> Result<u8, String> {
     let widest = readings.iter().max_by_key(|one| one.columns).filter(|one| one.columns > 1);
     match (widest, readings.iter().find(|one| one.splits_rows)) {
         // Reading it shows which row is wrong.
-        (Some(widest), _) => Ok(widest.separator.byte),
-        (None, Some(Reading { separator, .. })) => {
-            let word = separator.plural;
-            let other = if separator.byte == b',' { "tab" } else { "," };
-            Err(format!(
-                "has {word} in its rows, but none in the first, which must name the columns; remove a title above the names, or add `--separator {other}` if there is one column"
-            ))
+        (Some(widest), _) => Ok((widest.separator.byte, None)),
+        // In CSV, a value with a comma has quotes, even if there is only one column.
+        (None, Some(reading)) if reading.separator.byte == b',' => Err(
+            "has commas in its rows, but none in the first, which must name the columns; remove a title above the names, or add `--separator tab` if there is one column".to_owned()
+        ),
+        (None, Some(reading)) => {
+            let warning = format!(
+                "the table is read as one column, with {} in its values; remove a title above the names, or confirm with `--separator ,`",
+                reading.separator.plural
+            );
+            Ok((b',', Some(warning)))
         }
-        (None, None) => Ok(b','),
+        (None, None) => Ok((b',', None)),
     }
 }
