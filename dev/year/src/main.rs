@@ -32,6 +32,8 @@ enum Args {
     Jobs { directory: PathBuf },
     /// Fill a data directory that has just been restored, which leaves run numbers unused
     History { data_dir: PathBuf, runs: u64 },
+    /// Write only the sums for `usage`, as a node does after five minutes
+    Sums { data_dir: PathBuf },
 }
 
 fn main() -> Result<()> {
@@ -39,6 +41,9 @@ fn main() -> Result<()> {
     match Args::parse() {
         Args::Jobs { directory } => write_jobs(&directory, &jobs),
         Args::History { data_dir, runs } => write_history(&data_dir.join("history"), &jobs, runs),
+        Args::Sums { data_dir } => {
+            write_sums(&History::open(&data_dir.join("history"), Settings::default())?)
+        }
     }
 }
 
@@ -83,7 +88,13 @@ fn write_history(dir: &Path, jobs: &[Job], runs: u64) -> Result<()> {
     }
 
     history.add([(last_index, running.into_values().flatten().collect())]);
-    Ok(history.flush()?)
+    history.flush()?;
+    while history.maintain(now_ms)? {}
+    write_sums(&history)
+}
+
+fn write_sums(history: &History) -> Result<()> {
+    Ok(history.update_sums(&mut |runs| query::sharing::sum_up(history, runs))?)
 }
 
 /// Removes the history that a restore has made; returns the last journal entry that it covered.

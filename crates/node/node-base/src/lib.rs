@@ -23,3 +23,4 @@ pub mod stopping;
 pub mod task_token;
 pub mod traces;
 pub mod twin;
+pub mod usage_sums;

@@ -12,6 +12,8 @@ pub fn block(bytes: &[u8]) {
     {
         let _ = meta.unpack(payload);
     }
+    let _ = crate::sums::format::decode(bytes);
+
     let Some((&[kind, low, high], body)) = bytes.split_first_chunk::<3>() else { return };
     let rows = usize::from(u16::from_le_bytes([low, high])).min(body.len());
     match kind % 6 {

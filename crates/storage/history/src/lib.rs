@@ -47,6 +47,7 @@ mod runs;
 mod scan;
 mod selection;
 mod store;
+mod sums;
 
 pub use audit::{Change, ChangeFilter};
 pub use copy::HistoryFile;
@@ -63,3 +64,4 @@ pub use retention::Settings;
 pub use runs::{Lookup, Page};
 pub use selection::Selection;
 pub use store::{History, Pending};
+pub use sums::{JobNames, RunSum, SumUp, UsageSum};

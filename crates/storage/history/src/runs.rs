@@ -194,7 +194,7 @@ impl History {
         })
     }
 
-    fn heads(
+    pub(crate) fn heads(
         &self,
         first: u64,
         last: u64,

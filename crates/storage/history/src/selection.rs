@@ -13,7 +13,15 @@ use crate::scan::{Scan, ScanFilter, ScanItem};
 
 /// A set of runs, which is small if they are mostly consecutive.
 #[derive(Clone, Debug, Default)]
-pub struct Selection(Ranges);
+pub struct Selection(pub(crate) Ranges);
+
+impl Extend<RunId> for Selection {
+    fn extend<I: IntoIterator<Item = RunId>>(&mut self, runs: I) {
+        for run in runs {
+            self.0.insert(run.0);
+        }
+    }
+}
 
 impl FromIterator<RunId> for Selection {
     fn from_iter<I: IntoIterator<Item = RunId>>(runs: I) -> Selection {

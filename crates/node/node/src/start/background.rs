@@ -3,6 +3,8 @@
 //! Each has its own thread, so that none delays the control part. If one of them ends the node
 //! stops, and the reason must be recorded.
 
+use std::sync::Arc;
+
 use model::Hinted;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -14,6 +16,7 @@ use node_base::error::StartError;
 use node_base::history_writer;
 use node_base::stopping::StopReason;
 use node_base::stopping::stop;
+use node_base::usage_sums;
 use node_services::parts::Parts;
 
 /// Starts the threads. Returns the one that ends last.
@@ -23,7 +26,17 @@ pub(super) fn spawn_threads(
 ) -> Result<std::thread::JoinHandle<()>, StartError> {
     let BackgroundTasks { publisher, inbox, history_thread, plans } = tasks;
     spawn_planner(parts, plans)?;
+    spawn_usage_sums(parts)?;
     spawn_publisher(parts, publisher, inbox, history_thread)
+}
+
+/// Unlike the others, this thread is not needed by the node.
+fn spawn_usage_sums(parts: &Parts) -> Result<(), StartError> {
+    let history = Arc::downgrade(&parts.stores.history.unlimited());
+    let disk = parts.stores.disk.clone();
+    let work = move || usage_sums::run(&history, &disk);
+    background::Isolated.spawn_thread("usage sums", work).map_err(StartError::Thread)?;
+    Ok(())
 }
 
 fn spawn_planner(

@@ -3,6 +3,7 @@
 pub(crate) mod expected;
 mod past;
 mod storage;
+mod sums;
 mod usage;
 mod workload;
 
@@ -17,6 +18,7 @@ use state_machine::State;
 use state_machine::sharing::Dominant;
 
 pub use storage::storage;
+pub use sums::sum_up;
 pub use usage::{GroupBy, series, usage};
 pub use workload::workload;
 

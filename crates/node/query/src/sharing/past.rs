@@ -1,6 +1,5 @@
 //! Goes through the attempts of many runs in one pass.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use history::{AttemptFact, History, Lookup, RunFilter, RunHead, Selection};
@@ -26,27 +25,19 @@ pub(super) fn first_run(view: &View, history: &History, since_ms: u64) -> RunId 
     ended.map(|head| head.run).fold(active, RunId::min)
 }
 
-/// Passes the ended attempts of the runs that overlap a period to `visit`. The job of an ended run
+/// Passes the ended attempts of these runs to `visit`. The job of an ended run
 /// has only the fields of [`proto::JobRequests`]. Returns the number of records that cannot be read.
-pub(super) fn visit_period(
+pub(super) fn visit_selected(
     view: &View,
     history: &History,
-    period_ms: Range<u64>,
+    runs: &Selection,
     mut visit: impl FnMut(RunId, &JobSpec, &mut dyn Iterator<Item = AttemptFact>),
 ) -> u64 {
     let mut damaged = 0;
-    let filter = RunFilter {
-        since_ms: Some(period_ms.start),
-        until_ms: Some(period_ms.end),
-        ..RunFilter::default()
-    };
-    let heads = history.runs(&filter).inspect(|one| damaged += u64::from(one.is_none())).flatten();
-    let runs: Selection = heads.map(|head| head.run).chain(view.state.runs().ids()).collect();
-
     let mut unknown = 0;
     let mut requests = proto::JobRequests::default();
-    let mut jobs = history.jobs_of(&runs).peekable();
-    let attempts = history.attempts_of(&runs).inspect(|one| damaged += u64::from(one.is_none()));
+    let mut jobs = history.jobs_of(runs).peekable();
+    let attempts = history.attempts_of(runs).inspect(|one| damaged += u64::from(one.is_none()));
     let mut attempts = attempts.flatten().peekable();
     while let Some(id) = attempts.peek().map(|attempt| attempt.run) {
         // Both are ordered by run, but a run may have no attempt.

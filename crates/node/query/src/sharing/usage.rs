@@ -1,9 +1,10 @@
 //! What attempts have reserved and used in a period.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use history::{AttemptFact, History};
+use history::{AttemptFact, History, JobNames, UsageSum};
 use model::{JobId, JobSpec, Outcome, TaskSpec, gpus};
 use proto::api::{UsageReport, UsageRow};
 use state_machine::{Assigned, Run};
@@ -40,18 +41,18 @@ impl GroupBy {
         }
     }
 
-    fn key(self, job: &JobSpec) -> String {
+    fn key(self, job: JobNames<'_>) -> Cow<'_, str> {
         match self {
-            GroupBy::Owner => job.owner.clone(),
-            GroupBy::Namespace => job.namespace.clone(),
-            GroupBy::Job if job.name.is_empty() => String::new(),
-            GroupBy::Job => JobId::new(&job.namespace, &job.name).to_string(),
+            GroupBy::Owner => job.owner.into(),
+            GroupBy::Namespace => job.namespace.into(),
+            GroupBy::Job if job.name.is_empty() => "".into(),
+            GroupBy::Job => JobId::new(job.namespace, job.name).to_string().into(),
         }
     }
 }
 
 /// What one attempt has reserved.
-struct Reserved<'a> {
+pub(super) struct Reserved<'a> {
     spec: &'a TaskSpec,
     /// When, in Unix microseconds.
     time: Range<u64>,
@@ -64,7 +65,7 @@ struct Reserved<'a> {
 }
 
 impl<'a> Reserved<'a> {
-    fn of_ended(job: &'a JobSpec, attempt: &'a AttemptFact) -> Option<Reserved<'a>> {
+    pub(super) fn of_ended(job: &'a JobSpec, attempt: &'a AttemptFact) -> Option<Reserved<'a>> {
         let AttemptFact { outcome, occupancy, .. } = attempt;
         Some(Reserved {
             spec: &job.tasks[attempt.task as usize],
@@ -75,7 +76,7 @@ impl<'a> Reserved<'a> {
         })
     }
 
-    fn of_placed(run: &'a Run, at: &Assigned, now_ms: u64) -> Option<Reserved<'a>> {
+    pub(super) fn of_placed(run: &'a Run, at: &Assigned, now_ms: u64) -> Option<Reserved<'a>> {
         let live = run.tasks[at.task as usize].live.get(&at.ordinal)?;
         let from_us = if live.has_room_since_placement {
             live.placed_ms.saturating_mul(1000)
@@ -90,19 +91,59 @@ impl<'a> Reserved<'a> {
             outcome: None,
         })
     }
+
+    pub(super) fn to_sum(&self) -> UsageSum {
+        // An attempt that took no time is still one.
+        let end_us = self.time.end.max(self.time.start.saturating_add(1));
+        let peak_bytes = |end: &Outcome| end.memory_peak_bytes.max(end.usage.memory_peak_bytes);
+        UsageSum {
+            attempts: 1,
+            time_us: self.time.start..end_us,
+            held_us: end_us - self.time.start,
+            resources: self.spec.resources_at(self.memory_limit_bytes),
+            gpu_milli: self.spec.counted.get(gpus::NAME),
+            shared_cpu_ms: self.shared_cpu_ms,
+            cpu_us: self.outcome.map_or(0, |end| end.cpu_us),
+            memory_peak_bytes: self.outcome.map_or(0, peak_bytes) as f64,
+        }
+    }
 }
 
-type Visit<'a> = &'a mut dyn FnMut(&JobSpec, &Reserved<'_>);
+type Visit<'a> = &'a mut dyn FnMut(JobNames<'_>, &UsageSum);
 
-/// Passes on each attempt of the runs that overlap a period. Returns the number of damaged records.
+fn names(job: &JobSpec) -> JobNames<'_> {
+    JobNames { owner: &job.owner, namespace: &job.namespace, name: &job.name }
+}
+
+/// Passes on the attempts of the runs that overlap a period. Returns the number of damaged records.
+///
+/// `section_of` numbers the sections into which the caller divides time in microseconds. A sum of
+/// several attempts cannot be divided, so its run is read if the sum lies in more than one section.
 fn visit(
     view: &View,
     history: &History,
     period_ms: Range<u64>,
     now_ms: u64,
+    section_of: impl Fn(u64) -> u64,
     each: Visit<'_>,
 ) -> u64 {
-    let damaged = past::visit_period(view, history, period_ms, |run, job, attempts| {
+    let is_usable = |sum: &UsageSum| {
+        sum.attempts == 1
+            || section_of(sum.time_us.start) == section_of(sum.time_us.end.saturating_sub(1))
+    };
+    let (mut remaining, mut damaged) = history.visit_sums(period_ms, |of_run| {
+        let is_active = view.state.runs().contains(of_run[0].run);
+        if is_active || !of_run.iter().all(|one| is_usable(&one.sum)) {
+            return false;
+        }
+        for one in of_run {
+            each(one.job, &one.sum);
+        }
+        true
+    });
+
+    remaining.extend(view.state.runs().ids());
+    damaged += past::visit_selected(view, history, &remaining, |run, job, attempts| {
         let live = view.state.run(run);
         for attempt in attempts {
             // History may be newer than the state. An attempt that is still active there counts below.
@@ -111,7 +152,7 @@ fn visit(
             if active.is_none_or(|active| active.number > attempt.number)
                 && let Some(reserved) = Reserved::of_ended(job, &attempt)
             {
-                each(job, &reserved);
+                each(names(job), &reserved.to_sum());
             }
         }
     });
@@ -119,7 +160,7 @@ fn visit(
     for at in view.state.nodes().values().flat_map(|node| node.assigned.values()) {
         let Some(run) = view.state.run(at.run) else { continue };
         if let Some(reserved) = Reserved::of_placed(&run, at, now_ms) {
-            each(&run.spec, &reserved);
+            each(names(&run.spec), &reserved.to_sum());
         }
     }
     damaged
@@ -137,21 +178,23 @@ pub fn series(
     let since_us = since_ms.saturating_mul(1000);
     let step_us = step_ms.max(1).saturating_mul(1000);
     let step_of = |us: u64| us.saturating_sub(since_us) / step_us;
+    let section_of = |us: u64| if us < since_us { 0 } else { 1 + step_of(us) };
 
     let mut owners = BTreeMap::<String, Vec<UsageRow>>::new();
-    visit(view, history, since_ms..u64::MAX, now_ms, &mut |job, reserved| {
-        let time = &reserved.time;
-        let has_room = owners.len() < ROWS_MAX || owners.contains_key(&job.owner);
-        if time.end < since_us || !has_room {
+    visit(view, history, since_ms..u64::MAX, now_ms, section_of, &mut |job, sum| {
+        let time = &sum.time_us;
+        if time.end < since_us {
             return;
         }
+        if owners.len() < ROWS_MAX && !owners.contains_key(job.owner) {
+            owners.insert(job.owner.to_owned(), vec![UsageRow::default(); steps]);
+        }
 
-        let rows =
-            owners.entry(job.owner.clone()).or_insert_with(|| vec![UsageRow::default(); steps]);
+        let Some(rows) = owners.get_mut(job.owner) else { return };
         let covered = step_of(time.start)..=step_of(time.end);
         for step in covered.take_while(|step| *step < steps as u64) {
             let from_us = since_us + step * step_us;
-            add(&mut rows[step as usize], &(from_us..from_us.saturating_add(step_us)), reserved);
+            add(&mut rows[step as usize], &(from_us..from_us.saturating_add(step_us)), sum);
         }
     });
     owners.values_mut().flatten().for_each(raise_to_zero);
@@ -168,9 +211,15 @@ pub fn usage(
 ) -> UsageReport {
     let period_us = period.start.saturating_mul(1000)..period.end.saturating_mul(1000);
     let mut rows: BTreeMap<String, UsageRow> = BTreeMap::new();
-    let damaged = visit(view, history, period.clone(), now_ms, &mut |job, reserved| {
-        add(rows.entry(by.key(job)).or_default(), &period_us, reserved);
+    let section_of = |us: u64| u64::from(us >= period_us.start) + u64::from(us >= period_us.end);
+    let damaged = visit(view, history, period.clone(), now_ms, section_of, &mut |job, sum| {
+        let key = by.key(job);
+        match rows.get_mut(&*key) {
+            Some(row) => add(row, &period_us, sum),
+            None => add(rows.entry(key.into_owned()).or_default(), &period_us, sum),
+        }
     });
+
     let rows = rows.into_iter().filter(|(_, row)| row.attempts > 0);
     let mut rows: Vec<UsageRow> = rows.map(|(name, row)| UsageRow { name, ..row }).collect();
     rows.iter_mut().for_each(raise_to_zero);
@@ -192,30 +241,27 @@ fn raise_to_zero(row: &mut UsageRow) {
     row.cpu_hours_reserved = row.cpu_hours_reserved.max(0.0);
 }
 
-/// Adds the part of an attempt that lies in a period, in microseconds.
-fn add(row: &mut UsageRow, period: &Range<u64>, attempt: &Reserved<'_>) {
-    let Reserved { spec, ref time, memory_limit_bytes, shared_cpu_ms, outcome } = *attempt;
-    // An attempt that took no time is still one.
-    let time = time.start..time.end.max(time.start.saturating_add(1));
+/// Adds the part of a sum that lies in a period, in microseconds.
+fn add(row: &mut UsageRow, period: &Range<u64>, sum: &UsageSum) {
+    let time = &sum.time_us;
     let within_us = time.end.min(period.end).saturating_sub(time.start.max(period.start));
     if within_us == 0 {
         return;
     }
-    let hours = within_us as f64 / 1000.0 / HOUR_MS;
-    let reserved = spec.resources_at(memory_limit_bytes);
-    let all_us = (time.end - time.start) as f64;
+
+    let all_us = sum.held_us as f64;
+    let attempts_at_once = all_us / (time.end - time.start) as f64;
+    let hours = within_us as f64 * attempts_at_once / 1000.0 / HOUR_MS;
     // This is negative for a child that has lent on what it borrowed, and has ended first: its
     // parent and its own child both count those CPUs.
-    let own_cpu_milli = reserved.cpu_milli as f64 - shared_cpu_ms as f64 * 1000.0 / all_us;
-    row.attempts += 1;
+    let own_cpu_milli = sum.resources.cpu_milli as f64 - sum.shared_cpu_ms as f64 * 1000.0 / all_us;
+
+    row.attempts += sum.attempts;
     row.cpu_hours_reserved += hours * own_cpu_milli / 1000.0;
-    row.memory_hours_reserved += hours * reserved.memory_bytes as f64 / GIB;
-    row.gpu_hours_reserved += hours * spec.counted.get(gpus::NAME) as f64 / gpus::WHOLE as f64;
-    if let Some(outcome) = outcome {
-        row.cpu_hours_used += hours * outcome.cpu_us as f64 / all_us;
-        let peak_bytes = outcome.memory_peak_bytes.max(outcome.usage.memory_peak_bytes);
-        row.memory_hours_used += hours * peak_bytes as f64 / GIB;
-    }
+    row.memory_hours_reserved += hours * sum.resources.memory_bytes as f64 / GIB;
+    row.gpu_hours_reserved += hours * sum.gpu_milli as f64 / gpus::WHOLE as f64;
+    row.cpu_hours_used += hours * sum.cpu_us as f64 / all_us;
+    row.memory_hours_used += hours * sum.memory_peak_bytes / GIB;
 }
 
 #[cfg(test)]
@@ -239,8 +285,8 @@ mod tests {
             shared_cpu_ms: 0,
             outcome: Some(&outcome),
         };
-        add(&mut row, &(2 * HOUR_US..9 * HOUR_US), &attempt);
-        add(&mut row, &(5 * HOUR_US..9 * HOUR_US), &attempt);
+        add(&mut row, &(2 * HOUR_US..9 * HOUR_US), &attempt.to_sum());
+        add(&mut row, &(5 * HOUR_US..9 * HOUR_US), &attempt.to_sum());
         assert_eq!((row.attempts, row.cpu_hours_reserved, row.cpu_hours_used), (1, 8.0, 2.0));
         assert_eq!(
             (row.memory_hours_reserved, row.memory_hours_used, row.gpu_hours_reserved),
