@@ -38,6 +38,7 @@ impl Target {
             ca: None,
             token_file: self.token_file.clone(),
             socket_owner: None,
+            user: None,
             stale: false,
             notify: |text| eprintln!("{text}"),
         }

@@ -2,6 +2,7 @@
 
 import functools
 import getpass
+import json
 import os
 import urllib.parse
 import uuid
@@ -13,7 +14,7 @@ from . import jobs
 from .errors import WindlassError
 from .run import Run
 from .target import StrPath, Target
-from .transport import Transport
+from .transport import Request, Transport
 
 
 class Client:
@@ -77,8 +78,11 @@ class Client:
         return self._submitted(self._transport.post(path, body, _key(idempotency_key)))
 
     def run(self, run: int | str) -> Run:
-        """The run with this number, or the latest of the job with this name."""
-        found = self._transport.get(f"/runs/{urllib.parse.quote(str(run), safe='')}")
+        """The run with this number, or the latest with this name that is yours or the registered job's."""
+        path = f"/runs/{urllib.parse.quote(str(run), safe='')}"
+        # Only the token of a data directory needs the owner. Headers are sent as Latin-1, and read as UTF-8.
+        headers = {"windlass-owner": _login().encode(errors="replace").decode("latin-1")}
+        found = self._transport.call(Request("GET", path, headers=headers), json.load)
         return Run(self._transport, found["run"]["run"], self._actor)
 
     @property

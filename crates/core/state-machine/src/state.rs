@@ -218,6 +218,13 @@ impl State {
         (*found == name).then_some(*run)
     }
 
+    /// All runs with this job name that have not ended, latest first.
+    pub fn runs_named(&self, name: &str) -> impl Iterator<Item = RunId> + use<'_> {
+        let name: Arc<str> = name.into();
+        let all = (name.clone(), RunId(0))..=(name, RunId::MAX);
+        self.names.range(all).rev().map(|(_, run)| *run)
+    }
+
     /// The number of runs of this owner that have not ended.
     pub fn owner_run_count(&self, owner: &str) -> u64 {
         self.runs.use_of(owner).runs

@@ -63,7 +63,7 @@ pub struct Reruns {
 /// What has a text in its name, up to 10 of each kind.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Found {
-    /// The run with this number, and the latest run of each name and title among the latest 200,000.
+    /// The run with this number, and each owner's latest run of each name and title among the latest 200,000.
     pub runs: Vec<Run>,
     /// The names of registered jobs, the shortest first.
     pub jobs: Vec<String>,

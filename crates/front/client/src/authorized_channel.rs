@@ -1,4 +1,4 @@
-//! Adds the token, and optionally the header that allows stale reads, to every call.
+//! Adds the token, the local user, and optionally the header that allows stale reads, to every call.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use tower::Service;
 use crate::resend;
 use crate::target::{Notify, Target};
 
+const OWNER: &str = "windlass-owner";
 const STALE: &str = "windlass-stale";
 const AGE: &str = "windlass-age-ms";
 
@@ -23,6 +24,7 @@ pub struct AuthorizedChannel {
     channel: Channel,
     /// `None` at a socket.
     token: Option<HeaderValue>,
+    user: Option<HeaderValue>,
     /// Set if stale responses are accepted; holds whether their age has been reported.
     stale: Option<Arc<AtomicBool>>,
     notify: Notify,
@@ -37,6 +39,10 @@ impl AuthorizedChannel {
         AuthorizedChannel {
             channel,
             token,
+            user: target
+                .user
+                .as_ref()
+                .and_then(|user| HeaderValue::from_bytes(user.as_bytes()).ok()),
             stale: target.stale.then(Arc::default),
             notify: target.notify,
         }
@@ -60,6 +66,9 @@ impl Service<Request<Body>> for AuthorizedChannel {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         request.headers_mut().extend(self.token.clone().map(|token| (AUTHORIZATION, token)));
+        if let Some(user) = &self.user {
+            request.headers_mut().insert(OWNER, user.clone());
+        }
         let stale = self.stale.clone();
         let notify = self.notify;
         if stale.is_some() {

@@ -20,6 +20,8 @@ pub struct Target {
     pub token_file: Option<PathBuf>,
     /// The user besides root and the caller who may own the node's socket.
     pub socket_owner: Option<String>,
+    /// The local user. With the token of a data directory, names select that owner's runs.
+    pub user: Option<String>,
     /// Whether the node may answer from its own state without asking the leader.
     pub stale: bool,
     /// Where notes for the user go.

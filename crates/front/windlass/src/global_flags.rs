@@ -53,6 +53,7 @@ impl GlobalFlags {
             ca: self.ca.clone(),
             token_file: self.token_file.clone(),
             socket_owner: self.socket_owner.clone(),
+            user: crate::user::known_name(),
             stale: self.stale,
             notify: |text| out::note(text),
         }

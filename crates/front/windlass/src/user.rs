@@ -2,8 +2,14 @@
 
 /// The name of the local user. It is not verified: the token alone grants access.
 pub(crate) fn name() -> String {
+    known_name().unwrap_or_else(|| users::User::own().name)
+}
+
+/// That name, if it is known without asking a directory, which may be slow.
+pub(crate) fn known_name() -> Option<String> {
     let named = |variable| std::env::var(variable).ok().filter(|user| !user.is_empty());
-    named("USER").or_else(|| named("LOGNAME")).unwrap_or_else(|| users::User::own().name)
+    let in_files = || users::Key::own().in_files().map(|user| user.name);
+    named("USER").or_else(|| named("LOGNAME")).or_else(in_files)
 }
 
 /// The local user as the author of a change.

@@ -13,8 +13,8 @@ use output_reader::OutputSources;
 use output_reader::logs::{self, Logs, LogsRequest, ReaderContext};
 use proto::api::RunEnd;
 use query::{
-    ElementPage, ElementPosition, HistoryReader, NodeConditions, Progress, RunDetail, RunFilter,
-    RunPage, Watchers, Why,
+    ElementPage, ElementPosition, HistoryReader, NamedRuns, NodeConditions, Progress, RunDetail,
+    RunFilter, RunPage, Watchers, Why,
 };
 use tokio::sync::watch;
 
@@ -139,8 +139,23 @@ impl Runs<'_> {
         Ok((resolved.spec, Selector { run, ..Selector::parse(id)? }.to_string()))
     }
 
+    /// Replaces a name in `id` by the number of the latest run that is the observer's own or the
+    /// registered job's. Without such a run the name stays, and means the latest run of anybody.
+    pub async fn resolve_name(&self, observer: &Observer, id: &str) -> Result<String, Refused> {
+        let mut selector = Selector::parse(id)?;
+        let RunSelector::Name(name) = &selector.run else { return Ok(id.to_owned()) };
+
+        self.history.require_complete()?;
+        let latest = self
+            .read(|view, history| Ok(NamedRuns::of_name(view, history, observer, name).latest()))
+            .await?;
+        let Some(run) = latest else { return Ok(id.to_owned()) };
+        selector.run = RunSelector::Id(run);
+        Ok(selector.to_string())
+    }
+
     /// What an observer who is narrowed sees of the run that `id` refers to, and an ID with the number of that run.
-    /// `last` is the latest of their own, and so is a name if they have a run of it.
+    /// `last` is the latest of their own.
     pub async fn locate(&self, observer: &Observer, id: &str) -> Result<(Sight, String), Refused> {
         let view = self.state.view().await?;
         let selector = Selector::parse(id)?;

@@ -126,3 +126,16 @@ fn lists_searches_and_reruns_read_only_what_they_find() {
         assert!(summary::reruns(view, history, RunId(1)).is_empty());
     });
 }
+
+#[test]
+fn a_name_is_resolved_without_reading_the_runs_of_other_names() {
+    assert_cost_is_constant(|view, history| {
+        for (owner, expected) in [("ann", Some(RunId(2))), ("bob", None)] {
+            let observer = model::Observer { owner: owner.into(), ..Default::default() };
+            assert_eq!(
+                crate::NamedRuns::of_name(view, history, &observer, "bad").latest(),
+                expected
+            );
+        }
+    });
+}

@@ -3,20 +3,26 @@
 use history::{History, RunFilter};
 use model::{Missing, Observer, Refused, RunId, RunSelector};
 
-use crate::{View, list, listed_run, resolve};
+use crate::{NamedRuns, View, list, listed_run, resolve};
 
 /// The runs that are looked at in one step.
 const PAGE: usize = 100;
 
-/// The observer's latest run that `wanted` means. If they have none of a name, it is the latest of anybody.
+/// The run that `wanted` means to the observer. `last` is their own latest run.
 pub fn latest_of(
     view: &View,
     history: &History,
     observer: &Observer,
     wanted: &RunSelector,
 ) -> Result<RunId, Refused> {
-    let name = if let RunSelector::Name(name) = wanted { Some(name.clone()) } else { None };
-    let filter = RunFilter { name, owner: Some(observer.owner.clone()), ..RunFilter::default() };
+    if let RunSelector::Name(name) = wanted {
+        return match NamedRuns::of_name(view, history, observer, name).latest() {
+            Some(run) => Ok(run),
+            None => Ok(resolve(view, history, name)?.run),
+        };
+    }
+
+    let filter = RunFilter { owner: Some(observer.owner.clone()), ..RunFilter::default() };
     let mut before = Some(RunId(u64::MAX));
     while let Some(page) =
         before.map(|before| list::runs(view, history, &filter, true, before, PAGE))
@@ -26,10 +32,5 @@ pub fn latest_of(
         }
         before = page.next;
     }
-    match filter.name {
-        Some(name) => Ok(resolve(view, history, &name)?.run),
-        None => {
-            Err(Refused::not_found(Missing::Run, format!("`{}` has no run yet", observer.owner)))
-        }
-    }
+    Err(Refused::not_found(Missing::Run, format!("`{}` has no run yet", observer.owner)))
 }

@@ -82,7 +82,7 @@ impl Resolved {
     }
 }
 
-/// Resolves a selector.
+/// Resolves a selector. A name is anybody's latest run, so requests ask `NamedRuns` first.
 pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, Refused> {
     let selector = Selector::parse(text)?;
     let run = find_run(view, history, &selector)?;

@@ -58,12 +58,26 @@ impl World {
         self.history.add([(self.state.applied(), facts)]);
     }
 
-    fn submit(&mut self, spec: &JobSpec) {
+    pub(crate) fn submit(&mut self, spec: &JobSpec) {
         let job = proto::encode_job(spec);
         self.apply(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
     }
 
-    fn place(&mut self, run: u64, first: u32, last: u32) {
+    /// Registers a job with the rights of the token or the person that has this id.
+    pub(crate) fn register_as(&mut self, author: &str, definition: &model::JobDefinition) {
+        let job = record::JobToApply {
+            definition: proto::encode_definition(definition),
+            digest: vec![0; 16],
+            if_version: None,
+        };
+        self.apply(Kind::ApplyJobs(record::ApplyJobs {
+            jobs: vec![job],
+            from: Some(record::RequestSource { token: author.to_owned(), ..Default::default() }),
+            ..Default::default()
+        }));
+    }
+
+    pub(crate) fn place(&mut self, run: u64, first: u32, last: u32) {
         let ordinals = vec![record::Range { first, last }];
         let pick = record::Pick { run, task: 0, ordinals, prefetched: false, borrows: false };
         self.apply(Kind::Place(record::Place {
@@ -79,7 +93,7 @@ impl World {
     }
 
     /// Reports the end of an attempt.
-    fn end(&mut self, run: u64, ordinal: u32, code: i32) {
+    pub(crate) fn end(&mut self, run: u64, ordinal: u32, code: i32) {
         let live = self.state.run(RunId(run)).unwrap().tasks[0].live[&ordinal].clone();
         let attempt =
             self.state.run(RunId(run)).unwrap().attempt(RunId(run), 0, ordinal, live.number);

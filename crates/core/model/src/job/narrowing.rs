@@ -69,11 +69,18 @@ pub enum Sight {
 pub struct Observer {
     /// The owner of their own.
     pub owner: String,
+    /// Another owner whose runs a name selects for them, if it is not known which of the two they are.
+    pub second_owner: Option<String>,
     /// What is kept from them.
     pub narrowing: Narrowing,
 }
 
 impl Observer {
+    /// The owners whose runs count as theirs when they select a run by name.
+    pub fn owners(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.owner.as_str()).chain(self.second_owner.as_deref())
+    }
+
     /// What they see of a run.
     pub fn of_run(&self, owner: &str, namespace: &str, name: &str) -> Sight {
         let is_listed = self.narrowing.has_job(namespace, name);
@@ -121,7 +128,7 @@ mod tests {
                 is_own_details,
                 ..Narrowing::default()
             };
-            let ann = Observer { owner: "ann".into(), narrowing };
+            let ann = Observer { owner: "ann".into(), second_owner: None, narrowing };
             assert_eq!(
                 cases.map(|(owner, job)| ann.of_run(owner, job.namespace(), job.name())),
                 runs

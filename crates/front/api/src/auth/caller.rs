@@ -5,7 +5,7 @@
 //! counts only with the data directory's token: its holder is a user of this machine, who says
 //! which one.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
@@ -20,6 +20,10 @@ use crate::account::Account;
 /// The module for `--log`.
 const LOG_TARGET: &str = "api::caller";
 
+/// The user that this node runs as, unless only a directory knows the name.
+static NODE_USER: LazyLock<Option<String>> =
+    LazyLock::new(|| users::Key::own().in_files().map(|user| user.name));
+
 /// The caller of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
@@ -31,6 +35,8 @@ pub struct Caller {
     pub token: Option<String>,
     /// The owner of the runs submitted with this token.
     pub owner: String,
+    /// Who the holder of the data directory's token says they are. It decides which runs names select.
+    pub claimed_owner: Option<String>,
     /// The users that jobs submitted with this token may run as; if empty, only the node's own
     /// user.
     pub run_as: Vec<String>,
@@ -127,7 +133,29 @@ impl Caller {
 
     /// Who looks at runs and jobs in this call.
     pub(crate) fn observer(&self) -> Observer {
-        Observer { owner: self.owner.clone(), narrowing: self.narrowing.clone() }
+        let owner = self.resolve_owner(self.claimed_owner.as_deref().unwrap_or_default());
+        let narrowing = self.narrowing.clone();
+
+        // Released clients name their user when they submit, but not when they read. With the data
+        // directory's token that is usually the node's own user.
+        let is_unnamed =
+            self.token.is_none() && self.login.is_none() && self.claimed_owner.is_none();
+        if is_unnamed
+            && let Some(user) = NODE_USER.as_ref()
+            && *user != owner
+        {
+            return Observer { owner: user.clone(), second_owner: Some(owner), narrowing };
+        }
+        Observer { owner, second_owner: None, narrowing }
+    }
+
+    /// The caller of a request that names its actor, which counts only with the data directory's token.
+    pub(crate) fn acting_as(&self, actor: &str) -> Caller {
+        let mut caller = self.clone();
+        if let Some(user) = actor.strip_prefix("user:") {
+            caller.claimed_owner = Some(user.to_owned());
+        }
+        caller
     }
 
     /// The refusal of anything else, for a caller who is narrowed to some jobs.
@@ -391,6 +419,17 @@ mod tests {
         for claimed in ["timeout", "token:ci", "schedule"] {
             assert_eq!(of(own(), claimed), None);
         }
+    }
+
+    #[test]
+    fn only_the_directory_token_can_claim_whose_runs_a_name_selects() {
+        let owners = |caller: Caller| Vec::from_iter(caller.observer().owners().map(str::to_owned));
+        assert_eq!(owners(caller(Role::Admin, &[]).acting_as("user:bob")), ["ann"]);
+        assert_eq!(owners(Caller::from_data_directory().acting_as("user:bob")), ["bob"]);
+
+        let unnamed = owners(Caller::from_data_directory().acting_as(""));
+        assert!(unnamed.iter().any(|owner| owner == "api"));
+        assert!(NODE_USER.iter().all(|user| unnamed.contains(user)));
     }
 
     #[test]

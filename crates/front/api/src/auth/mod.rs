@@ -44,6 +44,9 @@ use token::TokenCheck;
 /// Where a request comes from, according to the browser.
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
+/// Who the holder of the data directory's token is, also in requests that have no `actor`.
+const OWNER: HeaderName = HeaderName::from_static("windlass-owner");
+
 /// The routes by which somebody without a token gets one, and the largest body for them.
 const PUBLIC: [&str; 5] = [
     "/v1/sign-on",
@@ -273,6 +276,11 @@ pub(crate) async fn authenticate(
         return refused(&refusal, is_grpc(request.headers()));
     }
     caller.span = trace_parent::caller_span(request.headers());
+    if caller.token.is_none()
+        && let Some(owner) = request.headers().get(OWNER)
+    {
+        caller.claimed_owner = Some(String::from_utf8_lossy(owner.as_bytes()).into_owned());
+    }
 
     let was_forwarded = forwarded::is_forwarded(request.extensions());
     let revocable = revocable_rights(&caller, &request);

@@ -15,7 +15,7 @@ pub(crate) mod watch;
 
 use model::{JobSpec, Role, Selector};
 use node_services::SnapshotStream;
-use node_services::query::{Outline, Purged, RunDetail};
+use node_services::query::{NamedRuns, Outline, Purged, RunDetail};
 use node_services::{Handle, Refused, Submitted};
 use proto::api::*;
 
@@ -87,6 +87,7 @@ impl Service {
         request: CancelRequest,
     ) -> Result<CancelResponse, Refused> {
         let CancelRequest { ids, reason, actor, force } = request;
+        let caller = &caller.acting_as(&actor);
         if caller.narrowing.jobs.is_empty() {
             caller.require_submitter_or_task("cancel a run")?;
         }
@@ -129,11 +130,22 @@ impl Service {
         caller: &Caller,
         request: ListRunsRequest,
     ) -> Result<ListRunsResponse, Refused> {
-        let ListRunsRequest { all, limit, before, filter } = request;
+        let ListRunsRequest { all, limit, before, filter, name_as_id } = request;
         caller.require_role(Role::Viewer, "list runs")?;
         let filter = filter::runs(filter.unwrap_or_default())?;
         let page = self.handle.runs().list(&filter, all, before, page_limit(limit)).await?;
         let mut runs = caller.listed(page.runs);
+        if name_as_id && let Some(name) = &filter.name {
+            let observer = caller.observer();
+            self.handle
+                .runs()
+                .read(|view, history| {
+                    NamedRuns::of_name(view, history, &observer, name).narrow(&mut runs);
+                    Ok(())
+                })
+                .await?;
+        }
+
         // It would tell which labels they have.
         runs.retain(|run| filter.labels.is_empty() || !run.details_hidden);
         Ok(ListRunsResponse {

@@ -111,6 +111,7 @@ pub(super) async fn list(
             limit: most - list.runs.len() as u32,
             before,
             filter: Some(filter.clone()),
+            name_as_id: false,
         };
         let page = rest.service.list_runs(&caller, request).await?;
         list.runs.extend(page.runs.iter().map(Run::from));

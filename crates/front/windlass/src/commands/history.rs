@@ -106,6 +106,7 @@ async fn list(client: &mut Client, args: &Args) -> Result<ListRunsResponse, Fail
             limit: args.limit - found.runs.len() as u32,
             before: found.next_before,
             filter: Some(filter.clone()),
+            name_as_id: false,
         };
         let page = client.rpc.list_runs(request).await;
         let page = page.map_err(|status| client.failure("list runs", &status))?.into_inner();

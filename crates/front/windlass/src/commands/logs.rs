@@ -209,9 +209,11 @@ async fn runs_of(
     loop {
         let request = ListRunsRequest {
             all: true,
-            limit: (most - runs.len()).min(RUNS_MAX) as u32,
+            // Later pages are large, since the node may have left out the runs of colleagues.
+            limit: if before == 0 { most.min(RUNS_MAX) } else { RUNS_MAX } as u32,
             before,
             filter: filter.clone(),
+            name_as_id: true,
         };
         let page = client.rpc.list_runs(request).await;
         let page = page.map_err(|status| client.failure(what, &status))?.into_inner();
@@ -219,6 +221,7 @@ async fn runs_of(
         runs.extend(page.runs.into_iter().filter(|run| Some(&run.namespace) == namespace.as_ref()));
         before = page.next_before;
         if before == 0 || runs.len() >= most {
+            runs.truncate(most);
             return Ok(runs);
         }
     }

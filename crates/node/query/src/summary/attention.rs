@@ -7,6 +7,7 @@ use history::{History, RunFilter, RunHead};
 use model::{JobId, RunId, TaskState};
 use proto::api::RunSummary;
 
+use crate::names::is_of_registered_job;
 use crate::runs::ended_summary;
 use crate::view::View;
 
@@ -26,7 +27,7 @@ const FOLLOWED_RUNS_MAX: usize = 2_000;
 pub struct FailingJob {
     /// `None` for the runs without a name.
     pub job: Option<JobId>,
-    /// Whether a job of this name is registered.
+    /// Whether these are the runs of a registered job.
     pub is_registered: bool,
     /// The latest of these runs.
     pub latest: RunSummary,
@@ -48,52 +49,74 @@ pub(super) fn failing_jobs(
     since_ms: u64,
     recent: &[RunHead],
 ) -> (Vec<FailingJob>, bool) {
-    let mut failures = Failures::new(view, since_ms);
+    let mut failures = Failures::new(view, history, since_ms);
     failures.repeated.extend(recent.iter().map(|head| head.profile.rerun_of));
 
     // These jobs may be failing. Each is followed back to its latest success.
-    let mut open: BTreeSet<JobId> = view.state.jobs().iter().map(|(id, _)| id.clone()).collect();
+    let registered = view.state.jobs().iter();
+    let mut open: BTreeSet<Series> =
+        registered.map(|(id, _)| Series { job: id.clone(), owner: None }).collect();
     for head in recent {
-        match job_of(head) {
+        match failures.series_of(head) {
             Some(job) => _ = open.insert(job),
             None => failures.add(head),
         }
     }
 
     let mut is_whole = true;
-    if let Some(before) = failures.scan(history, &mut open) {
+    if let Some(before) = failures.scan(&mut open) {
         is_whole = open.len() <= FOLLOWED_JOBS_MAX;
         let runs_max = FOLLOWED_RUNS_MAX / open.len().clamp(1, FOLLOWED_JOBS_MAX);
         for job in open.iter().take(FOLLOWED_JOBS_MAX) {
-            is_whole &= failures.follow(history, job, before, runs_max);
+            is_whole &= failures.follow(job, before, runs_max);
         }
     }
     (failures.finish(), is_whole)
 }
 
-fn job_of(head: &RunHead) -> Option<JobId> {
-    let profile = &head.profile;
-    (!profile.name.is_empty()).then(|| JobId::new(&profile.namespace, &profile.name))
+/// Runs with one name, among which a success ends the failures before it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Series {
+    job: JobId,
+    /// `None` for the runs of the registered job and of its owner. Everybody else has their own series.
+    owner: Option<String>,
 }
 
 /// Finds failing jobs in ended runs. It has to get the runs of each job latest first.
 struct Failures<'a> {
     view: &'a View,
+    history: &'a History,
     /// An earlier failure counts only while its job is registered.
     since_ms: u64,
     /// `None` for a job that is well.
-    jobs: BTreeMap<Option<JobId>, Option<FailingJob>>,
+    jobs: BTreeMap<Option<Series>, Option<FailingJob>>,
     repeated: BTreeSet<u64>,
 }
 
-impl Failures<'_> {
-    fn new(view: &View, since_ms: u64) -> Failures<'_> {
-        Failures { view, since_ms, jobs: BTreeMap::new(), repeated: BTreeSet::new() }
+impl<'a> Failures<'a> {
+    fn new(view: &'a View, history: &'a History, since_ms: u64) -> Failures<'a> {
+        Failures { view, history, since_ms, jobs: BTreeMap::new(), repeated: BTreeSet::new() }
+    }
+
+    /// `None` for a run without a name.
+    fn series_of(&self, head: &RunHead) -> Option<Series> {
+        let profile = &head.profile;
+        if profile.name.is_empty() {
+            return None;
+        }
+
+        let job = JobId::new(&profile.namespace, &profile.name);
+        let is_of_job = self.view.state.jobs().get(&job).is_some_and(|registered| {
+            *registered.owner == *profile.owner
+                || is_of_registered_job(self.view, self.history, head.run)
+        });
+        Some(Series { job, owner: (!is_of_job).then(|| profile.owner.clone()) })
     }
 
     /// Goes through the latest runs of all jobs, and removes from `open` those that need no earlier
     /// run. Returns the last run that it has seen, unless it has seen all.
-    fn scan(&mut self, history: &History, open: &mut BTreeSet<JobId>) -> Option<RunId> {
+    fn scan(&mut self, open: &mut BTreeSet<Series>) -> Option<RunId> {
+        let history = self.history;
         let mut last = RunId::MAX;
         for (scanned, head) in history.runs(&RunFilter::default()).flatten().enumerate() {
             let is_enough = open.len() <= FEW_JOBS && head.ended_ms < self.since_ms;
@@ -102,7 +125,11 @@ impl Failures<'_> {
             }
 
             last = head.run;
-            if let Some(job) = job_of(&head)
+            // The name is checked first, because finding the series may read the job of the run.
+            let job = JobId::new(&head.profile.namespace, &head.profile.name);
+            let first = Series { job, owner: None };
+            if open.range(&first..).next().is_some_and(|series| series.job == first.job)
+                && let Some(job) = self.series_of(&head)
                 && open.contains(&job)
             {
                 self.add(&head);
@@ -115,16 +142,11 @@ impl Failures<'_> {
     }
 
     /// Adds up to `runs_max` earlier runs of a job; returns whether those were enough.
-    fn follow(
-        &mut self,
-        history: &History,
-        job: &JobId,
-        mut before: RunId,
-        runs_max: usize,
-    ) -> bool {
+    fn follow(&mut self, series: &Series, mut before: RunId, runs_max: usize) -> bool {
         let filter = RunFilter {
-            name: Some(job.name().to_owned()),
-            namespace: Some(job.namespace().to_owned()),
+            name: Some(series.job.name().to_owned()),
+            namespace: Some(series.job.namespace().to_owned()),
+            owner: series.owner.clone(),
             ..RunFilter::default()
         };
 
@@ -133,12 +155,14 @@ impl Failures<'_> {
         while requested < runs_max {
             let limit = requested.clamp(1, runs_max - requested);
             requested += limit;
-            let page = history.list(&filter, before, limit);
+            let page = self.history.list(&filter, before, limit);
             for head in &page.heads {
-                self.add(head);
+                if self.series_of(head).as_ref() == Some(series) {
+                    self.add(head);
+                }
             }
             match page.next {
-                Some(next) if !self.is_settled(job) => before = next,
+                Some(next) if !self.is_settled(series) => before = next,
                 _ => return true,
             }
         }
@@ -146,7 +170,7 @@ impl Failures<'_> {
     }
 
     /// Whether earlier runs of a job cannot change its result.
-    fn is_settled(&self, job: &JobId) -> bool {
+    fn is_settled(&self, job: &Series) -> bool {
         match self.jobs.get(&Some(job.clone())) {
             Some(Some(failing)) => failing.last_success.is_some(),
             Some(None) => true,
@@ -165,7 +189,7 @@ impl Failures<'_> {
             return;
         }
 
-        let job = job_of(head);
+        let job = self.series_of(head);
         let has_room = self.jobs.len() < NAMES_MAX;
         match self.jobs.get_mut(&job) {
             Some(Some(failing)) if failing.last_success.is_none() && has_failed => {
@@ -174,10 +198,9 @@ impl Failures<'_> {
             }
             Some(Some(failing)) => _ = failing.last_success.get_or_insert(head.run),
             None if has_room => {
-                let is_registered =
-                    job.as_ref().is_some_and(|job| self.view.state.jobs().get(job).is_some());
+                let is_registered = job.as_ref().is_some_and(|series| series.owner.is_none());
                 let failing = (has_failed && (is_recent || is_registered)).then(|| FailingJob {
-                    job: job.clone(),
+                    job: job.as_ref().map(|series| series.job.clone()),
                     is_registered,
                     latest: ended_summary(head),
                     summary: profile.summary.clone(),

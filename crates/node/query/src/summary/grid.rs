@@ -2,18 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, RunFilter};
+use history::History;
 use model::{JobId, Observer, RangeSet, RunId, TaskState};
 use proto::api::RunSummary;
 
 use crate::element::older_runs;
 use crate::listed_run;
+use crate::names::NamedRuns;
 use crate::resolve::resolve;
-use crate::runs::{counts, ended_summary, live_summary};
+use crate::runs::counts;
 use crate::view::View;
 
-/// Active runs that are examined, the latest first.
-const ACTIVE_MAX: usize = 50_000;
 /// The rows of a grid.
 const TASKS_MAX: usize = 5_000;
 /// No further run is added once this many tasks have been read.
@@ -49,46 +48,13 @@ pub fn latest(
     jobs: &[JobId],
     limit: usize,
 ) -> BTreeMap<JobId, Vec<RunSummary>> {
+    let named =
+        Vec::from_iter(jobs.iter().map(|job| NamedRuns::of_job(view, history, observer, job)));
     let visible = |runs: Vec<RunSummary>| -> Vec<RunSummary> {
-        runs.into_iter().filter_map(|run| listed_run(observer, run)).take(limit).collect()
+        runs.into_iter().filter_map(|run| listed_run(observer, run)).collect()
     };
-    candidates(view, history, jobs, limit)
-        .into_iter()
-        .map(|(job, runs)| (job, visible(runs)))
-        .collect()
-}
-
-/// Up to `limit` active and `limit` ended runs for each job, the latest first, whoever may see them.
-fn candidates(
-    view: &View,
-    history: &History,
-    jobs: &[JobId],
-    limit: usize,
-) -> BTreeMap<JobId, Vec<RunSummary>> {
-    let mut found: BTreeMap<_, _> = jobs.iter().map(|job| (job.clone(), BTreeMap::new())).collect();
-    let active = view.state.runs().before(RunId::MAX).take(ACTIVE_MAX);
-    for (id, run) in active.filter(|(_, run)| !run.spec.name.is_empty()) {
-        let job = JobId::new(&run.spec.namespace, &run.spec.name);
-        if let Some(runs) = found.get_mut(&job)
-            && runs.len() < limit
-        {
-            runs.insert(id, live_summary(view, id, &run));
-        }
-    }
-
-    let mut latest = BTreeMap::new();
-    for (job, mut runs) in found {
-        let filter = RunFilter {
-            name: Some(job.name().to_owned()),
-            namespace: Some(job.namespace().to_owned()),
-            ..RunFilter::default()
-        };
-        let ended = history.list(&filter, RunId::MAX, limit);
-        // History is newer than the state: if it contains a run, that has ended.
-        runs.extend(ended.heads.iter().map(|head| (head.run, ended_summary(head))));
-        latest.insert(job, runs.into_values().rev().collect());
-    }
-    latest
+    let lists = NamedRuns::summaries_of_each(&named, limit).into_iter().map(visible);
+    jobs.iter().cloned().zip(lists).collect()
 }
 
 /// The grid of the latest `limit` runs with the name of this job, whether it is registered or not.
@@ -99,8 +65,7 @@ pub fn grid(
     job: &JobId,
     limit: usize,
 ) -> Grid {
-    let mut found = candidates(view, history, std::slice::from_ref(job), limit);
-    let mut runs = found.remove(job).unwrap_or_default();
+    let mut runs = NamedRuns::of_job(view, history, observer, job).summaries(limit);
     crate::occasion::add_to(view, history, runs.iter_mut().take(limit));
 
     let mut grid = Grid::default();

@@ -21,7 +21,7 @@ const RUNS_MAX: usize = 200_000;
 /// What has a text in its name.
 #[derive(Clone, Debug)]
 pub struct Found {
-    /// The run with this number, and then the latest run of each name and of each title.
+    /// The run with this number, and then each owner's latest run of each name and of each title.
     pub runs: Vec<RunSummary>,
     /// Registered jobs, the shortest name first.
     pub jobs: Vec<String>,
@@ -67,7 +67,10 @@ fn named_runs(
         let labels =
             if observer.narrowing.hides_any() && observer.owner != owner { &[] } else { labels };
         let title = labels.iter().find(|(key, _)| key == TITLE).map_or("", |(_, title)| title);
-        [name, title].into_iter().find(|name| matches(name)).map(str::to_owned)
+        [name, title]
+            .into_iter()
+            .find(|name| matches(name))
+            .map(|name| (name.to_owned(), owner.to_owned()))
     };
 
     let mut active = BTreeMap::new();
@@ -96,7 +99,7 @@ fn named_runs(
         }
     }
 
-    // Only the latest run with each name is kept.
+    // Only each owner's latest run with each name is kept.
     active.retain(|name, run| ended.get(name).is_none_or(|other| other.run < run.run));
     ended.extend(active);
     let mut runs: Vec<_> = ended.into_values().collect();

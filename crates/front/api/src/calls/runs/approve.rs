@@ -16,6 +16,7 @@ impl Service {
         request: ApproveRequest,
     ) -> Result<ApproveResponse, Refused> {
         let ApproveRequest { id, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
         caller.require_role(Role::Submitter, "approve a task")?;
         let cause = caller.cause(&actor, reason)?;
         let handle = self.handle_for(caller);

@@ -16,6 +16,7 @@ impl Service {
         request: HoldRunsRequest,
     ) -> Result<HoldRunsResponse, Refused> {
         let HoldRunsRequest { ids, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
         caller.require_submitter_or_slurm_job("hold a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids = self.locate_all_own(caller, ids, "hold another user's run").await?;
@@ -33,6 +34,7 @@ impl Service {
         request: ReleaseRunsRequest,
     ) -> Result<ReleaseRunsResponse, Refused> {
         let ReleaseRunsRequest { ids, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
         caller.require_submitter_or_slurm_job("release a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids = self.locate_all_own(caller, ids, "release another user's run").await?;
@@ -50,6 +52,7 @@ impl Service {
         request: SetPriorityRequest,
     ) -> Result<SetPriorityResponse, Refused> {
         let SetPriorityRequest { ids, priority, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
         caller.require_role(Role::Submitter, "change the priority of a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids =
@@ -68,6 +71,7 @@ impl Service {
         request: SetTimeoutRequest,
     ) -> Result<SetTimeoutResponse, Refused> {
         let SetTimeoutRequest { ids, timeout_ms, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
         caller.require_submitter_or_slurm_job("change the timeout of a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids =

@@ -14,6 +14,7 @@ impl Service {
         request: MoveElementsRequest,
     ) -> Result<MoveElementsResponse, Refused> {
         let MoveElementsRequest { id, to, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
         caller.require_role(Role::Submitter, "move a task")?;
         let cause = caller.cause(&actor, reason)?;
         let id = self.locate_own(caller, &id, "move a task of another user's run").await?;

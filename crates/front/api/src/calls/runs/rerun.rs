@@ -18,6 +18,7 @@ impl Service {
         caller: &Caller,
         request: RerunRequest,
     ) -> Result<SubmitResponse, Refused> {
+        let caller = &caller.acting_as(&request.actor);
         caller.require_role(Role::Submitter, "rerun a run")?;
         let actor = caller.resolve_actor(&request.actor)?;
         let states = filter::rerun_states(request.failed, &request.states)?;

@@ -1,6 +1,6 @@
 //! The one check for a request that has found its run, and the one filter for lists.
 //!
-//! A caller who is not narrowed passes both without a lookup.
+//! A caller who is not narrowed passes both without a lookup, except that of a name.
 
 use model::{Hinted, Role, Sight};
 use node_services::Refused;
@@ -18,7 +18,8 @@ impl Service {
         id: &str,
     ) -> Result<(Sight, String), Refused> {
         if !caller.narrowing.hides_any() {
-            return Ok((Sight::Details, id.to_owned()));
+            let id = self.handle.runs().resolve_name(&caller.observer(), id).await?;
+            return Ok((Sight::Details, id));
         }
         match self.handle.runs().locate(&caller.observer(), id).await? {
             (Sight::Nothing, _) => Err(caller.only_its_jobs()),

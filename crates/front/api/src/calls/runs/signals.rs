@@ -16,6 +16,7 @@ impl Service {
         request: SignalElementsRequest,
     ) -> Result<SignalElementsResponse, Refused> {
         let SignalElementsRequest { id, signal, to, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
         let to = proto::job::SignalTarget::try_from(to)
             .map_err(|_| invalid("to: must be one of ALL, MAIN, STEPS"))?;
         let id = self.own(caller, &id, "signal").await?;
@@ -31,6 +32,7 @@ impl Service {
         request: RequeueElementsRequest,
     ) -> Result<RequeueElementsResponse, Refused> {
         let RequeueElementsRequest { id, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
         let id = self.own(caller, &id, "requeue").await?;
         let cause = caller.cause(&actor, reason)?;
         let (run, requeued) = self.handle_for(caller).run_control().requeue(&id, cause).await?;

@@ -157,8 +157,12 @@ pub(super) async fn list(
     caller: Caller,
     Params(page): Params<Page>,
 ) -> Result<Json<Jobs>, Problem> {
-    let request =
-        ListRunsRequest { all: true, limit: limit(page.limit)?, before: page.before, filter: None };
+    let request = ListRunsRequest {
+        all: true,
+        limit: limit(page.limit)?,
+        before: page.before,
+        ..ListRunsRequest::default()
+    };
     let found = rest.service.list_runs(&caller, request).await?;
     let mut jobs = Vec::new();
     for run in found.runs {

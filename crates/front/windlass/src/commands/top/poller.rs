@@ -140,8 +140,12 @@ async fn poll(
     // Active runs may be older than the latest runs.
     let mut runs = BTreeMap::new();
     for all in [true, false] {
-        let request =
-            ListRunsRequest { all, limit: RUNS_MAX, before: 0, filter: Some(filter.clone()) };
+        let request = ListRunsRequest {
+            all,
+            limit: RUNS_MAX,
+            filter: Some(filter.clone()),
+            ..Default::default()
+        };
         let page = client.rpc.list_runs(request).await?.into_inner();
         runs.extend(page.runs.into_iter().map(|run| (run.run, run)));
     }

@@ -1,0 +1,248 @@
+//! Which runs a name stands for.
+//!
+//! Anybody can give a run any name. So that a colleague's run does not pass for another, a name
+//! stands for the caller's own runs and those of the registered job. Only if there are neither does
+//! it stand for everybody's.
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use history::{History, Lookup, RunFilter, RunHead};
+use model::{JobId, Observer, RunId, Sight};
+use prost::Message;
+use proto::api::RunSummary;
+use state_machine::Run;
+
+use crate::runs::{ended_summary, live_summary};
+use crate::view::View;
+
+/// The most ended runs that are fetched in one step.
+const PAGE_MAX: usize = 2_000;
+
+/// The runs with one name that are the observer's own, or those of the registered job.
+#[derive(Clone)]
+pub struct NamedRuns<'a> {
+    view: &'a View,
+    history: &'a History,
+    observer: &'a Observer,
+    name: &'a str,
+    /// `None` for all namespaces.
+    namespace: Option<&'a str>,
+    /// The registered jobs whose runs count.
+    jobs: Vec<&'a JobId>,
+    /// Whether all other runs with the name count too.
+    is_everybodys: bool,
+}
+
+impl<'a> NamedRuns<'a> {
+    /// For the name in a selector, which has no namespace.
+    pub fn of_name(
+        view: &'a View,
+        history: &'a History,
+        observer: &'a Observer,
+        name: &'a str,
+    ) -> NamedRuns<'a> {
+        let jobs = registered_jobs(view, observer, name);
+        NamedRuns { view, history, observer, name, namespace: None, jobs, is_everybodys: false }
+    }
+
+    /// For a job, which need not be registered.
+    pub(crate) fn of_job(
+        view: &'a View,
+        history: &'a History,
+        observer: &'a Observer,
+        job: &'a JobId,
+    ) -> NamedRuns<'a> {
+        NamedRuns {
+            view,
+            history,
+            observer,
+            name: job.name(),
+            namespace: Some(job.namespace()),
+            jobs: Vec::from_iter(view.state.jobs().get(job).map(|_| job)),
+            is_everybodys: false,
+        }
+    }
+
+    /// The latest of them.
+    pub fn latest(&self) -> Option<RunId> {
+        let active = self.active().next().map(|(run, _)| run);
+        let ended = self.ended(1, active.unwrap_or(RunId(0)));
+        active.max(ended.first().map(|head| head.run))
+    }
+
+    /// Removes all others from a list of runs with the name, unless there are only others.
+    pub fn narrow(&self, runs: &mut Vec<RunSummary>) {
+        if self.latest().is_some() {
+            runs.retain(|run| self.contains(RunId(run.run), &run.owner, &run.namespace));
+        }
+    }
+
+    /// Up to `limit` of them, latest first. If there are none, it returns everybody's.
+    pub(crate) fn summaries(self, limit: usize) -> Vec<RunSummary> {
+        let active = self.active().take(limit);
+        let mut runs: BTreeMap<_, _> =
+            active.map(|(id, run)| (id, live_summary(self.view, id, &run))).collect();
+        // History is newer than the state: if it contains a run, that has ended.
+        runs.extend(self.ended(limit, RunId(0)).iter().map(|head| (head.run, ended_summary(head))));
+
+        if runs.is_empty() && !self.is_everybodys && !self.observer.narrowing.is_only_jobs {
+            return NamedRuns { is_everybodys: true, ..self }.summaries(limit);
+        }
+        runs.into_values().rev().take(limit).collect()
+    }
+
+    /// The same as [`NamedRuns::summaries`] for each of many jobs, but faster.
+    ///
+    /// Usually all of the latest runs with a name count. Checking that in the order of the runs
+    /// reads each block of history once, and not once for each job.
+    pub(crate) fn summaries_of_each(all: &[NamedRuns<'_>], limit: usize) -> Vec<Vec<RunSummary>> {
+        let mut lists = Vec::new();
+        for named in all {
+            lists.push(NamedRuns { is_everybodys: true, ..named.clone() }.summaries(limit));
+        }
+
+        let mut in_order = BTreeMap::new();
+        for (at, runs) in lists.iter().enumerate() {
+            in_order.extend(runs.iter().map(|run| ((run.run, at), run)));
+        }
+        let mut with_others = BTreeSet::new();
+        for ((number, at), run) in in_order {
+            if !all[at].contains(RunId(number), &run.owner, &run.namespace) {
+                with_others.insert(at);
+            }
+        }
+
+        for at in with_others {
+            lists[at] = all[at].clone().summaries(limit);
+        }
+        lists
+    }
+
+    /// Whether a run with the name is one of them.
+    fn contains(&self, run: RunId, owner: &str, namespace: &str) -> bool {
+        let job = JobId::new(namespace, self.name);
+        if self.namespace.is_some_and(|wanted| wanted != job.namespace())
+            || self.observer.of_run(owner, namespace, self.name) == Sight::Nothing
+        {
+            return false;
+        }
+        self.is_everybodys
+            || self.observer.owners().any(|own| own == owner)
+            || (self.jobs.contains(&&job) && is_of_registered_job(self.view, self.history, run))
+    }
+
+    /// Whether no run of another owner can be among them.
+    fn has_only_own(&self) -> bool {
+        self.observer.narrowing.is_only_jobs || (self.jobs.is_empty() && !self.is_everybodys)
+    }
+
+    /// Those in the state, latest first.
+    fn active(&self) -> impl Iterator<Item = (RunId, Arc<Run>)> {
+        let state = &self.view.state;
+        // A colleague may have queued very many, and each would have to be decoded.
+        let has_none = self.has_only_own()
+            && self.observer.owners().all(|owner| state.owner_run_count(owner) == 0);
+        let examined = state.runs_named(self.name).take(if has_none { 0 } else { usize::MAX });
+        examined
+            .filter_map(move |id| Some((id, state.run(id)?)))
+            .filter(move |(id, run)| self.contains(*id, &run.spec.owner, &run.spec.namespace))
+    }
+
+    /// Up to `limit` of those in history, latest first. Runs up to `after` may be missing.
+    fn ended(&self, limit: usize, mut after: RunId) -> Vec<RunHead> {
+        if !self.has_only_own() {
+            return self.search(None, limit, after);
+        }
+
+        // With an owner, history skips the blocks that have no run of that owner.
+        let mut heads = Vec::new();
+        for owner in self.observer.owners() {
+            let found = self.search(Some(owner), limit, after);
+            if found.len() == limit
+                && let Some(oldest) = found.last()
+            {
+                after = after.max(oldest.run);
+            }
+            heads.extend(found);
+        }
+        heads.sort_by_key(|head| Reverse(head.run));
+        heads.truncate(limit);
+        heads
+    }
+
+    /// The same for one owner, or for all. It follows the index of names as far back as needed:
+    /// with a bound, enough runs of a colleague would hide the right one again.
+    fn search(&self, owner: Option<&str>, limit: usize, after: RunId) -> Vec<RunHead> {
+        let filter = RunFilter {
+            name: Some(self.name.to_owned()),
+            namespace: self.namespace.map(str::to_owned),
+            owner: owner.map(str::to_owned),
+            ..RunFilter::default()
+        };
+        let is_wanted =
+            |head: &RunHead| self.contains(head.run, &head.profile.owner, &head.profile.namespace);
+
+        // The first page is usually enough, so the pages begin small and double.
+        let mut found = Vec::new();
+        let mut page_size = limit;
+        let mut before = RunId::MAX;
+        while found.len() < limit && before > after {
+            let page = self.history.list(&filter, before, page_size);
+            let missing = limit - found.len();
+            found.extend(page.heads.into_iter().filter(is_wanted).take(missing));
+
+            let Some(next) = page.next else { break };
+            before = next;
+            // With an owner all runs of a page are wanted, so a larger one would read too far.
+            if owner.is_none() {
+                page_size = (2 * page_size).min(PAGE_MAX);
+            }
+        }
+        found
+    }
+}
+
+/// The registered jobs that a name without a namespace means: the observer's own, or else the one
+/// in the default namespace, or else all.
+fn registered_jobs<'a>(view: &'a View, observer: &Observer, name: &str) -> Vec<&'a JobId> {
+    let mut own = Vec::new();
+    let mut others = Vec::new();
+    for (id, job) in view.state.jobs().iter().filter(|(id, _)| id.name() == name) {
+        if observer.owners().any(|owner| *owner == *job.owner) {
+            own.push(id);
+        } else {
+            others.push(id);
+        }
+    }
+
+    if !own.is_empty() {
+        return own;
+    }
+    let in_default = others.iter().copied().find(|id| id.as_str() == name);
+    in_default.map_or(others, |id| vec![id])
+}
+
+/// The field `source` of an encoded job. Decoding this skips the tasks, of which there may be 100,000.
+#[derive(Message)]
+struct SourceOfJob {
+    #[prost(message, optional, tag = "10")]
+    source: Option<proto::job::Source>,
+}
+
+/// Whether a run was started from a registered job. Only nodes set that mark, so nobody can forge it.
+pub(crate) fn is_of_registered_job(view: &View, history: &History, run: RunId) -> bool {
+    if let Some(active) = view.state.run(run) {
+        return active.spec.source.is_some();
+    }
+    match history.job(run) {
+        Lookup::Found(job) => SourceOfJob::decode(&*job).is_ok_and(|job| job.source.is_some()),
+        // The caller then reports the damage, instead of taking an earlier run for the latest.
+        Lookup::Damaged => true,
+        Lookup::NotFound => false,
+    }
+}

@@ -1,0 +1,152 @@
+//! Tests of names that several owners use.
+
+use model::{JobDefinition, JobSpec, Narrowing, Source, TaskSpec};
+
+use super::*;
+use crate::summary;
+use crate::tests::World;
+
+fn ad_hoc(owner: &str) -> JobSpec {
+    JobSpec {
+        namespace: "default".into(),
+        name: "backup".into(),
+        owner: owner.into(),
+        tasks: vec![TaskSpec::new(vec!["true".into()])],
+        ..JobSpec::default()
+    }
+}
+
+/// A run of the registered job, which this owner has started.
+fn of_job(owner: &str) -> JobSpec {
+    JobSpec { source: Some(Box::new(Source { version: 1, ..Source::default() })), ..ad_hoc(owner) }
+}
+
+fn register(world: &mut World, job: JobSpec) {
+    world.register_as("", &JobDefinition { job, ..JobDefinition::default() });
+}
+
+fn finish(world: &mut World, run: u64, code: i32) {
+    world.place(run, 0, 0);
+    world.end(run, 0, code);
+}
+
+fn observer(owner: &str) -> Observer {
+    Observer { owner: owner.into(), ..Observer::default() }
+}
+
+fn selected(world: &World, observer: &Observer) -> Option<u64> {
+    let view = world.view();
+    NamedRuns::of_name(&view, &world.history, observer, "backup").latest().map(|run| run.0)
+}
+
+/// Checks that selectors, lists and the dashboard agree on the runs of the name.
+#[track_caller]
+fn check(world: &World, owner: &str, expected: &[u64]) {
+    let view = world.view();
+    let history = &world.history;
+    let observer = observer(owner);
+    let numbers = |runs: &[RunSummary]| Vec::from_iter(runs.iter().map(|run| run.run));
+
+    let anybodys = crate::resolve(&view, history, "backup").unwrap().run.0;
+    assert_eq!(selected(world, &observer).unwrap_or(anybodys), expected[0]);
+
+    let mut listed = crate::runs(&view, history, &RunFilter::default(), true, RunId::MAX, 99).runs;
+    NamedRuns::of_name(&view, history, &observer, "backup").narrow(&mut listed);
+    assert_eq!(numbers(&listed), expected);
+
+    let jobs = [JobId::new("default", "backup")];
+    assert_eq!(numbers(&summary::latest(&view, history, &observer, &jobs, 9)[&jobs[0]]), expected);
+}
+
+#[test]
+fn a_name_means_own_runs_and_those_of_the_registered_job() {
+    let mut world = World::new();
+    register(&mut world, ad_hoc("ann"));
+    for job in [ad_hoc("dan"), of_job("ann"), of_job("eve"), ad_hoc("ann"), ad_hoc("bob")] {
+        world.submit(&job);
+    }
+
+    // The answers stay the same while the runs move to history.
+    for run in [3, 5, 1, 4, 2] {
+        finish(&mut world, run, 0);
+        world.history.flush().unwrap();
+        check(&world, "ann", &[4, 3, 2]);
+        check(&world, "bob", &[5, 3, 2]);
+        check(&world, "cy", &[3, 2]);
+        check(&world, "dan", &[3, 2, 1]);
+    }
+}
+
+#[test]
+fn with_neither_a_name_means_everybodys_runs() {
+    let mut world = World::new();
+    // The job of the first run has been removed.
+    world.submit(&of_job("ann"));
+    world.submit(&ad_hoc("bob"));
+    for run in [2, 1] {
+        finish(&mut world, run, 0);
+        check(&world, "ann", &[1]);
+        check(&world, "cy", &[2, 1]);
+        let unsure = Observer { second_owner: Some("ann".into()), ..observer("cy") };
+        assert_eq!(selected(&world, &unsure), Some(1));
+    }
+}
+
+#[test]
+fn many_runs_of_a_colleague_hide_nothing() {
+    let mut world = World::new();
+    for run in 1..=PAGE_MAX as u64 + 10 {
+        world.submit(&if run == 1 { of_job("ann") } else { ad_hoc("bob") });
+        finish(&mut world, run, 0);
+    }
+    world.history.flush().unwrap();
+
+    assert_eq!(selected(&world, &observer("ann")), Some(1));
+    register(&mut world, ad_hoc("ann"));
+    assert_eq!(selected(&world, &observer("cy")), Some(1));
+}
+
+#[test]
+fn a_job_in_another_namespace_counts_only_for_its_owner() {
+    let mut world = World::new();
+    register(&mut world, ad_hoc("ann"));
+    register(&mut world, JobSpec { namespace: "lab".into(), ..ad_hoc("bob") });
+    world.submit(&of_job("ann"));
+    world.submit(&JobSpec { namespace: "lab".into(), ..of_job("bob") });
+    assert_eq!(selected(&world, &observer("cy")), Some(1));
+
+    world.submit(&of_job("ann"));
+    assert_eq!(selected(&world, &observer("bob")), Some(2));
+}
+
+#[test]
+fn a_name_selects_no_run_that_the_observer_cannot_see() {
+    let mut world = World::new();
+    register(&mut world, ad_hoc("ann"));
+    world.submit(&of_job("support"));
+    world.submit(&of_job("ann"));
+
+    let jobs = vec![JobId::new("default", "backup")];
+    let narrowing = Narrowing { jobs, is_only_jobs: true, ..Narrowing::default() };
+    assert_eq!(selected(&world, &Observer { narrowing, ..observer("support") }), Some(1));
+}
+
+#[test]
+fn a_colleagues_success_hides_no_failure_in_the_overview() {
+    let mut world = World::new();
+    register(&mut world, ad_hoc("ann"));
+    let steps = [
+        (of_job("ann"), 1, vec![(1, true)]),
+        (ad_hoc("bob"), 0, vec![(1, true)]),
+        (ad_hoc("cy"), 1, vec![(1, true), (3, false)]),
+        (of_job("bob"), 0, vec![(3, false)]),
+        (ad_hoc("cy"), 0, vec![]),
+    ];
+    for (run, (job, code, expected)) in (1..).zip(steps) {
+        world.submit(&job);
+        finish(&mut world, run, code);
+        let day = summary::day(&world.view(), &world.history, 23 * summary::HOUR_MS);
+        let failing = day.failing.iter().map(|job| (job.latest.run, job.is_registered));
+        assert_eq!(Vec::from_iter(failing), expected);
+    }
+}
