@@ -53,9 +53,10 @@ const FILES: [&str; 31] = [
 
 /// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
 /// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
-const AS_JSON: [(&str, &str); 21] = [
+const AS_JSON: [(&str, &str); 22] = [
     ("HoldRunsResponse", "HeldRuns"),
     ("HeldRun", "HeldRun"),
+    ("RunOwner", "RunOwner"),
     ("ReleaseRunsResponse", "ReleasedRuns"),
     ("ReleasedRun", "ReleasedRun"),
     ("SetPriorityResponse", "PrioritySet"),
@@ -181,6 +182,8 @@ fn derive_json(config: &mut tonic_prost_build::Config) {
         let derive =
             format!("#[derive(serde::Serialize, utoipa::ToSchema)] #[schema(as = {name})]");
         config.message_attribute(format!(".windlass.v1.{message}"), derive);
+        let if_any = r#"#[serde(skip_serializing_if = "Vec::is_empty")]"#;
+        config.field_attribute(format!(".windlass.v1.{message}.other_owners"), if_any);
     }
     for field in ["HeldRun.run", "ReleasedRun.run"] {
         config.field_attribute(format!(".windlass.v1.{field}"), "#[schema(example = 812)]");

@@ -151,9 +151,8 @@ class Run:
 
     def cancel(self, select: str | None = None, *, reason: str | None = None) -> None:
         """Stops what has not ended. It returns before the processes are gone."""
-        self._transport.post(
-            f"{self._path}/cancel", {"select": self._part(select), "reason": reason, "actor": self._actor}
-        )
+        body = {"select": self._part(select), "reason": reason, "actor": self._actor}
+        _warn(self._transport.post(f"{self._path}/cancel", body))
 
     def set_timeout(self, seconds: float | None, *, reason: str | None = None) -> None:
         """Changes how long each attempt may run from its start; `None` removes the limit.
@@ -164,8 +163,7 @@ class Run:
             raise ValueError("give a number of seconds above 0, or None for no timeout")
         timeout_ms = 0 if seconds is None else math.ceil(seconds * 1000)
         body = {"timeout_ms": timeout_ms, "reason": reason, "actor": self._actor}
-        for warning in self._transport.post(f"{self._path}/timeout", body).get("warnings", []):
-            warnings.warn(warning, stacklevel=2)
+        _warn(self._transport.post(f"{self._path}/timeout", body))
 
     def rerun(
         self,
@@ -224,3 +222,10 @@ def _save(response: http.client.HTTPResponse, file: BinaryIO) -> None:
     # A response that breaks off only ends early when it is read in pieces.
     if response.length:
         raise http.client.IncompleteRead(b"", response.length)
+
+
+def _warn(answer: dict[str, Any]) -> None:
+    """Passes on the warnings about a change, and says whose run it was unless it is the caller's."""
+    others = [f"run {other['run']} belongs to `{other['owner']}`" for other in answer.get("other_owners", [])]
+    for warning in others + answer.get("warnings", []):
+        warnings.warn(warning, stacklevel=3)

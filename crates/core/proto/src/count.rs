@@ -194,6 +194,6 @@ mod tests {
     #[test]
     fn responses_have_no_such_limit() {
         let runs = vec![1; PART_VALUES_MAX + 1];
-        assert_eq!(counted(&api::SetPriorityResponse { runs }), Ok(()));
+        assert_eq!(counted(&api::SetPriorityResponse { runs, ..Default::default() }), Ok(()));
     }
 }

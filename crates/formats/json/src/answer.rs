@@ -29,11 +29,17 @@ impl From<&api::SubmitResponse> for Submitted {
 pub struct Cancellation {
     /// One entry for each id, in the order of the ids.
     pub canceled: Vec<Canceled>,
+    /// The selected runs that are not the caller's own.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub other_owners: Vec<api::RunOwner>,
 }
 
-impl From<&[api::Canceled]> for Cancellation {
-    fn from(canceled: &[api::Canceled]) -> Cancellation {
-        Cancellation { canceled: canceled.iter().map(Canceled::from).collect() }
+impl From<&api::CancelResponse> for Cancellation {
+    fn from(answer: &api::CancelResponse) -> Cancellation {
+        Cancellation {
+            canceled: answer.canceled.iter().map(Canceled::from).collect(),
+            other_owners: answer.other_owners.clone(),
+        }
     }
 }
 

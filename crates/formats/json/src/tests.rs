@@ -274,9 +274,12 @@ fn the_documentation_matches_the_types() {
         value(Line::Output(Output::new(None, &Default::default()))),
         value(Line::Ended(end.clone())),
         value(Ends { ended: vec![EndedOf { id: "1".into(), end }] }),
-        value(Cancellation::from(&[api::Canceled::default()][..])),
-        value(HeldRuns { held: vec![HeldRun::default()] }),
-        value(ReleasedRuns { released: vec![ReleasedRun::default()] }),
+        value(Cancellation::from(&api::CancelResponse {
+            canceled: vec![api::Canceled::default()],
+            other_owners: Vec::new(),
+        })),
+        value(HeldRuns { held: vec![HeldRun::default()], other_owners: Vec::new() }),
+        value(ReleasedRuns { released: vec![ReleasedRun::default()], other_owners: Vec::new() }),
         value(PrioritySet::default()),
         value(Nodes::from(&proto::api::ListNodesResponse {
             nodes: vec![node],

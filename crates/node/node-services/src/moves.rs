@@ -65,7 +65,12 @@ impl RunControl<'_> {
                 other => return Err(unexpected(other)),
             }
         }
-        Ok(MoveElementsResponse { run: resolved.run.0, moving, staying: placed - moving })
+        Ok(MoveElementsResponse {
+            run: resolved.run.0,
+            moving,
+            staying: placed - moving,
+            other_owners: Vec::new(),
+        })
     }
 }
 

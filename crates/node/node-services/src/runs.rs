@@ -11,7 +11,7 @@ use node_base::stopping::StopReason;
 use node_cluster::read::StateReader;
 use output_reader::OutputSources;
 use output_reader::logs::{self, Logs, LogsRequest, ReaderContext};
-use proto::api::RunEnd;
+use proto::api::{RunEnd, RunOwner};
 use query::{
     ElementPage, ElementPosition, HistoryReader, NamedRuns, NodeConditions, Progress, RunDetail,
     RunFilter, RunPage, Watchers, Why,
@@ -137,6 +137,25 @@ impl Runs<'_> {
         let resolved = self.history.resolve(&view, id).await?;
         let run = RunSelector::Id(resolved.run);
         Ok((resolved.spec, Selector { run, ..Selector::parse(id)? }.to_string()))
+    }
+
+    /// The runs that are not the observer's own, among those that these ids refer to. An id without
+    /// a run is left out, since the change that follows reports that.
+    pub async fn other_owners(
+        &self,
+        observer: &Observer,
+        ids: &[String],
+    ) -> Result<Vec<RunOwner>, Refused> {
+        let view = self.state.view().await?;
+        let mut others = Vec::new();
+        for id in ids {
+            let Ok(resolved) = self.history.resolve(&view, id).await else { continue };
+            let run = RunOwner { run: resolved.run.0, owner: resolved.spec.owner.clone() };
+            if observer.owners().all(|own| own != run.owner) && !others.contains(&run) {
+                others.push(run);
+            }
+        }
+        Ok(others)
     }
 
     /// Replaces a name in `id` by the number of the latest run that is the observer's own or the

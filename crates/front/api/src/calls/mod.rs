@@ -92,19 +92,22 @@ impl Service {
             caller.require_submitter_or_task("cancel a run")?;
         }
         let cause = caller.cause(&actor, reason)?;
+        let ids = checked_ids(ids)?;
         let mut found = Vec::new();
-        for id in checked_ids(ids)? {
-            found.push((self.locate_to_cancel(caller, &id).await?, id));
+        for id in &ids {
+            found.push(self.locate_to_cancel(caller, id).await?);
         }
+        let other_owners = self.other_owners(caller, &found).await?;
+
         let handle = self.handle_for(caller);
         let mut canceled = Vec::new();
-        for (found, id) in found {
+        for (found, id) in found.into_iter().zip(ids) {
             canceled.push(Canceled {
                 id,
                 ..handle.run_control().cancel(&found, cause.clone(), force).await?
             });
         }
-        Ok(CancelResponse { canceled })
+        Ok(CancelResponse { canceled, other_owners })
     }
 
     pub(crate) async fn purge(

@@ -133,7 +133,7 @@ pub(super) async fn cancel(
         actor: actor.unwrap_or_default(),
     };
     let answer = rest.service.cancel(&caller, request).await?;
-    Ok(Json(Cancellation::from(&answer.canceled[..])))
+    Ok(Json(Cancellation::from(&answer)))
 }
 
 /// Delete ended runs

@@ -3,6 +3,7 @@
 use client::{Client, Target};
 use proto::api::ApproveRequest;
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -35,6 +36,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let request = ApproveRequest { id: args.id, reason: args.reason, actor: user::actor() };
     let answer = client.rpc.approve(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     if args.json {
         out::json(&answer)?;
     } else {

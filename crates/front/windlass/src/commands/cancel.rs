@@ -3,6 +3,7 @@
 use client::{Client, Target};
 use proto::api::{CancelRequest, Canceled};
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -42,12 +43,13 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let actor = user::actor();
     let request = CancelRequest { ids: args.ids, reason: args.reason, actor, force: args.force };
     let answer = client.rpc.cancel(request).await;
-    let canceled = answer.map_err(|status| client.failure(&what, &status))?.into_inner().canceled;
+    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     if args.json {
-        out::json(&json::Cancellation::from(&canceled[..]))?;
+        out::json(&json::Cancellation::from(&answer))?;
         return Ok(0);
     }
-    for one in &canceled {
+    for one in &answer.canceled {
         out::line(line(one))?;
     }
     Ok(0)

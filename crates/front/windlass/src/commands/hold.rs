@@ -3,6 +3,7 @@
 use client::{Client, Target};
 use proto::api::{HeldRun, HoldRunsRequest};
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -38,12 +39,13 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let actor = user::actor();
     let request = HoldRunsRequest { ids: args.ids, reason: args.reason, actor };
     let answer = client.rpc.hold_runs(request).await;
-    let held = answer.map_err(|status| client.failure(&what, &status))?.into_inner().held;
+    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     if args.json {
-        out::json(&json::HeldRuns { held })?;
+        out::json(&answer)?;
         return Ok(0);
     }
-    for run in &held {
+    for run in &answer.held {
         out::line(line(run))?;
     }
     Ok(0)

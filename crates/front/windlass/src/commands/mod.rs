@@ -32,6 +32,7 @@ pub(crate) mod logs;
 pub(crate) mod man;
 pub(crate) mod move_elements;
 pub(crate) mod node;
+mod other_owners;
 mod owner_name;
 pub(crate) mod plan;
 pub(crate) mod pool;

@@ -4,6 +4,7 @@ use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
 use proto::api::MoveElementsRequest;
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::{complete, user};
@@ -44,6 +45,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         MoveElementsRequest { id, to: to.unwrap_or_default(), reason, actor: user::actor() };
     let answer = client.rpc.move_elements(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     if json {
         out::json(&answer)?;
         return Ok(0);

@@ -3,6 +3,7 @@
 use client::{Client, Target};
 use proto::api::SetPriorityRequest;
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -43,6 +44,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Args { priority, ids, reason, json } = args;
     let answer = client.rpc.set_priority(SetPriorityRequest { ids, priority, reason, actor }).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     if json {
         out::json(&answer)?;
         return Ok(0);

@@ -3,6 +3,7 @@
 use client::{Client, Target};
 use proto::api::{ReleaseRunsRequest, ReleasedRun};
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -35,12 +36,13 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let actor = user::actor();
     let request = ReleaseRunsRequest { ids: args.ids, reason: args.reason, actor };
     let answer = client.rpc.release_runs(request).await;
-    let released = answer.map_err(|status| client.failure(&what, &status))?.into_inner().released;
+    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     if args.json {
-        out::json(&json::ReleasedRuns { released })?;
+        out::json(&answer)?;
         return Ok(0);
     }
-    for ReleasedRun { run, was_held } in released {
+    for ReleasedRun { run, was_held } in answer.released {
         out::line(if was_held {
             format!("{run}: released")
         } else {

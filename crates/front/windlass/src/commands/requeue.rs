@@ -5,6 +5,7 @@ use client::{Client, Target};
 use model::level;
 use proto::api::RequeueElementsRequest;
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::{complete, user};
@@ -46,6 +47,7 @@ async fn requeue(args: Args, target: Target) -> Result<u8, Failure> {
         .requeue_elements(RequeueElementsRequest { id, reason, actor: user::actor() })
         .await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     if json {
         out::json(&answer)?
     } else {

@@ -5,6 +5,7 @@ use client::{Client, Target};
 use model::level;
 use proto::api::SignalElementsRequest;
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::{complete, user};
@@ -57,6 +58,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let answer = client.rpc.signal_elements(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     if json {
         out::json(&answer)?
     } else {

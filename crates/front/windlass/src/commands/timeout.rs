@@ -4,6 +4,7 @@ use client::{Client, Target};
 use model::text;
 use proto::api::SetTimeoutRequest;
 
+use super::other_owners;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -43,6 +44,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Args { timeout_ms, ids, reason, json } = args;
     let answer = client.rpc.set_timeout(SetTimeoutRequest { ids, timeout_ms, reason, actor }).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    other_owners::note(&answer.other_owners);
     for warning in &answer.warnings {
         out::note(format!("warning: {warning}"));
     }

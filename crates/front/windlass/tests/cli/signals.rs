@@ -33,7 +33,8 @@ fn a_signal_reaches_the_main_process_or_all_and_is_audited() {
     got(&node, 1);
     let answer =
         Call::post(&node, "/v1/runs/1/signal", &json!({ "signal": 12 })).answer().with(200);
-    assert_eq!(answer, json!({ "run": 1, "signaled": 1 }));
+    let owners = json!([{ "run": 1, "owner": "ann" }]);
+    assert_eq!(answer, json!({ "run": 1, "signaled": 1, "other_owners": owners }));
     assert_eq!(got(&node, 3), ["child USR2", "main USR1", "main USR2"]);
     assert!(done(line(&node, "audit")).contains("1/main with 10 (SIGUSR1)"));
     refused(line(&node, "signal 1 USR3"), "a signal such as");

@@ -48,6 +48,7 @@ impl Service {
         let found = found?;
         Ok(ApproveResponse {
             run: found.run.0,
+            other_owners: self.other_owners(caller, &[found.run.to_string()]).await?,
             task: handle.run_control().approve(found, cause).await?,
         })
     }

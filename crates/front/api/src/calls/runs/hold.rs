@@ -20,12 +20,14 @@ impl Service {
         caller.require_submitter_or_slurm_job("hold a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids = self.locate_all_own(caller, ids, "hold another user's run").await?;
+        let other_owners = self.other_owners(caller, &ids).await?;
+
         let handle = self.handle_for(caller);
         let mut held = Vec::new();
         for id in ids {
             held.push(handle.run_control().hold(&id, cause.clone()).await?);
         }
-        Ok(HoldRunsResponse { held })
+        Ok(HoldRunsResponse { held, other_owners })
     }
 
     pub(crate) async fn release_runs(
@@ -38,12 +40,14 @@ impl Service {
         caller.require_submitter_or_slurm_job("release a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids = self.locate_all_own(caller, ids, "release another user's run").await?;
+        let other_owners = self.other_owners(caller, &ids).await?;
+
         let handle = self.handle_for(caller);
         let mut released = Vec::new();
         for id in ids {
             released.push(handle.run_control().release(&id, cause.clone()).await?);
         }
-        Ok(ReleaseRunsResponse { released })
+        Ok(ReleaseRunsResponse { released, other_owners })
     }
 
     pub(crate) async fn set_priority(
@@ -57,12 +61,14 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let ids =
             self.locate_all_own(caller, ids, "change the priority of another user's run").await?;
+        let other_owners = self.other_owners(caller, &ids).await?;
+
         let handle = self.handle_for(caller);
         let mut runs = Vec::new();
         for id in ids {
             runs.push(handle.run_control().set_priority(&id, priority, cause.clone()).await?.0);
         }
-        Ok(SetPriorityResponse { runs })
+        Ok(SetPriorityResponse { runs, other_owners })
     }
 
     pub(crate) async fn set_timeout(
@@ -76,6 +82,8 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let ids =
             self.locate_all_own(caller, ids, "change the timeout of another user's run").await?;
+        let other_owners = self.other_owners(caller, &ids).await?;
+
         let handle = self.handle_for(caller);
         let may_raise = caller.may_change_all();
         let mut runs = Vec::new();
@@ -93,7 +101,7 @@ impl Service {
         for run in &runs {
             warnings.extend(self.old_timeout_warning(*run).await);
         }
-        Ok(SetTimeoutResponse { runs, warnings })
+        Ok(SetTimeoutResponse { runs, warnings, other_owners })
     }
 
     /// Returns a warning if `run`, whose timeout was just changed, has attempts on nodes that do not respond.

@@ -3,7 +3,7 @@
 use model::{Hinted, JobId, JobSpec, Role, Source, TaskFiles, Upload};
 use node_services::Refused;
 use node_services::rerun::Changes;
-use proto::api::{RerunRequest, SubmitResponse};
+use proto::api::{RerunRequest, RunOwner, SubmitResponse};
 use proto::job::Variable;
 
 use crate::auth::caller::Caller;
@@ -58,9 +58,16 @@ impl Service {
         let timeout_ms = request.timeout_ms;
         let changes = Changes { job, has_new_files, memory_bytes, timeout_ms, narrowing };
 
+        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
         let handle = self.handle_for(caller);
         let key = &request.idempotency_key;
-        handle.reruns().rerun(&id, &states, changes, actor, key).await.map(submit_response)
+        let mut submitted = handle.reruns().rerun(&id, &states, changes, actor, key).await?;
+        for RunOwner { run, owner } in other_owners {
+            submitted
+                .warnings
+                .push(format!("run {run} belongs to `{owner}`, and so does its rerun"));
+        }
+        Ok(submit_response(submitted))
     }
 
     /// A job that the caller has sent, for the owner of the old run.

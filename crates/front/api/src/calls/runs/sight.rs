@@ -5,7 +5,7 @@
 use model::{Hinted, Role, Sight};
 use node_services::Refused;
 use node_services::query::{self, Outline};
-use proto::api::{RunEnd, RunSummary};
+use proto::api::{RunEnd, RunOwner, RunSummary};
 
 use crate::auth::caller::Caller;
 use crate::calls::Service;
@@ -70,6 +70,15 @@ impl Service {
             found.push(self.locate_own(caller, &id, what).await?);
         }
         Ok(found)
+    }
+
+    /// The runs that are not the caller's own, among those that these located ids refer to.
+    pub(crate) async fn other_owners(
+        &self,
+        caller: &Caller,
+        ids: &[String],
+    ) -> Result<Vec<RunOwner>, Refused> {
+        self.handle.runs().other_owners(&caller.observer(), ids).await
     }
 }
 

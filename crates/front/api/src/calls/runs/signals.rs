@@ -21,9 +21,10 @@ impl Service {
             .map_err(|_| invalid("to: must be one of ALL, MAIN, STEPS"))?;
         let id = self.own(caller, &id, "signal").await?;
         let cause = caller.cause(&actor, reason)?;
+        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
         let (run, signaled) =
             self.handle_for(caller).run_control().signal(&id, signal, to.into(), cause).await?;
-        Ok(SignalElementsResponse { run: run.0, signaled })
+        Ok(SignalElementsResponse { run: run.0, signaled, other_owners })
     }
 
     pub(crate) async fn requeue_elements(
@@ -35,8 +36,9 @@ impl Service {
         let caller = &caller.acting_as(&actor);
         let id = self.own(caller, &id, "requeue").await?;
         let cause = caller.cause(&actor, reason)?;
+        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
         let (run, requeued) = self.handle_for(caller).run_control().requeue(&id, cause).await?;
-        Ok(RequeueElementsResponse { run: run.0, requeued })
+        Ok(RequeueElementsResponse { run: run.0, requeued, other_owners })
     }
 
     /// The id to go on with, if the caller may change that run.

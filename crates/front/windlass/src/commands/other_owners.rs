@@ -1,0 +1,12 @@
+//! Tells the user that a command has changed somebody else's run, which a name or `last` does not show.
+
+use proto::api::RunOwner;
+
+use crate::show::out;
+
+/// Prints a note for each run.
+pub(super) fn note(runs: &[RunOwner]) {
+    for RunOwner { run, owner } in runs {
+        out::note(format!("run {run} belongs to `{owner}`"));
+    }
+}
