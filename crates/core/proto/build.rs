@@ -53,10 +53,12 @@ const FILES: [&str; 31] = [
 
 /// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
 /// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
-const AS_JSON: [(&str, &str); 22] = [
+const AS_JSON: [(&str, &str); 24] = [
     ("HoldRunsResponse", "HeldRuns"),
     ("HeldRun", "HeldRun"),
     ("RunOwner", "RunOwner"),
+    ("RemainingWork", "RemainingWork"),
+    ("WorkItem", "WorkItem"),
     ("ReleaseRunsResponse", "ReleasedRuns"),
     ("ReleasedRun", "ReleasedRun"),
     ("SetPriorityResponse", "PrioritySet"),

@@ -100,6 +100,9 @@ pub struct ChangeRule {
     /// With single sign-on, whether each is the Unix user that the provider names.
     #[serde(default)]
     pub map_user: bool,
+    /// With `deny`: also cancels the runs and removes the jobs that the response marks with `can_end`.
+    #[serde(default)]
+    pub end_work: bool,
     /// Changes nothing, and answers as if it did.
     #[serde(default)]
     pub dry_run: bool,
@@ -123,6 +126,7 @@ impl From<ChangeRule> for api::ChangeRuleRequest {
             owner: change.owner.unwrap_or_default(),
             run_as: change.run_as.unwrap_or_default(),
             map_user: change.map_user,
+            end_work: change.end_work,
             dry_run: change.dry_run,
             reason: change.reason.unwrap_or_default(),
             actor: change.actor.unwrap_or_default(),
@@ -139,6 +143,8 @@ pub struct ChangedRule {
     pub removed: Vec<AccessRule>,
     /// The schedules that this pauses; at most 1,000.
     pub paused: Vec<String>,
+    /// What still acts for the denied people; `null` unless the effect is `deny`.
+    pub work: Option<api::RemainingWork>,
     /// What may not be meant.
     pub warnings: Vec<String>,
 }
@@ -149,6 +155,7 @@ impl From<&api::ChangeRuleResponse> for ChangedRule {
             rule: changed.rule.as_ref().map(AccessRule::from),
             removed: changed.removed.iter().map(AccessRule::from).collect(),
             paused: changed.paused.clone(),
+            work: changed.work.clone(),
             warnings: changed.warnings.clone(),
         }
     }

@@ -29,6 +29,7 @@ mod occasion;
 mod outline;
 mod own;
 mod page;
+pub mod people;
 pub mod pools;
 pub mod rerun;
 mod reruns;

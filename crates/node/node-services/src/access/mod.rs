@@ -5,6 +5,7 @@ mod provider;
 mod renewals;
 mod rules;
 mod unix;
+mod work;
 
 use std::sync::Arc;
 

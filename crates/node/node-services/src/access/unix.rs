@@ -1,4 +1,4 @@
-//! Unix users as people: who they are by this machine's directory, at a call and while their schedules run.
+//! Unix users as people: who they are by this machine's directory, at a call and while they have registered jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use users::{Error, Key, Lookup};
 
 use super::{Access, Admitted, user_id};
 
-/// How often the authors of schedules are looked up. The directory's own memory comes on top.
+/// How often the authors of registered jobs are looked up. The directory's own memory comes on top.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause between two of them, which spares the directory.
 const CHECK_PAUSE: Duration = Duration::from_millis(200);
@@ -100,7 +100,7 @@ impl Access<'_> {
         person
     }
 
-    /// Keeps what is known about the authors of schedules up to date. This never returns.
+    /// Keeps what is known about the authors of registered jobs up to date. This never returns.
     ///
     /// A user may be known to only some machines. So a node reports only about those whom it has vouched for last,
     /// and changes that it has seen itself.
@@ -108,13 +108,7 @@ impl Access<'_> {
         let mut earlier = BTreeMap::new();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            let view = self.state.applied_view();
-            let jobs = view.state.jobs().iter().filter(|(_, job)| !job.schedules.is_empty());
-            let authors =
-                jobs.filter_map(|(_, job)| view.state.access().person(&job.current().token));
-            let authors: BTreeMap<_, _> =
-                authors.map(|person| (person.id.clone(), person.clone())).collect();
-            drop(view);
+            let authors = query::people::authors(&self.state.applied_view().state);
             earlier.retain(|id, _| authors.contains_key(id));
             for (id, known) in authors {
                 let name = if known.issuer.is_empty() { &known.name } else { &known.user };

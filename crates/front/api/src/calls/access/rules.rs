@@ -45,9 +45,17 @@ impl Service {
         let mut answer = self
             .handle_for(caller)
             .access()
-            .change_rule(subject, change, cause, request.dry_run)
+            .change_rule(subject, change, cause.clone(), request.dry_run)
             .await?;
         answer.warnings.extend(warnings.into_iter().flatten());
+
+        if let Some(rule) = answer.rule.as_ref().filter(|rule| rule.is_denied) {
+            let end_because = (request.end_work && !request.dry_run).then_some(cause);
+            let handle = self.handle_for(caller);
+            let (work, warnings) = handle.access().remaining_work(rule, end_because).await?;
+            answer.work = Some(work);
+            answer.warnings.extend(warnings);
+        }
         Ok(answer)
     }
 
@@ -102,6 +110,9 @@ fn change(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<RuleChange, 
     let plain =
         |is_denied| RuleChange::Set(Box::new(AccessRule { is_denied, ..AccessRule::default() }));
 
+    if request.end_work && (effect != "deny" || kind == SubjectKind::Node) {
+        return Err(invalid("end_work: is only for denying a user or a group"));
+    }
     match (effect.as_str(), kind) {
         ("allow", SubjectKind::Node) if grants_rights => Err(invalid(
             "a node only vouches for its users; their own rules give them a role and rights",

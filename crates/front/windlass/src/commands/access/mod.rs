@@ -2,6 +2,7 @@
 
 mod list;
 mod provider;
+mod work;
 
 use client::{Client, Target};
 use model::{Details, JobId, Role, Subject};
@@ -19,6 +20,7 @@ Examples:
   windlass access allow oidc-group:ops --role operator --map-user
   windlass access allow node:login1
   windlass access deny user:bob --reason 'has left the lab'
+  windlass access deny user:bob --end-work --dry-run
   windlass access rm group:lab --dry-run
 
 A subject is `user:NAME` or `group:NAME` for Unix users on the machines of the
@@ -42,7 +44,9 @@ enum Command {
     /// Grant access to people, or trust a worker's users
     Allow(AllowArgs),
     /// Deny access, overriding all other rules
-    Deny(ChangeArgs),
+    ///
+    /// It lists the runs, jobs and tokens that still act for the subject.
+    Deny(DenyArgs),
     /// Remove the rules of a subject
     Rm(ChangeArgs),
     /// Set or remove the provider for single sign-on
@@ -63,6 +67,17 @@ struct ChangeArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+struct DenyArgs {
+    /// Also cancel the subject's runs and remove the subject's jobs
+    ///
+    /// Jobs of another owner stay paused, and tokens stay valid. Try it with `--dry-run` first.
+    #[arg(long)]
+    end_work: bool,
+    #[command(flatten)]
+    change: ChangeArgs,
 }
 
 #[derive(clap::Args, Debug)]
@@ -108,7 +123,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     match args.command.unwrap_or(Command::Ls(args.list)) {
         Command::Ls(args) => list::execute(&client, &args).await,
         Command::Provider(command) => provider::execute(&client, command).await,
-        Command::Deny(args) => change(&client, args, only("deny")).await,
+        Command::Deny(args) => {
+            let request = ChangeRuleRequest { end_work: args.end_work, ..only("deny") };
+            change(&client, args.change, request).await
+        }
         Command::Rm(args) => change(&client, args, only("remove")).await,
         Command::Allow(args) => {
             let request = ChangeRuleRequest {
@@ -133,6 +151,7 @@ async fn change(
 ) -> Result<u8, Failure> {
     let ChangeArgs { subject, reason, dry_run, json } = args;
     let what = format!("{} `{subject}`", request.effect);
+    let end_work = request.end_work;
     let request = ChangeRuleRequest {
         subject: subject.to_string(),
         reason,
@@ -147,6 +166,11 @@ async fn change(
     for warning in &changed.warnings {
         out::note(format!("warning: {warning}"));
     }
+    if end_work && changed.work.is_none() {
+        let done = if dry_run { "" } else { "the rule is set, but " };
+        return Err(Failure::new(format!("{done}the node is too old for `--end-work`"))
+            .hint("upgrade it, or use `windlass cancel` and `windlass job rm`"));
+    }
     if json {
         return out::json(&changed).map(|()| 0);
     }
@@ -159,6 +183,12 @@ async fn change(
     if let Some(new) = new {
         out::line(format!("{subject} {is} {new}"))?;
     }
-    note_paused(&changed.paused, dry_run);
+    // With `--end-work` most of those schedules are gone, and the list shows the others.
+    if !end_work {
+        note_paused(&changed.paused, dry_run);
+    }
+    if let Some(work) = &changed.work {
+        work::show(work, end_work, dry_run)?;
+    }
     Ok(0)
 }

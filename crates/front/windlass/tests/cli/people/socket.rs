@@ -238,6 +238,39 @@ fn a_schedule_pauses_with_the_rule_of_its_author_and_goes_on_with_it() {
 }
 
 #[test]
+fn a_denial_lists_her_work_and_ends_it_on_request() {
+    let lab = Lab::admitting_its_group();
+    lab.apply("ann", "backup");
+    done(lab.by("ann", "run -d --hold", "true"));
+    done(lab.by("bob", "run -d --hold", "true"));
+    // The admin of these tests is `user:ann` too.
+    token(&lab.node, "ci", "--role submitter --run-as ann");
+
+    for (flags, run, job) in [
+        (" --end-work --dry-run", "run 1 would be canceled", "job backup would be removed"),
+        ("", "run 1 is still waiting", "job backup is paused"),
+        (" --end-work", "run 1 is canceled", "job backup is removed"),
+    ] {
+        let listed = lab.admin(&format!("access deny user:ann{flags}"));
+        assert!(
+            listed.contains(run) && listed.contains(job) && !listed.contains("run 2"),
+            "{listed}"
+        );
+    }
+    assert_eq!(
+        lab.admin("access deny user:ann"),
+        "user:ann is denied\n  token ci is still valid (owner ci, created by them)"
+    );
+
+    lab.apply("bob", "load");
+    let report = nightly("report").replace("00:00}", "00:00, wait_for: [load]}");
+    write(&lab.node, "report.yaml", &report);
+    lab.admin("apply report.yaml");
+    let tried = said(lab.node.windlass(&words("access deny user:bob --dry-run", "")));
+    assert!(tried.contains("`report` of `ann` waits for `load`"), "{tried}");
+}
+
+#[test]
 fn a_schedule_outlasts_an_absent_directory_but_not_its_author() {
     let mut lab = Lab::admitting_its_group();
     lab.apply("ann", "of-ann");
