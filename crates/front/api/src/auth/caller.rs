@@ -279,6 +279,39 @@ impl Caller {
         if self.owner == owner { Ok(()) } else { self.require_role(Role::Operator, what) }
     }
 
+    /// Denies a name that another owner has taken for a `kind` of thing, unless the caller may change
+    /// everything. `remedy` says how to have one's own, which is more often meant than a higher role.
+    pub(crate) fn require_own_name(
+        &self,
+        kind: &str,
+        name: &str,
+        owner: &str,
+        remedy: impl FnOnce(&str) -> String,
+    ) -> Result<(), Refused> {
+        if self.owner == owner || self.may_change_all() {
+            return Ok(());
+        }
+        // Owners such as `oidc:ann@example.org` have characters that names cannot have.
+        let person = self.owner.rsplit(':').next().unwrap_or_default();
+        let suffix: String = person.chars().take_while(char::is_ascii_alphanumeric).collect();
+        let other_name = format!("{name}-{}", if suffix.is_empty() { "2" } else { &suffix });
+        Err(Refused::Forbidden(Hinted::new(
+            format!("the name `{name}` is taken by a {kind} of another user, `{owner}`"),
+            remedy(&other_name),
+        )))
+    }
+
+    /// Denies setting or using a secret of another owner, unless the caller may change everything.
+    pub(crate) fn require_own_secret(&self, name: &str, owner: &str) -> Result<(), Refused> {
+        let is_variable = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let variable = if is_variable { name } else { "VARIABLE" };
+        self.require_own_name("secret", name, owner, |other| {
+            format!(
+                "give yours another name, as in `windlass secret set {other}`; tasks get it with `--secret {variable}={other}`"
+            )
+        })
+    }
+
     /// Denies changing a run in any other way than by canceling it, unless it is the caller's own work.
     pub(crate) fn require_run_of(&self, job: &JobSpec, what: &str) -> Result<(), Refused> {
         self.require_owner(&job.owner, what)?;
@@ -430,6 +463,18 @@ mod tests {
         let unnamed = owners(Caller::from_data_directory().acting_as(""));
         assert!(unnamed.iter().any(|owner| owner == "api"));
         assert!(NODE_USER.iter().all(|user| unnamed.contains(user)));
+    }
+
+    #[test]
+    fn a_taken_name_leads_to_another_name_and_not_to_a_role() {
+        let ann = Caller { owner: "oidc:ann@example.org".into(), ..caller(Role::Submitter, &[]) };
+        let said = ann.require_own_secret("HF_TOKEN", "bob").unwrap_err().to_string();
+        assert!(
+            said.contains("--secret HF_TOKEN=HF_TOKEN-ann`") && !said.contains("role"),
+            "{said}"
+        );
+        assert_eq!(ann.require_own_secret("HF_TOKEN", &ann.owner), Ok(()));
+        assert_eq!(caller(Role::Operator, &[]).require_own_secret("HF_TOKEN", "bob"), Ok(()));
     }
 
     #[test]

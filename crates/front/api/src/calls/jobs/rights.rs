@@ -58,7 +58,11 @@ fn assign_owner_and_user(
     job.owner = match registered {
         // A job keeps its owner if an operator changes it.
         Some(registered) => {
-            caller.require_owner(&registered.owner, "change another user's job")?;
+            caller.require_own_name("job", &job.name, &registered.owner, |other| {
+                format!(
+                    "give yours another name, with `--name {other}` or `name: {other}` in its file"
+                )
+            })?;
             // The owner's token may have chosen the user. A file that names none must not run
             // with more rights because somebody else applies it.
             if job.run_as.is_empty() && caller.owner_acting_as(actor) != *registered.owner {
@@ -175,10 +179,7 @@ pub(super) fn authorize_secrets(
         let name = &wanted.name;
         match view.state.secrets().get(name) {
             Some(secret) => {
-                caller.require_owner(
-                    &secret.owner,
-                    &format!("use the secret `{name}` of another user"),
-                )?;
+                caller.require_own_secret(name, &secret.owner)?;
                 wanted.owner = secret.owner.clone();
             }
             None if faults.len() < FAULTS_MAX => {

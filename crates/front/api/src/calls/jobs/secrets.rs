@@ -23,7 +23,10 @@ impl Service {
             return Err(invalid("owner: must be at most 200 bytes without control characters"));
         }
         let owner = match self.secret(&name).await? {
-            Some(secret) => secret.owner,
+            Some(secret) => {
+                caller.require_own_secret(&name, &secret.owner)?;
+                secret.owner
+            }
             None if wanted.is_empty() => caller.owner_acting_as(&because.actor.to_string()),
             None => wanted.clone(),
         };
