@@ -97,6 +97,16 @@ def test_a_run_is_explained_waited_for_and_canceled(client, until):
     assert run.wait().state == "canceled"
 
 
+def test_a_name_selects_the_own_run_and_canceling_another_says_whose_it_is(client):
+    own = client.submit(["true"], name="notebook")
+    other = client.submit({"name": "notebook", "owner": "colleague", "tasks": [{"command": ["true"]}]})
+    assert client.run("notebook").id == own.id
+    with pytest.warns(UserWarning, match=f"run {other.id} belongs to `colleague`"):
+        other.cancel()
+    own.wait()
+    other.wait()
+
+
 def test_a_timeout_is_changed_with_the_warnings_of_the_node(client, until, monkeypatch):
     run = client.submit(["sleep", "600"])
     until(lambda: run.why()[0]["reasons"][0]["code"] == "runs")

@@ -7,6 +7,7 @@ mod rotation;
 mod routes;
 mod sign_on;
 mod socket;
+mod team;
 
 use testkit::site::Site;
 use testkit::{CommandOutput, Home, Node};
