@@ -17,6 +17,8 @@ pub struct Occupancy {
     pub shared_cpu_ms: u64,
     /// Its limit of memory if `on_oom` has raised that and the outcome does not have it; otherwise 0.
     pub raised_memory_bytes: u64,
+    /// The thousandths of GPUs that it has had beyond the request of its task.
+    pub extra_gpu_milli: u64,
 }
 
 impl Occupancy {

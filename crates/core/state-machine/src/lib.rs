@@ -25,6 +25,7 @@ pub mod extensions;
 mod fire;
 pub mod fit;
 mod graph;
+mod idle_gpus;
 mod invariants;
 pub mod jobs;
 mod kept_room;

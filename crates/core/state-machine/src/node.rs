@@ -360,6 +360,26 @@ impl Node {
         self.assigned.insert(seq, assigned);
     }
 
+    /// The counted resources that the assignment `seq` of this task holds.
+    pub fn counted_of<'a>(&'a self, seq: u64, spec: &'a model::TaskSpec) -> &'a Counted {
+        if spec.takes_idle_gpus()
+            && let Some(assigned) = self.assigned.get(&seq)
+        {
+            return &assigned.counted;
+        }
+        &spec.counted
+    }
+
+    /// Adds a whole, idle GPU to an assignment.
+    pub(crate) fn add_gpu(&mut self, seq: u64, number: usize) {
+        let Some(assigned) = self.assigned.get_mut(&seq) else { return };
+        let one = Counted::of_gpus(gpus::WHOLE);
+        assigned.gpus.0 |= 1 << number;
+        assigned.counted.add(&one);
+        self.counted_in_use.add(&one);
+        self.gpus_in_use.add(GpuSet(1 << number), &one);
+    }
+
     /// The loans that end with an assignment: its own, and those of its children.
     pub(crate) fn loans_of(&self, seq: u64) -> impl Iterator<Item = Loan> + '_ {
         self.borrowers_of(seq).chain([seq]).filter_map(|seq| self.assigned.get(&seq)?.loan)

@@ -82,6 +82,9 @@ pub struct Slurm {
     /// array.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub numbers_elements: bool,
+    /// Whether each attempt also gets the idle GPUs of its node, as far as its owner's quota allows.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub exclusive: bool,
 }
 
 /// A resource limit. Responses always have both limits.
@@ -134,6 +137,7 @@ impl From<&ProcessOptions> for Process {
                 script: text(&String::from_utf8_lossy(&slurm.script)),
                 exported: slurm.exported.clone(),
                 numbers_elements: slurm.numbers_elements,
+                exclusive: slurm.exclusive,
             }),
         }
     }
@@ -169,10 +173,13 @@ impl Process {
                 stderr: self.error.unwrap_or_default(),
                 append: self.append,
             },
-            slurm: self.slurm.map(|Slurm { script, exported, numbers_elements }| SlurmJob {
-                numbers_elements,
-                script: script.unwrap_or_default().into(),
-                exported,
+            slurm: self.slurm.map(|Slurm { script, exported, numbers_elements, exclusive }| {
+                SlurmJob {
+                    numbers_elements,
+                    exclusive,
+                    script: script.unwrap_or_default().into(),
+                    exported,
+                }
             }),
         }
     }

@@ -59,6 +59,7 @@ fn full() -> job::Job {
             script: b"#!/bin/sh".into(),
             exported: vec!["A".into()],
             numbers_elements: true,
+            exclusive: true,
         }),
         stdin: Some([3; 32]),
         merge_output: true,

@@ -221,6 +221,14 @@ fn labels(labels: &[(String, String)]) -> Vec<Variable> {
     labels.iter().cloned().map(|(name, value)| Variable { name, value }).collect()
 }
 
+/// The thousandths of GPUs that the attempts of a task hold together.
+fn held_gpu_milli(view: &View, spec: &model::TaskSpec, task: &state_machine::run::TaskRun) -> u64 {
+    if !spec.takes_idle_gpus() {
+        return spec.counted.get(model::gpus::NAME) * task.live.len() as u64;
+    }
+    task.live.values().map(|live| view.state.counted_of(live, spec).get(model::gpus::NAME)).sum()
+}
+
 /// The summary of an active run.
 pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> RunSummary {
     let mut counts = Counts::new();
@@ -249,7 +257,7 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> 
         gpus().filter(|(.., task)| task.waiting() > 0).map(|(each, spec, _)| each * spec.at_once());
 
     RunSummary {
-        gpu_milli: gpus().map(|(each, _, task)| each * task.live.len() as u64).sum(),
+        gpu_milli: gpus().map(|(_, spec, task)| held_gpu_milli(view, spec, task)).sum(),
         gpu_milli_needed: needed.max().unwrap_or(0),
         tasks: spec.tasks.len() as u64,
         running_tasks: names(&|task| {

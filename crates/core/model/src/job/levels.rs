@@ -18,6 +18,9 @@ impl JobSpec {
         if self.graph.in_order {
             return of_tasks.max(level::ORDERED_TRIGGERS);
         }
+        if self.tasks.iter().any(TaskSpec::takes_idle_gpus) {
+            return of_tasks.max(level::EXCLUSIVE_GPUS);
+        }
         if self.graph.start_delay_ms > 0 {
             return of_tasks.max(level::START_DELAYS);
         }

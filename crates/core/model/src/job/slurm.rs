@@ -1,6 +1,6 @@
 //! Jobs that were submitted with Slurm's commands: what their nodes and those commands agree on.
 
-use super::{ArraySpec, JobSpec};
+use super::{ArraySpec, JobSpec, TaskSpec};
 use crate::ids::RunId;
 
 /// What a task of `sbatch` or `srun` has beyond its command. Such a task gets Slurm's variables,
@@ -13,6 +13,8 @@ pub struct SlurmJob {
     pub exported: Vec<String>,
     /// Whether the numbers after that of its run are the ids of its elements. The node that takes it sets this.
     pub numbers_elements: bool,
+    /// Whether it has `--exclusive`. Each attempt then also gets the idle GPUs of its node.
+    pub exclusive: bool,
 }
 
 /// The name of the secret with the exported variables, each as `NAME=VALUE` with a NUL after it.
@@ -73,7 +75,23 @@ impl ElementNumbers {
     }
 }
 
+impl TaskSpec {
+    /// Whether its attempts get the idle GPUs of their nodes, in addition to those that it requests.
+    pub fn takes_idle_gpus(&self) -> bool {
+        self.process.slurm.as_ref().is_some_and(|job| job.exclusive)
+    }
+}
+
 impl JobSpec {
+    /// Limits each task to the GPUs that it requests.
+    pub fn forgo_idle_gpus(&mut self) {
+        for task in self.tasks.iter_mut().filter(|task| task.takes_idle_gpus()) {
+            if let Some(slurm) = &mut task.process.slurm {
+                slurm.exclusive = false;
+            }
+        }
+    }
+
     /// Lets an array of `sbatch` have [`ElementNumbers`]; returns whether it is one.
     pub fn number_elements(&mut self) -> bool {
         let [task] = &mut self.tasks[..] else { return false };

@@ -470,6 +470,7 @@ mod tests {
                 script: b"#!/bin/sh".into(),
                 exported: vec!["A".into()],
                 numbers_elements: true,
+                exclusive: true,
             }),
             stdin: Some([3; 32]),
             merge_output: true,

@@ -32,9 +32,14 @@ impl From<&ProcessOptions> for job::Process {
             append: process.output.append,
             terminal: process.terminal,
             port: process.port,
-            slurm: process.slurm.clone().map(|SlurmJob { script, exported, numbers_elements }| {
-                job::Slurm { script, exported, numbers_elements }
-            }),
+            slurm: process.slurm.clone().map(
+                |SlurmJob { script, exported, numbers_elements, exclusive }| job::Slurm {
+                    script,
+                    exported,
+                    numbers_elements,
+                    exclusive,
+                },
+            ),
         }
     }
 }
@@ -71,9 +76,14 @@ impl TryFrom<job::Process> for ProcessOptions {
                 stderr: process.error,
                 append: process.append,
             },
-            slurm: process.slurm.map(|job::Slurm { script, exported, numbers_elements }| {
-                SlurmJob { script, exported, numbers_elements }
-            }),
+            slurm: process.slurm.map(
+                |job::Slurm { script, exported, numbers_elements, exclusive }| SlurmJob {
+                    script,
+                    exported,
+                    numbers_elements,
+                    exclusive,
+                },
+            ),
         })
     }
 }

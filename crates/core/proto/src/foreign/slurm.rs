@@ -2,7 +2,7 @@
 
 use model::job::slurm::ENVIRONMENT;
 
-use crate::job::{Slurm, Task};
+use crate::job::{Slurm, Task, Variable};
 use crate::session::TaskToken;
 
 impl Task {
@@ -40,6 +40,22 @@ impl Task {
             (process.output, process.error, process.slurm, process.terminal) = Default::default();
         }
         self.secrets.retain(|secret| secret.name != ENVIRONMENT);
+    }
+
+    /// Tells an exclusive job how many GPUs it has received on each of its nodes.
+    pub fn tell_gpu_counts(&mut self, counts: &[u64]) {
+        if let Some(first @ 1..) = counts.first().copied() {
+            self.set_variable("SLURM_GPUS_ON_NODE", first.to_string());
+        }
+        if counts.iter().any(|count| *count != counts[0]) {
+            let list: Vec<String> = counts.iter().map(u64::to_string).collect();
+            self.set_variable("SLURM_GPUS_BY_NODE", list.join(","));
+        }
+    }
+
+    fn set_variable(&mut self, name: &str, value: String) {
+        self.env.retain(|variable| variable.name != name);
+        self.env.push(Variable { name: name.to_owned(), value });
     }
 
     fn slurm(&self) -> Option<&Slurm> {

@@ -45,6 +45,7 @@ impl Place {
         }
 
         place::assign(state, context, self.node, epoch, &pick, self.borrowed);
+        crate::idle_gpus::grant(state, context, run, task, std::iter::once(ordinal));
         state.waiting -= 1;
         state.update_queue(run, task);
         for (seq, loan) in self.lent {

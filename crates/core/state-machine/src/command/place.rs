@@ -12,6 +12,7 @@ use crate::answer::{Answer, Refusal};
 use crate::context::Context;
 use crate::event::{Event, PickRefusal};
 use crate::fit::{Demand, NodeLimits, Room};
+use crate::idle_gpus;
 use crate::node::{Assigned, Condition, Loan, Node, Reboot};
 use crate::queue::QueuedTask;
 use crate::run::{ActiveAttempt, Run, TaskRun};
@@ -43,6 +44,8 @@ pub(crate) fn apply(
             Ok(CheckedPick { count, loans, .. }) => {
                 assign(state, context, node, place.epoch, pick, loans.first().copied());
                 record_placed(state, RunId(pick.run), pick.task, count);
+                let ordinals = proto::element_ranges(&pick.ordinals).flatten();
+                idle_gpus::grant(state, context, RunId(pick.run), pick.task, ordinals);
                 placed += count;
             }
             Err(reason) => context.events.push(refused(pick, reason)),
@@ -79,6 +82,7 @@ pub(super) fn without_plan(
     {
         assign(state, context, node, epoch, &pick, None);
         record_placed(state, run, task, 1);
+        idle_gpus::grant(state, context, run, task, std::iter::once(ordinal));
     }
 }
 
@@ -148,6 +152,7 @@ pub(crate) fn gang(
     }
     let count = gang.nodes.iter().map(|node| u64::from(node.members)).sum();
     record_placed(state, run, gang.task, count);
+    idle_gpus::grant(state, context, run, gang.task, 0..count as u32);
     Ok(Answer::Placed { count })
 }
 

@@ -104,7 +104,11 @@ fn started(
                 state.sharing.open_account(owner, context.now_ms);
             }
             let wants = spec.resources_at(live.raised_memory_bytes);
-            state.sharing.holdings.start(owner, dominant(wants, &spec.counted));
+            let counted = state
+                .nodes
+                .get(&node)
+                .map_or(&spec.counted, |node| node.counted_of(live.seq, spec));
+            state.sharing.holdings.start(owner, dominant(wants, counted));
         }
         live.started_us = started_us.max(1);
     }

@@ -1,6 +1,8 @@
 //! Releases the resources of an ended attempt, and records its usage and its run time.
 
-use model::{Amounts, Element, Ending, JobSpec, Occupancy, Outcome, StopCause, TaskSpec, level};
+use model::{
+    Amounts, Element, Ending, JobSpec, Occupancy, Outcome, StopCause, TaskSpec, gpus, level,
+};
 
 use crate::context::Context;
 use crate::node::Node;
@@ -13,6 +15,7 @@ use crate::state::State;
 pub(super) fn occupancy(
     state: &State,
     context: &Context,
+    spec: &TaskSpec,
     live: &ActiveAttempt,
     outcome: &Outcome,
 ) -> Occupancy {
@@ -29,11 +32,13 @@ pub(super) fn occupancy(
     let node = state.node(live.node).filter(|node| !node.borrowers.is_empty());
     let loans = node.into_iter().flat_map(|node| node.loans_of(live.seq));
     let outcome_has_limit = outcome.usage.memory_limit_bytes == live.raised_memory_bytes;
+    let gpu_milli = state.counted_of(live, spec).get(gpus::NAME);
     Occupancy {
         is_since_placement: live.has_room_since_placement,
         until_ms: if ends_now { until_ms } else { 0 },
         shared_cpu_ms: loans.map(|loan| loan.cpu_ms(until_ms)).fold(0, u64::saturating_add),
         raised_memory_bytes: if outcome_has_limit { 0 } else { live.raised_memory_bytes },
+        extra_gpu_milli: gpu_milli.saturating_sub(spec.counted.get(gpus::NAME)),
     }
 }
 
@@ -51,7 +56,8 @@ pub(super) fn release(
     state.locks.release(&spec.locks);
 
     let mut resources = spec.resources_at(live.raised_memory_bytes);
-    let usage_rate = dominant(resources, &spec.counted);
+    let held = state.counted_of(live, spec).clone();
+    let usage_rate = dominant(resources, &held);
     if let Some(node) = state.node_mut(live.node) {
         resources.cpu_milli = remove_from(node, live.seq, context).unwrap_or(resources.cpu_milli);
         if !outcome.is_checkpointed() {
@@ -69,7 +75,7 @@ pub(super) fn release(
     }
 
     let counted = if is_start_reported { usage_rate } else { Dominant::default() };
-    let amounts = Amounts { resources, counted: spec.counted.clone() };
+    let amounts = Amounts { resources, counted: held };
     state.sharing.holdings.release(&job.owner, generation, &amounts, counted);
 }
 

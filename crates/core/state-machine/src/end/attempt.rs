@@ -102,7 +102,7 @@ pub(super) fn end(
 
     // Release the attempt's resources, and record its usage.
     let generation = run.generation();
-    let occupancy = occupancy(state, context, &live, &outcome);
+    let occupancy = occupancy(state, context, spec, &live, &outcome);
     release(state, context, &job, generation, spec, &live, &outcome);
     note_run_time(state, context, &job, element, &live, checkpointed_ms, &outcome);
 

@@ -230,6 +230,7 @@ impl Run {
         let spec = &self.spec.tasks[task as usize];
         let is_plain = !spec.graph.children
             && !spec.preemptible
+            && !spec.takes_idle_gpus()
             && spec.gang.is_none()
             && spec.each_node.is_none();
         is_plain && self.spec.graph.parent.is_none()

@@ -235,6 +235,12 @@ impl Holdings {
         holding.amounts.add(amounts);
     }
 
+    /// Adds what a placed element has received beyond its request.
+    pub(crate) fn add_counted(&mut self, owner: &str, more: &model::Counted) {
+        let Some(holding) = self.by_owner.get_mut(owner) else { return };
+        holding.amounts.counted.add(more);
+    }
+
     /// Updates the CPUs that count against the owner's quota. One element held `before` and now
     /// holds `now`, in thousandths of CPUs. Neither value includes CPUs borrowed from a parent.
     pub(crate) fn change_cpus(&mut self, owner: &str, before: u64, now: u64) {

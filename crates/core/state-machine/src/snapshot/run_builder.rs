@@ -148,7 +148,7 @@ impl RunBuilder {
                 task,
                 ordinal,
                 wants: spec.resources_at(live.raised_memory_bytes),
-                counted: spec.counted.clone(),
+                counted: crate::idle_gpus::counted_with(spec, gpus),
                 gpus,
                 prefetched,
                 loan: (loan.lender > 0 && !prefetched).then_some(loan),

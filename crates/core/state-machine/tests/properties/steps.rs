@@ -177,7 +177,10 @@ pub(crate) fn register(node: u8, supervisor: u8, cpus: u8) -> Kind {
         capacity: Some(proto::job::Resources {
             cpu_milli: u64::from(cpus) * 1000,
             memory_bytes: 0,
-            counted: vec![proto::job::Counted { name: "license".into(), amount: 1 }],
+            counted: vec![
+                proto::job::Counted { name: "license".into(), amount: 1 },
+                proto::job::Counted { name: model::gpus::NAME.into(), amount: 2_000 },
+            ],
         }),
         // Only the second node has this label.
         labels: (node == 1)
@@ -295,6 +298,8 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
     if upper & 16 > 0 {
         task.counted = [("license".to_owned(), 1)].into_iter().collect();
         task.nodes.constraints = vec![Constraint::parse("disk=ssd").unwrap()];
+        task.process.slurm =
+            Some(model::job::slurm::SlurmJob { exclusive: true, ..Default::default() });
     }
     if upper & 32 > 0 {
         task.checkpoint =

@@ -43,7 +43,7 @@ pub(crate) struct JobFlags {
     /// The number of nodes; of MIN-MAX, the minimum
     #[arg(short = 'N', long, value_name = "N", value_parser = nodes)]
     pub(crate) nodes: Option<u32>,
-    /// Reserve all CPUs of each node; with `=user` or `=mcs`, and in a step, it has no effect
+    /// Reserve all CPUs and the idle GPUs of each node; with `=user` or `=mcs`, and in a step, it has no effect
     #[arg(long, value_name = "WHO", num_args = 0..=1, require_equals = true, default_missing_value = "all", value_parser = ["all", "user", "mcs"])]
     exclusive: Option<String>,
     /// Reserve at least this many CPUs on each node

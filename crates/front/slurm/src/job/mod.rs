@@ -180,7 +180,12 @@ fn task(
             value: environment.into(),
         });
     }
-    task.process.slurm = Some(SlurmJob { script: work.script, exported, numbers_elements: false });
+    task.process.slurm = Some(SlurmJob {
+        script: work.script,
+        exported,
+        numbers_elements: false,
+        exclusive: flags.is_exclusive(),
+    });
     Ok(task)
 }
 

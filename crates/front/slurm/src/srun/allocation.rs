@@ -63,6 +63,12 @@ impl Allocation {
         self.variables.get(name)?.parse().ok()
     }
 
+    /// The number of GPUs on the node at this position. Only those of an exclusive job can differ.
+    pub(super) fn gpus_on(&self, node: usize) -> u32 {
+        let listed = self.variables.get("GPUS_BY_NODE").and_then(|all| all.split(',').nth(node));
+        listed.and_then(|count| count.parse().ok()).or(self.number("GPUS_ON_NODE")).unwrap_or(0)
+    }
+
     /// The nodes that a step may use, and whether they were named.
     fn candidates(&self, flags: &JobFlags, relative: usize) -> Result<(Vec<usize>, bool), String> {
         let position = |name: &String| {
@@ -190,7 +196,7 @@ impl Allocation {
             None if step.tasks.len() > step.candidates.len() => {
                 Err("Requested node configuration is not available".to_owned())
             }
-            None if step.gpus[0] > self.number("GPUS_ON_NODE").unwrap_or(0) => {
+            None if step.candidates.iter().any(|node| step.gpus[0] > self.gpus_on(*node)) => {
                 Err("More GPUs requested than the job has".to_owned())
             }
             None => Err("More processors requested than permitted".to_owned()),
@@ -200,14 +206,14 @@ impl Allocation {
     /// The first nodes that have room beside other steps, one for each entry of the step's `tasks`.
     pub(super) fn place(&self, step: &Step, taken: &[Share]) -> Option<Vec<Share>> {
         let cpus = self.number("CPUS_ON_NODE").unwrap_or(1_u32);
-        let gpus = self.number("GPUS_ON_NODE").unwrap_or(0);
         let mut candidates = step.candidates.iter();
         let share = |(tasks, needed): (&u32, &u32)| {
             let wanted = tasks.checked_mul(step.cpus_per_task)?;
             candidates.find_map(|node| {
                 let others = || taken.iter().filter(|(own, ..)| own == node);
                 let is_free = |gpu: &u32| others().all(|(.., own)| !own.contains(gpu));
-                let own: Vec<u32> = (0..gpus).filter(is_free).take(*needed as usize).collect();
+                let own: Vec<u32> =
+                    (0..self.gpus_on(*node)).filter(is_free).take(*needed as usize).collect();
                 let has_cpus =
                     wanted <= cpus.saturating_sub(others().map(|(_, cpus, _)| cpus).sum());
                 (has_cpus && own.len() == *needed as usize).then_some((*node, wanted, own))
@@ -228,6 +234,13 @@ mod tests {
             "JOB_NODELIST=10.0.0.1,10.0.0.2 CPUS_ON_NODE=4 NTASKS=4 CPUS_PER_TASK=2 GPUS_ON_NODE=2";
         let job = Allocation::new(&text.replace(' ', &SEPARATOR.to_string()), Some("a,b"));
         Ok(job.place(&job.step(&parse("srun", &words(line)).unwrap(), 0)?, taken))
+    }
+
+    #[test]
+    fn a_step_finds_the_node_that_has_gpus() {
+        let job = Allocation::new(&format!("JOB_NODELIST=a,b{SEPARATOR}GPUS_BY_NODE=0,2"), None);
+        let step = job.step(&parse("srun", &words("-n1 --gpus 2")).unwrap(), 0).unwrap();
+        assert_eq!(job.place(&step, &[]), Some(vec![(1, 1, vec![0, 1])]));
     }
 
     #[test]

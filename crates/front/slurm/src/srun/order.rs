@@ -48,13 +48,17 @@ pub(super) fn all(
     let ranks = ranks(&step.tasks, flags.job.distribution.as_deref() == Some("cyclic"));
     for (((node, _, gpus), ranks), node_rank) in shares.iter().zip(ranks).zip(0..) {
         let mut order = Order { gpus: gpus.clone(), ..shared.clone() };
-        let gpus = if gpus.is_empty() {
-            (0..job.number("GPUS_ON_NODE").unwrap_or(0)).collect()
-        } else {
-            gpus.clone()
-        };
+        let gpus = if gpus.is_empty() { (0..job.gpus_on(*node)).collect() } else { gpus.clone() };
         let rank_list = Vec::from_iter(ranks.iter().map(u32::to_string)).join(",");
         order.env.push(format!("SLURM_GTIDS={rank_list}").into());
+        if job.variables.contains_key("GPUS_BY_NODE") {
+            order.env.push(format!("SLURM_GPUS_ON_NODE={}", job.gpus_on(*node)).into());
+            if gpus.is_empty() {
+                // The variables of the script name the GPUs of another node.
+                let none = task_variables::gpus::Gpus::none().into_iter();
+                order.env.extend(none.map(|(name, value)| format!("{name}={value}").into_bytes()));
+            }
+        }
 
         for (local, rank) in ranks.into_iter().enumerate() {
             let values = Placeholders {

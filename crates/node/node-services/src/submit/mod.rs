@@ -169,6 +169,11 @@ impl Submissions<'_> {
         origin: Origin<'_>,
     ) -> Result<Submitted, Refused> {
         let begun_us = self.is_traced.then(system::now_us);
+        // Until the upgrade is complete, such a job runs as it did before instead of being refused.
+        if self.state.applied_view().state.level() < level::EXCLUSIVE_GPUS {
+            spec.forgo_idle_gpus();
+        }
+
         let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
         let check = || (spec.faults(), spec.level(), proto::encode_job(&spec));
         let (mut faults, level, mut job) =

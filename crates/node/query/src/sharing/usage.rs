@@ -60,6 +60,8 @@ pub(super) struct Reserved<'a> {
     memory_limit_bytes: u64,
     /// What another attempt counts already, in thousandths of CPUs times milliseconds.
     shared_cpu_ms: u64,
+    /// Its GPUs, in thousandths.
+    gpu_milli: u64,
     /// How it has ended, if it has.
     outcome: Option<&'a Outcome>,
 }
@@ -67,8 +69,10 @@ pub(super) struct Reserved<'a> {
 impl<'a> Reserved<'a> {
     pub(super) fn of_ended(job: &'a JobSpec, attempt: &'a AttemptFact) -> Option<Reserved<'a>> {
         let AttemptFact { outcome, occupancy, .. } = attempt;
+        let spec = &job.tasks[attempt.task as usize];
         Some(Reserved {
-            spec: &job.tasks[attempt.task as usize],
+            spec,
+            gpu_milli: spec.counted.get(gpus::NAME).saturating_add(occupancy.extra_gpu_milli),
             time: occupancy.time_us(attempt.placed_ms, outcome)?,
             memory_limit_bytes: outcome.usage.memory_limit_bytes.max(occupancy.raised_memory_bytes),
             shared_cpu_ms: occupancy.shared_cpu_ms,
@@ -88,6 +92,7 @@ impl<'a> Reserved<'a> {
             time: from_us..now_ms.saturating_mul(1000),
             memory_limit_bytes: live.raised_memory_bytes,
             shared_cpu_ms: at.loan.map_or(0, |loan| loan.cpu_ms(now_ms)),
+            gpu_milli: at.counted.get(gpus::NAME),
             outcome: None,
         })
     }
@@ -101,7 +106,7 @@ impl<'a> Reserved<'a> {
             time_us: self.time.start..end_us,
             held_us: end_us - self.time.start,
             resources: self.spec.resources_at(self.memory_limit_bytes),
-            gpu_milli: self.spec.counted.get(gpus::NAME),
+            gpu_milli: self.gpu_milli,
             shared_cpu_ms: self.shared_cpu_ms,
             cpu_us: self.outcome.map_or(0, |end| end.cpu_us),
             memory_peak_bytes: self.outcome.map_or(0, peak_bytes) as f64,
@@ -283,6 +288,7 @@ mod tests {
             time: 0..4 * HOUR_US,
             memory_limit_bytes: 0,
             shared_cpu_ms: 0,
+            gpu_milli: spec.counted.get(gpus::NAME),
             outcome: Some(&outcome),
         };
         add(&mut row, &(2 * HOUR_US..9 * HOUR_US), &attempt.to_sum());

@@ -38,6 +38,7 @@ pub(super) fn among<'a>(
         *count += 1;
         // CPUs that are lent count for the parent.
         sum.resources.add(at.own());
+        sum.counted.add(&at.counted);
     }
 
     let size = |of: &Amounts| match lack {
@@ -46,9 +47,8 @@ pub(super) fn among<'a>(
         Lack::Counted(name) => (of.counted.get(name), 0),
     };
     let mut holders: Vec<Holder> = Vec::new();
-    for ((id, task), (elements, mut reserved)) in by_task {
+    for ((id, _), (elements, reserved)) in by_task {
         let Some(run) = state.run(id) else { continue };
-        reserved.counted = run.spec.tasks[task as usize].counted.times(elements);
         if matches!(lack, Lack::Counted(_)) && size(&reserved).0 == 0 {
             continue;
         }

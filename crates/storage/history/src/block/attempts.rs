@@ -400,6 +400,7 @@ mod tests {
                 until_ms: 4_000,
                 shared_cpu_ms: 0,
                 raised_memory_bytes: 7,
+                extra_gpu_milli: 2_000,
             },
             because: None,
             state: Some(TaskState::Failed),

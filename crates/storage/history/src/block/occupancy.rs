@@ -13,9 +13,14 @@ pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
     let mut column = Encoder::default();
     if rows.iter().any(|row| row.occupancy != Occupancy::default()) {
         for row in rows {
-            let Occupancy { is_since_placement, until_ms, shared_cpu_ms, raised_memory_bytes } =
-                row.occupancy;
-            let values = [until_ms, shared_cpu_ms, raised_memory_bytes];
+            let Occupancy {
+                is_since_placement,
+                until_ms,
+                shared_cpu_ms,
+                raised_memory_bytes,
+                extra_gpu_milli,
+            } = row.occupancy;
+            let values = [until_ms, shared_cpu_ms, raised_memory_bytes, extra_gpu_milli];
             let set = || (0..values.len()).filter(|at| values[*at] > 0);
             column.number(set().map(|at| 2 << at).sum::<u64>() | u64::from(is_since_placement));
             set().for_each(|at| column.number(values[at]));
@@ -37,6 +42,7 @@ pub(super) fn read(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<
             until_ms: value(0)?,
             shared_cpu_ms: value(1)?,
             raised_memory_bytes: value(2)?,
+            extra_gpu_milli: value(3)?,
         };
     }
     column.is_empty().then_some(())

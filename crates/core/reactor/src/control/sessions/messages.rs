@@ -143,6 +143,9 @@ fn assignment(
         narrowing: run.spec.narrowing.get().map(Into::into),
         ..for_node.token_scope()
     });
+    if spec.takes_idle_gpus() {
+        for_node.tell_gpu_counts(&gpu_counts(state, run, task, ordinal));
+    }
     gang::prepare(state, run, attempt, &mut for_node);
 
     Assignment {
@@ -157,6 +160,19 @@ fn assignment(
         stdin: None,
         gpus: assigned.map_or(0, |assigned| assigned.gpus.0),
         token,
+    }
+}
+
+/// The number of GPUs that an element holds, or that each member of its gang holds.
+fn gpu_counts(state: &State, run: &Run, task: TaskPosition, ordinal: u32) -> Vec<u64> {
+    let spec = &run.spec.tasks[task as usize];
+    let count = |ordinal: u32| {
+        let Some(live) = run.tasks[task as usize].live.get(&ordinal) else { return 0 };
+        state.counted_of(live, spec).get(model::gpus::NAME) / model::gpus::WHOLE
+    };
+    match spec.gang {
+        Some(gang) => (0..gang.size).map(count).collect(),
+        None => vec![count(ordinal)],
     }
 }
 

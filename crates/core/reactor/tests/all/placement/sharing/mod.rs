@@ -7,6 +7,7 @@ mod backfill;
 mod checkpoints;
 mod children;
 mod each_node;
+mod exclusive;
 mod failing_nodes;
 mod fair_share;
 mod gangs;
