@@ -9,5 +9,6 @@ pub mod durable;
 pub mod limits;
 pub mod private_file;
 pub mod process;
+pub mod tmpdir;
 
 pub use clock::{CLOCK_MS_MIN, is_clock_synchronized, now_ms, now_s, now_us};

@@ -9,7 +9,7 @@
 //! | the supervisor, or a driver | [`defaults`]; [`NODE_ID`], [`OF_ATTEMPT`] and its files | defaults lose |
 //! | the process of a job of `sbatch` | those of [`slurm`] | win |
 //!
-//! Nothing is inherited, and `TMPDIR` is not set. This crate takes plain values, so that the reactors need not know
+//! Nothing is inherited, and only batch jobs have `TMPDIR`. This crate takes plain values, so that the reactors need not know
 //! the programs that read its variables. It must never read an environment itself.
 
 pub mod gang;

@@ -11,6 +11,13 @@ pub const ALLOCATION: &str = "WINDLASS_ALLOCATION";
 pub const SEPARATOR: char = '\x1f';
 /// The path of the file in which the steps of an attempt note what they use.
 pub const STEPS: &str = "WINDLASS_STEPS";
+/// The variables that name the GPUs of an attempt, each with the name of a copy. Steps get their GPUs
+/// from the copy, because a script may change the original.
+pub const GPU_COPIES: [(&str, &str); 3] = [
+    (crate::gpus::IDS, "WINDLASS_ALLOCATION_GPU"),
+    ("CUDA_VISIBLE_DEVICES", "WINDLASS_ALLOCATION_CUDA"),
+    ("ROCR_VISIBLE_DEVICES", "WINDLASS_ALLOCATION_ROCR"),
+];
 
 /// The soft limits of the shell that has submitted a job. The job does not see it.
 pub const LIMITS: &str = "SLURM_RLIMITS";

@@ -9,17 +9,19 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
 
 use client::failure::Failure;
-use model::job::slurm::STEP_PARENT;
+use model::job::slurm::{STEP_PARENT, TMPDIR_ID};
 use proto::frame::{self, Decoder};
 use proto::step::from_step::Kind;
 use proto::step::{FromStep, Order, Task, ToStep, to_step};
 use rustix::process::{Pid, Signal, kill_process_group};
+use system::tmpdir;
+use task_variables::slurm::GPU_COPIES;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::command::failed;
@@ -30,8 +32,6 @@ pub(crate) const STEP: &str = "__step";
 pub(crate) const TERMINAL_STEP: &str = "__terminal_step";
 /// What Slurm reports for a task that cannot be executed, unless it lacks the permission.
 const NOT_EXECUTED: u32 = 2;
-/// The variables that name the GPUs of an attempt.
-const GPU_VARIABLES: [&str; 3] = ["WINDLASS_GPU", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"];
 
 /// The tasks that have not been reaped. Each leads a process group.
 static RUNNING: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());
@@ -110,7 +110,10 @@ pub(crate) fn execute_at_terminal() -> Result<u8, Failure> {
 /// Replaces this process with the first task, which so has its terminal. Returns only if that fails.
 pub(crate) fn become_first_task(order: &Order) -> Failure {
     let Some(task) = order.tasks.first() else { return Failure::new("the step has no task") };
-    let mut command = command(order, task);
+    let mut command = match command(order, task) {
+        Ok(command) => command,
+        Err(error) => return failed("start the task")(error),
+    };
     let error = command.exec();
     failed(&format!("execute `{}`", command.get_program().display()))(error)
 }
@@ -167,18 +170,19 @@ fn spawn(order: &Order, task: &Task) -> io::Result<Child> {
             File::options().create(true).append(true).open(path).map(Stdio::from)
         }
     };
-    let mut command = command(order, task);
+    let mut command = command(order, task)?;
     command.process_group(0).stdout(stream(&task.output)?).stderr(stream(&task.error)?);
     command.stdin(if order.has_stdin { Stdio::piped() } else { Stdio::null() }).spawn()
 }
 
 /// The command of a task, with the streams of this process.
-fn command(order: &Order, task: &Task) -> Command {
+fn command(order: &Order, task: &Task) -> io::Result<Command> {
     let mut words = order.words.iter().map(|word| OsStr::from_bytes(word));
     let cwd = Path::new(OsStr::from_bytes(&order.cwd));
     let program = words.next().unwrap_or_default();
     // Slurm looks for a program in the directory too, after PATH.
-    let is_in_path = || std::env::split_paths(&path(order)).any(|dir| dir.join(program).is_file());
+    let is_in_path =
+        || std::env::split_paths(variable(order, "PATH")).any(|dir| dir.join(program).is_file());
     let is_here =
         !program.as_bytes().contains(&b'/') && cwd.join(program).is_file() && !is_in_path();
     let mut command =
@@ -192,16 +196,45 @@ fn command(order: &Order, task: &Task) -> Command {
         }
     }
     command.envs(std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"WINDLASS_")));
+    if let Some(dir) = make_tmpdir(Path::new(variable(order, "TMPDIR")), cwd)? {
+        command.env("TMPDIR", dir);
+    }
+    command.env("HOSTNAME", OsStr::from_bytes(rustix::system::uname().nodename().to_bytes()));
 
     let gpus = if task.gpus.is_empty() { &order.gpus } else { &task.gpus };
     set_visible_gpus(&mut command, gpus);
-    command
+    Ok(command)
+}
+
+/// Makes the step's `TMPDIR` on this node. Returns the job's private one if it has to take its place.
+fn make_tmpdir(wanted: &Path, cwd: &Path) -> io::Result<Option<PathBuf>> {
+    let make_wanted =
+        || !wanted.as_os_str().is_empty() && tmpdir::make_named(&cwd.join(wanted)).is_ok();
+    if !tmpdir::is_private(wanted) && make_wanted() {
+        return Ok(None);
+    }
+
+    // Under an older leader, only the first node of the job has the id.
+    let Some(id) = std::env::var(TMPDIR_ID).ok().and_then(|id| id.parse().ok()) else {
+        make_wanted();
+        return Ok(None);
+    };
+    let private = tmpdir::make_private(id)?;
+    if wanted.starts_with(&private) && make_wanted() {
+        return Ok(None);
+    }
+    Ok(Some(private))
 }
 
 /// Narrows the job's GPU variables to the GPUs at these positions; an empty list keeps all.
 fn set_visible_gpus(command: &mut Command, gpus: &[u32]) {
-    for name in GPU_VARIABLES {
-        let Ok(all) = std::env::var(name) else { continue };
+    for (name, copy) in GPU_COPIES {
+        // On the other nodes of the job no script has run, and there is no copy yet.
+        let Ok(all) = std::env::var(copy).or_else(|_| std::env::var(name)) else { continue };
+        if std::env::var_os(task_variables::gpus::IDS).is_some() {
+            command.env(copy, &all);
+        }
+
         // With AMD, CUDA's variable counts within what that of ROCr has left.
         let is_relative = name == "CUDA_VISIBLE_DEVICES"
             && std::env::var(task_variables::gpus::VENDOR)
@@ -222,15 +255,11 @@ fn set_visible_gpus(command: &mut Command, gpus: &[u32]) {
     }
 }
 
-fn path(order: &Order) -> &OsStr {
-    OsStr::from_bytes(
-        order
-            .env
-            .iter()
-            .rev()
-            .find_map(|variable| variable.strip_prefix(b"PATH="))
-            .unwrap_or_default(),
-    )
+/// The value of a variable of the step; empty if it has none.
+fn variable<'a>(order: &'a Order, name: &str) -> &'a OsStr {
+    let prefix = format!("{name}=");
+    let found = order.env.iter().rev().find_map(|one| one.strip_prefix(prefix.as_bytes()));
+    OsStr::from_bytes(found.unwrap_or_default())
 }
 
 /// Passes on the output of a task, and then its end. What it leaves behind is killed, as in Slurm.

@@ -40,6 +40,7 @@ mod stdin_files;
 mod termination;
 mod thread_loop;
 mod threads;
+mod tmpdir;
 
 pub use startup::attempts_max;
 

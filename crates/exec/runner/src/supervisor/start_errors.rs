@@ -116,6 +116,7 @@ mod tests {
             port: None,
             hostfile: None,
             script_dir: None,
+            tmpdir: None,
             prologue: None,
             template,
             settings: Default::default(),

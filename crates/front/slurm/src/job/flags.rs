@@ -186,7 +186,16 @@ impl JobFlags {
     /// The limits of this process that are passed on.
     pub(crate) fn limits(&self) -> String {
         let wanted = self.propagate.as_deref().unwrap_or("ALL");
-        system::limits::own(|name| wanted.split(',').any(|one| one == name || one == "ALL"))
+        let is_wanted = |name: &str| wanted.split(',').any(|one| one == name || one == "ALL");
+
+        // Jobs leave these out to get all that the node allows, as InfiniBand needs.
+        let mut limits = system::limits::own(is_wanted);
+        for name in ["MEMLOCK", "NOFILE"] {
+            if !is_wanted(name) {
+                limits.extend([" ", name, "=unlimited"]);
+            }
+        }
+        limits
     }
 }
 

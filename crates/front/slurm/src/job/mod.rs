@@ -173,6 +173,9 @@ fn task(
     task.process.umask = Some(umask.bits()).filter(|umask| *umask != 0o022);
 
     let (exported, environment) = exported(flags, &mut task)?;
+    if work.origin == "sbatch" && !exported.iter().any(|name| name == "ENVIRONMENT") {
+        task.env.push(("ENVIRONMENT".to_owned(), "BATCH".to_owned()));
+    }
     if !exported.is_empty() {
         task.secrets.push(Secret {
             name: ENVIRONMENT.to_owned(),

@@ -165,7 +165,7 @@ fn a_script_is_a_file_with_the_limits_of_its_shell_that_finds_srun_after_a_login
         site.out(
             "ulimit -S -n 999; sbatch -QW -o out --propagate=NONE --wrap 'ulimit -n'; cat out"
         ),
-        "1024\n"
+        site.out("ulimit -Hn")
     );
 }
 
@@ -201,4 +201,20 @@ fn a_job_can_wait_for_the_start_of_another() {
     assert_eq!(site.out("squeue -h -j 2 -o %r; scontrol release 1"), "Dependency\n");
     site.until("sacct -nP -o state", "RUNNING\nCOMPLETED\n");
     site.out("sbatch -QW -d after:1 --wrap true");
+}
+
+#[test]
+fn each_job_has_a_tmpdir_of_its_own_that_is_removed_only_if_empty() {
+    let site = Site::new();
+    let script = "echo $TMPDIR; echo kept > ${TMPDIR:?}/file\n\
+        sbatch -W -Q -a 1-2 -o inner-%a.out --wrap 'echo $TMPDIR; ls -A $TMPDIR'; cat inner-?.out";
+    let output = site.batch("", script);
+
+    let dirs: std::collections::BTreeSet<&str> = output.lines().collect();
+    assert!(dirs.len() == 3 && dirs.iter().all(|dir| dir.contains("/windlass-job-")), "{output}");
+    for empty in output.lines().skip(1) {
+        site.until(&format!("test -e {empty} || echo gone"), "gone\n");
+    }
+    let used = output.lines().next().unwrap();
+    assert_eq!(site.out(&format!("cat {used}/file; rm {used}/file; rmdir {used}")), "kept\n");
 }

@@ -25,12 +25,24 @@ fn cases() -> Vec<PathBuf> {
     all.filter(|path| path.extension().unwrap() == "sh").collect()
 }
 
+/// A regular expression for the variables in the row of the reference that has this title.
+fn variables_in_row(title: &str) -> String {
+    let start = format!("| {title} | ");
+    let row = REFERENCE.lines().find_map(|line| line.strip_prefix(&start)).unwrap();
+    let names: Vec<_> = row.split('`').skip(1).step_by(2).collect();
+    names.join("|").replace('…', "[A-Z_]*")
+}
+
 /// A shell that runs the cases in `dir`.
 fn shell(dir: &Path) -> Command {
-    let line = REFERENCE.lines().find_map(|line| line.strip_prefix("| never | ")).unwrap();
-    let unset: Vec<_> = line.split('`').skip(1).step_by(2).collect();
+    let unset = format!(
+        "SLURM_({})|{}|{}",
+        variables_in_row("never"),
+        variables_in_row("only by Slurm"),
+        variables_in_row("only by Windlass")
+    );
     let mut shell = testkit::command("/bin/bash".as_ref(), dir);
-    shell.env("UNSET", unset.join("|").replace('…', ".*")).args(["-c", EACH, HERE]).args(cases());
+    shell.env("UNSET", unset).args(["-c", EACH, HERE]).args(cases());
     shell
 }
 

@@ -10,12 +10,18 @@ until_empty() { while squeue -h | grep -q .; do sleep 0.1; done; }
 plain() { sed -E "s|$PWD|DIR|g; s/[0-9-]{10}T[0-9:]{8}/TIME/g; s/(JOB |job |JobId=|^ *)${id:-none}([^0-9]|$)/\1ID\2/"; }
 # Runs standard input as a batch script with these flags, and prints its output and exit code.
 batch() { { echo '#!/bin/bash'; cat; } > job.sh; sbatch -W -Q -o job.out "$@" job.sh; echo "exit $?"; plain < job.out; rm job.out; }
-# The variables of Slurm, but for those that the reference names in $UNSET. Some have values of their own on each side.
+# All variables, one on each line, but for Bash's own and those that the reference names in $UNSET.
+environment() { env -0 | tr '\n\0' ' \n' | grep -vE "^(_|SHLVL|$UNSET)=" | sort; }
+# How they differ from those of the submitting shell. Some have values of their own on each side.
 variables() {
-    env | grep -E '^SLURMD?_|^CUDA_VISIBLE' | grep -vE "^SLURM_($UNSET)=" | sed -E "s|$PWD|DIR|; \
-        s/^(SLURM_(JOB_?ID|ARRAY_JOB_ID|TASK_PID|CLUSTER_NAME|JOB_USER|JOB_[UG]ID|SUBMIT_HOST|[A-Z_]*NODELIST|LAUNCH_NODE_IPADDR|SRUN_COMM_HOST)|SLURMD_NODENAME)=.+/\1/" | sort
+    environment | comm -3 - submitted.env | sed 's/^\t/lost: /' | sed -E "s|$PWD|DIR|; \
+        s/^(SLURM_(JOB_?ID|ARRAY_JOB_ID|TASK_PID|CLUSTER_NAME|JOB_USER|JOB_[UG]ID|SUBMIT_HOST|[A-Z_]*NODELIST|LAUNCH_NODE_IPADDR|SRUN_COMM_HOST)|SLURMD_NODENAME|HOSTNAME|TMPDIR)=.+/\1/" | sort
 }
-export -f variables
+export -f environment variables
+
+unset TMPDIR HOSTNAME ENVIRONMENT
+export USER=$(id -un) LOGNAME=$(id -un) SHELL=/bin/bash LANG=C.UTF-8
+environment > submitted.env
 
 umask 022
 ulimit -Sn 900
