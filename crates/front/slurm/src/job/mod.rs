@@ -70,6 +70,10 @@ pub(crate) async fn new(
         if shape::needs_nodes(flags) { partitions::nodes(client).await? } else { Vec::new() };
     let pool_labels = gpu_type::pool_labels(client, flags).await?;
     let shape = shape::new(flags, &cluster, &pool_labels).map_err(Failure::new)?;
+    let (_, unknown) = shape::excluded(flags, &cluster).map_err(Failure::new)?;
+    if let Some(name) = unknown.first() {
+        warn(work.origin, &format!("--exclude: there is no node `{name}`"));
+    }
 
     let name = flags.job_name.clone().unwrap_or_else(|| work.name.clone());
     let recorded = [
@@ -253,13 +257,17 @@ pub(crate) async fn submit(client: &mut Client, job: &JobSpec) -> Result<u64, Fa
     let submit = async |client: &mut Client| client.rpc.submit(request.clone()).await;
     let answer = call(client, "submit the job", submit).await.map_err(with_flags)?.into_inner();
 
-    // A program may read both streams as one, and expect only the job's number.
-    if std::io::stderr().is_terminal() {
-        for warning in &answer.warnings {
-            eprintln!("{}: warning: {}", job.origin, warning.replace(char::is_control, "?"));
-        }
+    for warning in &answer.warnings {
+        warn(&job.origin, warning);
     }
     Ok(answer.run)
+}
+
+/// Warns only at a terminal. A program may read both streams as one, and expect only the job's number.
+pub(crate) fn warn(command: &str, warning: &str) {
+    if std::io::stderr().is_terminal() {
+        eprintln!("{command}: warning: {}", warning.replace(char::is_control, "?"));
+    }
 }
 
 fn by_flags(faults: &[Fault]) -> Failure {

@@ -172,13 +172,8 @@ fn selection(
     constraints.extend(labels("--constraint", flags.constraint.as_deref())?);
 
     let mut names = flags.named_nodes()?;
-    let excluded = hosts::expand(flags.exclude.as_deref().unwrap_or_default())?;
+    let (excluded, _) = excluded(flags, cluster)?;
     let named = names.len() as u32;
-    if let Some(unknown) =
-        excluded.iter().find(|name| cluster.iter().all(|node| node.name != **name))
-    {
-        return Err(format!("--exclude: Invalid node name specified: {unknown}"));
-    }
     if !excluded.is_empty() {
         if names.is_empty() {
             names.extend(cluster.iter().map(|node| node.name.clone()));
@@ -191,6 +186,15 @@ fn selection(
 
     let prefer = labels("--prefer", flags.prefer.as_deref())?;
     Ok((NodeSelection { constraints, prefer, names }, named))
+}
+
+/// The names in `--exclude`: those of the cluster's nodes, and the unknown ones.
+pub(super) fn excluded(
+    flags: &JobFlags,
+    cluster: &[NodeStatus],
+) -> Result<(Vec<String>, Vec<String>), String> {
+    let names = hosts::expand(flags.exclude.as_deref().unwrap_or_default())?;
+    Ok(names.into_iter().partition(|name| cluster.iter().any(|node| node.name == *name)))
 }
 
 fn labels(flag: &str, list: Option<&str>) -> Result<Vec<Constraint>, String> {
@@ -277,6 +281,8 @@ mod tests {
             ("--exclusive --mem=0", "1 8 8G 0"),
             ("--exclusive -N2", "1(x2) 4 0 0"),
             ("--exclusive -x g", "1 4 0 0 a b"),
+            ("-x retired", "1 1 0 0"),
+            ("-x retired,g", "1 1 0 0 a b"),
             ("-w a,b", "1(x2) 1 0 0 a b"),
             ("--gres=gpu:a100:2 --cpus-per-gpu 3 --mem-per-gpu 1G", "1 6 2G 2 gpu=a100"),
             ("-p gpu --gpus-per-task=1 -n2", "2 2 0 2 partition=gpu"),

@@ -56,8 +56,9 @@ pub(crate) struct Flags {
 }
 
 fn array(text: &str) -> Result<Indices, String> {
-    let indices = Indices::parse(text.trim_matches(['[', ']']).trim_end_matches("%0"))
-        .map_err(|invalid| invalid.to_string())?;
+    let text = text.trim_matches(['[', ']']).replacen("]%", "%", 1);
+    let indices =
+        Indices::parse(text.trim_end_matches("%0")).map_err(|invalid| invalid.to_string())?;
     (indices.bounds().last < INDICES_MAX)
         .then_some(indices)
         .ok_or_else(|| "an index must be below 10,000,000".to_owned())
@@ -65,11 +66,16 @@ fn array(text: &str) -> Result<Indices, String> {
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let given: Flags = parse("sbatch", words)?;
-    one_kind_of_memory(&words[..words.len() - given.script.len()])?;
     let (script, directives) = match given.wrap {
         Some(_) => Default::default(),
         None => read(given.script.first().map(Path::new))?,
     };
+    let given_flags = &words[..words.len() - given.script.len()];
+    if mixes_kinds_of_memory(given_flags) || mixes_kinds_of_memory(&directives) {
+        let warning =
+            "--mem, --mem-per-cpu, and --mem-per-gpu are mutually exclusive; the last one counts";
+        job::warn("sbatch", warning);
+    }
     let all = all_words(words, directives, &script)?;
     let (flags, matches) = parse_with_matches::<Flags>("sbatch", &all)?;
 
@@ -149,15 +155,12 @@ fn confirmation(run: u64, cluster: Option<&String>, is_parsable: bool) -> String
     }
 }
 
-/// A flag of the command line replaces another kind in the script, but one place may have only one kind.
-fn one_kind_of_memory(flags: &[OsString]) -> Result<(), Failure> {
+/// A flag of the command line replaces another kind in the script, but one place should have only one kind.
+fn mixes_kinds_of_memory(flags: &[OsString]) -> bool {
     let is_given = |name: &&str| {
         flags.iter().any(|flag| flag.to_string_lossy().split('=').next() == Some(name))
     };
-    match ["--mem", "--mem-per-cpu", "--mem-per-gpu"].into_iter().filter(is_given).count() {
-        0 | 1 => Ok(()),
-        _ => Err(Failure::new("--mem, --mem-per-cpu, and --mem-per-gpu are mutually exclusive")),
-    }
+    ["--mem", "--mem-per-cpu", "--mem-per-gpu"].into_iter().filter(is_given).count() > 1
 }
 
 /// The script and the flags in it. It is read now, since its writer may remove it at once.
@@ -178,7 +181,6 @@ fn read(path: Option<&Path>) -> Result<(Vec<u8>, Vec<OsString>), Failure> {
         return Err(Failure::new("the script is larger than 4 MiB"));
     }
     let directives = script::directives(&script).map_err(Failure::new)?;
-    one_kind_of_memory(&directives)?;
     let (own, _) = parse_with_matches::<Flags>("sbatch", &directives)?;
     let stray = own.script.first().cloned().or(own.wrap.map(|_| "--wrap".into()));
     match stray {
@@ -187,5 +189,18 @@ fn read(path: Option<&Path>) -> Result<(Vec<u8>, Vec<OsString>), Failure> {
             word.display()
         ))),
         None => Ok((script, directives)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_of_an_array_may_follow_its_brackets() {
+        for text in ["[0-3]%2", "[0-3%2]"] {
+            assert_eq!(array(text).unwrap().bounds(), array("0-3%2").unwrap().bounds());
+        }
+        assert!(array("[0-3]2").is_err());
     }
 }

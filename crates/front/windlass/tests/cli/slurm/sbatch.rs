@@ -218,3 +218,9 @@ fn each_job_has_a_tmpdir_of_its_own_that_is_removed_only_if_empty() {
     let used = output.lines().next().unwrap();
     assert_eq!(site.out(&format!("cat {used}/file; rm {used}/file; rmdir {used}")), "kept\n");
 }
+
+#[test]
+fn an_unknown_excluded_node_and_two_kinds_of_memory_are_accepted() {
+    let submit = "sbatch -H -x retired --mem=100 --mem-per-cpu=200 --wrap true; squeue -h -o %m";
+    assert_eq!(Site::new().out(submit), "Submitted batch job 1\n200M\n");
+}

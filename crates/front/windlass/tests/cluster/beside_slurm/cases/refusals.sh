@@ -6,8 +6,6 @@ try sbatch --no-such-flag --wrap true
 try sbatch -t soon --wrap true
 try sbatch --mem=lots --wrap true
 try sbatch --gpus=50 --wrap true
-try sbatch --mem=4G --mem-per-cpu=100M --wrap true
-try sbatch -x nowhere --wrap true
 try sacct -n -j 987654 -S 12/01 -E 1202 -o time,ncpu
 try sbatch -w nowhere --wrap true
 try sbatch --test-only --wrap true
