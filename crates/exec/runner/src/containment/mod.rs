@@ -27,6 +27,7 @@ mod v2;
 mod weak;
 
 use std::io;
+use std::os::fd::AsFd;
 use std::path::Path;
 
 use model::{Controllers, NodeId};
@@ -39,12 +40,24 @@ pub use nested_cgroups::is_gone;
 pub use procfs::{boot_id, has_executed, kill_children, lower_oom_score, reap_ended_children};
 pub use tree::Tree;
 
-use crate::spawn::Spawner;
+use crate::spawn::{Pid, Spawner};
 
 /// How many empty cgroups are kept for reuse.
 const IDLE_MAX: usize = 256;
 /// How many of them may have other settings than are needed, and how many keep their files open.
 const IDLE_FEW: usize = 4;
+
+/// The processes of an attempt, for a caller outside of the supervisor. Without a cgroup, these are
+/// the session of its main process and the descendants of that process.
+pub(crate) fn processes_of(main: Pid, cgroup: Option<&Path>) -> Vec<Pid> {
+    if let Some(cgroup) = cgroup {
+        let dir = cgroupfs::open_dir(cgroup);
+        return dir.map(|dir| cgroupfs::processes(dir.as_fd())).unwrap_or_default();
+    }
+    let all = procfs::processes().unwrap_or_default();
+    let is_member = |pid: &Pid| all[pid].session == main || weak::descends(*pid, main, &all);
+    all.keys().copied().filter(is_member).collect()
+}
 
 /// The containment of a node's tasks.
 #[derive(Debug)]

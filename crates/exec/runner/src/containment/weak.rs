@@ -128,7 +128,7 @@ impl Tree {
 }
 
 /// Whether `pid` descends from `ancestor`.
-fn descends(pid: Pid, ancestor: Pid, processes: &HashMap<Pid, Process>) -> bool {
+pub(super) fn descends(pid: Pid, ancestor: Pid, processes: &HashMap<Pid, Process>) -> bool {
     let mut at = pid;
     // Each step goes up one generation, so there are fewer steps than processes.
     for _ in 0..processes.len() {

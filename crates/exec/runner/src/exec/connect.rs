@@ -18,16 +18,29 @@ use rustix::net::{
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
 
-/// The hidden command that runs this process. Its arguments are the port, and [`CONTAINED`] if that applies.
+use super::listener::Listener;
+
+/// The hidden command that runs this process. Its arguments are the port, the address of the attempt's
+/// server or an empty word, and [`CONTAINED`] if that applies.
 pub(crate) const CONNECT: &str = "__connect";
 const CONTAINED: &str = "contained";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Connects to a port of a running attempt. It blocks.
 pub fn connect(attempt: &Description, port: u16) -> io::Result<TcpStream> {
+    let Some(listener) = Listener::of(attempt, port) else { return connect_at(attempt, "", port) };
+    let stream = connect_at(attempt, &listener.address.ip().to_string(), port)?;
+    if listener.is_replaced() {
+        return Err(io::Error::other(format!("it has stopped listening at its port {port}")));
+    }
+    Ok(stream)
+}
+
+/// Connects to `host`, or to loopback if that is empty.
+fn connect_at(attempt: &Description, host: &str, port: u16) -> io::Result<TcpStream> {
     let (own, other) = UnixStream::pair()?;
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("windlass").args([CONNECT, &port.to_string()]).env_clear();
+    command.arg0("windlass").args([CONNECT, &port.to_string(), host]).env_clear();
     if attempt.has_shim {
         command.arg(CONTAINED).envs(super::command::variables(attempt));
     } else if let Some(user) = &attempt.user {
@@ -55,9 +68,10 @@ pub fn connect(attempt: &Description, port: u16) -> io::Result<TcpStream> {
 
 pub(crate) fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     let port = words.next().and_then(|port| port.to_str()?.parse().ok()).unwrap_or(0);
+    let host: Option<IpAddr> = words.next().and_then(|host| host.to_str()?.parse().ok());
     let is_contained = words.next().is_some_and(|word| word == CONTAINED);
     let address = if is_contained { container::enter_network() } else { Ok(None) };
-    let connected = address.and_then(|address| open(address, port));
+    let connected = address.and_then(|address| open(address.or(host), port));
     let streams = Vec::from_iter(connected.iter().map(AsFd::as_fd));
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);

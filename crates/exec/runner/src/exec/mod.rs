@@ -6,6 +6,7 @@
 
 mod command;
 pub mod connect;
+mod listener;
 mod streams;
 
 use std::fs::{self, File};

@@ -203,3 +203,11 @@ fn a_request_of_rest_is_a_connection_for_the_owner() {
     assert!(send(&bob).contains("forward a port of another user's task"));
     assert!(done(node.windlass(&["audit"])).contains("port-forward"));
 }
+
+#[test]
+fn the_server_of_the_task_is_found_at_another_address_of_its_node() {
+    let node = Home::new().up();
+    let server = ECHO.replace("127.0.0.1", "127.0.1.1");
+    done(node.windlass(&["run", "-d", "--port", "--", "python3", "-c", &server, "{port}"]));
+    Forward::start(node.command(&["port-forward", "1"])).until_it_echoes();
+}
