@@ -47,6 +47,15 @@ fn rank(text: &str) -> Result<u32, String> {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let variables = [Gang::TOKEN_VARIABLE, "WINDLASS_RUN", "WINDLASS_TASK"].map(std::env::var);
     let [Ok(token), Ok(_), Ok(_)] = variables else {
+        if std::env::var_os(task_variables::slurm::ALLOCATION).is_some() {
+            let rank = args.member;
+            return Err(Failure::usage(
+                "`rsh` does not work in a job of `sbatch`, `salloc` or `srun`",
+            )
+            .hint(format!(
+                "use `srun --overlap -N1 -n1 -r {rank} COMMAND`, with `--pty` for a shell"
+            )));
+        }
         return Err(Failure::usage("this is not a member of a gang")
             .hint("`windlass run --gang N` starts one; `windlass exec` enters any running task"));
     };
