@@ -35,6 +35,8 @@ commands! {
         Recover EndRecovery RewindSchedules ExtendLeases NoteAbsence SetOutlastMax ConfirmOff;
     "it only repairs ledgers from before level 13, and every world begins at the highest level":
         ReopenTicks;
+    "the worlds of `days` draw it, with jobs that wait for each other":
+        MarkTicks RecallTicks;
     "it decides who may connect, and changes no run and no node that takes work":
         CreateJoinToken SetMember SetMemberKey RotateToken;
     "its only effect on work is to pause the schedules of an author, as `RevokeToken` does":

@@ -337,7 +337,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "recovery keeps waiting ticks",
         file: "crates/core/state-machine/src/scheduling/results.rs",
-        from: "if !schedule.waiting.is_empty() || !schedule.backfill.is_empty() {",
+        from: "if schedule.queued().next().is_some() {",
         to: "if !schedule.backfill.is_empty() {",
     },
     Rule {

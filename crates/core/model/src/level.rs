@@ -191,6 +191,8 @@ levels! {
         STRICT_QUOTAS,
         /// The members of a gang can borrow the CPUs of its parent.
         LOANS_TO_GANGS,
+        /// Each tick has a state, and a schedule can wait for the ticks of others.
+        TICK_STATES,
         /// A task remembers that its timeout came from a quota, and a rerun can have another timeout.
         TIMEOUTS_OF_RERUNS,
         /// Shells, notebooks, polls and watches leave the guessed run times of their owner alone.

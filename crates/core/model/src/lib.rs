@@ -92,7 +92,7 @@ pub use roles::Roles;
 pub use selector::{RunSelector, Selector};
 pub use state::TaskState;
 pub use subject::{Subject, SubjectKind};
-pub use tick::{TickOutcome, TickRecord, Trigger};
+pub use tick::{TickOutcome, TickRecord, TickResult, TickState, Trigger};
 pub use time_basis::TimeBasis;
 pub use usage::{Load, Oom, Usage};
 pub use verification::Verification;

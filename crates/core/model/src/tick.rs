@@ -1,4 +1,4 @@
-//! What became of the ticks of a schedule: the entries of its ledger.
+//! What became of the ticks of a schedule: the entries of its ledger, and the state of each tick.
 
 use crate::definition::{Moment, ScheduleId};
 use crate::ids::RunId;
@@ -21,7 +21,7 @@ pub struct TickRecord {
     pub outcome: TickOutcome,
     /// The run that it started, or the run that was in its way.
     pub run: Option<RunId>,
-    /// Why it was refused, or that a wrong clock has recorded it; otherwise empty.
+    /// Why it was refused or has given up waiting, or that a wrong clock has recorded it; otherwise empty.
     pub detail: String,
     /// When this was decided, Unix milliseconds.
     pub decided_ms: u64,
@@ -54,7 +54,7 @@ named_enum! {
         Replaced = "skipped(replaced)",
         /// The schedule excludes its time.
         Excluded = "skipped(excluded)",
-        /// It fell into an outage, and was not caught up.
+        /// It fell into an outage, and was not caught up. Or its wait for other ticks has expired.
         Window = "missed(window)",
         /// The schedule was paused.
         Paused = "missed(paused)",
@@ -69,7 +69,81 @@ named_enum! {
     }
 }
 
+named_enum! {
+    /// The state of a tick, by its latest run.
+    TickState {
+        /// It has had no run.
+        Missing = "missing",
+        /// It is queued for a run.
+        Waiting = "waiting",
+        /// Its latest run has not ended.
+        Running = "running",
+        /// Its latest run has succeeded, or it was marked as done.
+        Succeeded = "succeeded",
+        /// Its latest run has failed, or was canceled.
+        Failed = "failed",
+    }
+}
+
+named_enum! {
+    /// How a tick has ended for now. A later run replaces it.
+    TickResult {
+        /// Its run has succeeded.
+        Succeeded = "succeeded",
+        /// A person has marked it as done.
+        Marked = "marked",
+        /// Its run has failed, or a backfill could not create one.
+        Failed = "failed",
+        /// Its run was canceled.
+        Canceled = "canceled",
+        /// It should have run, but has not.
+        Missed = "missed",
+        /// The overlap policy has left it out.
+        Skipped = "skipped",
+        /// Its time was before the schedule existed, or before the ledger begins.
+        BeforeJob = "before_job",
+        /// It may have run before the cluster was restored.
+        Restored = "restored",
+        /// Sums up old ticks that have succeeded or were skipped.
+        Settled = "settled",
+        /// Sums up old ticks of any result.
+        Forgotten = "forgotten",
+    }
+}
+
+impl TickResult {
+    /// The state of a tick with this result, unless it waits or runs again.
+    pub fn state(self) -> TickState {
+        match self {
+            TickResult::Succeeded | TickResult::Marked | TickResult::Settled => {
+                TickState::Succeeded
+            }
+            TickResult::Failed | TickResult::Canceled => TickState::Failed,
+            _ => TickState::Missing,
+        }
+    }
+
+    /// Whether others wait for a tick with this result.
+    pub fn is_awaited(self) -> bool {
+        self.state() != TickState::Succeeded && self != TickResult::Skipped
+    }
+
+    /// Whether it sums up ticks whose own results are only in history.
+    pub fn is_summary(self) -> bool {
+        matches!(self, TickResult::Settled | TickResult::Forgotten)
+    }
+}
+
 impl TickOutcome {
+    /// The result of a tick that got no run; `None` if it got one, or was never meant to.
+    pub fn result(self) -> Option<TickResult> {
+        match self {
+            TickOutcome::Overlap | TickOutcome::Replaced => Some(TickResult::Skipped),
+            TickOutcome::Restore => Some(TickResult::Restored),
+            _ => self.is_missed().then_some(TickResult::Missed),
+        }
+    }
+
     /// The outcome and its reason, such as `skipped` and `overlap`. The reason may be empty.
     pub fn parts(self) -> (&'static str, &'static str) {
         self.name().trim_end_matches(')').split_once('(').unwrap_or((self.name(), ""))

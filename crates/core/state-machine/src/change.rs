@@ -94,6 +94,8 @@ model::named_enum! {
         RunSchedule = "run-schedule",
         /// A backfill was requested or canceled.
         Backfill = "backfill",
+        /// Ticks were marked as done.
+        MarkTicks = "mark-ticks",
         /// A named secret was set.
         SetSecret = "set-secret",
         /// A named secret was removed.

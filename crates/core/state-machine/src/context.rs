@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{NodeId, RunId, TaskPosition};
+use model::{JobId, NodeId, RunId, TaskPosition};
 
 use crate::change::Change;
 use crate::event::Event;
@@ -23,6 +23,8 @@ pub(crate) struct Context {
     pub(crate) settled: usize,
     /// The graphs in which something has happened that is still to be followed up.
     pub(crate) unsettled: BTreeSet<RunId>,
+    /// The jobs that others wait for, and whose ticks have changed.
+    pub(crate) changed_upstream: BTreeSet<JobId>,
     /// The tasks whose track record has to be reviewed at the end of the batch.
     pub(crate) unreviewed: BTreeSet<Subject>,
     /// The nodes on which something has happened that may end the wait for a reboot.

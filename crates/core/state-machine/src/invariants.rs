@@ -196,11 +196,25 @@ impl State {
     /// Checks a schedule against the runs, and describes what is inconsistent.
     pub(crate) fn schedule_fault(&self, schedule: &Schedule) -> Option<&'static str> {
         let running = schedule.running().count();
-        if !schedule.active.iter().all(|(run, _)| self.runs.contains(*run)) {
+        let states = schedule.tick_states();
+        let has_no_reason_to_wait = states.wait_ends_ms.is_none() && states.runs.is_empty();
+        let has_run = |pending: &crate::jobs::PendingTick| {
+            states.runs.iter().any(|live| live.tick_ms == pending.tick.at_ms)
+        };
+        let runs = states.runs.iter().map(|live| RunId(live.run));
+        if !runs
+            .chain(schedule.active.iter().map(|(run, _)| *run))
+            .all(|run| self.runs.contains(run))
+        {
             Some("it waits for a run that has ended")
         } else if running == 0 && !schedule.waiting.is_empty() {
             Some("a tick waits although no run is in its way")
-        } else if running == schedule.active.len() && !schedule.backfill.is_empty() {
+        } else if has_no_reason_to_wait && !schedule.blocked.is_empty() {
+            Some("a tick is blocked although it waits for nothing")
+        } else if running == schedule.active.len()
+            && states.wait_ends_ms.is_none()
+            && !schedule.backfill.iter().all(has_run)
+        {
             Some("a backfill waits although none of its runs lives")
         } else if !schedule.deadlines.iter().is_sorted() {
             Some("its deadlines are not in order")

@@ -113,12 +113,23 @@ impl Timetable {
     /// The ticks from an instant on, for a backfill. An interval also has ticks before it was first
     /// applied.
     pub fn past_ticks(&self, from_ms: u64) -> impl Iterator<Item = Tick> {
-        let mut calendar = self.calendar.clone();
-        if let Schedule::Every(every) = &mut calendar.schedule {
-            *every = every.since_1970();
-        }
+        let calendar = self.clone().with_past().calendar;
         let first = calendar.next(from_ms.saturating_sub(1));
         std::iter::successors(first, move |tick| calendar.next(tick.at_ms))
+    }
+
+    /// The same timetable, in which an interval also has ticks before it was first applied.
+    #[must_use]
+    pub fn with_past(mut self) -> Timetable {
+        if let Schedule::Every(every) = &mut self.calendar.schedule {
+            *every = every.since_1970();
+        }
+        self
+    }
+
+    /// The first tick that runs after an instant.
+    pub fn next_ms(&self, after_ms: u64) -> Option<u64> {
+        self.calendar.next(after_ms).map(|tick| tick.at_ms)
     }
 
     /// The ticks in words: `at 02:30, Monday to Friday`.

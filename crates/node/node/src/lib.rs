@@ -19,6 +19,7 @@ mod legacy_ticks;
 mod pools;
 mod processors;
 mod publish;
+mod recall_ticks;
 pub mod recovery;
 mod start;
 mod upkeep;

@@ -43,6 +43,7 @@ mod status;
 pub mod summary;
 #[cfg(test)]
 mod tests;
+pub mod ticks;
 mod view;
 mod waiting_parent;
 mod watchers;

@@ -234,6 +234,9 @@ fn schedule(random: &Random) -> ScheduleSpec {
         dst_overlap: None,
         exclude: Vec::new(),
         catch_up: CatchUp::default(),
+        // Exempt: the worlds of `days` draw them.
+        wait_for: Vec::new(),
+        wait_timeout_ms: 0,
         // Exempt: only the process sees them.
         params: Vec::new(),
         // Exempt: these only raise alerts.

@@ -234,6 +234,21 @@ impl Faults {
         self.check(is_deadline, &field("deadline"), "must be a time of day, or at most ten years");
         self.alerts(&field(""), &schedule.alerts);
         self.first_and_last_time(field, schedule);
+        self.awaited_jobs(field, schedule);
+    }
+
+    /// Checks `wait_for` and `wait_timeout` of a schedule.
+    fn awaited_jobs(&mut self, field: &dyn Fn(&str) -> String, schedule: &ScheduleSpec) {
+        let count = schedule.wait_for.len();
+        self.check(count <= limits::UPSTREAM_MAX, &field("wait_for"), "has more than 20 entries");
+        let distinct = std::collections::BTreeSet::from_iter(&schedule.wait_for);
+        self.check(distinct.len() == count, &field("wait_for"), "names a job twice");
+
+        if schedule.wait_timeout_ms > 0 {
+            self.check(count > 0, &field("wait_timeout"), "needs `wait_for`");
+            let good = (1_000..=DURATION_MS_MAX).contains(&schedule.wait_timeout_ms);
+            self.check(good, &field("wait_timeout"), "must be from 1s to ten years");
+        }
     }
 
     /// Checks `from` and `until` of a schedule.

@@ -21,3 +21,5 @@ pub const EXCLUSIONS_MAX: usize = 1_000;
 pub const QUEUED_TICKS_MAX: u32 = 10_000;
 /// The maximum number of ticks of backfills of one schedule that run at once.
 pub const BACKFILL_PARALLEL_MAX: u32 = 100;
+/// The maximum number of jobs that a schedule waits for.
+pub const UPSTREAM_MAX: usize = 20;

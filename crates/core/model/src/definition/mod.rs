@@ -15,7 +15,7 @@ pub use crate::job::id::{InvalidId, JobId, ScheduleId};
 pub use params::{ParamSpec, ParamType};
 pub use references::escape;
 pub use schedule::{
-    CatchUp, CatchUpPolicy, Deadline, DstGap, DstOverlap, Overlap, ScheduleSpec, Timing,
+    CatchUp, CatchUpPolicy, Deadline, DstGap, DstOverlap, Overlap, ScheduleSpec, Timing, Upstream,
 };
 pub use triggers::{IncomingWebhook, LOOK_LABEL, Watch};
 
@@ -184,6 +184,7 @@ impl JobDefinition {
     /// The level that every control node has to support to register it.
     pub fn level(&self) -> u32 {
         let levels = [
+            (!self.upstream().is_empty(), level::TICK_STATES),
             (self.needs_alerts_level(), level::ALERTS),
             (self.has_triggers(), level::TRIGGERS),
             (self.webhook.as_ref().is_some_and(|hook| hook.in_order), level::ORDERED_TRIGGERS),
@@ -195,6 +196,15 @@ impl JobDefinition {
             .into_iter()
             .filter(|(is_needed, _)| *is_needed)
             .fold(self.job.level(), |all, (_, one)| all.max(one))
+    }
+
+    /// The jobs that its schedules wait for, each once. It may be among them itself.
+    pub fn upstream(&self) -> Box<[JobId]> {
+        let awaited = self.schedules.iter().flat_map(|schedule| &schedule.wait_for);
+        let mut jobs = Vec::from_iter(awaited.map(|upstream| upstream.job.clone()));
+        jobs.sort();
+        jobs.dedup();
+        jobs.into()
     }
 
     /// The schedule with this name.

@@ -1,7 +1,7 @@
 //! When a job runs by itself, and what happens if it cannot.
 
 use crate::job::alerts::Alert;
-use crate::job::id::ScheduleId;
+use crate::job::id::{InvalidId, JobId, ScheduleId};
 use crate::named_enum;
 use crate::text::{self, InvalidAmount};
 
@@ -38,6 +38,19 @@ pub struct ScheduleSpec {
     pub deadline: Option<Deadline>,
     /// Who is told if something goes wrong.
     pub alerts: Vec<Alert>,
+    /// The jobs whose ticks must have succeeded before a tick starts.
+    pub wait_for: Vec<Upstream>,
+    /// How long a tick waits for them, in milliseconds; 0 stands for the default.
+    pub wait_timeout_ms: u64,
+}
+
+/// What a schedule waits for: `load`, or `load:nightly`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Upstream {
+    /// The job.
+    pub job: JobId,
+    /// One of its schedules; `None` for all of them.
+    pub schedule: Option<String>,
 }
 
 /// The ticks of a schedule.
@@ -130,6 +143,17 @@ pub enum Deadline {
 }
 
 impl ScheduleSpec {
+    /// How long a tick waits for other jobs by default, in milliseconds.
+    pub const WAIT_TIMEOUT_MS_DEFAULT: u64 = 86_400_000;
+
+    /// How long a tick waits for other jobs, in milliseconds.
+    pub fn wait_limit_ms(&self) -> u64 {
+        match self.wait_timeout_ms {
+            0 => ScheduleSpec::WAIT_TIMEOUT_MS_DEFAULT,
+            ms => ms,
+        }
+    }
+
     /// The same schedule with these parameters in place of its own of the same names.
     #[must_use]
     pub fn with_params<'a>(
@@ -160,6 +184,8 @@ impl ScheduleSpec {
             alert_after_failures: 0,
             deadline: None,
             alerts: Vec::new(),
+            wait_for: Vec::new(),
+            wait_timeout_ms: 0,
         }
     }
 
@@ -175,6 +201,36 @@ impl ScheduleSpec {
         (&self.timing, &self.zone, self.dst_gap, self.dst_overlap)
             == (&other.timing, &other.zone, other.dst_gap, other.dst_overlap)
             && (self.from_ms, self.until_ms) == (other.from_ms, other.until_ms)
+    }
+}
+
+impl Upstream {
+    /// Whether it names the schedule of its job that has this name.
+    pub fn includes(&self, schedule: &str) -> bool {
+        self.schedule.as_deref().is_none_or(|name| name == schedule)
+    }
+
+    /// Whether it stands for the previous tick when this schedule waits for it.
+    pub fn is_own(&self, job: &JobId, schedule: &str) -> bool {
+        self.job == *job && self.includes(schedule)
+    }
+}
+
+impl std::str::FromStr for Upstream {
+    type Err = InvalidId;
+
+    fn from_str(text: &str) -> Result<Upstream, InvalidId> {
+        let (job, schedule) = JobId::parse_with_schedule(text)?;
+        Ok(Upstream { job, schedule: schedule.map(str::to_owned) })
+    }
+}
+
+impl std::fmt::Display for Upstream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.schedule {
+            Some(schedule) => write!(f, "{}:{schedule}", self.job),
+            None => write!(f, "{}", self.job),
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use model::definition::{CatchUp, Deadline, Overlap, ParamSpec, ParamType, Timing};
+use model::definition::{CatchUp, Deadline, Overlap, ParamSpec, ParamType, Timing, Upstream};
 use model::{JobDefinition, JobSpec, Moment, RunId, ScheduleId, ScheduleSpec, TickRecord};
 use prost::Message;
 
@@ -169,6 +169,8 @@ impl From<&ScheduleSpec> for job::Schedule {
             catch_up: (schedule.catch_up != CatchUp::default()).then(catch_up),
             pause_after_failures: schedule.pause_after_failures,
             alert_after_failures: schedule.alert_after_failures,
+            wait_for: schedule.wait_for.iter().map(ToString::to_string).collect(),
+            wait_timeout_ms: schedule.wait_timeout_ms,
             deadline: text_or_empty(schedule.deadline),
             alerts: schedule.alerts.iter().map(job::Alert::from).collect(),
         }
@@ -197,6 +199,8 @@ impl TryFrom<job::Schedule> for ScheduleSpec {
         let overlap = (!schedule.overlap.is_empty()).then(|| Overlap::parse(&schedule.overlap));
         let deadline = (!schedule.deadline.is_empty()).then(|| Deadline::parse(&schedule.deadline));
 
+        let wait_for: Result<Vec<_>, _> =
+            schedule.wait_for.iter().map(|text| Upstream::from_str(text)).collect();
         Ok(ScheduleSpec {
             name: schedule.name,
             timing,
@@ -214,6 +218,8 @@ impl TryFrom<job::Schedule> for ScheduleSpec {
             catch_up,
             pause_after_failures: schedule.pause_after_failures,
             alert_after_failures: schedule.alert_after_failures,
+            wait_for: wait_for.map_err(|_| InvalidField("schedules.wait_for"))?,
+            wait_timeout_ms: schedule.wait_timeout_ms,
             deadline: deadline.transpose().map_err(|_| InvalidField("schedules.deadline"))?,
             alerts: schedule.alerts.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })
@@ -289,6 +295,8 @@ mod tests {
             catch_up: CatchUp { policy: CatchUpPolicy::All, window_ms: 5, max: 6 },
             pause_after_failures: 2,
             alert_after_failures: 3,
+            wait_for: vec!["load".parse().unwrap(), "team/load:nightly".parse().unwrap()],
+            wait_timeout_ms: 7_000,
             deadline: Some(Deadline::After(90_500)),
             alerts: vec![Alert::new(AlertKind::Late, webhook), Alert::new(AlertKind::Failed, job)],
         };

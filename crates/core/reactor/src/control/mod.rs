@@ -34,7 +34,7 @@ pub use effect::{
 use leases::Leases;
 use pace::PlanPace;
 use sessions::{Context, Sessions};
-use ticker::Ticker;
+pub use ticker::Ticker;
 use timekeeper::Timekeeper;
 
 /// The settings of a control part.

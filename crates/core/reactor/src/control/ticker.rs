@@ -25,8 +25,9 @@ const REWIND_MS_MIN: u64 = 2 * SKEW_MS_MAX;
 /// When a schedule is tried again whose zone this version does not know, in milliseconds.
 const RETRY_MS: u64 = 60_000;
 
+/// Computes the ticks that are due, for one leader.
 #[derive(Debug, Default)]
-pub(super) struct Ticker {
+pub struct Ticker {
     /// Since when this node leads, Unix milliseconds.
     leading_since_ms: u64,
     zones: Zones,
@@ -34,7 +35,7 @@ pub(super) struct Ticker {
 
 impl Ticker {
     /// Notes that this node leads from now on.
-    pub(super) fn begin(&mut self, now: Now) {
+    pub fn begin(&mut self, now: Now) {
         self.leading_since_ms = now.unix_ms;
     }
 
@@ -53,8 +54,15 @@ impl Ticker {
         if state.cluster_time().ticked_until_ms > now_ms.saturating_add(REWIND_MS_MIN) {
             return batcher.push_ticks(Kind::RewindSchedules(RewindSchedules { to_ms: now_ms }));
         }
+        if let Some(ticks) = self.due(state, now_ms, is_sole_voter) {
+            batcher.push_ticks(Kind::RecordTicks(ticks));
+        }
+    }
+
+    /// The command for the schedules that are due, if there are any.
+    pub fn due(&mut self, state: &State, now_ms: u64, is_sole_voter: bool) -> Option<RecordTicks> {
         if state.jobs().next_due_ms().is_none_or(|due_ms| due_ms > now_ms) {
-            return;
+            return None;
         }
 
         // The clock may have been set back since the election.
@@ -71,6 +79,12 @@ impl Ticker {
                     tick.deadlines.clear();
                 }
             }
+            if state.level() < level::TICK_STATES {
+                for tick in &mut ticks.ticks {
+                    tick.first_missed_ms = 0;
+                    tick.last_missed_ms = 0;
+                }
+            }
             entries += 1 + ticks.ticks.iter().map(|tick| 1 + tick.deadlines.len()).sum::<usize>();
             bytes += job.current().bytes();
             schedules.push(ticks);
@@ -79,7 +93,7 @@ impl Ticker {
             }
         }
 
-        batcher.push_ticks(Kind::RecordTicks(RecordTicks { now_ms, schedules }));
+        Some(RecordTicks { now_ms, schedules })
     }
 
     fn ticks_of(
@@ -107,7 +121,11 @@ impl Ticker {
             }
         };
 
-        let message = |ticks| timetable.as_ref().ok().map(|of| message(of, ticks, now_ms));
+        let mut ticks = Vec::new();
+        if let Ok(timetable) = timetable {
+            ticks.extend(due.ticks.iter().map(|due| message(&timetable, due, now_ms)));
+            add_calendar_facts(&mut ticks, &timetable.with_past(), !spec.wait_for.is_empty());
+        }
         ScheduleTicks {
             job: id.to_string(),
             schedule: schedule.name.to_string(),
@@ -116,7 +134,7 @@ impl Ticker {
             until_ms: due.until_ms,
             next_ms: due.next_ms,
             local_s: due.local_s,
-            ticks: due.ticks.iter().filter_map(message).collect(),
+            ticks,
         }
     }
 }
@@ -155,5 +173,19 @@ fn message(timetable: &Timetable, due: &DueTick, now_ms: u64) -> record::DueTick
         last_ms: if due.count > 1 { due.last_ms } else { 0 },
         deadline_ms: due.deadline_ms.unwrap_or(0),
         deadlines: timetable.missed_deadlines(due, now_ms).into_iter().map(deadline).collect(),
+        ..record::DueTick::default()
+    }
+}
+
+/// Adds what the state machine needs for the states of ticks, but cannot compute without a calendar.
+fn add_calendar_facts(ticks: &mut [record::DueTick], timetable: &Timetable, has_wait_for: bool) {
+    for tick in ticks {
+        if tick.more > 0 {
+            tick.first_missed_ms = timetable.next_ms(tick.at_ms.saturating_sub(1)).unwrap_or(0);
+            tick.last_missed_ms = timetable.previous_ms(tick.last_ms + 1).unwrap_or(0);
+        } else if has_wait_for {
+            tick.previous_ms = timetable.previous_ms(tick.at_ms).unwrap_or(0);
+            tick.next_ms = timetable.next_ms(tick.at_ms).unwrap_or(0);
+        }
     }
 }

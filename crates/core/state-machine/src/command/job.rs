@@ -35,6 +35,7 @@ pub(crate) fn apply(
                 number: next.version,
                 definition: wanted.definition[..].into(),
                 has_uploads: definition.job.has_uploads(),
+                upstream: definition.upstream(),
                 digest: wanted.digest[..].try_into().expect("its length was checked"),
                 applied_ms: context.now_ms,
                 because: Arc::new(because.clone().into()),
@@ -97,6 +98,7 @@ fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal
     {
         return Err(Refusal::Full { what: "registered jobs" });
     }
+    state.jobs.check_waits(&definitions).map_err(Refusal::NotNow)?;
     Ok(definitions)
 }
 
@@ -162,6 +164,7 @@ fn add_version(
     };
 
     state.jobs.insert(id.clone(), job);
+    context.changed_upstream.insert(id.clone());
     state.define_triggers(definition);
     crate::triggers::drop_waiting_look(state, context, &id);
     if !is_update {
@@ -262,7 +265,7 @@ fn surviving_runs(
         let is_own = (&run.spec.namespace, &run.spec.owner) == (&job.namespace, &job.owner);
         let tick = Moment { at_ms: source.tick_ms, offset_s: 0 };
         (is_own && run.rerun_of.is_none())
-            .then_some((*id, PendingTick { tick, trigger: Trigger::Schedule }))
+            .then_some((*id, PendingTick::new(tick, Trigger::Schedule)))
     });
     surviving.collect()
 }

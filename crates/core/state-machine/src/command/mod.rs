@@ -33,6 +33,7 @@ pub(crate) mod sharing;
 pub(crate) mod shift_time;
 pub(crate) mod signal;
 pub(crate) mod submit_job;
+pub(crate) mod ticks;
 pub(crate) mod token;
 pub(crate) mod webhook;
 

@@ -10,7 +10,7 @@ use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::each_node;
-use crate::jobs::{PendingTick, Schedule, Sparse};
+use crate::jobs::{Neighbors, PendingTick, Schedule, Sparse};
 use crate::scheduling::{self, Scheduler};
 use crate::state::State;
 
@@ -26,6 +26,7 @@ pub(crate) fn record(state: &mut State, context: &mut Context, record: &RecordTi
         }
         Scheduler::with(state, context, &id, position, |scheduler| {
             record_ticks(scheduler, due, ticks, tracks_spent);
+            scheduler.expire_waits(record.now_ms);
             scheduler.check_deadlines(record.now_ms);
         });
     }
@@ -97,13 +98,18 @@ fn current<'a>(state: &State, due: &'a ScheduleTicks) -> Option<(JobId, usize, D
     let decode = |tick: &'a DueTick| {
         let outcome = (!tick.outcome.is_empty()).then(|| tick.outcome.parse()).transpose().ok()?;
         let is_valid = tick.more < u64::MAX && outcome != Some(TickOutcome::Ran);
-        is_valid.then_some((pending(tick, tick.trigger.parse().ok()?), outcome, tick))
+        is_valid.then_some((pending(tick, tick.trigger.parse().ok()?, state.level), outcome, tick))
     };
     Some((id, position, due.ticks.iter().map(decode).collect::<Option<_>>()?))
 }
 
-fn pending(tick: &DueTick, trigger: Trigger) -> PendingTick {
-    PendingTick { tick: Moment { at_ms: tick.at_ms, offset_s: tick.offset_s }, trigger }
+pub(super) fn pending(tick: &DueTick, trigger: Trigger, level: u32) -> PendingTick {
+    let mut pending =
+        PendingTick::new(Moment { at_ms: tick.at_ms, offset_s: tick.offset_s }, trigger);
+    if level >= level::TICK_STATES {
+        pending.neighbors = Neighbors { previous_ms: tick.previous_ms, next_ms: tick.next_ms };
+    }
+    pending
 }
 
 pub(crate) fn pause(
@@ -140,7 +146,7 @@ pub(crate) fn run(
     run: &RunSchedule,
 ) -> Result<Answer, Refusal> {
     let (id, position, on) = find(state, &run.job, &run.schedule, &run.owner)?;
-    let tick = pending(proto::required(run.tick.as_ref(), "tick")?, Trigger::Manual);
+    let tick = pending(proto::required(run.tick.as_ref(), "tick")?, Trigger::Manual, context.level);
     require_author(state, &id)?;
     let decided = Scheduler::with(state, context, &id, position, |scheduler| {
         if run.force { Some(scheduler.start(tick)) } else { scheduler.admit(tick) }
@@ -182,11 +188,12 @@ pub(crate) fn backfill(
         return Err(Refusal::OtherBackfill { schedule: on });
     }
 
+    let level = context.level;
+    let ticks = backfill.ticks.iter().map(|tick| pending(tick, Trigger::Backfill, level));
     let parallel = if context.level >= level::ALERTS { backfill.parallel } else { 0 };
     Scheduler::with(state, context, &id, position, |scheduler| {
         scheduler.schedule.backfill_parallel = parallel;
         scheduler.schedule.backfill_params = params;
-        let ticks = backfill.ticks.iter().map(|tick| pending(tick, Trigger::Backfill));
         scheduler.schedule.backfill.extend(ticks);
     });
 
@@ -199,7 +206,7 @@ pub(crate) fn backfill(
 }
 
 /// The job, the position of the schedule, and its id as users write it.
-fn find(
+pub(super) fn find(
     state: &State,
     job: &str,
     name: &str,

@@ -14,7 +14,7 @@ use crate::graph::admission;
 use crate::keys::{KeyAnswer, KeyHash, OwnerHash, PayloadHash};
 use crate::run::{Failure, Run, TaskResults};
 use crate::state::State;
-use crate::{each_node, new_run};
+use crate::{each_node, new_run, scheduling};
 
 pub(crate) fn apply(
     state: &mut State,
@@ -81,6 +81,9 @@ pub(crate) fn apply(
         return Ok(Answer::Submitted { run, already_existed: true });
     }
     admission::add_child(state, run, &spec, &submit.digest);
+    if submit.rerun.is_some() {
+        scheduling::rerun_created(state, context, run, &spec);
+    }
 
     let (action, on) = match &submit.rerun {
         None => (Action::Submit, run.to_string()),

@@ -4,10 +4,14 @@
 //! its schedules has a tick.
 
 mod alerts;
+mod dependencies;
+mod gate;
 mod schedule;
 mod sparse;
 mod spent;
 mod succession;
+mod tick_spans;
+mod tick_states;
 pub(crate) mod triggers;
 mod webhooks;
 
@@ -19,9 +23,12 @@ use model::job::alerts::AlertAuthor;
 use model::{Cause, JobDefinition, JobId, ScheduleId};
 
 pub use alerts::{Alerts, receiver_of};
+pub use gate::{Gate, Lack, Obstacle};
 pub use schedule::{FailedTick, Pause, PendingTick, Schedule};
 pub use sparse::Sparse;
 pub use succession::Succession;
+pub use tick_spans::{Neighbors, TickSpan, TickSpans};
+pub use tick_states::TickStates;
 pub use webhooks::Webhooks;
 
 /// The registered jobs.
@@ -30,6 +37,8 @@ pub struct Jobs {
     by_id: OrdMap<JobId, Arc<RegisteredJob>>,
     /// When the leader has to look at each schedule next, and its position in its job.
     due: OrdSet<(u64, JobId, u32)>,
+    /// For each job that is named in a `wait_for`, the jobs that name it.
+    waiters: OrdMap<JobId, OrdSet<JobId>>,
     totals: Totals,
 }
 
@@ -64,6 +73,8 @@ pub struct JobVersion {
     pub(crate) definition: Box<[u8]>,
     /// Whether it refers to uploaded lists or files.
     pub(crate) has_uploads: bool,
+    /// The jobs that its schedules wait for.
+    pub upstream: Box<[JobId]>,
     /// The same for definitions that differ only in their author.
     pub digest: [u8; 16],
     /// When it was applied, Unix milliseconds.
@@ -223,6 +234,7 @@ impl Jobs {
             self.unindex(&id, &before);
         }
         self.due.extend(job.due(&id));
+        self.index_waits(&id, &job);
         let Totals { bytes, schedules, paused } = job.totals();
         self.totals.bytes += bytes;
         self.totals.schedules += schedules;
@@ -255,6 +267,7 @@ impl Jobs {
     }
 
     fn unindex(&mut self, id: &JobId, job: &RegisteredJob) {
+        self.unindex_waits(id, job);
         for entry in job.due(id) {
             self.due.remove(&entry);
         }

@@ -1,12 +1,16 @@
 //! The state of a schedule: which ticks are recorded, which wait, and which of its runs live.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Actor, Cause, Moment, RunId, TickRecord, Trigger};
-use proto::record::{TickRange, Undelivered};
+use model::{
+    Actor, Cause, Moment, RunId, ScheduleSpec, TickRecord, TickResult, TickState, Trigger,
+};
+use proto::record::{TickRange, TickRun, Undelivered};
 
-use super::Sparse;
 use super::spent::Spent;
+use super::{Neighbors, Sparse, TickSpans, TickStates};
 
 /// A schedule of a registered job.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +41,11 @@ pub struct Schedule {
     pub active: Sparse<(RunId, PendingTick)>,
     /// The ticks that wait for the end of a run, oldest first.
     pub waiting: Sparse<PendingTick>,
+    /// The due ticks that wait for those of `wait_for` or for another run of themselves, and then for their
+    /// turn, oldest first.
+    pub blocked: Sparse<PendingTick>,
+    /// The states of its ticks. `None` until there is something to keep, to save memory.
+    pub(crate) states: Option<Box<TickStates>>,
     /// The ticks of backfills that have not started. They run beside the others.
     pub backfill: Sparse<PendingTick>,
     /// How many of those run at once; 0 for one.
@@ -71,6 +80,10 @@ pub struct PendingTick {
     pub tick: Moment,
     /// What made it due.
     pub trigger: Trigger,
+    /// The ticks before and after it.
+    pub neighbors: Neighbors,
+    /// When its wait for other ticks began or was last extended, Unix milliseconds; 0 if it has not waited.
+    pub waits_since_ms: u64,
 }
 
 /// A tick whose run has failed.
@@ -82,6 +95,18 @@ pub struct FailedTick {
     pub run: Option<RunId>,
     /// The rerun or backfill that has succeeded since.
     pub repaired_by: Option<RunId>,
+}
+
+impl PendingTick {
+    pub(crate) fn new(tick: Moment, trigger: Trigger) -> PendingTick {
+        PendingTick { tick, trigger, neighbors: Neighbors::default(), waits_since_ms: 0 }
+    }
+
+    /// When its wait for the ticks of `wait_for` expires, Unix milliseconds.
+    pub fn expires_ms(&self, spec: &ScheduleSpec) -> Option<u64> {
+        let waits = self.waits_since_ms > 0 && !spec.wait_for.is_empty();
+        waits.then(|| self.waits_since_ms.saturating_add(spec.wait_limit_ms()))
+    }
 }
 
 impl Pause {
@@ -123,6 +148,8 @@ impl Schedule {
             alerted_tick_ms: 0,
             active: Sparse::default(),
             waiting: Sparse::default(),
+            blocked: Sparse::default(),
+            states: None,
             backfill: Sparse::default(),
             backfill_parallel: 0,
             backfill_params: Sparse::default(),
@@ -160,12 +187,31 @@ impl Schedule {
     pub(super) fn shrink(&mut self) {
         self.active.shrink();
         self.waiting.shrink();
+        self.blocked.shrink();
         self.backfill.shrink();
         if self.backfill.is_empty() {
             self.backfill_params.take();
         }
         self.deadlines.shrink();
         self.undelivered.shrink();
+
+        let empty = TickStates { known_after_ms: self.until_ms, ..TickStates::default() };
+        self.states.take_if(|states| **states == empty);
+        if let Some(states) = &mut self.states {
+            states.results.sum_up(states.known_after_ms);
+            states.manual_results.keep_latest();
+            states.runs.shrink_to_fit();
+        }
+    }
+
+    /// Removes the due ticks that have not started, and returns them.
+    pub(crate) fn take_waiting(&mut self) -> Vec<PendingTick> {
+        self.blocked.take().into_iter().chain(self.waiting.take()).collect()
+    }
+
+    /// When the first wait for other ticks expires.
+    pub(crate) fn wait_ends_ms(&self) -> Option<u64> {
+        self.states.as_ref()?.wait_ends_ms
     }
 
     pub(crate) fn note_failure(&mut self, of: PendingTick, run: Option<RunId>) {
@@ -199,15 +245,81 @@ impl Schedule {
         self.paused.as_ref()?.ticks.as_ref()
     }
 
-    /// When the leader has to look at it next: for a tick, or for a deadline.
+    /// When the leader has to look at it next: for a tick, a deadline, or the end of a wait.
     pub fn due_ms(&self) -> Option<u64> {
         let deadline_ms = self.deadlines.front().map(|(deadline_ms, _)| *deadline_ms);
-        self.next_ms.into_iter().chain(deadline_ms).min()
+        self.next_ms.into_iter().chain(deadline_ms).chain(self.wait_ends_ms()).min()
     }
 
     /// Its runs that count for its overlap policy: all but those of backfills.
     pub(crate) fn running(&self) -> impl Iterator<Item = (RunId, Trigger)> + '_ {
         let runs = self.active.iter().map(|(run, pending)| (*run, pending.trigger));
         runs.filter(|(_, trigger)| *trigger != Trigger::Backfill)
+    }
+}
+
+/// The states of its ticks.
+impl Schedule {
+    /// The states of its ticks.
+    pub fn tick_states(&self) -> Cow<'_, TickStates> {
+        match &self.states {
+            Some(states) => Cow::Borrowed(&**states),
+            None => Cow::Owned(self.initial_states()),
+        }
+    }
+
+    /// What a schedule knows that has not kept any result yet.
+    pub(crate) fn initial_states(&self) -> TickStates {
+        let runs = self.active.iter().map(|(run, pending)| TickRun {
+            run: run.0,
+            tick_ms: pending.tick.at_ms,
+            is_manual: pending.trigger == Trigger::Manual,
+            ..TickRun::default()
+        });
+        TickStates { known_after_ms: self.until_ms, runs: runs.collect(), ..TickStates::default() }
+    }
+
+    /// Its ticks that have no run yet, for whatever reason.
+    pub fn queued(&self) -> impl Iterator<Item = &PendingTick> {
+        self.blocked.iter().chain(self.waiting.iter()).chain(self.backfill.iter())
+    }
+
+    /// Its ticks that are in the state `failed`, as far as it knows without history.
+    pub fn failed_ticks(&self) -> TickSpans {
+        let states = self.tick_states();
+        let mut failed = states.results.clone();
+        let manual =
+            states.manual_results.iter().filter(|span| span.result.state() == TickState::Failed);
+        let manual = manual.flat_map(|span| span.ticks().rev().take(Schedule::FAILED_MAX));
+        let remembered = self.unrepaired().map(|one| one.of.tick.at_ms);
+        for at_ms in remembered.filter(|at_ms| *at_ms <= states.known_after_ms).chain(manual) {
+            if !failed.find(at_ms).is_some_and(|span| span.is_exact()) {
+                failed
+                    .set(at_ms, states.manual_results.result(at_ms).unwrap_or(TickResult::Failed));
+            }
+        }
+
+        let running =
+            states.runs.iter().filter(|live| !live.is_superseded).map(|live| live.tick_ms);
+        for at_ms in running.chain(self.queued().map(|pending| pending.tick.at_ms)) {
+            if failed.result(at_ms).is_some_and(|result| result.state() == TickState::Failed) {
+                failed.set(at_ms, TickResult::Missed);
+            }
+        }
+        failed.keep_failed();
+        failed
+    }
+
+    /// The latest of those, Unix milliseconds.
+    pub fn latest_failure_ms(&self) -> Option<u64> {
+        self.failed_ticks().iter().next_back().map(|span| span.last_ms)
+    }
+
+    /// The ticks that wait or run, apart from those of `schedule run`.
+    pub fn ticks_in_progress(&self) -> BTreeSet<u64> {
+        let states = self.tick_states();
+        let running = states.runs.iter().filter(|live| !live.is_manual && !live.is_superseded);
+        let queued = self.queued().filter(|pending| pending.trigger != Trigger::Manual);
+        queued.map(|pending| pending.tick.at_ms).chain(running.map(|live| live.tick_ms)).collect()
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! ```text
 //!  due tick ──paused───────────────────────────────> missed(paused)
+//!      ├──blocked ──released────────> start
+//!      │     └──its wait expires───────────────────> missed(window)
 //!      ├──no run is in its way──────> start ───────> ran
 //!      ├──waiting ──its turn────────> start
 //!      │     └──a later tick, with `replace`───────> skipped(replaced)
@@ -17,13 +19,15 @@ mod overlap;
 mod pause;
 mod results;
 mod rewind;
+mod states;
+mod waits;
 
 use std::sync::Arc;
 
 use model::definition::AlertKind;
 use model::{
     Actor, JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
-    TickRecord, Trigger, instant, level,
+    TickRecord, TickResult, Trigger, instant, level,
 };
 use proto::record::DueTick;
 
@@ -34,7 +38,9 @@ use crate::state::State;
 use crate::{each_node, new_run};
 
 pub(crate) use dispatch::{enqueue, job_failed};
-pub(crate) use results::{follow_rights, mark_restored, pause_unauthorized, settle_all};
+pub(crate) use results::{
+    follow_rights, mark_restored, pause_unauthorized, rerun_created, settle_all,
+};
 pub(crate) use rewind::{note_wall_clock, reopen, rewind};
 
 /// Changes one schedule.
@@ -60,15 +66,27 @@ impl Scheduler<'_> {
     ) -> T {
         let registered = state.jobs.get(job).expect("the caller has found the job");
         let version = registered.current().clone();
-        let schedule = Schedule::clone(&registered.schedules[position]);
+        let before = registered.schedules[position].clone();
+        let mut schedule = Schedule::clone(&before);
+        if context.level >= level::TICK_STATES && schedule.states.is_none() {
+            schedule.states = Some(Box::new(schedule.initial_states()));
+        }
+
         let id = ScheduleId { job: job.clone(), name: schedule.name.clone() };
         let definition = version.definition();
         let mut scheduler =
             Scheduler { state, context, id, version, definition, position, schedule };
         let result = change(&mut scheduler);
+        scheduler.begin_waits();
         scheduler.start_waiting();
-        let Scheduler { state, schedule, .. } = scheduler;
+        scheduler.set_wait_timer();
+
+        let Scheduler { state, context, schedule, .. } = scheduler;
         state.jobs.set_schedule(job, position, schedule);
+        let is_awaited = state.jobs.waiting_for(job).next().is_some();
+        if is_awaited && state.jobs.get(job).is_some_and(|job| job.schedules[position] != before) {
+            context.changed_upstream.insert(job.clone());
+        }
         result
     }
 
@@ -87,11 +105,13 @@ impl Scheduler<'_> {
             Ok(job) => {
                 let run = new_run::create(self.state, self.context, job);
                 self.schedule.active.push_back((run, pending));
+                self.note_started(pending, run);
                 self.record(pending, TickOutcome::Ran, Some(run), "")
             }
             Err(why) => {
                 if pending.trigger == Trigger::Backfill && self.context.level >= level::REPAIRS {
                     self.schedule.note_failure(pending, None);
+                    self.set_result(pending, TickResult::Failed);
                 }
                 self.record(pending, TickOutcome::Refused, None, &why)
             }
@@ -103,6 +123,17 @@ impl Scheduler<'_> {
         if self.schedule.active.len() >= Schedule::ACTIVE_MAX {
             return Err(format!("{} runs of the schedule have not ended", Schedule::ACTIVE_MAX));
         }
+        let job = self.instantiate(pending)?;
+        let source = Source {
+            version: self.version.number,
+            schedule: self.id.name.to_string(),
+            tick_ms: pending.tick.at_ms,
+        };
+        with_authors_rights(self.state, &self.version, job, source)
+    }
+
+    /// The job with the parameters for a tick.
+    fn instantiate(&self, pending: PendingTick) -> Result<JobSpec, String> {
         let job = match pending.trigger {
             Trigger::Backfill => {
                 let spec = self.spec().with_params(self.schedule.backfill_params.iter());
@@ -110,14 +141,7 @@ impl Scheduler<'_> {
             }
             _ => self.definition.instantiate_tick(self.spec(), pending.tick),
         };
-        let job =
-            job.map_err(|faults| faults.first().map(ToString::to_string).unwrap_or_default())?;
-        let source = Source {
-            version: self.version.number,
-            schedule: self.id.name.to_string(),
-            tick_ms: pending.tick.at_ms,
-        };
-        with_authors_rights(self.state, &self.version, job, source)
+        job.map_err(|faults| faults.first().map(ToString::to_string).unwrap_or_default())
     }
 
     /// Adds a tick to the ledger.
@@ -129,8 +153,17 @@ impl Scheduler<'_> {
         detail: &str,
     ) -> TickRecord {
         let record = TickRecord { run, detail: detail.to_owned(), ..self.entry(pending, outcome) };
+        self.note_not_run(pending, outcome);
         self.add_to_ledger(record.clone());
         record
+    }
+
+    /// Adds a tick that does not run to the ledger, without an alert.
+    fn record_quietly(&mut self, pending: PendingTick, outcome: TickOutcome, detail: &str) {
+        let record = TickRecord { detail: detail.to_owned(), ..self.entry(pending, outcome) };
+        self.note_not_run(pending, outcome);
+        self.context.events.push(Event::Tick(Box::new(record.clone())));
+        self.note_last(record);
     }
 
     /// Adds consecutive ticks that do not run to the ledger.
@@ -148,6 +181,7 @@ impl Scheduler<'_> {
             }
         }
 
+        self.note_range_not_run(first, sent, outcome);
         self.record_due(TickRecord {
             last_ms: sent.last_ms.max(first.tick.at_ms),
             count: sent.more + 1,
@@ -157,7 +191,7 @@ impl Scheduler<'_> {
 
     fn entry(
         &self,
-        PendingTick { tick, trigger }: PendingTick,
+        PendingTick { tick, trigger, .. }: PendingTick,
         outcome: TickOutcome,
     ) -> TickRecord {
         TickRecord {
@@ -200,10 +234,12 @@ impl Scheduler<'_> {
     /// Refuses all ticks that wait. Nobody needs an alert for a schedule that they remove.
     pub(crate) fn drop_all(&mut self, why: &str) {
         self.end_paused_range();
-        for pending in self.schedule.waiting.take() {
-            let record =
-                TickRecord { detail: why.to_owned(), ..self.entry(pending, TickOutcome::Refused) };
-            self.context.events.push(Event::Tick(Box::new(record)));
+        for pending in self.schedule.take_waiting() {
+            self.record_quietly(pending, TickOutcome::Refused, why);
+        }
+        // Nothing would release them later.
+        for rerun in self.held_reruns() {
+            self.release(rerun);
         }
         self.drop_backfill(why);
     }

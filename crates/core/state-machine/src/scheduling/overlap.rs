@@ -18,6 +18,7 @@ impl Scheduler<'_> {
     pub(crate) fn admit_due(&mut self, pending: PendingTick, deadline_ms: u64, has_backlog: bool) {
         if self.schedule.paused.is_some() {
             self.watch_missed(deadline_ms, pending.tick.at_ms);
+            self.note_not_run(pending, TickOutcome::Paused);
             return self.record_due(self.entry(pending, TickOutcome::Paused));
         }
         self.watch_deadline(deadline_ms, pending.tick.at_ms);
@@ -28,10 +29,12 @@ impl Scheduler<'_> {
             (trigger, _) => trigger == Trigger::Failover && !has_backlog,
         };
         if runs_in_turn {
-            self.wait(pending, Schedule::WAITING_MAX, TickOutcome::Max)
+            self.wait(pending, Schedule::WAITING_MAX, TickOutcome::Max);
+        } else if self.must_block(pending) {
+            self.block(pending);
         } else {
-            self.admit(pending)
-        };
+            self.admit(pending);
+        }
     }
 
     /// Applies the overlap policy to a tick. Returns its entry of the ledger, unless it waits.
@@ -79,8 +82,14 @@ impl Scheduler<'_> {
         None
     }
 
-    /// Starts the ticks whose turn it is: the next one that waits, and the next of a backfill.
+    /// Starts the ticks whose turn it is: those that are released, the next one that waits, and the next of a backfill.
     pub(super) fn start_waiting(&mut self) {
+        if self.schedule.queued().next().is_none() {
+            return;
+        }
+        let gate = self.gate();
+        self.start_released(&gate);
+
         // With `allow`, ticks that are caught up only wait for each other.
         let allows_overlap = self.spec().overlap == Overlap::Allow;
         let is_in_the_way = |(_, trigger)| !allows_overlap || trigger == Trigger::CatchUp;
@@ -92,7 +101,8 @@ impl Scheduler<'_> {
         let parallel = self.schedule.backfill_parallel.max(1) as usize;
         while !self.schedule.backfill.is_empty()
             && self.schedule.active.len() - self.schedule.running().count() < parallel
-            && let Some(pending) = self.schedule.backfill.pop_front()
+            && let Some(at) = self.first_to_start(&gate, &self.schedule.backfill)
+            && let Some(pending) = self.schedule.backfill.remove(at)
         {
             self.start(pending);
         }

@@ -21,7 +21,7 @@ impl Scheduler<'_> {
             self.schedule.deadlines.clear();
         }
         self.schedule.paused = Some(Box::new(pause));
-        for pending in self.schedule.waiting.take() {
+        for pending in self.schedule.take_waiting() {
             self.record(pending, TickOutcome::Paused, None, "");
         }
     }

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use model::definition::AlertKind;
-use model::{Actor, Cause, JobId, RunId, Source, TaskState, TickOutcome, Trigger, instant, level};
+use model::{
+    Actor, Cause, JobId, JobSpec, RunId, Source, TaskState, TickOutcome, Trigger, instant, level,
+};
 
-use super::{Scheduler, dispatch};
+use super::{Scheduler, dispatch, waits};
 use crate::context::Context;
 use crate::event::Event;
 use crate::jobs::{RegisteredJob, Schedule, Succession};
@@ -18,6 +20,7 @@ pub(crate) fn settle_all(state: &mut State, context: &mut Context) {
         crate::end::reboot::settle(state, context);
         crate::graph::settle(state, context);
         settle(state, context);
+        waits::wake_downstream(state, context);
         if context.unsettled.is_empty() && context.reboots_to_review.is_empty() {
             return;
         }
@@ -52,7 +55,7 @@ fn tell_schedule(state: &mut State, context: &mut Context, run: RunId, last: &Ru
     let Some(source) = &last.spec.source else { return false };
     let id = JobId::new(&last.spec.namespace, &last.spec.name);
     let position = state.jobs.get(&id).and_then(|job| match last.rerun_of {
-        Some(_) => position_now(job, source, context.level),
+        Some(_) => position_of_rerun(job, run, source, context.level),
         None => position_with_run(job, run, source),
     });
     position.is_some_and(|position| {
@@ -64,6 +67,34 @@ fn tell_schedule(state: &mut State, context: &mut Context, run: RunId, last: &Ru
 fn position_with_run(job: &RegisteredJob, run: RunId, source: &Source) -> Option<usize> {
     let has_run = |at: &usize| job.schedules[*at].active.iter().any(|(active, _)| *active == run);
     job.position(&source.schedule).into_iter().chain(0..job.schedules.len()).find(has_run)
+}
+
+/// Tells a schedule about a rerun of one of its ticks. A job from a file has no source, and so never counts.
+pub(crate) fn rerun_created(state: &mut State, context: &mut Context, run: RunId, spec: &JobSpec) {
+    let Some(source) = spec.source.as_ref().filter(|_| context.level >= level::TICK_STATES) else {
+        return;
+    };
+    let id = JobId::new(&spec.namespace, &spec.name);
+    let job = state.jobs.get(&id).filter(|job| *job.owner == *spec.owner);
+    if let Some(position) = job.and_then(|job| position_of_rerun(job, run, source, context.level)) {
+        Scheduler::with(state, context, &id, position, |of| of.note_rerun(run, source.tick_ms));
+    }
+}
+
+/// The schedule whose tick a rerun repeats.
+fn position_of_rerun(
+    job: &RegisteredJob,
+    run: RunId,
+    source: &Source,
+    level: u32,
+) -> Option<usize> {
+    if let Some(at) = job.schedules.iter().position(|one| one.tick_states().has_run(run)) {
+        return Some(at);
+    }
+    if level >= level::TICK_STATES && job.version(source.version).is_none() {
+        return job.position(&source.schedule);
+    }
+    position_now(job, source, level)
 }
 
 /// The schedule that continues the one that a run came from.
@@ -147,7 +178,7 @@ pub(crate) fn mark_restored(state: &mut State, context: &mut Context) {
         for (position, schedule) in job.schedules.iter().enumerate() {
             let marked = Schedule { unknown_until_ms, ..Schedule::clone(schedule) };
             state.jobs.set_schedule(id, position, marked);
-            if !schedule.waiting.is_empty() || !schedule.backfill.is_empty() {
+            if schedule.queued().next().is_some() {
                 Scheduler::with(state, context, id, position, |of| of.give_up_waiting());
             }
         }
@@ -156,7 +187,7 @@ pub(crate) fn mark_restored(state: &mut State, context: &mut Context) {
 
 impl Scheduler<'_> {
     fn give_up_waiting(&mut self) {
-        let waiting = self.schedule.waiting.take();
+        let waiting = self.schedule.take_waiting();
         for pending in waiting.into_iter().chain(self.schedule.backfill.take()) {
             self.record(pending, TickOutcome::Restore, None, "");
         }
@@ -164,6 +195,7 @@ impl Scheduler<'_> {
 
     /// Returns whether it counts as the run of a tick. Reruns and backfills do not.
     fn run_ended(&mut self, run: RunId, last: &Run) -> bool {
+        self.note_ended(run, last);
         if last.rerun_of.is_some() {
             self.rerun_ended(run, last);
             return false;

@@ -14,7 +14,10 @@ use crate::state::State;
 pub(crate) fn rewind(state: &mut State, context: &mut Context, to_ms: u64) -> Answer {
     for (id, job) in state.jobs.clone().iter() {
         for (position, schedule) in job.schedules.iter().enumerate() {
-            if schedule.until_ms > to_ms || schedule.unknown_until_ms > context.now_ms {
+            if schedule.until_ms > to_ms
+                || schedule.wait_ends_ms().is_some()
+                || schedule.unknown_until_ms > context.now_ms
+            {
                 Scheduler::with(state, context, id, position, |scheduler| scheduler.rewind(to_ms));
             }
         }
@@ -65,6 +68,9 @@ impl Scheduler<'_> {
         let now_ms = self.context.now_ms;
         // Only a shift back leaves the time of a restore in the future.
         self.schedule.unknown_until_ms = self.schedule.unknown_until_ms.min(now_ms);
+        for pending in self.schedule.blocked.iter_mut().chain(self.schedule.backfill.iter_mut()) {
+            pending.waits_since_ms = pending.waits_since_ms.min(to_ms.max(1));
+        }
         if self.schedule.until_ms <= to_ms {
             return;
         }
@@ -88,5 +94,9 @@ impl Scheduler<'_> {
         schedule.deadlines.retain(|(_, tick_ms)| *tick_ms <= until_ms);
         schedule.alerted_tick_ms = schedule.alerted_tick_ms.min(until_ms);
         schedule.last.take_if(|last| last.last_ms > until_ms);
+        if let Some(states) = &mut schedule.states {
+            states.results.reopen_after(until_ms);
+            states.known_after_ms = states.known_after_ms.min(until_ms);
+        }
     }
 }

@@ -6,12 +6,15 @@ use model::{Cause, JobId, Moment, RunId, TickRecord};
 use proto::record::snapshot_alerts::Kind as AlertsKind;
 use proto::record::{
     NamedSecret, NoteTrouble, SetReceiver, SnapshotAlerts, SnapshotSchedule, SnapshotTick,
-    SnapshotVersion, TickDeadline, Webhook, snapshot_item::Kind,
+    SnapshotTickStates, SnapshotVersion, TickDeadline, Webhook, snapshot_item::Kind,
 };
 
 use super::fields::ItemResult;
 use crate::command;
-use crate::jobs::{FailedTick, JobVersion, Pause, PendingTick, RegisteredJob, Schedule};
+use crate::jobs::{
+    FailedTick, JobVersion, Neighbors, Pause, PendingTick, RegisteredJob, Schedule, TickSpans,
+    TickStates,
+};
 use crate::state::State;
 
 pub(super) fn items(state: &State) -> impl Iterator<Item = Kind> + '_ {
@@ -82,10 +85,13 @@ fn version_item(version: &JobVersion) -> SnapshotVersion {
 }
 
 fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
-    let tick = |run: RunId, PendingTick { tick, trigger }: &PendingTick| SnapshotTick {
-        at_ms: tick.at_ms,
-        offset_s: tick.offset_s,
-        trigger: trigger.to_string(),
+    let tick = |run: RunId, pending: &PendingTick| SnapshotTick {
+        at_ms: pending.tick.at_ms,
+        offset_s: pending.tick.offset_s,
+        trigger: pending.trigger.to_string(),
+        previous_ms: pending.neighbors.previous_ms,
+        next_ms: pending.neighbors.next_ms,
+        waits_since_ms: pending.waits_since_ms,
         run: run.0,
         repaired_by: 0,
     };
@@ -113,6 +119,8 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         alerted_tick_ms: schedule.alerted_tick_ms,
         active: schedule.active.iter().map(|(run, pending)| tick(*run, pending)).collect(),
         waiting: schedule.waiting.iter().map(|pending| tick(RunId(0), pending)).collect(),
+        blocked: schedule.blocked.iter().map(|pending| tick(RunId(0), pending)).collect(),
+        states: schedule.states.as_deref().map(states_item),
         backfill: schedule.backfill.iter().map(|pending| tick(RunId(0), pending)).collect(),
         backfill_parallel: schedule.backfill_parallel,
         backfill_params: schedule.backfill_params.iter().cloned().map(param).collect(),
@@ -120,6 +128,16 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         deadlines: schedule.deadlines.iter().map(deadline).collect(),
         undelivered: schedule.undelivered.iter().cloned().collect(),
         last: schedule.last.as_deref().map(Into::into),
+    }
+}
+
+fn states_item(states: &TickStates) -> SnapshotTickStates {
+    SnapshotTickStates {
+        results: states.results.to_messages(),
+        manual_results: states.manual_results.to_messages(),
+        known_after_ms: states.known_after_ms,
+        runs: states.runs.clone(),
+        wait_ends_ms: states.wait_ends_ms,
     }
 }
 
@@ -138,6 +156,7 @@ pub(super) fn add_version(state: &mut State, item: SnapshotVersion) -> ItemResul
         number: item.number,
         definition: item.definition.into(),
         has_uploads: definition.job.has_uploads(),
+        upstream: definition.upstream(),
         digest: item.digest.try_into().map_err(|_| "the digest of a job has the wrong length")?,
         applied_ms: item.applied_ms,
         because: Arc::new(item.because.unwrap_or_default().into()),
@@ -184,6 +203,8 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         alerted_tick_ms: item.alerted_tick_ms,
         active: item.active.iter().map(active).collect::<Result<_, _>>()?,
         waiting: item.waiting.iter().map(pending_tick).collect::<Result<_, _>>()?,
+        blocked: item.blocked.iter().map(pending_tick).collect::<Result<_, _>>()?,
+        states: item.states.map(tick_states).transpose()?.map(Box::new),
         backfill: item.backfill.iter().map(pending_tick).collect::<Result<_, _>>()?,
         backfill_parallel: item.backfill_parallel,
         backfill_params: params.collect(),
@@ -202,7 +223,23 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
 
 fn pending_tick(tick: &SnapshotTick) -> Result<PendingTick, &'static str> {
     let trigger = tick.trigger.parse().map_err(|()| "a tick has an unknown trigger")?;
-    Ok(PendingTick { tick: Moment { at_ms: tick.at_ms, offset_s: tick.offset_s }, trigger })
+    Ok(PendingTick {
+        tick: Moment { at_ms: tick.at_ms, offset_s: tick.offset_s },
+        trigger,
+        neighbors: Neighbors { previous_ms: tick.previous_ms, next_ms: tick.next_ms },
+        waits_since_ms: tick.waits_since_ms,
+    })
+}
+
+fn tick_states(item: SnapshotTickStates) -> Result<TickStates, &'static str> {
+    let invalid = "the results of ticks are invalid";
+    Ok(TickStates {
+        results: TickSpans::from_messages(&item.results).ok_or(invalid)?,
+        manual_results: TickSpans::from_messages(&item.manual_results).ok_or(invalid)?,
+        known_after_ms: item.known_after_ms,
+        runs: item.runs,
+        wait_ends_ms: item.wait_ends_ms,
+    })
 }
 
 fn failed_tick(tick: &SnapshotTick) -> Result<FailedTick, &'static str> {

@@ -110,6 +110,12 @@ impl Timetable {
         Due { next_ms: next.map(|tick| tick.at_ms), ..collector.due }
     }
 
+    /// The last tick that runs before an instant.
+    pub fn previous_ms(&self, before_ms: u64) -> Option<u64> {
+        let until_ms = before_ms.saturating_sub(1).min(self.calendar.last_ms);
+        nth_last(&self.calendar, 0, until_ms, 1).map(|tick| tick.at_ms)
+    }
+
     fn without_exclusions(&self) -> Calendar {
         let Calendar { schedule, zone, .. } = &self.calendar;
         Calendar {

@@ -177,6 +177,7 @@ fn spawn_alerts_and_watches(
         troubles::run(parts.clone(), handle.clone(), config.lease_ms),
     );
     spawn_until_stopped(parts, "legacy ticks", crate::legacy_ticks::run(parts.clone()));
+    spawn_until_stopped(parts, "recall ticks", crate::recall_ticks::run(parts.clone()));
     spawn_until_stopped(
         parts,
         "watches",

@@ -156,7 +156,9 @@ impl World {
                 })
             }
             16..19 => {
-                let ticks = (0..self.rng.below(4)).rev().map(tick).collect();
+                // These lie between the due ticks. `progress --days` has the backfills that meet a due tick.
+                let between = |tick: DueTick| DueTick { at_ms: tick.at_ms - 500, ..tick };
+                let ticks = (0..self.rng.below(4)).rev().map(tick).map(between).collect();
                 Kind::BackfillSchedule(record::BackfillSchedule {
                     job,
                     schedule,

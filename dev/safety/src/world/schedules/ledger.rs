@@ -222,7 +222,10 @@ impl Ledger {
             }
             let has_to_wait = |owed: &Owed| {
                 let mut runs = self.running.values().filter(|run| run.of.0 == *id);
-                runs.any(|run| (run.trigger == Trigger::Backfill) == owed.is_backfill())
+                runs.any(|run| {
+                    let is_first_run = owed.is_backfill() && run.tick_ms == owed.first_ms;
+                    is_first_run || (run.trigger == Trigger::Backfill) == owed.is_backfill()
+                })
             };
             let idle = owed.iter().find(|owed| !has_to_wait(owed))?;
             Some(format!("tick {} of {id} waits although nothing runs", idle.first_ms))

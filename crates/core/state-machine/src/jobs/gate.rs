@@ -1,0 +1,196 @@
+//! Which ticks a tick still waits for, because of `wait_for`. Decisions and explanations both ask here.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use model::definition::Upstream;
+use model::{JobId, TickResult, Trigger};
+
+use super::{Jobs, PendingTick, Schedule, TickSpan, TickSpans};
+
+/// What the ticks of one schedule wait for, as it was when the gate was made.
+#[derive(Debug)]
+pub struct Gate {
+    entries: Vec<Entry>,
+}
+
+/// Something that keeps a tick from starting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle<'a> {
+    /// The entry of `wait_for`.
+    pub upstream: &'a Upstream,
+    /// The position of the awaited schedule in its job.
+    pub position: usize,
+    /// What is lacking.
+    pub lack: Lack,
+}
+
+/// What an awaited schedule lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lack {
+    /// It does not exist any more.
+    Removed,
+    /// The leader is about to record or recall the ticks in question.
+    Unrecorded,
+    /// The tick at this instant waits or runs.
+    InProgress(u64),
+    /// These ticks have not succeeded.
+    Unsuccessful(TickSpan),
+}
+
+/// An entry of `wait_for`, with the schedules that it names.
+#[derive(Debug)]
+struct Entry {
+    upstream: Upstream,
+    /// It names the waiting schedule itself.
+    is_own: bool,
+    schedules: Vec<Awaited>,
+}
+
+#[derive(Debug)]
+struct Awaited {
+    position: usize,
+    results: TickSpans,
+    in_progress: BTreeSet<u64>,
+    /// The time for which these two have all of its ticks.
+    known: RangeInclusive<u64>,
+}
+
+impl Gate {
+    /// The gate of the schedule `own` of a job.
+    pub fn new(jobs: &Jobs, job: &JobId, own: &Schedule, wait_for: &[Upstream]) -> Gate {
+        let entry = |upstream: &Upstream| {
+            let is_own = upstream.is_own(job, &own.name);
+            let of_job = jobs.get(&upstream.job).map_or(&[][..], |job| &job.schedules);
+            let mut schedules = Vec::new();
+            for (position, schedule) in of_job.iter().enumerate() {
+                if is_own && schedule.name == own.name {
+                    // It may be in the middle of a change, which has queued its earlier ticks already.
+                    schedules.push(Awaited::new(position, own, u64::MAX));
+                } else if !is_own && upstream.includes(&schedule.name) {
+                    let before_next_ms = schedule.next_ms.unwrap_or(u64::MAX).saturating_sub(1);
+                    let until_ms = schedule.until_ms.max(before_next_ms);
+                    schedules.push(Awaited::new(position, schedule, until_ms));
+                }
+            }
+            Entry { upstream: upstream.clone(), is_own, schedules }
+        };
+        Gate { entries: wait_for.iter().map(entry).collect() }
+    }
+
+    /// Whether all ticks that this one waits for have succeeded.
+    pub fn is_open(&self, pending: PendingTick) -> bool {
+        self.obstacles(pending).next().is_none()
+    }
+
+    /// What a tick waits for. One of `schedule run` waits for nothing.
+    pub fn obstacles(&self, pending: PendingTick) -> impl Iterator<Item = Obstacle<'_>> {
+        let entries = self.entries.iter().filter(move |_| pending.trigger != Trigger::Manual);
+        entries.flat_map(move |entry| entry.obstacles(pending))
+    }
+
+    /// Whether any of the ticks that this one waits for is queued or runs.
+    pub(crate) fn awaits_progress(&self, pending: PendingTick) -> bool {
+        self.entries.iter().any(|entry| {
+            entry.obstacles(pending).any(|obstacle| match obstacle.lack {
+                Lack::InProgress(_) => true,
+                Lack::Unsuccessful(part) => {
+                    entry.schedules.iter().any(|one| one.may_have_queued(part))
+                }
+                Lack::Removed | Lack::Unrecorded => false,
+            })
+        })
+    }
+
+    /// Notes that a tick of the waiting schedule has given up, so that the next one does not count on it.
+    pub(crate) fn note_expired(&mut self, at_ms: u64) {
+        let own = self.entries.iter_mut().filter(|entry| entry.is_own);
+        for schedule in own.flat_map(|entry| &mut entry.schedules) {
+            schedule.in_progress.remove(&at_ms);
+            schedule.results.set(at_ms, TickResult::Missed);
+        }
+    }
+}
+
+impl Entry {
+    fn obstacles(&self, pending: PendingTick) -> impl Iterator<Item = Obstacle<'_>> {
+        let to_ms = pending.tick.at_ms.saturating_sub(u64::from(self.is_own));
+        let latest = self.schedules.iter().filter_map(|schedule| schedule.latest(to_ms));
+        let latest_ms = latest.max().unwrap_or(0);
+        let from_ms = self.first_awaited_ms(pending, latest_ms);
+
+        // A backfill is for the past, so it needs the past of the other job. A due tick needs that only if the
+        // other job has had no tick since. A job's own first tick has nothing to wait for.
+        let is_awaited = move |span: &TickSpan| match span.result {
+            TickResult::BeforeJob if self.is_own => false,
+            TickResult::BeforeJob => {
+                pending.trigger == Trigger::Backfill || span.last_ms >= latest_ms
+            }
+            result => result.is_awaited(),
+        };
+        let lacks = self.schedules.iter().flat_map(move |schedule| {
+            let is_known = schedule.known.contains(&from_ms) && schedule.known.contains(&to_ms);
+            let in_progress = schedule.in_progress.range(from_ms..=to_ms).copied();
+            let unsuccessful = schedule.results.within(from_ms..=to_ms).filter(is_awaited);
+            (!is_known)
+                .then_some(Lack::Unrecorded)
+                .into_iter()
+                .chain(in_progress.map(Lack::InProgress))
+                .chain(unsuccessful.map(Lack::Unsuccessful))
+                .map(move |lack| (schedule.position, lack))
+        });
+
+        let removed = self.schedules.is_empty().then_some((0, Lack::Removed));
+        let upstream = &self.upstream;
+        lacks.chain(removed).map(move |(position, lack)| Obstacle { upstream, position, lack })
+    }
+
+    /// From when on ticks are awaited, if the latest of them is at `latest_ms`.
+    fn first_awaited_ms(&self, pending: PendingTick, latest_ms: u64) -> u64 {
+        let previous_ms = pending.neighbors.previous_ms;
+        if previous_ms == 0 {
+            latest_ms
+        } else if !self.is_own {
+            latest_ms.min(previous_ms.saturating_add(1))
+        } else if TickSpan::is_tick(latest_ms) {
+            latest_ms
+        } else {
+            // The previous tick is in a span that does not know its ticks.
+            latest_ms.min(previous_ms)
+        }
+    }
+}
+
+impl Awaited {
+    fn new(position: usize, schedule: &Schedule, until_ms: u64) -> Awaited {
+        let states = schedule.tick_states();
+        let from_ms = match states.known_after_ms {
+            0 => 0,
+            after_ms => after_ms.saturating_add(1),
+        };
+        Awaited {
+            position,
+            results: states.results.clone(),
+            in_progress: schedule.ticks_in_progress(),
+            known: from_ms..=until_ms,
+        }
+    }
+
+    /// Whether a part of a span without distances may stand for an earlier tick of that span which is queued.
+    fn may_have_queued(&self, part: TickSpan) -> bool {
+        let latest = self.in_progress.range(..=part.last_ms).next_back();
+        let span = latest.and_then(|at_ms| self.results.find(*at_ms));
+        span.is_some_and(|span| !span.is_exact() && span.last_ms >= part.last_ms)
+    }
+
+    /// Its latest tick up to an instant that was not skipped, or an instant in the span of that tick.
+    fn latest(&self, to_ms: u64) -> Option<u64> {
+        let decided = self.results.within(0..=to_ms).rev().find_map(|span| match span.result {
+            TickResult::Skipped => None,
+            // Only its beginning is known to be a success.
+            TickResult::Settled => Some(span.first_ms).filter(|ms| TickSpan::is_tick(*ms)),
+            _ => Some(span.last_ms),
+        });
+        decided.max(self.in_progress.range(..=to_ms).next_back().copied())
+    }
+}

@@ -1,0 +1,38 @@
+//! What a schedule knows about the states of its ticks.
+
+use model::RunId;
+use proto::record::TickRun;
+
+use super::TickSpans;
+
+/// The results and the live runs of the ticks of a schedule. Those that wait are in its queues.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TickStates {
+    /// The result of each tick, by its latest run that has ended.
+    pub results: TickSpans,
+    /// The same for the ticks of `schedule run`, which nothing waits for.
+    pub manual_results: TickSpans,
+    /// `results` has all ticks after this instant. Earlier ones are from before the schedule existed or the cluster
+    /// kept results. It is 0 once the leader has recalled them.
+    pub known_after_ms: u64,
+    /// The runs that have not ended, reruns included, oldest first.
+    pub runs: Vec<TickRun>,
+    /// When the first wait for other ticks expires, Unix milliseconds.
+    pub wait_ends_ms: Option<u64>,
+}
+
+impl TickStates {
+    /// Whether only `schedule run` has had a tick at this instant.
+    pub(crate) fn is_manual(&self, at_ms: u64) -> bool {
+        self.manual_results.find(at_ms).is_some()
+            && !self.results.find(at_ms).is_some_and(|span| span.is_exact())
+    }
+
+    pub(crate) fn results_mut(&mut self, is_manual: bool) -> &mut TickSpans {
+        if is_manual { &mut self.manual_results } else { &mut self.results }
+    }
+
+    pub(crate) fn has_run(&self, run: RunId) -> bool {
+        self.runs.iter().any(|live| live.run == run.0)
+    }
+}

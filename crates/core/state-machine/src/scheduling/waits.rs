@@ -1,0 +1,168 @@
+//! Lets ticks wait for the ticks of `wait_for`, releases them, and ends waits that take too long.
+//!
+//! Whether a tick may start is decided in the step that starts it. So a tick that was released, but has not had
+//! its turn, waits again if somebody repeats a tick that it needs.
+
+use model::definition::{AlertKind, Overlap};
+use model::{TickOutcome, Trigger, instant, text};
+
+use super::Scheduler;
+use crate::context::Context;
+use crate::jobs::{Gate, Lack, Obstacle, PendingTick, Schedule, Sparse};
+use crate::state::State;
+
+/// Starts what has waited for the jobs whose ticks have changed.
+pub(super) fn wake_downstream(state: &mut State, context: &mut Context) {
+    while let Some(changed) = context.changed_upstream.pop_first() {
+        for id in Vec::from_iter(state.jobs.waiting_for(&changed).cloned()) {
+            let Some(job) = state.jobs.get(&id).cloned() else { continue };
+            for (position, schedule) in job.schedules.iter().enumerate() {
+                if schedule.queued().next().is_some() {
+                    Scheduler::with(state, context, &id, position, |_| ());
+                }
+            }
+        }
+    }
+}
+
+impl Scheduler<'_> {
+    pub(super) fn gate(&self) -> Gate {
+        Gate::new(&self.state.jobs, &self.id.job, &self.schedule, &self.spec().wait_for)
+    }
+
+    pub(super) fn may_start(&self, gate: &Gate, pending: PendingTick) -> bool {
+        gate.is_open(pending) && !self.is_running_already(pending)
+    }
+
+    /// Whether a due tick is blocked instead of following the overlap policy. That includes a tick behind others
+    /// that have waited: they are late, and would not have been in its way.
+    pub(super) fn must_block(&self, pending: PendingTick) -> bool {
+        let gate = self.gate();
+        !self.may_start(&gate, pending)
+            || self.live_runs().iter().any(|live| live.has_waited)
+            || self.schedule.blocked.iter().any(|earlier| self.may_start(&gate, *earlier))
+    }
+
+    pub(super) fn block(&mut self, pending: PendingTick) {
+        if self.schedule.blocked.len() >= Schedule::WAITING_MAX {
+            self.record(pending, TickOutcome::Max, None, "");
+            return;
+        }
+        let at_ms = pending.tick.at_ms;
+        let waits_since_ms = self.wall_ms().max(at_ms);
+        let at = self.schedule.blocked.partition_point(|earlier| earlier.tick.at_ms <= at_ms);
+        self.schedule.blocked.insert(at, PendingTick { waits_since_ms, ..pending });
+    }
+
+    /// Starts the blocked ticks that may start, oldest first. Afterwards `waiting` has only ticks that may start.
+    pub(super) fn start_released(&mut self, gate: &Gate) {
+        // Released ticks and those that wait for their turn share one queue, so that the oldest is first.
+        let has_released = self.schedule.blocked.iter().any(|one| self.may_start(gate, *one));
+        for pending in self.schedule.waiting.take() {
+            let joins = has_released && pending.trigger != Trigger::Manual;
+            if joins || !self.may_start(gate, pending) {
+                self.block(pending);
+            } else {
+                self.schedule.waiting.push_back(pending);
+            }
+        }
+
+        // With `allow`, half of the room for runs is left to backfills and to ticks on request.
+        let most = if self.spec().overlap == Overlap::Allow { Schedule::ACTIVE_MAX / 2 } else { 1 };
+        while self.schedule.running().count() < most
+            && let Some(at) = self.first_to_start(gate, &self.schedule.blocked)
+            && let Some(pending) = self.schedule.blocked.remove(at)
+        {
+            self.start(pending);
+        }
+    }
+
+    /// The position of the first tick in a queue that may start.
+    pub(super) fn first_to_start(&self, gate: &Gate, queue: &Sparse<PendingTick>) -> Option<usize> {
+        queue.iter().position(|pending| self.may_start(gate, *pending))
+    }
+
+    /// Begins the waits of new ticks of backfills, which then start oldest first.
+    pub(super) fn begin_waits(&mut self) {
+        let has_new = self.schedule.backfill.iter().any(|pending| pending.waits_since_ms == 0);
+        if !has_new || self.spec().wait_for.is_empty() {
+            return;
+        }
+
+        let now_ms = self.wall_ms();
+        for pending in self.schedule.backfill.iter_mut().filter(|one| one.waits_since_ms == 0) {
+            pending.waits_since_ms = now_ms;
+        }
+        self.schedule.backfill.make_contiguous().sort_by_key(|pending| pending.tick.at_ms);
+    }
+
+    /// Tells the leader when the first wait expires.
+    pub(super) fn set_wait_timer(&mut self) {
+        let ends = self.schedule.queued().filter_map(|pending| pending.expires_ms(self.spec()));
+        let wait_ends_ms = ends.min();
+        if let Some(states) = &mut self.schedule.states {
+            states.wait_ends_ms = wait_ends_ms;
+        }
+    }
+
+    /// Gives up the ticks that have waited for too long, with one alert for all of them.
+    pub(crate) fn expire_waits(&mut self, now_ms: u64) {
+        if self.schedule.wait_ends_ms().is_none_or(|ends_ms| ends_ms > now_ms) {
+            return;
+        }
+
+        let mut gate = self.gate();
+        let mut expired = Vec::new();
+        for mut pending in
+            self.schedule.blocked.take().into_iter().chain(self.schedule.backfill.take())
+        {
+            if pending.expires_ms(self.spec()).is_some_and(|ends_ms| ends_ms <= now_ms) {
+                if let Some(why) = self.reason_to_give_up(&gate, pending) {
+                    gate.note_expired(pending.tick.at_ms);
+                    self.record_quietly(pending, TickOutcome::Window, &why);
+                    expired.push((pending.tick.at_ms, why));
+                    continue;
+                }
+                pending.waits_since_ms = now_ms;
+            }
+            match pending.trigger {
+                Trigger::Backfill => self.schedule.backfill.push_back(pending),
+                _ => self.schedule.blocked.push_back(pending),
+            }
+        }
+
+        let Some((tick_ms, why)) = expired.first() else { return };
+        let tick = instant::rfc3339_seconds(*tick_ms);
+        let others = match expired.len() {
+            1 => String::new(),
+            count => format!("; {count} ticks have given up in all"),
+        };
+        let summary = format!("the tick of {tick} did not run: {why}{others}");
+        self.raise(AlertKind::Missed, *tick_ms, None, summary);
+    }
+
+    /// Why a tick whose time is over does not run. It gets more time if it only waits for its turn, or if it is of
+    /// a backfill and waits for work in progress: the backfill of the other job may take days.
+    fn reason_to_give_up(&self, gate: &Gate, pending: PendingTick) -> Option<String> {
+        if pending.trigger == Trigger::Backfill && gate.awaits_progress(pending) {
+            return None;
+        }
+
+        let Obstacle { upstream, lack, .. } = gate.obstacles(pending).next()?;
+        let tick =
+            |at_ms| format!("the tick of {} of `{upstream}`", instant::rfc3339_seconds(at_ms));
+        let awaited = match lack {
+            Lack::Removed => format!("`{upstream}`, which was removed"),
+            Lack::InProgress(at_ms) => tick(at_ms),
+            Lack::Unsuccessful(span) if span.is_exact() => tick(span.first_ms),
+            Lack::Unsuccessful(_) | Lack::Unrecorded => format!("a missing tick of `{upstream}`"),
+        };
+        let limit = text::exact_duration_ms(self.spec().wait_limit_ms());
+        Some(format!("it has waited {limit} for {awaited}"))
+    }
+
+    /// The leader's wall clock, by which waits expire. It is never 0, which stands for no wait.
+    fn wall_ms(&self) -> u64 {
+        self.state.cluster_time.to_wall_ms(self.context.now_ms).max(1)
+    }
+}

@@ -1,0 +1,137 @@
+//! Explains what the queued ticks of a schedule wait for.
+
+use std::collections::BTreeMap;
+
+use model::{JobId, Moment, RunId, ScheduleId, TickResult, TickState, Trigger};
+use state_machine::jobs::{Gate, Lack, Obstacle, TickSpans};
+use timetable::{Timetable, Zones};
+
+use super::{in_progress, moment, state_of, ticks_of};
+use crate::jobs::FoundJob;
+use crate::view::View;
+
+/// The maximum number of awaited ticks that are named for a tick.
+const AWAITED_MAX: usize = 10;
+
+/// A tick that has no run yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wait {
+    /// Its time.
+    pub tick: Moment,
+    /// What made it due.
+    pub trigger: Trigger,
+    /// When its wait expires, Unix milliseconds.
+    pub expires_ms: Option<u64>,
+    /// The first ticks that it waits for; none if it waits only for its turn.
+    pub awaited: Vec<Awaited>,
+}
+
+/// A tick that another one waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Awaited {
+    /// Its job.
+    pub job: JobId,
+    /// Its schedule, as users write it.
+    pub schedule: String,
+    /// Its time; `None` if the schedule has been removed.
+    pub tick: Option<Moment>,
+    /// Its state.
+    pub state: TickState,
+    /// Its run, if that has not ended.
+    pub run: Option<RunId>,
+}
+
+/// What is needed to name the ticks of an awaited schedule.
+struct AwaitedSchedule {
+    job: JobId,
+    label: String,
+    timetable: Timetable,
+    results: TickSpans,
+    in_progress: BTreeMap<u64, Option<RunId>>,
+}
+
+/// The first `limit` queued ticks of a schedule, oldest first.
+pub fn waits(view: &View, found: &FoundJob, position: usize, limit: usize) -> Vec<Wait> {
+    let schedule = &found.job.schedules[position];
+    let spec = &found.definition.schedules[position];
+    let mut queued = Vec::from_iter(schedule.queued().copied());
+    queued.sort_by_key(|pending| pending.tick.at_ms);
+
+    let gate = Gate::new(view.state.jobs(), &found.id, schedule, &spec.wait_for);
+    let mut schedules = BTreeMap::new();
+    let mut waits = Vec::new();
+    for pending in queued.into_iter().take(limit) {
+        let mut awaited = Vec::new();
+        for Obstacle { upstream, position, lack } in gate.obstacles(pending).take(10 * AWAITED_MAX)
+        {
+            if lack == Lack::Removed {
+                awaited.push(Awaited {
+                    job: upstream.job.clone(),
+                    schedule: upstream.to_string(),
+                    tick: None,
+                    state: TickState::Missing,
+                    run: None,
+                });
+                continue;
+            }
+            let find = || AwaitedSchedule::find(view, &upstream.job, position);
+            if let Some(schedule) = schedules.entry((&upstream.job, position)).or_insert_with(find)
+            {
+                awaited
+                    .extend(schedule.ticks(lack).into_iter().map(|at_ms| schedule.describe(at_ms)));
+            }
+        }
+
+        // Those that need a person come first.
+        awaited.sort_by_key(|one| {
+            let is_in_progress = matches!(one.state, TickState::Waiting | TickState::Running);
+            (is_in_progress, one.schedule.clone(), one.tick.map(|tick| tick.at_ms))
+        });
+        awaited.dedup();
+        awaited.truncate(AWAITED_MAX);
+        let expires_ms = pending.expires_ms(spec).filter(|_| !awaited.is_empty());
+        waits.push(Wait { tick: pending.tick, trigger: pending.trigger, expires_ms, awaited });
+    }
+    waits
+}
+
+impl AwaitedSchedule {
+    fn find(view: &View, id: &JobId, position: usize) -> Option<AwaitedSchedule> {
+        let found = FoundJob::find(view, id, None).ok()?;
+        let schedule = found.job.schedules.get(position)?;
+        let results = schedule.tick_states().results.clone();
+        Some(AwaitedSchedule {
+            job: id.clone(),
+            label: found
+                .job
+                .schedule_label(&ScheduleId { job: id.clone(), name: schedule.name.clone() }),
+            timetable: found.timetable(position, &mut Zones::default()).ok()?.with_past(),
+            results,
+            in_progress: in_progress(schedule),
+        })
+    }
+
+    /// Some of the ticks that are lacking.
+    fn ticks(&self, lack: Lack) -> Vec<u64> {
+        match lack {
+            Lack::Removed | Lack::Unrecorded => Vec::new(),
+            Lack::InProgress(at_ms) => vec![at_ms],
+            Lack::Unsuccessful(part) if part.is_exact() => part.ticks().take(AWAITED_MAX).collect(),
+            Lack::Unsuccessful(part) => {
+                // The latest tick is awaited even if it is before this part of its span.
+                let span = self.results.iter().find(|span| span.last_ms >= part.last_ms);
+                let mut ticks = ticks_of(&self.timetable, *span.unwrap_or(&part), 0..=part.last_ms);
+                let latest = ticks.next();
+                let others = ticks.take_while(|at_ms| *at_ms >= part.first_ms);
+                latest.into_iter().chain(others).take(AWAITED_MAX).collect()
+            }
+        }
+    }
+
+    fn describe(&self, at_ms: u64) -> Awaited {
+        let result = self.results.result(at_ms).unwrap_or(TickResult::Missed);
+        let (state, run) = state_of(&self.in_progress, at_ms, result);
+        let tick = Some(moment(&self.timetable, at_ms));
+        Awaited { job: self.job.clone(), schedule: self.label.clone(), tick, state, run }
+    }
+}
