@@ -2,7 +2,7 @@
 
 use calendar::Zone;
 use model::definition::limits::SCHEDULES_MAX;
-use model::definition::{Alert, AlertKind, CatchUp, Deadline, Overlap, Timing};
+use model::definition::{Alert, AlertKind, CatchUp, Deadline, Overlap, Timing, Upstream};
 use model::{ScheduleSpec, instant};
 use serde_json::{Map, Value, json};
 
@@ -117,6 +117,8 @@ impl Reader<'_, '_> {
                 .parse("deadline", &value["deadline"], Deadline::parse)
                 .or(defaults.deadline),
             alerts: alerts::read(&self.path, &value["on"], &defaults.alerts, self.faults),
+            wait_for: self.wait_for(&value["wait_for"]),
+            wait_timeout_ms: value["wait_timeout_ms"].as_u64().unwrap_or_default(),
             from_ms: self.time("from", value, |text| timetable::parse_time(text, &zone)),
             until_ms: self.time("until", value, |text| timetable::parse_end(text, &zone)),
         };
@@ -151,6 +153,13 @@ impl Reader<'_, '_> {
             "every_ms" => value["every_ms"].as_u64().map(Timing::Every),
             _ => self.time("at", value, |text| timetable::parse_time(text, zone)).map(Timing::At),
         }
+    }
+
+    fn wait_for(&mut self, list: &Value) -> Vec<Upstream> {
+        let upstream = |(at, name): (usize, &Value)| {
+            self.parse(&format!("wait_for[{at}]"), name, str::parse::<Upstream>)
+        };
+        items(list).iter().enumerate().filter_map(upstream).collect()
     }
 
     fn time(&mut self, key: &str, of: &Value, parse: impl Fn(&str) -> Option<u64>) -> Option<u64> {
@@ -218,6 +227,8 @@ fn write_one(at: usize, schedule: &ScheduleSpec) -> Value {
         "alert_after_failures": schedule.alert_after_failures.max(1),
         "deadline": schedule.deadline.map(|deadline| deadline.to_string()),
         "on": alerts::write(&schedule.alerts),
+        "wait_for": Vec::from_iter(schedule.wait_for.iter().map(Upstream::to_string)),
+        "wait_timeout_ms": schedule.wait_timeout_ms,
         "from": schedule.from_ms.map(instant::rfc3339_seconds),
         "until": schedule.until_ms.map(instant::rfc3339_seconds),
     });

@@ -217,6 +217,8 @@ fn schedule(types: &mut Value) {
             "default": {},
             "description": "Values for the parameters of the job. They may contain `${schedule.tick}`.",
         },
+        "wait_for": texts("Jobs, or schedules as `JOB:SCHEDULE`, whose ticks since the previous tick must have succeeded before a tick starts. The job's own name stands for its previous tick."),
+        "wait_timeout_ms": with_default(milliseconds("How long a tick waits for those of `wait_for` before it is missed, in milliseconds; 24 hours if omitted or 0."), 0),
         "overlap": with_default(overlap, Overlap::default().to_string()),
         "catch_up": described(reference("CatchUp"), "What happens to ticks that were missed during an outage."),
         "pause_after_failures": with_default(count("The schedule pauses after this many consecutive failed runs; 0 for never."), 0),

@@ -70,6 +70,7 @@ const LISTED: &[Spelling] = &[
     spelling("Warn", "signal", "signal", Form::Signal),
     spelling("Checkpoint", "signal", "signal", Form::Signal),
     spelling("Schedule", "every", "every_ms", Form::Duration),
+    spelling("Schedule", "wait_timeout", "wait_timeout_ms", Form::Duration),
     spelling("Schedule", "catch_up", "catch_up", Form::Policy("CatchUpPolicy")),
     spelling("CatchUp", "window", "window_ms", Form::Duration),
 ];

@@ -170,3 +170,16 @@ fn a_task_inherits_nothing_from_the_one_before() {
     let job = read_with(&format!("tasks: [{}]", tasks.join(", ")), &within("/here")).job;
     assert_eq!(job.tasks.len(), tasks.len());
 }
+
+#[test]
+fn a_schedule_waits_for_jobs_and_schedules() {
+    let text =
+        job("schedule: {cron: '@daily', wait_for: [load, 'shop/sync:eu'], wait_timeout: 2h}");
+    let schedule = read(&text).schedules.remove(0);
+    let names = Vec::from_iter(schedule.wait_for.iter().map(ToString::to_string));
+    assert_eq!(names, ["load", "shop/sync:eu"]);
+    assert_eq!(schedule.wait_timeout_ms, 7_200_000);
+
+    let faults = jobfile::read(&text.replace("load", "a b"), &Default::default()).unwrap_err();
+    assert!(faults[0].message().contains("`a b` is not the name of a job"), "{faults:?}");
+}
