@@ -52,7 +52,8 @@ pub struct Change {
     /// `create-join-token`, `admit-node`, `drain-node`, `resume-node`, `remove-node`,
     /// `cut-off-node`, `confirm-off`, `set-outlast`,
     /// `reset-time`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,
-    /// `resume-schedule`, `run-schedule`, `backfill`, `set-secret`, `remove-secret`, `set-lock`, `pause-triggers`, `resume-triggers`, `forget-keys`,
+    /// `resume-schedule`, `run-schedule`, `backfill`, `mark-ticks`,
+    /// `set-secret`, `remove-secret`, `set-lock`, `pause-triggers`, `resume-triggers`, `forget-keys`,
     /// `add-pool`, `remove-pool`, `start-machine`, `end-machine`,
     /// `set-receiver`, `remove-receiver`, `set-mail-server`, `remove-mail-server`, `test-alert`,
     /// `set-share`, `set-quota`, `preempt`, `add-node`, `exec` or `port-forward`.

@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 
 use crate::element::Because;
 use crate::format::{at_ms, at_second, text};
+use crate::tick_state::TickSummary;
 
 /// A page of schedules.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -68,7 +69,7 @@ pub struct Schedule {
     pub paused_at: Option<String>,
     /// Its runs that have not ended.
     pub running: Vec<u64>,
-    /// The number of ticks that wait for the end of a run.
+    /// The number of ticks that wait for the end of a run, or for other ticks.
     pub waiting: u64,
     /// The number of ticks of backfills that wait.
     pub backfill: u64,
@@ -91,6 +92,17 @@ pub struct Schedule {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub backfill_failures: Vec<TickRecord>,
+    /// The number of ticks in the state `failed`. Left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed: Option<u64>,
+    /// The latest 10 of them. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub failed_ticks: Vec<TickSummary>,
+    /// Up to 10 ticks that wait for other ticks, first those that need a repair. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub waiting_ticks: Vec<TickSummary>,
 }
 
 /// An alert that has not reached its receiver.
@@ -149,6 +161,9 @@ impl From<&api::ScheduleStatus> for Schedule {
             failures: status.failures,
             backfill_failed: Some(status.backfill_failed).filter(|count| *count > 0),
             backfill_failures: status.backfill_failures.iter().map(TickRecord::from).collect(),
+            failed: Some(status.failed).filter(|count| *count > 0),
+            failed_ticks: status.failed_ticks.iter().map(TickSummary::from).collect(),
+            waiting_ticks: status.waiting_ticks.iter().map(TickSummary::from).collect(),
             expiring_token: text(&status.expiring_token),
             token_expires_at: at_ms(status.token_expires_ms),
             undelivered: status.undelivered.iter().map(UndeliveredAlert::from).collect(),
@@ -166,12 +181,17 @@ pub struct Ledger {
     pub next_cursor: Option<String>,
     /// The number of damaged sections of the ledger, which may have contained further entries.
     pub damaged: u64,
+    /// On the first page, up to 100 ticks that wait for other ticks. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub waiting_ticks: Vec<TickSummary>,
 }
 
 impl From<&api::ListTicksResponse> for Ledger {
     fn from(page: &api::ListTicksResponse) -> Ledger {
         let ticks = page.ticks.iter().map(TickRecord::from).collect();
-        Ledger { ticks, next_cursor: text(&page.next_cursor), damaged: page.damaged }
+        let waiting_ticks = page.waiting_ticks.iter().map(TickSummary::from).collect();
+        Ledger { ticks, next_cursor: text(&page.next_cursor), damaged: page.damaged, waiting_ticks }
     }
 }
 
@@ -212,6 +232,12 @@ pub struct TickRecord {
     /// If that run has failed, the rerun or backfill that has succeeded for the tick since. Otherwise left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repaired_by: Option<u64>,
+    /// The state that the tick has now. Left out for several ticks, or if it is not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state: Option<String>,
+    /// How it came to that state, such as `marked` or `canceled`. Left out while it waits or runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<String>,
     /// When this was decided.
     pub decided_at: Option<String>,
 }
@@ -234,6 +260,8 @@ impl From<&api::TickStatus> for TickRecord {
             run_state: text(&status.run_state),
             run_waits_for: text(&status.run_waits_for),
             repaired_by: Some(status.repaired_by).filter(|run| *run > 0),
+            state: text(&status.state),
+            result: text(&status.result),
             decided_at: at_ms(record.decided_ms),
             job: record.job,
             schedule: record.schedule,
@@ -282,12 +310,16 @@ pub struct Backfill {
     /// Reads `from` and `to` as the command line does: in the zone of the schedule, a date as its whole day, and
     /// `3d` as three days ago.
     pub local: bool,
-    /// Only the ticks whose runs have failed, and that nothing has repaired or queued. `from` may then be `null`.
+    /// Only the ticks whose latest run has failed or was canceled. `from` may then be `null`.
     pub failed: bool,
     /// These replace parameters of the schedule.
     pub params: BTreeMap<String, crate::value::ParamValue>,
     /// Only the ticks that did not run, and that no backfill has run or queued. `from` may then be `null`.
     pub missed: bool,
+    /// Only the ticks that have not succeeded, also those that never ran. `from` may then be `null`.
+    pub unfinished: bool,
+    /// Also runs the past ticks of other jobs that wait for these, directly or not.
+    pub downstream: bool,
     /// How many ticks of the schedule's backfills run at once from now on; `null` for one.
     #[schema(minimum = 1, maximum = 100)]
     pub parallel: Option<u32>,
@@ -311,16 +343,55 @@ pub struct Backfilled {
     pub local: Vec<String>,
     /// The number of ticks that were dropped.
     pub dropped: u64,
+    /// The number of ticks that are left out, since they wait or run with the same parameters.
+    pub left_out: u64,
+    /// How many of `ticks` have succeeded, and run again.
+    pub succeeded: u64,
+    /// With `downstream`, the same for each schedule that waits for these ticks.
+    pub downstream: Vec<DownstreamBackfill>,
 }
 
 impl From<&api::BackfillScheduleResponse> for Backfilled {
     fn from(answer: &api::BackfillScheduleResponse) -> Backfilled {
-        let ticks = answer.ticks_ms.iter().copied().map(instant::rfc3339_seconds).collect();
-        let local = answer
-            .ticks_ms
-            .iter()
-            .zip(&answer.offsets_s)
-            .map(|(ms, offset_s)| instant::rfc3339_local(*ms, *offset_s));
-        Backfilled { ticks, local: local.collect(), dropped: answer.dropped }
+        Backfilled {
+            ticks: answer.ticks_ms.iter().copied().map(instant::rfc3339_seconds).collect(),
+            local: local_times(&answer.ticks_ms, &answer.offsets_s),
+            dropped: answer.dropped,
+            left_out: answer.left_out,
+            succeeded: answer.succeeded,
+            downstream: answer.downstream.iter().map(DownstreamBackfill::from).collect(),
+        }
     }
+}
+
+/// The part of a backfill in another schedule.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct DownstreamBackfill {
+    /// `nightly:weekend`, or `nightly` if the job has no other schedule.
+    pub schedule: String,
+    /// Its ticks, earliest first.
+    pub ticks: Vec<String>,
+    /// The same ticks in the zone of the schedule.
+    pub local: Vec<String>,
+    /// The number of ticks that are left out, since they wait or run.
+    pub left_out: u64,
+    /// How many of `ticks` have succeeded, and run again.
+    pub succeeded: u64,
+}
+
+impl From<&api::DownstreamBackfill> for DownstreamBackfill {
+    fn from(part: &api::DownstreamBackfill) -> DownstreamBackfill {
+        DownstreamBackfill {
+            schedule: part.schedule.clone(),
+            ticks: part.ticks_ms.iter().copied().map(instant::rfc3339_seconds).collect(),
+            local: local_times(&part.ticks_ms, &part.offsets_s),
+            left_out: part.left_out,
+            succeeded: part.succeeded,
+        }
+    }
+}
+
+fn local_times(ticks_ms: &[u64], offsets_s: &[i32]) -> Vec<String> {
+    let ticks = ticks_ms.iter().zip(offsets_s);
+    ticks.map(|(ms, offset_s)| instant::rfc3339_local(*ms, *offset_s)).collect()
 }

@@ -65,6 +65,7 @@ mod sweep;
 mod task;
 #[cfg(test)]
 mod tests;
+mod tick_state;
 mod token;
 mod tree;
 mod trigger;
@@ -103,8 +104,8 @@ pub use hold::{Hold, Release, SetPriority, SetTimeout};
 pub use import::{Import, ImportNote, ImportedJob};
 pub use job::{Job, Keep, Retention};
 pub use ledger::{
-    Backfill, Backfilled, Ledger, RequestedTick, RunSchedule, Schedule, Schedules, TickRecord,
-    UndeliveredAlert,
+    Backfill, Backfilled, DownstreamBackfill, Ledger, RequestedTick, RunSchedule, Schedule,
+    Schedules, TickRecord, UndeliveredAlert,
 };
 pub use limits::{Enforce, Enforcement, EngineEnforcement, IoRates, Limits, Load, OnOom, Usage};
 pub use lock::{Lock, Locks, SetLock};
@@ -158,6 +159,7 @@ pub use summary::{
     Span, TaskSpans, Timeline, WaitingApproval,
 };
 pub use task::Task;
+pub use tick_state::{AwaitedTick, MarkTicks, MarkedTicks, TickStates, TickSummary};
 pub use token::{CreateToken, CreatedToken, Revoke, RevokedToken, RotateToken, Token, Tokens};
 pub use tree::ParseError;
 pub use trigger::{Trigger, TriggerEvent, Triggers};
@@ -175,6 +177,7 @@ allow_duplicates!(Revoke);
 impl RequestBody for Approve {}
 impl RequestBody for Move {}
 impl RequestBody for Backfill {}
+impl RequestBody for MarkTicks {}
 impl RequestBody for ChangeRequest {}
 impl RequestBody for ResetTime {}
 impl RequestBody for SetOutlast {}

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::Run;
+use crate::{Run, TickSummary};
 
 /// The latest runs of a job, by tasks.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -14,6 +14,8 @@ pub struct Grid {
     pub tasks: Vec<String>,
     /// The latest first. No further one is added once they have 250,000 tasks.
     pub runs: Vec<GridRun>,
+    /// The latest `limit` ticks of the job, and the ticks of these runs, the latest first.
+    pub ticks: Vec<TickSummary>,
 }
 
 /// One run in a grid.
@@ -23,6 +25,8 @@ pub struct GridRun {
     pub run: Run,
     /// Its version of the registered job; `null` if it is of none.
     pub version: Option<u64>,
+    /// The schedule for whose tick it counts; `null` if it counts for none.
+    pub schedule: Option<String>,
     /// The run that it repeats; `null` if it is no rerun.
     pub rerun_of: Option<u64>,
     /// The positions in `tasks` of its tasks in each state; only states that occur.

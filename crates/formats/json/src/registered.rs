@@ -107,6 +107,14 @@ pub struct JobDetail {
     pub definition: Value,
     /// The versions that are kept, latest first.
     pub versions: Vec<JobVersion>,
+    /// The other jobs that its current version waits for. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub upstream: Vec<String>,
+    /// The other jobs that wait for it. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub downstream: Vec<String>,
 }
 
 impl JobDetail {
@@ -117,6 +125,8 @@ impl JobDetail {
             version: answer.version,
             definition,
             versions: answer.versions.iter().map(JobVersion::from).collect(),
+            upstream: answer.upstream.clone(),
+            downstream: answer.downstream.clone(),
         }
     }
 }

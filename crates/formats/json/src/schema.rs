@@ -7,9 +7,10 @@ use utoipa::openapi::{RefOr, Schema};
 use crate::{
     AppliedJobs, Audit, Backfilled, Cancellation, Change, ClusterSnapshot, ClusterStatus,
     CreatedToken, Ends, Event, HeldRuns, History, Import, JobDetail, JoinToken, Ledger, Line, Lock,
-    Locks, Node, NodeDetail, Nodes, PrioritySet, Purged, RegisteredJob, RegisteredJobs,
-    ReleasedRuns, Removed, RequestedTick, Resumed, RunPage, RunStatus, SchedulePreview, Schedules,
-    Secret, Secrets, Settings, Submitted, Tokens, Trigger, Triggers, Versions, Whys,
+    Locks, MarkedTicks, Node, NodeDetail, Nodes, PrioritySet, Purged, RegisteredJob,
+    RegisteredJobs, ReleasedRuns, Removed, RequestedTick, Resumed, RunPage, RunStatus,
+    SchedulePreview, Schedules, Secret, Secrets, Settings, Submitted, TickStates, Tokens, Trigger,
+    Triggers, Versions, Whys,
 };
 
 /// The prefix of references to types in OpenAPI, and in a self-contained schema.
@@ -140,9 +141,11 @@ fn of_jobs() -> Vec<CommandSchema> {
         one("schedule backfill", schema::<Backfilled>("schedule backfill")),
         one("schedule history", schema::<Ledger>("schedule history")),
         one("schedule ls", schema::<Schedules>("schedule ls")),
+        one("schedule mark", schema::<MarkedTicks>("schedule mark")),
         one("schedule pause", schema::<Schedules>("schedule pause")),
         one("schedule resume", schema::<Schedules>("schedule resume")),
         one("schedule run", schema::<RequestedTick>("schedule run")),
+        one("schedule ticks", schema::<TickStates>("schedule ticks")),
         one("secret ls", schema::<Secrets>("secret ls")),
         one("secret rm", schema::<Secret>("secret rm")),
         one("secret set", schema::<Secret>("secret set")),

@@ -37,6 +37,8 @@ pub struct Overview {
     pub expiring: Vec<Schedule>,
     /// Schedules with a tick whose backfill has failed, and that nothing has repaired.
     pub backfills: Vec<Schedule>,
+    /// Up to 100 schedules with a failed tick in the last week, or with a tick that waits for a repair.
+    pub unfinished: Vec<Schedule>,
 }
 
 /// A job whose latest runs have not succeeded.

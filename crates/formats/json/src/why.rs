@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 use crate::element::Attempt;
 use crate::format::{at_ms, text};
 use crate::shape::Resources;
+use crate::tick_state::TickSummary;
 
 /// Explains the state of the selected elements.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -17,6 +18,10 @@ pub struct Whys {
     /// What is wrong with the cluster's time, and how to repair it. Left out if nothing is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_fault: Option<String>,
+    /// For the name of a job, up to 10 of its ticks that wait for other ticks. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub waiting_ticks: Vec<TickSummary>,
 }
 
 impl From<&api::WhyResponse> for Whys {
@@ -24,6 +29,7 @@ impl From<&api::WhyResponse> for Whys {
         Whys {
             groups: answer.groups.iter().map(Why::from).collect(),
             time_fault: crate::format::text(&answer.time_fault),
+            waiting_ticks: answer.waiting_ticks.iter().map(TickSummary::from).collect(),
         }
     }
 }

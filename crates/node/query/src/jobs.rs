@@ -1,15 +1,14 @@
 //! Answers about registered jobs and their schedules.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use history::{History, Lookup};
 use model::{
     Cause, JobDefinition, JobId, Missing, Observer, Refused, ScheduleId, Sight, TaskSpec,
-    TaskState, TickOutcome, TickRecord, Trigger,
+    TaskState, TickOutcome, TickRecord,
 };
 use proto::api;
-use state_machine::{Demand, FailedTick, JobVersion, RegisteredJob, Room};
+use state_machine::{Demand, JobVersion, RegisteredJob, Room};
 use timetable::{Timetable, Zones};
 
 use crate::facts;
@@ -17,7 +16,7 @@ use crate::occasion::repair_of;
 use crate::runs::live_summary;
 use crate::view::View;
 
-/// The maximum number of nodes that are named for a task, and of failed ticks for a schedule.
+/// The maximum number of nodes that are named for a task.
 const NAMES_MAX: usize = 10;
 /// How long before the token of a schedule expires it needs a person.
 const EXPIRY_WARNING_MS: u64 = 14 * 24 * 3_600_000;
@@ -99,7 +98,7 @@ impl FoundJob {
     }
 
     /// The next tick of a schedule that would run. The state may expect one that is excluded.
-    fn next_ms(&self, position: usize, timetable: &Timetable) -> Option<u64> {
+    pub(crate) fn next_ms(&self, position: usize, timetable: &Timetable) -> Option<u64> {
         timetable.ticks(self.job.schedules[position].until_ms).next().map(|tick| tick.at_ms)
     }
 
@@ -122,13 +121,16 @@ impl FoundJob {
     }
 
     /// The id of a schedule as users write it.
-    fn label(&self, position: usize) -> String {
+    pub fn label(&self, position: usize) -> String {
         let name = self.job.schedules[position].name.clone();
         self.job.schedule_label(&ScheduleId { job: self.id.clone(), name })
     }
 
     /// The alerts of a schedule that have not reached their receivers, without any URL.
-    fn undelivered(&self, position: usize) -> impl Iterator<Item = api::UndeliveredAlert> {
+    pub(crate) fn undelivered(
+        &self,
+        position: usize,
+    ) -> impl Iterator<Item = api::UndeliveredAlert> {
         self.job.schedules[position].undelivered.iter().map(move |one| api::UndeliveredAlert {
             schedule: self.label(position),
             alert: one.kind.clone(),
@@ -137,62 +139,6 @@ impl FoundJob {
             failed_ms: one.failed_ms,
             retried: one.is_retried,
         })
-    }
-
-    /// The status of a schedule of the current version.
-    pub fn schedule_status(
-        &self,
-        view: &View,
-        history: &History,
-        position: usize,
-        zones: &mut Zones,
-    ) -> api::ScheduleStatus {
-        let mut spec = self.definition.schedules[position].clone();
-        spec.hide_urls();
-        let schedule = &self.job.schedules[position];
-        let timetable = self.timetable(position, zones).ok();
-        let has_next_tick = schedule.paused.is_none() && schedule.next_ms.is_some();
-        let expiring = if has_next_tick { expiring_token(view, &self.job) } else { None };
-
-        let failed = schedule.unrepaired().filter(|one| one.of.trigger == Trigger::Backfill);
-        let failed: BTreeMap<_, _> = failed.map(|one| (one.of.tick.at_ms, one)).collect();
-        let status = |one: &&FailedTick| {
-            let record = TickRecord {
-                schedule: ScheduleId { job: self.id.clone(), name: schedule.name.clone() },
-                tick: one.of.tick,
-                last_ms: one.of.tick.at_ms,
-                count: 1,
-                trigger: one.of.trigger,
-                outcome: if one.run.is_some() { TickOutcome::Ran } else { TickOutcome::Refused },
-                run: one.run,
-                detail: String::new(),
-                decided_ms: 0,
-            };
-            tick_status(view, history, &record)
-        };
-
-        api::ScheduleStatus {
-            backfill_failed: failed.len() as u32,
-            backfill_failures: failed.values().take(NAMES_MAX).map(status).collect(),
-            expiring_token: expiring.map(|token| token.name.clone()).unwrap_or_default(),
-            token_expires_ms: expiring.map_or(0, |token| token.expires_ms),
-            id: self.label(position),
-            job: self.id.to_string(),
-            schedule: Some((&spec).into()),
-            description: timetable.as_ref().map(Timetable::describe).unwrap_or_default(),
-            first_applied_ms: schedule.first_applied_ms,
-            next_ms: timetable
-                .and_then(|timetable| self.next_ms(position, &timetable))
-                .unwrap_or(0),
-            last: schedule.last.as_ref().map(|last| tick_status(view, history, last)),
-            paused: schedule.paused.as_ref().map(|pause| pause.because.clone().into()),
-            paused_ms: schedule.paused.as_ref().map_or(0, |pause| pause.since_ms),
-            running: schedule.active.iter().map(|(run, _)| run.0).collect(),
-            waiting: schedule.waiting.len() as u64,
-            backfill: schedule.backfill.len() as u64,
-            failures: schedule.failures,
-            undelivered: self.undelivered(position).collect(),
-        }
     }
 }
 

@@ -35,6 +35,7 @@ pub mod rerun;
 mod reruns;
 mod resolve;
 mod runs;
+mod schedule_status;
 mod select;
 pub mod sharing;
 pub mod slurm;
@@ -43,6 +44,7 @@ mod status;
 pub mod summary;
 #[cfg(test)]
 mod tests;
+pub mod tick_summary;
 pub mod ticks;
 mod view;
 mod waiting_parent;

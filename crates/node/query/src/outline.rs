@@ -375,6 +375,9 @@ impl Outline for api::ScheduleStatus {
             failures: self.failures,
             backfill_failed: self.backfill_failed,
             backfill_failures: self.backfill_failures,
+            failed: self.failed,
+            failed_ticks: self.failed_ticks,
+            waiting_ticks: self.waiting_ticks,
             ..Default::default()
         }
     }
@@ -384,10 +387,11 @@ impl Outline for api::TickStatus {
     const WHOLE_FROM: Sight = Sight::Details;
 
     fn outline(self, _: Sight) -> Self {
-        let api::TickStatus { mut record, run_state, run_waits_for, repaired_by } = self;
+        let api::TickStatus { mut record, run_state, run_waits_for, repaired_by, state, result } =
+            self;
         if let Some(record) = &mut record {
             record.detail.clear();
         }
-        api::TickStatus { record, run_state, run_waits_for, repaired_by }
+        api::TickStatus { record, run_state, run_waits_for, repaired_by, state, result }
     }
 }

@@ -72,6 +72,8 @@ fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/schedules/{schedule}/resume", post(schedules::resume)),
         ("/v1/schedules/{schedule}/run", post(schedules::run)),
         ("/v1/schedules/{schedule}/backfill", post(schedules::backfill)),
+        ("/v1/schedules/{schedule}/states", get(schedules::states)),
+        ("/v1/schedules/{schedule}/mark", post(schedules::mark)),
         ("/v1/triggers", get(triggers::list)),
         ("/v1/triggers/{job}", get(triggers::get)),
         ("/v1/triggers/{job}/pause", post(triggers::pause)),

@@ -3,8 +3,13 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use http::{HeaderMap, Uri};
-use json::{Backfill, Backfilled, ChangeRequest, Ledger, RequestedTick, RunSchedule, Schedules};
+use json::{
+    Backfill, Backfilled, ChangeRequest, Ledger, MarkTicks, MarkedTicks, RequestedTick,
+    RunSchedule, Schedules, TickStates,
+};
 use proto::api;
+use serde::Deserialize;
+use utoipa::IntoParams;
 
 use super::cursor;
 use super::jobs::Page;
@@ -149,6 +154,8 @@ pub(super) async fn backfill(
         failed,
         params,
         missed,
+        unfinished,
+        downstream,
         parallel,
         dry_run,
         cancel,
@@ -175,6 +182,8 @@ pub(super) async fn backfill(
         failed,
         params: params.collect(),
         missed,
+        unfinished,
+        downstream,
         parallel: parallel.unwrap_or_default(),
         dry_run,
         cancel,
@@ -182,4 +191,71 @@ pub(super) async fn backfill(
         actor: actor.unwrap_or_default(),
     };
     Ok(Json((&rest.service.backfill_schedule(&caller, request).await?).into()))
+}
+
+/// Some ticks of a schedule.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct TickRange {
+    /// The first tick: a time, in the zone of the schedule unless it has an offset, a date, or how long ago.
+    from: Option<String>,
+    /// The last tick, in the same form. A date includes its whole day.
+    to: Option<String>,
+    /// The maximum number of ticks.
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
+}
+
+/// List the ticks of a schedule with the state that each has now
+#[utoipa::path(get, path = "/v1/schedules/{schedule}/states", tag = "schedules", operation_id = "list_tick_states",
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job with one schedule"), TickRange),
+    responses((status = 200, description = "A page of ticks; `Link` refers to the next one", body = TickStates)))]
+pub(super) async fn states(
+    State(rest): State<Rest>,
+    caller: Caller,
+    uri: Uri,
+    Path(schedule): Path<String>,
+    Params(wanted): Params<TickRange>,
+) -> Result<(HeaderMap, Json<TickStates>), Problem> {
+    let limit = limit(wanted.limit)?;
+    let Ok(next_to_ms) = wanted.cursor.as_deref().map(str::parse::<u64>).transpose() else {
+        return Err(Problem::parameter("cursor", "is not the `next_cursor` of a page".to_owned()));
+    };
+    let from = wanted.from.as_deref();
+    let range = rest.service.local_range(&caller, &schedule, from, wanted.to.as_deref()).await?;
+
+    let to_ms = next_to_ms.unwrap_or(*range.end());
+    let request = api::ListTickStatesRequest { schedule, from_ms: *range.start(), to_ms, limit };
+    let page = TickStates::from(&rest.service.list_tick_states(&caller, request).await?);
+    Ok((cursor::headers(&uri, page.next_cursor.as_deref().unwrap_or_default()), Json(page)))
+}
+
+/// Mark past ticks as done
+///
+/// They count as succeeded without a run, which releases the ticks that wait for them.
+#[utoipa::path(post, path = "/v1/schedules/{schedule}/mark", tag = "schedules", operation_id = "mark_ticks",
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job with one schedule")),
+    request_body = MarkTicks,
+    responses((status = 200, description = "The ticks that were marked", body = MarkedTicks),
+        (status = 409, description = "A run of one of the ticks has not ended", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn mark(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(schedule): Path<String>,
+    body: Body<MarkTicks>,
+) -> Result<Json<MarkedTicks>, Problem> {
+    let MarkTicks { from, to, reason, actor } = body.validated()?;
+    let to = to.as_deref().unwrap_or(&from);
+    let range = rest.service.local_range(&caller, &schedule, Some(&from), Some(to)).await?;
+    let request = api::MarkTicksRequest {
+        schedule,
+        from_ms: *range.start(),
+        to_ms: *range.end(),
+        reason,
+        actor: actor.unwrap_or_default(),
+    };
+    Ok(Json((&rest.service.mark_ticks(&caller, request).await?).into()))
 }

@@ -4,14 +4,14 @@ use client::{Client, Target};
 use model::job::alerts::AlertState;
 use model::{Actor, Counted, ReasonCode, Resources, RunSelector, TaskState};
 use proto::api::{
-    AttemptStatus, Holder, ListAlertsRequest, ListRunsRequest, Reason, RunFilter, Usual, Why,
-    WhyRequest, WhyResponse,
+    AttemptStatus, Holder, ListAlertsRequest, ListRunsRequest, Reason, RunFilter, TickSummary,
+    Usual, Why, WhyRequest, WhyResponse,
 };
 use proto::released_texts;
 
 use crate::failure::Failure;
 use crate::show::table::{printable, screen_width, truncate};
-use crate::show::{color, fold, out, time};
+use crate::show::{color, fold, out, time, title};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -52,7 +52,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let width = screen_width().clamp(WIDTH_MIN, WIDTH_MAX);
     let page = Page { now_ms: system::now_ms(), width, colored: color::on_stdout() };
-    let groups: Vec<String> = page.groups(&answer.groups);
+    let ticks = answer.waiting_ticks.iter().map(|tick| page.tick(tick));
+    let groups: Vec<String> = ticks.chain(page.groups(&answer.groups)).collect();
     out::data(groups.join("\n"))?;
     if !answer.time_fault.is_empty() {
         out::data(format!("\n{}\n", crate::show::table::printable(&answer.time_fault)))?;
@@ -119,6 +120,30 @@ struct Page {
 }
 
 impl Page {
+    /// A paragraph for a tick that has no run yet, since it waits for other ticks.
+    fn tick(&self, tick: &TickSummary) -> String {
+        let time = title::tick(tick.tick_ms, tick.offset_s);
+        let mut text = format!("{} of {time}  {}\n", tick.schedule, tick.state);
+        self.lines(&mut text, "  - ", 4, &tick.why);
+        if tick.expires_ms > self.now_ms {
+            let until = time::human_utc_ms(tick.expires_ms);
+            self.lines(&mut text, "    until ", 10, &format!("{until}, when it counts as missed"));
+        }
+
+        // A command is not wrapped, so that it can be copied.
+        for command in &tick.repairs {
+            text.push_str(&format!("    change: {}\n", printable(command)));
+        }
+        if let Some(awaited) = tick.awaited.first().filter(|_| tick.repairs.is_empty()) {
+            let change = match awaited.tick_ms {
+                0 => "apply that job again, or take it out of `wait_for`".to_owned(),
+                _ => format!("it succeeds; see `windlass schedule ticks {}`", awaited.schedule),
+            };
+            self.lines(&mut text, "    change: ", 12, &change);
+        }
+        text
+    }
+
     /// A paragraph for each group, but only one for all tasks behind a failure.
     fn groups(&self, groups: &[Why]) -> Vec<String> {
         let (behind, others): (Vec<_>, Vec<_>) =

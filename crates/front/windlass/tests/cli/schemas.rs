@@ -93,6 +93,8 @@ fn json_output_about_jobs_matches_the_schemas() {
         ("schedule-backfill", "schedule backfill j --from 2026-01-01 --to 2026-01-02"),
         ("why", "why 2"),
         ("schedule-history", "schedule history j"),
+        ("schedule-mark", "schedule mark j 2026-01-03 --reason closed"),
+        ("schedule-ticks", "schedule ticks j"),
         ("schedule-preview", "schedule preview j"),
         ("job-ls", "job ls"),
         ("job-show", "job show j"),

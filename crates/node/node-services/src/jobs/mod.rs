@@ -1,5 +1,6 @@
 //! Registered jobs: applying, reading and removing them.
 
+mod backfill;
 mod outlook;
 mod schedules;
 pub mod sources;
@@ -20,6 +21,7 @@ use system::blocking::in_place;
 use system::now_ms;
 use timetable::Zones;
 
+pub use backfill::{BackfillPlan, BackfillScope};
 pub(crate) use schedules::Schedules;
 
 use super::submit::Submissions;

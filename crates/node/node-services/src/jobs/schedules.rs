@@ -1,21 +1,23 @@
 //! The schedules of registered jobs: their status and ledger, pauses, and ticks on request.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use history::{History, Position, TickFilter};
-use model::{Cause, Hinted, JobId, Refused, TickOutcome, TickRecord, Trigger, level};
+use model::{
+    Cause, Hinted, JobId, Moment, Refused, TickRecord, TickResult, TickState, Trigger, level,
+};
 use node_cluster::commit::{Committer, unexpected};
 use node_cluster::read::StateReader;
 use proto::api;
-use proto::job::Variable;
 use proto::record::{self, DueTick, command::Kind};
 use query::jobs::{FoundJob, tick_status};
 use query::ledger::{ledger_page, mark_if_premature};
-use query::{HistoryReader, View};
-use state_machine::{Answer, FailedTick, Schedule};
+use query::ticks::{Tick, Ticks};
+use query::{HistoryReader, tick_summary};
+use state_machine::{Answer, Schedule};
+use system::blocking::in_place;
 use system::{now_ms, now_s};
-use timetable::{Timetable, Zones};
+use timetable::Zones;
 
 /// Reads and changes schedules.
 #[derive(Clone, Copy)]
@@ -88,7 +90,11 @@ impl Schedules<'_> {
                 mark_if_premature(record, now_ms());
             }
             let ticks = page.records.iter().map(|(_, record)| tick_status(&view, history, record));
-            (ticks.collect::<Vec<_>>(), page.next, page.damaged)
+            let mut ticks: Vec<_> = ticks.collect();
+            if let Ok(found) = FoundJob::find(&view, &filter.job, None) {
+                tick_summary::add_states(&view, history, &found, &mut ticks);
+            }
+            (ticks, page.next, page.damaged)
         };
         let page = self.history.read(read).await;
         if before.is_none() && page.0.is_empty() && page.1.is_none() {
@@ -146,223 +152,108 @@ impl Schedules<'_> {
         }
     }
 
-    /// The ticks from one instant to another, both included.
-    pub fn past_ticks(
+    /// The latest `limit` ticks of a range with their states.
+    pub async fn tick_states(
         &self,
-        found: &FoundJob,
+        id: &JobId,
         name: Option<&str>,
-        from_ms: u64,
-        to_ms: u64,
-    ) -> Result<Vec<DueTick>, Refused> {
-        let invalid = |why: &str| Err(Refused::invalid(why));
+        range: RangeInclusive<u64>,
+        limit: usize,
+    ) -> Result<api::ListTickStatesResponse, Refused> {
+        let view = self.state.view().await?;
+        let found = FoundJob::find(&view, id, None)?;
         let position = found.position(name)?;
-        let now_ms = now_ms();
-        if from_ms == 0 || from_ms > to_ms || from_ms > now_ms {
-            return invalid("a backfill needs `from`, a time in the past that is not after `to`");
-        }
-        let timetable = found.timetable(position, &mut Zones::default())?;
-        let ticks =
-            timetable.past_ticks(from_ms).take_while(|tick| tick.at_ms <= to_ms.min(now_ms));
-        at_most(ticks.map(|one| tick(one.at_ms, one.offset_s, Trigger::Backfill)))
+        let list = |history: &History| {
+            tick_summary::list(&view, history, &found, position, range, limit + 1)
+        };
+        let mut ticks = self.history.read(list).await?;
+
+        let next_to_ms = ticks.get(limit).map_or(0, |tick| tick.tick_ms);
+        ticks.truncate(limit);
+        Ok(api::ListTickStatesResponse { ticks, next_to_ms })
     }
 
-    /// The ticks of a range that did not run, and that no backfill has run or queued since.
-    pub async fn missed_ticks(
+    /// Up to `limit` ticks of the schedule with this name, or of all, that wait for other ticks. A
+    /// job or a schedule that does not exist has none.
+    pub async fn waiting_ticks(
+        &self,
+        id: &JobId,
+        name: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<api::TickSummary>, Refused> {
+        let view = self.state.view().await?;
+        let job = view.state.jobs().get(id).filter(|job| !job.current().upstream.is_empty());
+        let Some(job) = job else { return Ok(Vec::new()) };
+
+        let found = FoundJob::current(id, job);
+        let positions = found.positions(name).unwrap_or_default();
+        Ok(in_place(|| tick_summary::waiting(&view, &found, positions, limit)))
+    }
+
+    /// Marks the ticks of a range that have not succeeded as done, and returns them.
+    pub async fn mark(
         &self,
         found: &FoundJob,
         name: Option<&str>,
         range: RangeInclusive<u64>,
-    ) -> Result<Vec<DueTick>, Refused> {
-        let view = self.state.view().await?;
-        let position = found.position(name)?;
-        self.history.require_complete()?;
-
-        // Ticks that a wrong clock has recorded as missed run by themselves if they are still to come, or are
-        // due and not yet decided again.
-        let schedule = &found.job.schedules[position];
-        let range = *range.start()..=now_ms().min(schedule.until_ms).min(*range.end());
-        let timetable = found.timetable(position, &mut Zones::default())?;
-        let filter =
-            TickFilter { job: found.id.clone(), schedule: Some(schedule.name.to_string()) };
-        let queued = BTreeSet::from_iter(schedule.backfill.iter().map(|due| due.tick.at_ms));
-
-        let read =
-            |history: &History| find_missed(&view, history, &filter, &timetable, &range, queued);
-        let missed = self.history.read(read).await;
-        at_most(
-            missed.into_iter().map(|(at_ms, offset_s)| tick(at_ms, offset_s, Trigger::Backfill)),
-        )
-    }
-
-    /// The ticks of a range whose runs have failed, and that nothing has repaired or is repeating.
-    pub fn failed_ticks(
-        &self,
-        found: &FoundJob,
-        name: Option<&str>,
-        range: RangeInclusive<u64>,
-    ) -> Result<Vec<DueTick>, Refused> {
-        let schedule = &found.job.schedules[found.position(name)?];
-        let oldest_ms = schedule.failed.iter().map(|one| one.of.tick.at_ms).min().unwrap_or(0);
-        if schedule.failed.len() >= Schedule::FAILED_MAX && *range.start() < oldest_ms {
-            let oldest = model::instant::rfc3339_seconds(oldest_ms);
-            return Err(Refused::invalid(format!(
-                "a schedule remembers its last 1,000 failures; begin at {oldest} or later"
-            )));
-        }
-        let coming = schedule.backfill.iter().chain(schedule.active.iter().map(|(_, one)| one));
-        let coming = BTreeSet::from_iter(coming.map(|one| one.tick.at_ms));
-        let failed = schedule.unrepaired().map(|one| (one.of.tick.at_ms, one.of.tick.offset_s));
-        let failed = BTreeMap::from_iter(
-            failed.filter(|(ms, _)| range.contains(ms) && !coming.contains(ms)),
-        );
-        Ok(failed
-            .into_iter()
-            .map(|(at_ms, offset_s)| tick(at_ms, offset_s, Trigger::Backfill))
-            .collect())
-    }
-
-    /// Refuses to repeat a failed backfill without a parameter that it was given: that would repair nothing.
-    pub async fn require_earlier_params(
-        &self,
-        found: &FoundJob,
-        name: Option<&str>,
-        ticks: &[DueTick],
-        given: &[Variable],
-    ) -> Result<(), Refused> {
-        let view = self.state.view().await?;
-        let schedule = &found.job.schedules[found.position(name)?];
-        let wanted = BTreeSet::from_iter(ticks.iter().map(|tick| tick.at_ms));
-        let is_wanted = |one: &&FailedTick| {
-            one.of.trigger == Trigger::Backfill && wanted.contains(&one.of.tick.at_ms)
-        };
-
-        let first = |history: &History| {
-            let mut failed = schedule.unrepaired().filter(is_wanted);
-            failed.find_map(|failed| {
-                let param = missing_param(&view, history, found, failed, given)?;
-                Some((failed.run?, param))
-            })
-        };
-        match self.history.read(first).await {
-            Some((run, (name, value))) => Err(Refused::Invalid(Hinted::new(
-                format!(
-                    "run {run} has failed with `{name}={value:.100}`, which the schedule does not set"
-                ),
-                "give that parameter again, with this value or another",
-            ))),
-            None => Ok(()),
-        }
-    }
-
-    /// Queues these ticks. Without any it drops those that are queued, and returns their number.
-    pub async fn backfill(
-        &self,
-        found: &FoundJob,
-        name: Option<&str>,
-        ticks: Vec<DueTick>,
-        parallel: u32,
-        params: Vec<Variable>,
         because: Cause,
-    ) -> Result<u64, Refused> {
-        if parallel > 1 {
-            self.committer.require_level(level::ALERTS).await?;
-        }
-        if !params.is_empty() {
-            self.committer.require_level(level::REPAIRS).await?;
+    ) -> Result<Vec<api::TickSummary>, Refused> {
+        self.committer.require_level(level::TICK_STATES).await?;
+        let view = self.state.view().await?;
+        let position = found.position(name)?;
+        let label = found.label(position);
+
+        let select = |history: &History| {
+            let ticks = Ticks::new(&view, history, found, position)?;
+            let moments = to_mark(&ticks, &label, range)?;
+            Ok::<_, Refused>((ticks.messages(&moments), moments))
+        };
+        let (ticks, moments) = self.history.read(select).await?;
+        if ticks.is_empty() {
+            return Ok(Vec::new());
         }
 
-        let backfill = record::BackfillSchedule {
-            params,
-            parallel,
+        let mark = record::MarkTicks {
             job: found.id.to_string(),
-            schedule: found.job.schedules[found.position(name)?].name.to_string(),
+            schedule: found.job.schedules[position].name.to_string(),
             owner: found.job.owner.to_string(),
             ticks,
             because: Some(because.into()),
             from: self.committer.source(),
         };
-        match self.committer.commit(Kind::BackfillSchedule(backfill)).await? {
-            Answer::Backfilled { dropped } => Ok(dropped),
-            other => Err(unexpected(other)),
-        }
+        self.committer.commit_done(Kind::MarkTicks(mark)).await?;
+
+        let marked = |tick| Tick {
+            tick,
+            state: TickState::Succeeded,
+            result: TickResult::Marked,
+            run: None,
+        };
+        Ok(moments.into_iter().rev().map(|at| tick_summary::summary(&label, &marked(at))).collect())
     }
 }
 
-/// The ticks, unless they are more than may wait.
-fn at_most(ticks: impl Iterator<Item = DueTick>) -> Result<Vec<DueTick>, Refused> {
-    let ticks = Vec::from_iter(ticks.take(Schedule::WAITING_MAX + 1));
-    let too_many = "the range has more than 10,000 ticks; backfill it in parts";
-    if ticks.len() > Schedule::WAITING_MAX { Err(Refused::invalid(too_many)) } else { Ok(ticks) }
+/// The ticks of a range that have not succeeded, oldest first.
+fn to_mark(
+    ticks: &Ticks<'_>,
+    label: &str,
+    range: RangeInclusive<u64>,
+) -> Result<Vec<Moment>, Refused> {
+    let all = ticks.list(range, Schedule::WAITING_MAX + 1);
+    if all.is_empty() {
+        return Err(Refused::Invalid(Hinted::new(
+            format!("`{label}` has no past tick at that time"),
+            format!("`windlass schedule ticks {label}` lists its ticks"),
+        )));
+    }
+    if all.len() > Schedule::WAITING_MAX {
+        return Err(Refused::invalid("the range has more than 10,000 ticks; mark it in parts"));
+    }
+
+    let unfinished = all.iter().rev().filter(|one| one.state != TickState::Succeeded);
+    Ok(unfinished.map(|one| one.tick).collect())
 }
 
 fn tick(at_ms: u64, offset_s: i32, trigger: Trigger) -> DueTick {
     DueTick { at_ms, offset_s, trigger: trigger.to_string(), ..DueTick::default() }
-}
-
-/// Searches the ledger for the missed ticks of a range that are not in `done`, and returns their UTC
-/// offsets by time. It stops once there are more than a backfill may queue.
-fn find_missed(
-    view: &View,
-    history: &History,
-    filter: &TickFilter,
-    timetable: &Timetable,
-    range: &RangeInclusive<u64>,
-    mut done: BTreeSet<u64>,
-) -> BTreeMap<u64, i32> {
-    let mut missed = BTreeMap::new();
-    let mut before = None;
-    loop {
-        let page = ledger_page(view, history, filter, before, 1_000);
-        for (_, entry) in &page.records {
-            if entry.trigger == Trigger::Manual {
-                continue;
-            }
-
-            // A backfill makes up for a missed tick, and so does a clock that passes it twice.
-            if entry.outcome == TickOutcome::Ran && range.contains(&entry.tick.at_ms) {
-                done.insert(entry.tick.at_ms);
-                missed.remove(&entry.tick.at_ms);
-            }
-
-            // A tick whose outcome is unknown after a restore may have run.
-            let is_missed = entry.outcome.is_missed() && entry.outcome != TickOutcome::Restore;
-            if !is_missed || entry.trigger == Trigger::Backfill {
-                continue;
-            }
-
-            let ticks = timetable
-                .past_ticks(entry.tick.at_ms.max(*range.start()))
-                .take_while(|tick| tick.at_ms <= entry.last_ms.min(*range.end()))
-                .filter(|tick| !done.contains(&tick.at_ms));
-            let room = (Schedule::WAITING_MAX + 1).saturating_sub(missed.len());
-            missed.extend(ticks.take(room).map(|tick| (tick.at_ms, tick.offset_s)));
-        }
-
-        before = page.next;
-        if before.is_none() || missed.len() > Schedule::WAITING_MAX {
-            return missed;
-        }
-    }
-}
-
-/// The name and value of a parameter of a failed tick that neither its schedule nor `given` sets.
-fn missing_param(
-    view: &View,
-    history: &History,
-    found: &FoundJob,
-    failed: &FailedTick,
-    given: &[Variable],
-) -> Option<(String, String)> {
-    let job = query::resolve(view, history, &failed.run?.to_string()).ok()?.spec;
-    let source = job.source.as_ref()?;
-    let definition = found.job.version(source.version)?.definition();
-    let schedule = definition.schedule(&source.schedule)?;
-    let usual_job = definition.instantiate_tick(schedule, failed.of.tick).ok()?;
-    let usual_params = definition.params_in(&usual_job);
-
-    definition
-        .params_in(&job)
-        .into_iter()
-        .filter(|param| !usual_params.contains(param))
-        .find(|(name, _)| given.iter().all(|param| param.name != *name))
 }

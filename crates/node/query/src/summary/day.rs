@@ -16,6 +16,8 @@ use crate::view::View;
 
 /// An hour in milliseconds.
 pub const HOUR_MS: u64 = 3_600_000;
+/// How long after its time a failed tick needs a person. Its schedule shows it for longer.
+const FAILED_TICK_MS: u64 = 7 * 24 * HOUR_MS;
 const HOURS: usize = 24;
 /// The runs of a day that are counted.
 const RUNS_MAX: usize = 500_000;
@@ -41,6 +43,8 @@ pub struct Day {
     pub expiring: Vec<api::ScheduleStatus>,
     /// Schedules with a tick whose backfill has failed, and that nothing has repaired.
     pub backfills: Vec<api::ScheduleStatus>,
+    /// Schedules with a failed tick in the last week, or with a tick that waits for a repair.
+    pub unfinished: Vec<api::ScheduleStatus>,
     /// Jobs whose latest runs have not succeeded.
     pub failing: Vec<FailingJob>,
     /// Tasks that wait for a person.
@@ -59,6 +63,7 @@ pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
         late: late(view, history),
         expiring: expiring(view, history),
         backfills: failed_backfills(view, history),
+        unfinished: unfinished(view, history, now_ms),
         approvals: approvals(view),
         ..Day::default()
     };
@@ -76,6 +81,7 @@ impl Day {
         let seen = |(sight, one): (Sight, api::ScheduleStatus)| one.seen(sight);
         self.late = self.late.into_iter().map(schedule).map(seen).collect();
         self.backfills = self.backfills.into_iter().map(schedule).map(seen).collect();
+        self.unfinished = self.unfinished.into_iter().map(schedule).map(seen).collect();
         self.expiring.retain(|one| sight(&one.job) == Sight::Details);
         for tick in &mut self.missed {
             *tick = tick.clone().seen(sight(tick.record.as_ref().map_or("", |record| &record.job)));
@@ -200,6 +206,30 @@ fn failed_backfills(view: &View, history: &History) -> Vec<api::ScheduleStatus> 
     .collect()
 }
 
+fn unfinished(view: &View, history: &History, now_ms: u64) -> Vec<api::ScheduleStatus> {
+    let since_ms = now_ms.saturating_sub(FAILED_TICK_MS);
+    let mut unfinished = Vec::new();
+    let mut zones = Zones::default();
+    for (id, job) in view.state.jobs().iter() {
+        for (position, schedule) in job.schedules.iter().enumerate() {
+            let has_failed = schedule.latest_failure_ms().is_some_and(|ms| ms >= since_ms);
+            if !has_failed && schedule.blocked.is_empty() && schedule.backfill.is_empty() {
+                continue;
+            }
+
+            let status =
+                FoundJob::current(id, job).schedule_status(view, history, position, &mut zones);
+            if has_failed || status.waiting_ticks.iter().any(|tick| !tick.repairs.is_empty()) {
+                unfinished.push(status);
+            }
+            if unfinished.len() == LISTED_MAX {
+                return unfinished;
+            }
+        }
+    }
+    unfinished
+}
+
 fn late(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
     let mut late = Vec::new();
     let mut zones = Zones::default();
@@ -216,7 +246,8 @@ fn late(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
 
 /// A deadline is dropped when it has passed, with an alert, or when a run has succeeded, which ends all alerts.
 fn is_overdue(schedule: &Schedule) -> bool {
-    let mut ticks = schedule.active.iter().map(|(_, tick)| tick).chain(schedule.waiting.iter());
+    let queued = schedule.waiting.iter().chain(schedule.blocked.iter());
+    let mut ticks = schedule.active.iter().map(|(_, tick)| tick).chain(queued);
     let is_watched = |at_ms| schedule.deadlines.iter().any(|(_, tick_ms)| *tick_ms == at_ms);
     schedule.is_alerting && ticks.any(|one| !is_watched(one.tick.at_ms))
 }

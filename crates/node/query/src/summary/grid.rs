@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 
 use history::History;
-use model::{JobId, Observer, RangeSet, RunId, TaskState};
-use proto::api::RunSummary;
+use model::{JobId, JobSpec, Observer, RangeSet, RunId, TaskState};
+use proto::api::{RunSummary, TickSummary};
 
 use crate::element::older_runs;
+use crate::jobs::FoundJob;
 use crate::listed_run;
 use crate::names::NamedRuns;
 use crate::resolve::resolve;
 use crate::runs::counts;
+use crate::tick_summary;
 use crate::view::View;
 
 /// The rows of a grid.
@@ -25,6 +27,8 @@ pub struct Grid {
     pub tasks: Vec<String>,
     /// The latest first.
     pub runs: Vec<Column>,
+    /// The latest ticks of the job, and those of the runs, the latest first.
+    pub ticks: Vec<TickSummary>,
 }
 
 /// One run in a grid.
@@ -34,6 +38,8 @@ pub struct Column {
     pub summary: RunSummary,
     /// The version of the registered job that it has.
     pub version: Option<u64>,
+    /// The schedule for whose tick it counts, as users write it.
+    pub schedule: Option<String>,
     /// The run that it repeats.
     pub rerun_of: Option<RunId>,
     /// The positions of its tasks in the grid, by state.
@@ -68,6 +74,7 @@ pub fn grid(
     let mut runs = NamedRuns::of_job(view, history, observer, job).summaries(limit);
     crate::occasion::add_to(view, history, runs.iter_mut().take(limit));
 
+    let registered = FoundJob::find(view, job, None).ok();
     let mut grid = Grid::default();
     let mut rows = BTreeMap::<String, u32>::new();
     let mut cells = 0;
@@ -86,11 +93,52 @@ pub fn grid(
 
         let version = resolved.spec.source.as_ref().map(|source| source.version);
         let rerun_of = older_runs(view, history, &resolved).first().copied();
-        grid.runs.push(Column { summary, version, rerun_of, states });
+        let schedule = registered.as_ref().and_then(|job| schedule_of(job, &resolved.spec));
+        grid.runs.push(Column { summary, version, schedule, rerun_of, states });
         cells += resolved.spec.tasks.len();
         if cells >= CELLS_MAX {
             break;
         }
     }
+
+    if let Some(job) = registered.filter(|_| !observer.narrowing.is_only_jobs) {
+        grid.ticks = ticks(view, history, &job, &grid.runs, limit);
+    }
     grid
+}
+
+/// The label of the schedule for whose tick a run counts. A job's only schedule may have been renamed.
+fn schedule_of(found: &FoundJob, run: &JobSpec) -> Option<String> {
+    let source = run.source.as_ref()?;
+    if source.tick_ms == 0 || *run.owner != *found.job.owner {
+        return None;
+    }
+    let position = found.job.position(&source.schedule).or_else(|| found.position(None).ok())?;
+    Some(found.label(position))
+}
+
+/// The latest `limit` ticks of a job, and the ticks of these runs, the latest first.
+fn ticks(
+    view: &View,
+    history: &History,
+    found: &FoundJob,
+    runs: &[Column],
+    limit: usize,
+) -> Vec<TickSummary> {
+    let mut latest = BTreeMap::new();
+    let mut shown = BTreeMap::new();
+    for position in 0..found.job.schedules.len() {
+        let keyed = |tick: TickSummary| ((tick.tick_ms, position), tick);
+        let listed = tick_summary::list(view, history, found, position, 0..=u64::MAX, limit);
+        latest.extend(listed.unwrap_or_default().into_iter().map(keyed));
+
+        let label = Some(found.label(position));
+        let own_runs = runs.iter().filter(|run| run.schedule == label);
+        let times_ms = own_runs.map(|run| run.summary.tick_ms).collect();
+        let of_runs = tick_summary::at_times(view, history, found, position, times_ms);
+        shown.extend(of_runs.into_values().map(keyed));
+    }
+
+    shown.extend(latest.into_iter().rev().take(limit));
+    shown.into_values().rev().collect()
 }

@@ -20,6 +20,7 @@ use crate::jobs::FoundJob;
 use crate::view::View;
 
 pub use backfill::{Downstream, Selection, Wanted};
+pub(crate) use waits::AWAITED_MAX;
 pub use waits::{Awaited, Wait, waits};
 
 /// A tick with its state.

@@ -11,7 +11,7 @@ use crate::jobs::FoundJob;
 use crate::view::View;
 
 /// The maximum number of awaited ticks that are named for a tick.
-const AWAITED_MAX: usize = 10;
+pub(crate) const AWAITED_MAX: usize = 10;
 
 /// A tick that has no run yet.
 #[derive(Clone, Debug, PartialEq, Eq)]

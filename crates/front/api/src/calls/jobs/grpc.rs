@@ -58,6 +58,19 @@ impl Jobs for Service {
         respond(page(request.limit, |answer| answer.ticks.len(), ask).await)
     }
 
+    async fn list_tick_states(
+        &self,
+        request: Request<ListTickStatesRequest>,
+    ) -> Answer<ListTickStatesResponse> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::list_tick_states(self, &caller, request).await)
+    }
+
+    async fn mark_ticks(&self, request: Request<MarkTicksRequest>) -> Answer<MarkTicksResponse> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::mark_ticks(self, &caller, request).await)
+    }
+
     async fn pause_schedule(
         &self,
         request: Request<PauseScheduleRequest>,

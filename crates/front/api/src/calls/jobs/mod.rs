@@ -1,6 +1,7 @@
 //! The calls for registered jobs, their schedules, alerts, named secrets and locks.
 
 mod alerts;
+mod backfill;
 mod decode;
 mod grpc;
 mod locks;
@@ -11,7 +12,7 @@ mod secrets;
 mod triggers;
 
 use model::job::alerts::{Alert, AlertAuthor};
-use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Source};
+use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Sight, Source};
 use node_services::query::Outline;
 use node_services::query::jobs::{self, FoundJob};
 use node_services::{Author, Refused, sources};
@@ -118,7 +119,16 @@ impl Service {
             definition.hide_urls();
         }
 
+        let view = self.handle.state().applied_view();
+        let is_shown = |other: &&JobId| {
+            **other != id && self.sight_of_job(caller, other.as_str()) > Sight::Nothing
+        };
+        let upstream = job.current().upstream.iter().filter(is_shown);
+        let downstream = view.state.jobs().downstream(&id).filter(is_shown);
+
         let answer = GetJobResponse {
+            upstream: upstream.map(JobId::to_string).collect(),
+            downstream: downstream.map(JobId::to_string).collect(),
             job: Some(FoundJob::current(&id, &job).summary(&mut Zones::default()).seen(sight)),
             version: version.number,
             definition: None,

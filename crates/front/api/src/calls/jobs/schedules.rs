@@ -15,6 +15,9 @@ use crate::calls::access::audit::{position, position_text};
 use crate::calls::{Service, page_limit};
 use crate::reply::refusal::invalid;
 
+/// The waiting ticks that come with a ledger.
+const WAITING_MAX: usize = 100;
+
 impl Service {
     pub(crate) async fn list_schedules(
         &self,
@@ -56,14 +59,20 @@ impl Service {
         caller.require_role(Role::Viewer, "read the ledger of a schedule")?;
         let (job, name) = JobId::parse_with_schedule(&request.schedule).map_err(invalid)?;
         let sight = self.sight_of_job(caller, job.as_str());
-        let filter = TickFilter { job, schedule: name.map(str::to_owned) };
         let before = position("cursor", &request.cursor)?;
+        let waiting_ticks = match before {
+            None => self.handle.schedules().waiting_ticks(&job, name, WAITING_MAX).await?,
+            Some(_) => Vec::new(),
+        };
+
+        let filter = TickFilter { job, schedule: name.map(str::to_owned) };
         let limit = page_limit(request.limit);
         let (ticks, next, damaged) = self.handle.schedules().ticks(filter, before, limit).await?;
         Ok(ListTicksResponse {
             ticks: ticks.seen(sight),
             next_cursor: position_text(next),
             damaged,
+            waiting_ticks,
         })
     }
 
@@ -98,59 +107,43 @@ impl Service {
         Ok(RunScheduleResponse { record: record.as_ref().map(Into::into) })
     }
 
-    pub(crate) async fn backfill_schedule(
+    pub(crate) async fn list_tick_states(
         &self,
         caller: &Caller,
-        request: BackfillScheduleRequest,
-    ) -> Result<BackfillScheduleResponse, Refused> {
-        let BackfillScheduleRequest {
-            schedule,
-            from_ms,
-            to_ms,
-            dry_run,
-            cancel,
-            reason,
-            actor,
-            missed,
-            parallel,
-            failed,
-            params,
-        } = request;
-        if parallel > model::definition::limits::BACKFILL_PARALLEL_MAX {
-            return Err(invalid("parallel: must be at most 100"));
-        }
-
+        request: ListTickStatesRequest,
+    ) -> Result<ListTickStatesResponse, Refused> {
+        caller.require_role(Role::Viewer, "list the ticks of a schedule")?;
+        let ListTickStatesRequest { schedule, from_ms, to_ms, limit } = request;
         let (id, name) = JobId::parse_with_schedule(&schedule).map_err(invalid)?;
-        let found = self.startable_job(caller, &id).await?;
-        let because = caller.cause(&actor, reason)?;
-        let handle = self.handle_for(caller);
-        let schedules = handle.schedules();
-
-        let mut ticks = Vec::new();
-        if !(cancel || missed || failed) {
-            ticks = schedules.past_ticks(&found, name, from_ms, to_ms)?;
+        let to_ms = if to_ms == 0 { u64::MAX } else { to_ms };
+        if from_ms > to_ms {
+            return Err(invalid("from: must not be after `to`"));
         }
-        if missed && !cancel {
-            ticks = schedules.missed_ticks(&found, name, from_ms..=to_ms).await?;
-        }
-        if failed && !cancel {
-            ticks.extend(schedules.failed_ticks(&found, name, from_ms..=to_ms)?);
-            ticks.sort_by_key(|tick| tick.at_ms);
-            ticks.dedup_by_key(|tick| tick.at_ms);
-            schedules.require_earlier_params(&found, name, &ticks, &params).await?;
-        }
-        check_params(&found, name, &params)?;
-
-        let (ticks_ms, offsets_s) = ticks.iter().map(|tick| (tick.at_ms, tick.offset_s)).unzip();
-        let dropped = if !dry_run && (cancel || !ticks.is_empty()) {
-            schedules.backfill(&found, name, ticks, parallel, params, because).await?
-        } else {
-            0
-        };
-        Ok(BackfillScheduleResponse { ticks_ms, dropped, offsets_s })
+        self.handle.schedules().tick_states(&id, name, from_ms..=to_ms, page_limit(limit)).await
     }
 
-    /// The range of a backfill, from texts that are read in the zone of the schedule.
+    pub(crate) async fn mark_ticks(
+        &self,
+        caller: &Caller,
+        request: MarkTicksRequest,
+    ) -> Result<MarkTicksResponse, Refused> {
+        let MarkTicksRequest { schedule, from_ms, to_ms, reason, actor } = request;
+        let (id, name) = JobId::parse_with_schedule(&schedule).map_err(invalid)?;
+        let found = self.own_job(caller, &id, "mark the ticks of").await?;
+        if reason.trim().is_empty() {
+            return Err(invalid("reason: must say why the ticks count as done"));
+        }
+        if from_ms == 0 || from_ms > to_ms {
+            return Err(invalid("from: must be a time that is not after `to`"));
+        }
+
+        let because = caller.cause(&actor, reason)?;
+        let handle = self.handle_for(caller);
+        let ticks = handle.schedules().mark(&found, name, from_ms..=to_ms, because).await?;
+        Ok(MarkTicksResponse { ticks })
+    }
+
+    /// A range of ticks, from texts that are read in the zone of the schedule.
     pub(crate) async fn local_range(
         &self,
         caller: &Caller,
@@ -159,38 +152,21 @@ impl Service {
         to: Option<&str>,
     ) -> Result<RangeInclusive<u64>, Refused> {
         let (id, name) = JobId::parse_with_schedule(schedule).map_err(invalid)?;
-        let found = self.startable_job(caller, &id).await?;
+        caller.require_role(Role::Viewer, "look at a schedule")?;
+        let found = self.handle.jobs().find(&id, None).await?;
         let timetable = found.timetable(found.position(name)?, &mut Zones::default())?;
         timetable::parse_range(from, to, &timetable.calendar().zone, system::now_ms())
             .map_err(invalid)
     }
 
     /// A job whose schedules the caller may start.
-    async fn startable_job(&self, caller: &Caller, id: &JobId) -> Result<FoundJob, Refused> {
+    pub(super) async fn startable_job(
+        &self,
+        caller: &Caller,
+        id: &JobId,
+    ) -> Result<FoundJob, Refused> {
         let found = self.own_job(caller, id, "run the schedule of").await?;
         caller.require_rights_of(&found.definition.job, &format!("the job `{id}`"))?;
         Ok(found)
     }
-}
-
-/// Refuses parameters with which no tick could run.
-fn check_params(
-    found: &FoundJob,
-    name: Option<&str>,
-    params: &[proto::job::Variable],
-) -> Result<(), Refused> {
-    if params.is_empty() {
-        return Ok(());
-    }
-    if params.len() > found.definition.params.len().max(1) {
-        return Err(invalid(format!(
-            "params: `{}` has only {}",
-            found.id,
-            found.definition.params.len()
-        )));
-    }
-    let params = Vec::from_iter(params.iter().map(|one| (one.name.clone(), one.value.clone())));
-    let spec = found.definition.schedules[found.position(name)?].with_params(params.iter());
-    let now = timetable::moment(&found.definition, system::now_ms());
-    found.definition.instantiate_tick(&spec, now).map(drop).map_err(Refused::InvalidJob)
 }

@@ -3,7 +3,7 @@
 mod convert;
 
 pub(crate) use convert::event;
-use model::{Hinted, Role, Selector, Sight, TaskState};
+use model::{Hinted, JobId, Role, Selector, Sight, TaskState};
 use node_services::Refused;
 use node_services::events::{EventFilter, EventKind, EventStream};
 use node_services::query::{ElementPosition, Outline, Reason, ReasonCode};
@@ -23,6 +23,8 @@ const FILTER_ITEMS_MAX: usize = 100;
 const EVENTS_MAX: usize = 250;
 /// Elements on one page.
 const ELEMENTS_MAX: u32 = 10_000;
+/// The waiting ticks that `why` explains.
+const TICKS_MAX: usize = 10;
 /// The default page size.
 const ELEMENTS_DEFAULT: u32 = 100;
 
@@ -33,7 +35,23 @@ impl Service {
         request: api::WhyRequest,
     ) -> Result<api::WhyResponse, Refused> {
         caller.require_role(Role::Viewer, "ask why")?;
-        let (sight, id) = self.locate(caller, &request.id).await?;
+        let waiting_ticks = match request.id.parse::<JobId>() {
+            Ok(job) if !caller.narrowing.is_only_jobs => {
+                self.handle.schedules().waiting_ticks(&job, None, TICKS_MAX).await?
+            }
+            _ => Vec::new(),
+        };
+        let groups = match self.why_of_run(caller, &request.id).await {
+            // A job whose first tick waits has no run yet.
+            Err(Refused::NotFound(..)) if !waiting_ticks.is_empty() => Vec::new(),
+            groups => groups?,
+        };
+        let time_fault = self.handle.cluster_time().fault();
+        Ok(api::WhyResponse { groups, time_fault, waiting_ticks })
+    }
+
+    async fn why_of_run(&self, caller: &Caller, id: &str) -> Result<Vec<api::Why>, Refused> {
+        let (sight, id) = self.locate(caller, id).await?;
         let mut groups = Vec::new();
         for group in self.handle.runs().why(&id).await? {
             let asks =
@@ -46,8 +64,7 @@ impl Service {
             }
             groups.push(group);
         }
-        let groups = groups.into_iter().map(convert::why).collect();
-        Ok(api::WhyResponse { groups, time_fault: self.handle.cluster_time().fault() })
+        Ok(groups.into_iter().map(convert::why).collect())
     }
 
     pub(crate) async fn list_elements(

@@ -63,6 +63,7 @@ pub(in crate::rest) async fn overview(
         late: day.late.iter().map(Into::into).collect(),
         expiring: day.expiring.iter().map(Into::into).collect(),
         backfills: day.backfills.iter().map(Into::into).collect(),
+        unfinished: day.unfinished.iter().map(Into::into).collect(),
         complete: day.is_complete,
     }))
 }

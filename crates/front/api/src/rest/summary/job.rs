@@ -57,6 +57,7 @@ pub(in crate::rest) async fn grid(
     let run = |column: &summary::Column| GridRun {
         run: json::Run::from(&column.summary),
         version: column.version,
+        schedule: column.schedule.clone(),
         rerun_of: column.rerun_of.map(|run| run.0),
         states: column
             .states
@@ -64,7 +65,8 @@ pub(in crate::rest) async fn grid(
             .map(|(state, rows)| (state.to_string(), positions(rows)))
             .collect(),
     };
-    Ok(Json(Grid { runs: grid.runs.iter().map(run).collect(), tasks: grid.tasks }))
+    let ticks = grid.ticks.iter().map(Into::into).collect();
+    Ok(Json(Grid { runs: grid.runs.iter().map(run).collect(), ticks, tasks: grid.tasks }))
 }
 
 /// Some jobs.

@@ -4,14 +4,13 @@ use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
 use model::level;
-use proto::api::BackfillScheduleRequest;
+use proto::api::{BackfillScheduleRequest, BackfillScheduleResponse, DownstreamBackfill};
 use proto::job::Variable;
 
-use super::list;
+use super::range::{self, checked, count};
 use crate::failure::Failure;
 use crate::show::{out, time, title};
-use crate::user;
-use crate::{complete, zone};
+use crate::{complete, user};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -19,11 +18,13 @@ Examples:
   windlass schedule backfill nightly --from 3d
   windlass schedule backfill nightly --missed --parallel 4
   windlass schedule backfill nightly --failed --param region=eu
+  windlass schedule backfill nightly --unfinished --from 30d --downstream
   windlass schedule backfill nightly --cancel
 
-Without `--missed` or `--failed`, each tick of the range runs, whether it has
-run before or not. They run beside the regular ticks, and also while the
-schedule is paused.";
+Without `--missed`, `--failed` or `--unfinished`, each tick of the range runs,
+even if it has succeeded. Ticks that already wait or run with the same
+parameters are left out. The others run beside the regular ticks, and also
+while the schedule is paused.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -32,7 +33,7 @@ pub(super) struct Args {
     #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::schedules))]
     schedule: String,
     /// Begin at TIME in the zone of the schedule: `2026-12-01`, or `3d` ago
-    #[arg(long, value_name = "TIME", value_parser = checked, required_unless_present_any = ["cancel", "missed", "failed"])]
+    #[arg(long, value_name = "TIME", value_parser = checked, required_unless_present_any = ["cancel", "missed", "failed", "unfinished"])]
     from: Option<String>,
     /// End at TIME; a date includes its whole day (default: now)
     #[arg(long, value_name = "TIME", value_parser = checked)]
@@ -40,9 +41,15 @@ pub(super) struct Args {
     /// Only ticks that were missed, skipped or refused, and have not run since
     #[arg(long)]
     missed: bool,
-    /// Only ticks whose runs have failed, and have not succeeded since
+    /// Only ticks whose latest run has failed or was canceled
     #[arg(long)]
     failed: bool,
+    /// Only ticks that have not succeeded, also those that never ran
+    #[arg(long)]
+    unfinished: bool,
+    /// Also run the ticks of other jobs that wait for these
+    #[arg(long)]
+    downstream: bool,
     /// Give a parameter another value; it may contain `${schedule.tick}`
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = param)]
     params: Vec<Variable>,
@@ -53,7 +60,7 @@ pub(super) struct Args {
     #[arg(long)]
     dry_run: bool,
     /// Cancel the backfill ticks that have not started
-    #[arg(long, conflicts_with_all = ["from", "to", "missed", "failed", "params", "parallel", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["from", "to", "missed", "failed", "unfinished", "downstream", "params", "parallel", "dry_run"])]
     cancel: bool,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -68,77 +75,127 @@ fn param(text: &str) -> Result<Variable, String> {
     Ok(Variable { name: name.to_owned(), value: value.to_owned() })
 }
 
-/// Refuses a text that is a time in no zone.
-fn checked(text: &str) -> Result<String, String> {
-    timetable::parse_range(Some(text), None, &Zone::default(), 0).map(|_| text.to_owned())
-}
-
-/// The zone of the schedule. If the name stands for several, the node refuses the backfill.
-async fn zone_of(client: &Client, name: &str) -> Result<Zone, Failure> {
-    let first = list::fetch(client, name).await?.into_iter().find_map(|status| status.schedule);
-    zone::parse(&first.unwrap_or_default().zone).map_err(Failure::new)
-}
-
 pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
-    let Args {
-        schedule: name,
-        from,
-        to,
-        missed,
-        failed,
-        params,
-        parallel,
-        dry_run,
-        cancel,
-        reason,
-        json,
-    } = args;
-
+    let Args { missed, failed, unfinished, downstream, dry_run, cancel, .. } = args;
+    let name = &args.schedule;
     let client = Client::connect(target).await?;
-    if missed || parallel.is_some() {
-        client.require_level(level::CORRECTIONS).await?;
-    }
-    if failed || !params.is_empty() {
-        client.require_level(level::REPAIRS).await?;
-    }
+    client.require_level(needed_level(&args)).await?;
 
-    let zone = zone_of(&client, &name).await?;
-    let range = timetable::parse_range(from.as_deref(), to.as_deref(), &zone, system::now_ms())
-        .map_err(Failure::usage)?;
+    let (range, zone) =
+        range::read(&client, name, args.from.as_deref(), args.to.as_deref()).await?;
     let request = BackfillScheduleRequest {
         schedule: name.clone(),
         from_ms: *range.start(),
         to_ms: *range.end(),
         failed,
-        params,
+        params: args.params,
         missed,
-        parallel: parallel.unwrap_or_default(),
+        unfinished,
+        downstream,
+        parallel: args.parallel.unwrap_or_default(),
         dry_run,
         cancel,
-        reason,
+        reason: args.reason,
         actor: user::actor(),
     };
-    let answer = client.jobs().backfill_schedule(request).await;
-    let answer = answer
-        .map_err(|status| client.failure(&format!("backfill `{name}`"), &status))?
-        .into_inner();
 
-    let ticks = |count: u64| format!("{count} tick{}", if count == 1 { "" } else { "s" });
-    let count = ticks(answer.ticks_ms.len() as u64);
-    match (answer.ticks_ms.first(), answer.ticks_ms.last()) {
-        _ if json => out::json(&json::Backfilled::from(&answer))?,
-        _ if cancel => out::line(format!("{name}: {} dropped", ticks(answer.dropped)))?,
-        (Some(first), Some(last)) if dry_run => {
-            answer.ticks_ms.iter().try_for_each(|ms| out::line(time::human_utc_ms(*ms)))?;
-            let [first, last] = [*first, *last].map(|ms| title::tick(ms, zone.offset_s(ms)));
-            out::note(format!("{count} would run, from {first} to {last} in {}", zone.name()));
-        }
-        (Some(first), Some(last)) => {
-            let [first, last] = [*first, *last].map(time::human_utc_ms);
-            out::line(format!("{name}: {count} queued, from {first} to {last}"))?;
-        }
-        _ if missed || failed => out::note(format!("`{name}` has no tick to backfill")),
-        _ => out::note(format!("`{name}` has no tick in this range")),
+    let is_by_state = missed || failed || unfinished;
+    let may_repeat = !cancel && (downstream || !is_by_state);
+    if may_repeat && !args.json {
+        let plan =
+            send(&client, BackfillScheduleRequest { dry_run: true, ..request.clone() }).await?;
+        note_repeats(&parts(name, plan), dry_run);
+    }
+
+    let answer = send(&client, request).await?;
+    if args.json {
+        return out::json(&json::Backfilled::from(&answer)).map(|()| 0);
+    }
+    if cancel {
+        return out::line(format!("{name}: {} dropped", count(answer.dropped))).map(|()| 0);
+    }
+
+    if answer.ticks_ms.is_empty() {
+        let has_others = is_by_state || answer.left_out > 0;
+        let which = if has_others { "to backfill" } else { "in this range" };
+        out::note(format!("`{name}` has no tick {which}"));
+    }
+    let parts = parts(name, answer);
+    if dry_run {
+        print_plan(&parts, &zone)?;
+    } else {
+        print_queued(&parts)?;
+    }
+    for DownstreamBackfill { schedule, left_out, .. } in
+        parts.iter().filter(|part| part.left_out > 0)
+    {
+        out::note(format!("{schedule}: {} left out, already waiting or running", count(*left_out)));
     }
     Ok(0)
+}
+
+/// The level of the oldest node that knows all of these flags. An older one would ignore some.
+fn needed_level(args: &Args) -> u32 {
+    if args.unfinished || args.downstream {
+        level::TICK_STATES
+    } else if args.failed || !args.params.is_empty() {
+        level::REPAIRS
+    } else if args.missed || args.parallel.is_some() {
+        level::CORRECTIONS
+    } else {
+        level::REGISTERED_JOBS
+    }
+}
+
+async fn send(
+    client: &Client,
+    request: BackfillScheduleRequest,
+) -> Result<BackfillScheduleResponse, Failure> {
+    let what = format!("backfill `{}`", request.schedule);
+    let answer = client.jobs().backfill_schedule(request).await;
+    Ok(answer.map_err(|status| client.failure(&what, &status))?.into_inner())
+}
+
+/// The ticks of the schedule with this name, and then those of each schedule after it.
+fn parts(name: &str, answer: BackfillScheduleResponse) -> Vec<DownstreamBackfill> {
+    let BackfillScheduleResponse { ticks_ms, offsets_s, left_out, succeeded, downstream, .. } =
+        answer;
+    let own =
+        DownstreamBackfill { schedule: name.to_owned(), ticks_ms, offsets_s, left_out, succeeded };
+    std::iter::once(own).chain(downstream).collect()
+}
+
+fn note_repeats(parts: &[DownstreamBackfill], is_dry_run: bool) {
+    let verb = if is_dry_run { "would" } else { "will" };
+    for DownstreamBackfill { schedule, succeeded, .. } in
+        parts.iter().filter(|part| part.succeeded > 0)
+    {
+        out::note(format!("{schedule}: {} that succeeded {verb} run again", count(*succeeded)));
+    }
+}
+
+/// Lists the ticks of the first part, whose zone this is, and sums up each part.
+fn print_plan(parts: &[DownstreamBackfill], zone: &Zone) -> Result<(), Failure> {
+    let Some((own, others)) = parts.split_first() else { return Ok(()) };
+    if let (Some(first), Some(last)) = (own.ticks_ms.first(), own.ticks_ms.last()) {
+        own.ticks_ms.iter().try_for_each(|ms| out::line(time::human_utc_ms(*ms)))?;
+        let count = count(own.ticks_ms.len() as u64);
+        let [first, last] = [*first, *last].map(|ms| title::tick(ms, zone.offset_s(ms)));
+        out::note(format!("{count} would run, from {first} to {last} in {}", zone.name()));
+    }
+    for line in others.iter().filter_map(|part| summary(part, "would run")) {
+        out::note(line);
+    }
+    Ok(())
+}
+
+fn print_queued(parts: &[DownstreamBackfill]) -> Result<(), Failure> {
+    parts.iter().filter_map(|part| summary(part, "queued")).try_for_each(out::line)
+}
+
+/// `load: 2 ticks queued, from … to …`; `None` if the part has no ticks.
+fn summary(part: &DownstreamBackfill, verb: &str) -> Option<String> {
+    let [first, last] = [*part.ticks_ms.first()?, *part.ticks_ms.last()?].map(time::human_utc_ms);
+    let count = count(part.ticks_ms.len() as u64);
+    Some(format!("{}: {count} {verb}, from {first} to {last}", part.schedule))
 }

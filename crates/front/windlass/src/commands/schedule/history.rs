@@ -3,10 +3,11 @@
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
 use model::instant::{rfc3339_local, rfc3339_seconds};
-use model::{ScheduleId, TickOutcome, Trigger};
-use proto::api::{ListTicksRequest, ListTicksResponse, TickStatus};
+use model::{ScheduleId, TaskState, TickOutcome, TickResult, TickState, Trigger};
+use proto::api::{ListTicksRequest, ListTicksResponse, TickStatus, TickSummary};
 use proto::job::TickRecord;
 
+use super::repairs::repairs;
 use crate::complete;
 use crate::failure::Failure;
 use crate::show::out;
@@ -39,6 +40,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         let page = page.map_err(|status| client.failure(&what, &status))?.into_inner();
 
         all.ticks.extend(page.ticks);
+        all.waiting_ticks.extend(page.waiting_ticks);
         all.next_cursor = page.next_cursor;
         all.damaged += page.damaged;
         if all.next_cursor.is_empty() || all.ticks.len() >= args.limit as usize {
@@ -50,7 +52,8 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         return out::json(&json::Ledger::from(&all)).map(|()| 0);
     }
 
-    out::data(table(&latest_first(all.ticks, system::now_ms())))?;
+    let entries = all.waiting_ticks.iter().map(waiting_entry).chain(all.ticks).collect();
+    out::data(table(&latest_first(entries, system::now_ms())) + &repairs(&all.waiting_ticks))?;
     if all.damaged > 0 {
         out::note("parts of the ledger are damaged, so entries may be missing");
     }
@@ -58,6 +61,19 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         out::note("there may be earlier ticks; `--limit` shows more");
     }
     Ok(0)
+}
+
+/// A row for a tick that waits, and so has no entry in the ledger yet.
+fn waiting_entry(tick: &TickSummary) -> TickStatus {
+    let name = tick.schedule.split_once(':').map_or("", |(_, name)| name);
+    let record = TickRecord {
+        schedule: name.to_owned(),
+        tick_ms: tick.tick_ms,
+        offset_s: tick.offset_s,
+        outcome: tick.why.clone(),
+        ..TickRecord::default()
+    };
+    TickStatus { record: Some(record), ..TickStatus::default() }
 }
 
 /// Sorts entries by their ticks, since a tick that has waited is decided after later ones. An entry
@@ -78,7 +94,8 @@ fn latest_first(ticks: Vec<TickStatus>, now_ms: u64) -> Vec<TickStatus> {
 
 fn table(ticks: &[TickStatus]) -> String {
     let records = || ticks.iter().filter_map(|tick| tick.record.as_ref());
-    let has_names = records().any(|record| record.schedule != ScheduleId::FIRST_NAME);
+    let has_names =
+        records().any(|record| !["", ScheduleId::FIRST_NAME].contains(&record.schedule.as_str()));
     let has_zone = records().any(|record| record.offset_s != 0);
     let shown = [(true, "UTC"), (has_zone, "LOCAL"), (has_names, "SCHEDULE"), (true, "RESULT")];
     let columns: Vec<_> =
@@ -88,8 +105,8 @@ fn table(ticks: &[TickStatus]) -> String {
         let Some(record) = &tick.record else { continue };
         let local = rfc3339_local(record.tick_ms, record.offset_s);
         let local = format!("{} {}", &local[11..16], &local[19..]);
-        let cells =
-            [utc(record.tick_ms), local, record.schedule.clone(), result(tick) + &notes(record)];
+        let words = result(tick) + &notes(record) + &later_state(tick);
+        let cells = [utc(record.tick_ms), local, record.schedule.clone(), words];
         table.row(
             cells.into_iter().zip(shown).filter(|(_, (is, _))| *is).map(|(cell, _)| cell).collect(),
         );
@@ -120,6 +137,23 @@ pub(super) fn result(tick: &TickStatus) -> String {
         }
         _ => record.outcome,
     }
+}
+
+/// `; now failed` or the like, if the tick has another state than its entry suggests. Otherwise empty.
+pub(super) fn later_state(tick: &TickStatus) -> String {
+    let Ok(state) = tick.state.parse::<TickState>() else { return String::new() };
+    if tick.result == TickResult::Marked.name() {
+        return "; now marked as done".to_owned();
+    }
+
+    let is_as_suggested = match tick.run_state.parse::<TaskState>() {
+        _ if tick.repaired_by > 0 => state == TickState::Succeeded,
+        Ok(TaskState::Succeeded) => state == TickState::Succeeded,
+        Ok(ended) if ended.is_final() => matches!(state, TickState::Failed | TickState::Missing),
+        Ok(_) => true,
+        Err(_) => state == TickState::Missing,
+    };
+    if is_as_suggested { String::new() } else { format!("; now {state}") }
 }
 
 /// Everything else that there is to say about it.
@@ -173,6 +207,23 @@ mod tests {
         1970-01-01 01:30:00  02:30 +01:00  skipped(overlap), run 6 had not ended
         1970-01-01 01:30:00  02:30 +01:00  missed(window), 9 ticks until 1970-01-01 01:38:00
         ");
+    }
+
+    #[test]
+    fn an_entry_names_the_state_of_its_tick_if_that_has_changed() {
+        for (run_state, state, result, expected) in [
+            ("succeeded", "succeeded", "succeeded", ""),
+            ("succeeded", "failed", "failed", "; now failed"),
+            ("canceled", "failed", "canceled", ""),
+            ("failed", "running", "", "; now running"),
+            ("failed", "succeeded", "marked", "; now marked as done"),
+            ("", "missing", "missed", ""),
+            ("failed", "", "", ""),
+        ] {
+            let [run_state, state, result] = [run_state, state, result].map(str::to_owned);
+            let tick = TickStatus { run_state, state, result, ..TickStatus::default() };
+            assert_eq!(later_state(&tick), expected, "{tick:?}");
+        }
     }
 
     #[test]

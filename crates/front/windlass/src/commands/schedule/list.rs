@@ -2,10 +2,11 @@
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
+use model::TickState;
 use proto::api::{ListSchedulesRequest, ListSchedulesResponse, ScheduleStatus};
 use proto::job::schedule::Timing;
 
-use super::history::result;
+use super::history::{later_state, result};
 use crate::commands::job::PAGE;
 use crate::complete;
 use crate::failure::Failure;
@@ -113,7 +114,11 @@ fn row(status: &ScheduleStatus, now_ms: u64) -> Vec<String> {
     let record = status.last.as_ref().and_then(|last| last.record.as_ref());
     let last = record.map(|record| time::ago(now_ms, record.last_ms)).unwrap_or_default();
 
+    let last_has_failed =
+        status.last.as_ref().is_some_and(|last| last.state == TickState::Failed.name());
+    let shown_failures = u64::from(status.backfill_failed) + u64::from(last_has_failed);
     let waiting = [
+        (status.failed.saturating_sub(shown_failures), "failed earlier"),
         (status.waiting, "waiting"),
         (status.backfill, "to backfill"),
         (status.backfill_failed.into(), "failed in a backfill"),
@@ -122,7 +127,8 @@ fn row(status: &ScheduleStatus, now_ms: u64) -> Vec<String> {
         .iter()
         .filter(|(count, _)| *count > 0)
         .map(|(count, what)| format!("{count} {what}"));
-    let results: Vec<_> = status.last.iter().map(result).chain(waiting).collect();
+    let of_last = status.last.iter().map(|last| result(last) + &later_state(last));
+    let results: Vec<_> = of_last.chain(waiting).collect();
 
     vec![status.id.clone(), when, spec.zone, next, last, results.join(", ")]
 }
@@ -152,6 +158,10 @@ fn notes_of(status: &ScheduleStatus, now_ms: u64) -> String {
     }
 
     notes.extend(failed_backfill(status));
+    if let Some(tick) = status.waiting_ticks.iter().find(|tick| !tick.repairs.is_empty()) {
+        let time = crate::show::title::tick(tick.tick_ms, tick.offset_s);
+        notes.push_str(&format!("{} of {time}: {}\n", status.id, printable(&tick.why)));
+    }
     notes.extend(status.undelivered.iter().map(|one| undelivered::line(one, now_ms) + "\n"));
     notes
 }

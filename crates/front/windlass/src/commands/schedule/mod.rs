@@ -3,9 +3,13 @@
 mod backfill;
 mod history;
 mod list;
+mod mark;
 mod pause;
 mod preview;
+mod range;
+mod repairs;
 mod run;
+mod ticks;
 
 use client::Target;
 
@@ -39,6 +43,8 @@ enum Command {
     Preview(preview::Args),
     /// Show the outcome of each tick
     History(history::Args),
+    /// Show the state that each tick has now
+    Ticks(ticks::Args),
     /// Pause a schedule; its ticks are recorded as missed
     Pause(pause::Args),
     /// Resume a paused schedule with its next tick
@@ -47,6 +53,8 @@ enum Command {
     Run(run::Args),
     /// Run the ticks of a past time range, one after another
     Backfill(backfill::Args),
+    /// Mark past ticks as done without running them
+    Mark(mark::Args),
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
@@ -58,5 +66,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         Command::Resume(args) => pause::execute(args, true, &target).await,
         Command::Run(args) => run::execute(args, &target).await,
         Command::Backfill(args) => backfill::execute(args, &target).await,
+        Command::Ticks(args) => ticks::execute(args, &target).await,
+        Command::Mark(args) => mark::execute(args, &target).await,
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{apply, done, line, read, refused, write};
-use crate::node::{Home, Node};
+use crate::node::{Home, Node, until};
 use crate::rest::client::Call;
 
 /// It fails on the days that are in the file `bad`.
@@ -138,4 +138,54 @@ fn days_that_a_quota_has_refused_count_as_failed() {
     done(line(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-02"));
     assert!(done(line(&node, "schedule ls")).contains("2 failed in a backfill"));
     assert_eq!(done(line(&node, "schedule backfill daily --failed --dry-run")).lines().count(), 2);
+}
+
+/// The states of the ticks of a job, oldest first.
+fn states(node: &Node, job: &str) -> String {
+    let listed = line(node, &format!("schedule ticks {job} --json")).json();
+    let ticks = listed["ticks"].as_array().unwrap().iter().rev();
+    Vec::from_iter(ticks.map(|tick| tick["state"].as_str().unwrap())).join(" ")
+}
+
+/// `daily` as in [`backfilled`], and `report`, whose second and third day wait for it.
+pub(crate) fn with_waiting_report() -> Node {
+    let node = backfilled();
+    let report = daily(&node)
+        .replace("name: daily", "name: report")
+        .replace("30 23 * 3 *'", "45 23 * 3 *', wait_for: [daily]")
+        .replace("tee -a days", "tee -a reports");
+    apply(&node, &report);
+    done(line(&node, "schedule backfill report --from 2026-03-01 --to 2026-03-04"));
+    until(|| (states(&node, "report") == "succeeded waiting waiting succeeded").then_some(()));
+    node
+}
+
+#[test]
+fn a_job_waits_for_a_day_until_that_is_repaired_or_marked() {
+    let node = with_waiting_report();
+    let day = "2026-03-02T23:30-08:00";
+    let repair = format!("schedule backfill daily --unfinished --from {day} --to {day}");
+    for command in ["why report", "schedule history report"] {
+        let shown = done(line(&node, command));
+        assert!(
+            shown.contains("`daily` of 2026-03-02 23:30") && shown.contains(&repair),
+            "{shown}"
+        );
+    }
+
+    let days = "--from 2026-03-01 --to 2026-03-04";
+    let plan = line(&node, &format!("schedule backfill daily {days} --downstream --dry-run"));
+    for said in
+        ["daily: 2 ticks that succeeded", "report: 2 ticks would", "report: 2 ticks left out"]
+    {
+        assert!(plan.to_string().contains(said), "{plan}");
+    }
+
+    done(line(&node, &repair));
+    until(|| (states(&node, "report") == "succeeded succeeded waiting succeeded").then_some(()));
+    refused(line(&node, "schedule mark daily 2026-03-03 --reason="), "must say why");
+    done(line(&node, "schedule mark daily 2026-03-03 --reason holiday"));
+    until(|| (read(&node, "reports").ends_with("2026-03-02 eu\n2026-03-03 eu\n")).then_some(()));
+    until(|| done(line(&node, "audit --json")).contains("holiday").then_some(()));
+    assert_eq!(read(&node, "days"), "2026-03-02 eu\n");
 }

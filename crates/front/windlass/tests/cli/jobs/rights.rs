@@ -128,3 +128,24 @@ fn what_an_admin_adds_to_a_job_is_out_of_its_owners_reach() {
         assert!(events.contains(why), "{events}");
     }
 }
+
+#[test]
+fn waiting_for_a_job_gives_neither_owner_rights_over_the_other() {
+    let node = Home::new().up();
+    let [ann, bob] = ["ann", "bob"].map(|name| caller(&node, &format!("{name} --role submitter")));
+    for (owner, name, awaited) in [(&ann, "load", ""), (&bob, "report", "load")] {
+        let schedule = format!("{{cron: '@daily', until: 2026-02-01, wait_for: [{awaited}]}}");
+        write(
+            &node,
+            "job.yaml",
+            &format!("name: {name}\nschedule: {schedule}\ntasks: [{{script: 'true'}}]"),
+        );
+        done(owner("apply job.yaml"));
+    }
+
+    refused(ann("schedule backfill load --from 2026-01-01 --downstream"), "job `report`");
+    assert!(!done(ann("schedule ticks load")).contains("2026"), "nothing is queued");
+    refused(bob("schedule mark load 2026-01-01 --reason done"), "another user's job");
+    done(ann("schedule mark load 2026-01-01 --reason done"));
+    done(ann("job rm load"));
+}

@@ -1,0 +1,157 @@
+//! The call that runs past ticks of a schedule, and of the jobs that wait for it.
+
+use model::{Cause, Hinted, JobId};
+use node_services::Refused;
+use node_services::jobs::{BackfillPlan, BackfillScope};
+use node_services::query::jobs::FoundJob;
+use node_services::query::ticks::{Downstream, Selection, Wanted};
+use proto::api::{BackfillScheduleRequest, BackfillScheduleResponse, DownstreamBackfill};
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::reply::refusal::invalid;
+
+impl Service {
+    pub(crate) async fn backfill_schedule(
+        &self,
+        caller: &Caller,
+        request: BackfillScheduleRequest,
+    ) -> Result<BackfillScheduleResponse, Refused> {
+        let BackfillScheduleRequest { missed, failed, unfinished, parallel, dry_run, .. } = request;
+        if parallel > model::definition::limits::BACKFILL_PARALLEL_MAX {
+            return Err(invalid("parallel: must be at most 100"));
+        }
+        if request.cancel && request.downstream {
+            return Err(invalid("downstream: cannot be combined with `cancel`"));
+        }
+
+        let (id, name) = JobId::parse_with_schedule(&request.schedule).map_err(invalid)?;
+        let found = self.startable_job(caller, &id).await?;
+        let position = found.position(name)?;
+        let because = caller.cause(&request.actor, request.reason)?;
+        check_params(&found, name, &request.params)?;
+        let handle = self.handle_for(caller);
+        let schedules = handle.schedules();
+
+        if request.cancel {
+            let cancel = schedules.backfill(&found, position, Vec::new(), 0, Vec::new(), because);
+            let dropped = if dry_run { 0 } else { cancel.await? };
+            let schedule = found.label(position);
+            return Ok(BackfillScheduleResponse { schedule, dropped, ..Default::default() });
+        }
+
+        let scope = BackfillScope {
+            range: request.from_ms..=request.to_ms,
+            wanted: Wanted { missed, failed, unfinished },
+            params: &request.params,
+            has_downstream: request.downstream,
+        };
+        let plan = schedules.plan_backfill(&found, position, scope).await?;
+        authorize_downstream(caller, &plan.downstream)?;
+        let answer = response(found.label(position), &plan);
+        if dry_run {
+            return Ok(answer);
+        }
+
+        // These ticks are queued first, so that the others wait for their new runs.
+        if !plan.messages.is_empty() {
+            let params = request.params;
+            schedules
+                .backfill(&found, position, plan.messages, parallel, params, because.clone())
+                .await?;
+        }
+        self.queue_downstream(caller, plan.downstream, parallel, &because).await?;
+        Ok(answer)
+    }
+
+    async fn queue_downstream(
+        &self,
+        caller: &Caller,
+        parts: Vec<Downstream>,
+        parallel: u32,
+        because: &Cause,
+    ) -> Result<(), Refused> {
+        let handle = self.handle_for(caller);
+        let schedules = handle.schedules();
+        for Downstream { found, position, messages, .. } in parts {
+            if messages.is_empty() {
+                continue;
+            }
+            let queued = schedules.backfill(
+                &found,
+                position,
+                messages,
+                parallel,
+                Vec::new(),
+                because.clone(),
+            );
+            if let Err(refused) = queued.await {
+                // As a conflict it keeps clients from repeating the part that is queued.
+                let label = found.label(position);
+                return Err(Refused::Conflict(Hinted::new(
+                    format!("the backfill is queued only for the jobs before `{label}`: {refused}"),
+                    format!("backfill `{label}` and the other jobs separately"),
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checks that the caller may start each job that the backfill would queue ticks of.
+fn authorize_downstream(caller: &Caller, parts: &[Downstream]) -> Result<(), Refused> {
+    for Downstream { found, .. } in parts.iter().filter(|part| !part.messages.is_empty()) {
+        let id = &found.id;
+        caller.require_owner(&found.job.owner, &format!("backfill another user's job `{id}`"))?;
+        caller.require_rights_of(&found.definition.job, &format!("the job `{id}`"))?;
+    }
+    Ok(())
+}
+
+fn response(schedule: String, plan: &BackfillPlan) -> BackfillScheduleResponse {
+    let DownstreamBackfill { schedule, ticks_ms, offsets_s, left_out, succeeded } =
+        part(schedule, &plan.selection);
+    let parts = plan.downstream.iter();
+    let downstream = parts.map(|one| part(one.found.label(one.position), &one.selection)).collect();
+    BackfillScheduleResponse {
+        ticks_ms,
+        dropped: 0,
+        offsets_s,
+        schedule,
+        left_out,
+        succeeded,
+        downstream,
+    }
+}
+
+fn part(schedule: String, selection: &Selection) -> DownstreamBackfill {
+    DownstreamBackfill {
+        schedule,
+        ticks_ms: selection.ticks.iter().map(|tick| tick.at_ms).collect(),
+        offsets_s: selection.ticks.iter().map(|tick| tick.offset_s).collect(),
+        left_out: selection.left_out.len() as u64,
+        succeeded: selection.succeeded,
+    }
+}
+
+/// Refuses parameters with which no tick could run.
+fn check_params(
+    found: &FoundJob,
+    name: Option<&str>,
+    params: &[proto::job::Variable],
+) -> Result<(), Refused> {
+    if params.is_empty() {
+        return Ok(());
+    }
+    if params.len() > found.definition.params.len().max(1) {
+        return Err(invalid(format!(
+            "params: `{}` has only {}",
+            found.id,
+            found.definition.params.len()
+        )));
+    }
+    let params = Vec::from_iter(params.iter().map(|one| (one.name.clone(), one.value.clone())));
+    let spec = found.definition.schedules[found.position(name)?].with_params(params.iter());
+    let now = timetable::moment(&found.definition, system::now_ms());
+    found.definition.instantiate_tick(&spec, now).map(drop).map_err(Refused::InvalidJob)
+}

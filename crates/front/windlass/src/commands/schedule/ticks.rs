@@ -1,0 +1,76 @@
+//! `windlass schedule ticks`: the state that each tick has now.
+
+use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
+use model::{TickResult, level};
+use proto::api::{ListTickStatesRequest, TickSummary};
+
+use super::range;
+use super::repairs::repairs;
+use crate::complete;
+use crate::failure::Failure;
+use crate::show::table::{Align, Table};
+use crate::show::{out, title};
+
+#[derive(clap::Args, Debug)]
+pub(super) struct Args {
+    /// Name of the job, or `JOB:SCHEDULE`
+    #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::schedules))]
+    schedule: String,
+    /// Begin at TIME in the zone of the schedule: `2026-12-01`, or `3d` ago
+    #[arg(long, value_name = "TIME", value_parser = range::checked)]
+    from: Option<String>,
+    /// End at TIME; a date includes its whole day (default: now)
+    #[arg(long, value_name = "TIME", value_parser = range::checked)]
+    to: Option<String>,
+    /// Show the last N ticks
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 50)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    limit: u32,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
+    let Args { schedule, from, to, limit, json } = args;
+    let client = Client::connect(target).await?;
+    client.require_level(level::TICK_STATES).await?;
+
+    let (range, _) = range::read(&client, &schedule, from.as_deref(), to.as_deref()).await?;
+    let what = format!("list the ticks of `{schedule}`");
+    let request =
+        ListTickStatesRequest { schedule, from_ms: *range.start(), to_ms: *range.end(), limit };
+    let page = client.jobs().list_tick_states(request).await;
+    let page = page.map_err(|status| client.failure(&what, &status))?.into_inner();
+    if json {
+        return out::json(&json::TickStates::from(&page)).map(|()| 0);
+    }
+
+    let columns = ["TICK", "STATE", "NOTE"].map(|name| (name, Align::Left));
+    let mut table = Table::new(&columns).without_truncation();
+    for tick in &page.ticks {
+        table.row(vec![title::tick(tick.tick_ms, tick.offset_s), tick.state.clone(), note(tick)]);
+    }
+    out::data(table.render() + &repairs(&page.ticks))?;
+    if page.next_to_ms > 0 {
+        out::note("there are earlier ticks; `--limit` or `--to` shows them");
+    }
+    Ok(0)
+}
+
+/// What the state of a tick does not say.
+fn note(tick: &TickSummary) -> String {
+    if tick.run > 0 {
+        return format!("run {}", tick.run);
+    }
+    let note = match tick.result.parse::<TickResult>() {
+        Ok(TickResult::Marked) => "marked as done",
+        Ok(TickResult::Canceled) => "its run was canceled",
+        Ok(TickResult::Skipped) => "skipped, so no tick waits for it",
+        Ok(TickResult::BeforeJob) => "before the job was applied",
+        Ok(TickResult::Restored) => "it may have run before the restore",
+        _ => tick.why.as_str(),
+    };
+    note.to_owned()
+}

@@ -1,0 +1,252 @@
+//! The states of ticks as the API shows them, with what each waits for and how to repair that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use history::History;
+use model::instant::rfc3339_local;
+use model::{Moment, Refused, TickState, Trigger};
+use proto::api::{AwaitedTick, TickStatus, TickSummary};
+use timetable::{Timetable, Zones};
+
+use crate::jobs::FoundJob;
+use crate::ticks::{AWAITED_MAX, Awaited, Tick, Ticks, Wait, waits};
+use crate::view::View;
+
+/// The oldest queued ticks of a schedule that are explained.
+const WAITS_MAX: usize = 1_000;
+/// Ticks that lie far apart are looked up in at most this many pages of this size.
+const PAGES_MAX: usize = 20;
+const PAGE: usize = 1_000;
+
+/// A tick of the schedule with this label.
+pub fn summary(schedule: &str, tick: &Tick) -> TickSummary {
+    let is_open = matches!(tick.state, TickState::Waiting | TickState::Running);
+    TickSummary {
+        schedule: schedule.to_owned(),
+        tick_ms: tick.tick.at_ms,
+        offset_s: tick.tick.offset_s,
+        state: tick.state.to_string(),
+        result: if is_open { String::new() } else { tick.result.to_string() },
+        run: tick.run.map_or(0, |run| run.0),
+        ..TickSummary::default()
+    }
+}
+
+/// The latest `limit` ticks of a range, latest first.
+pub fn list(
+    view: &View,
+    history: &History,
+    found: &FoundJob,
+    position: usize,
+    range: RangeInclusive<u64>,
+    limit: usize,
+) -> Result<Vec<TickSummary>, Refused> {
+    let label = found.label(position);
+    let ticks = Ticks::new(view, history, found, position)?.list(range, limit);
+    let explained = waiting(view, found, [position], WAITS_MAX);
+    let mut explained = BTreeMap::from_iter(explained.into_iter().map(|one| (one.tick_ms, one)));
+
+    let explain = |tick: &Tick| match explained.remove(&tick.tick.at_ms) {
+        Some(waiting) if tick.state == TickState::Waiting => waiting,
+        _ => summary(&label, tick),
+    };
+    Ok(ticks.iter().map(explain).collect())
+}
+
+/// The ticks at these times, by their time. A time that is no tick of the schedule is left out.
+pub(crate) fn at_times(
+    view: &View,
+    history: &History,
+    found: &FoundJob,
+    position: usize,
+    mut times_ms: BTreeSet<u64>,
+) -> BTreeMap<u64, TickSummary> {
+    let mut summaries = BTreeMap::new();
+    if times_ms.is_empty() {
+        return summaries;
+    }
+    let Ok(ticks) = Ticks::new(view, history, found, position) else { return summaries };
+
+    let label = found.label(position);
+    for _ in 0..PAGES_MAX {
+        let (Some(&first_ms), Some(&last_ms)) = (times_ms.first(), times_ms.last()) else { break };
+        let page = ticks.list(first_ms..=last_ms, PAGE);
+        for tick in page.iter().filter(|tick| times_ms.contains(&tick.tick.at_ms)) {
+            summaries.insert(tick.tick.at_ms, summary(&label, tick));
+        }
+
+        let Some(earliest) = page.get(PAGE - 1) else { break };
+        times_ms.retain(|ms| *ms < earliest.tick.at_ms);
+    }
+    summaries
+}
+
+/// Gives each entry of a job's ledger that is about a single tick the state of that tick.
+pub fn add_states(view: &View, history: &History, found: &FoundJob, entries: &mut [TickStatus]) {
+    for (position, schedule) in found.job.schedules.iter().enumerate() {
+        let time_of = |entry: &TickStatus| {
+            let record = entry.record.as_ref()?;
+            (record.count == 1 && *record.schedule == *schedule.name).then_some(record.tick_ms)
+        };
+        let times_ms = entries.iter().filter_map(time_of).collect();
+        let ticks = at_times(view, history, found, position, times_ms);
+
+        for entry in entries.iter_mut() {
+            if let Some(tick) = time_of(entry).and_then(|ms| ticks.get(&ms)) {
+                entry.state.clone_from(&tick.state);
+                entry.result.clone_from(&tick.result);
+            }
+        }
+    }
+}
+
+/// Up to `limit` ticks of these schedules that wait for other ticks: first those that need a repair,
+/// and then the oldest.
+pub fn waiting(
+    view: &View,
+    found: &FoundJob,
+    positions: impl IntoIterator<Item = usize>,
+    limit: usize,
+) -> Vec<TickSummary> {
+    let mut all = Vec::new();
+    for position in positions {
+        if found.definition.schedules[position].wait_for.is_empty() {
+            continue;
+        }
+        let Ok(timetable) = found.timetable(position, &mut Zones::default()) else { continue };
+        let timetable = timetable.with_past();
+        let label = found.label(position);
+        let queued = waits(view, found, position, WAITS_MAX);
+        let blocked = queued.iter().filter(|wait| !wait.awaited.is_empty());
+        all.extend(blocked.map(|wait| explain(&label, &timetable, wait)));
+    }
+
+    all.sort_by_key(|tick| (tick.repairs.is_empty(), tick.tick_ms));
+    all.truncate(limit);
+    all
+}
+
+fn explain(schedule: &str, timetable: &Timetable, wait: &Wait) -> TickSummary {
+    // If more ticks may need a repair than are listed, the commands cover all since the previous tick.
+    let mut period = Vec::new();
+    if wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(needs_repair) {
+        let previous_ms = timetable.previous_ms(wait.tick.at_ms);
+        period.extend(previous_ms.map(|ms| Moment { at_ms: ms + 1_000, ..wait.tick }));
+        period.push(wait.tick);
+    }
+
+    // The tick of a backfill does not expire while all that it awaits is in progress.
+    let can_expire = wait.trigger != Trigger::Backfill || wait.awaited.iter().any(needs_repair);
+    let awaited = |one: &Awaited| AwaitedTick {
+        schedule: one.schedule.clone(),
+        tick_ms: one.tick.map_or(0, |tick| tick.at_ms),
+        offset_s: one.tick.map_or(0, |tick| tick.offset_s),
+        state: one.state.to_string(),
+        run: one.run.map_or(0, |run| run.0),
+    };
+    TickSummary {
+        schedule: schedule.to_owned(),
+        tick_ms: wait.tick.at_ms,
+        offset_s: wait.tick.offset_s,
+        state: TickState::Waiting.to_string(),
+        awaited: wait.awaited.iter().map(awaited).collect(),
+        why: sentence(&wait.awaited),
+        repairs: repairs(&wait.awaited, &period),
+        expires_ms: wait.expires_ms.filter(|_| can_expire).unwrap_or(0),
+        ..TickSummary::default()
+    }
+}
+
+/// Whether an awaited tick will not succeed unless somebody acts.
+fn needs_repair(awaited: &Awaited) -> bool {
+    matches!(awaited.state, TickState::Missing | TickState::Failed)
+}
+
+/// Names one of the awaited ticks, if possible one that needs a repair.
+fn sentence(awaited: &[Awaited]) -> String {
+    let Some(named) = awaited.iter().min_by_key(|one| !needs_repair(one)) else {
+        return String::new();
+    };
+    let schedule = &named.schedule;
+    let Some(tick) = named.tick else {
+        return format!("it waits for `{schedule}`, which was removed or has no schedule");
+    };
+
+    let state = match (named.state, named.run) {
+        (TickState::Failed, _) => "has failed".to_owned(),
+        (TickState::Missing, _) => "has not run".to_owned(),
+        (_, Some(run)) => format!("is run {run}"),
+        (_, None) => "waits too".to_owned(),
+    };
+    let more = if awaited.len() > 1 { ", and for further ticks" } else { "" };
+    let (time, _) = local_time(tick);
+    format!("it waits for `{schedule}` of {}, which {state}{more}", time.replace('T', " "))
+}
+
+/// For each schedule with awaited ticks that need a repair, the command that runs them. Its range also
+/// includes the moments of `period`.
+fn repairs(awaited: &[Awaited], period: &[Moment]) -> Vec<String> {
+    let mut by_schedule = BTreeMap::<&str, Vec<Moment>>::new();
+    for one in awaited.iter().filter(|one| needs_repair(one) && one.tick.is_some()) {
+        by_schedule.entry(&one.schedule).or_default().extend(one.tick);
+    }
+
+    let command = |(schedule, ticks): (&str, Vec<Moment>)| {
+        let first = ticks.iter().chain(period).min_by_key(|tick| tick.at_ms)?;
+        let last = ticks.iter().chain(period).max_by_key(|tick| tick.at_ms)?;
+        // Without its offset, a time would be ambiguous when the clocks go back.
+        let [from, to] = [*first, *last].map(local_time).map(|(time, offset)| time + &offset);
+        Some(format!("windlass schedule backfill {schedule} --unfinished --from {from} --to {to}"))
+    };
+    by_schedule.into_iter().filter_map(command).collect()
+}
+
+/// A tick on the clock of its schedule, and the offset of that: `2026-12-24T06:00` and `+01:00`.
+fn local_time(tick: Moment) -> (String, String) {
+    let text = rfc3339_local(tick.at_ms, tick.offset_s);
+    let (time, offset) = text.split_at(19);
+    let offset = if tick.offset_s == 0 { "Z" } else { offset };
+    (time.strip_suffix(":00").unwrap_or(time).to_owned(), offset.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn awaited(day: u64, state: TickState) -> Awaited {
+        Awaited {
+            job: "load".parse().unwrap(),
+            schedule: "load".into(),
+            tick: Some(Moment { at_ms: (day - 1) * 86_400_000, offset_s: 3_600 }),
+            state,
+            run: None,
+        }
+    }
+
+    #[test]
+    fn a_wait_names_the_day_that_needs_a_repair_and_its_command() {
+        let days = [
+            awaited(2, TickState::Waiting),
+            awaited(3, TickState::Failed),
+            awaited(5, TickState::Missing),
+        ];
+        assert_eq!(
+            sentence(&days),
+            "it waits for `load` of 1970-01-03 01:00, which has failed, and for further ticks"
+        );
+        let range = "--from 1970-01-03T01:00+01:00 --to 1970-01-05T01:00+01:00";
+        assert_eq!(
+            repairs(&days, &[]),
+            [format!("windlass schedule backfill load --unfinished {range}")]
+        );
+        assert!(repairs(&days[..1], &[]).is_empty());
+    }
+
+    #[test]
+    fn a_removed_job_has_no_repair() {
+        let gone = [Awaited { tick: None, ..awaited(2, TickState::Missing) }];
+        assert!(sentence(&gone).contains("was removed"));
+        assert!(repairs(&gone, &[]).is_empty());
+    }
+}
