@@ -1,5 +1,6 @@
 //! Registered jobs: applying, reading and removing them.
 
+mod alert_dates;
 mod backfill;
 mod outlook;
 mod schedules;
@@ -10,7 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::definition::{AlertTarget, Timing, limits};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Cause, Hinted, JobDefinition, JobId, Observer, Refused, SecretRef, Sight, level};
+use model::{
+    Cause, Hinted, JobDefinition, JobId, JobSpec, Observer, Refused, SecretRef, Sight, level,
+};
 use proto::api;
 use proto::record::{self, command::Kind};
 use query::jobs::{self, FoundJob};
@@ -66,6 +69,7 @@ impl Jobs<'_> {
         let view = state.view().await?;
         let mut zones = Zones::default();
         self.check(&view, &jobs, &mut zones).await?;
+        check_waits(&view, &jobs)?;
         let levels = jobs.iter().map(|job| job.definition.level());
         let level = levels.fold(level::REGISTERED_JOBS, u32::max);
         committer.require_level(level).await?;
@@ -98,6 +102,7 @@ impl Jobs<'_> {
                 ..outlook::outlook(&view, &job.definition, now_ms(), &mut zones)
             };
             applied.warnings.extend(self.secret_warnings(&view, &job.definition));
+            applied.warnings.extend(alert_dates::warnings(&view, &jobs, &job.definition, now_ms()));
             applied.warnings.extend(missing_nodes::warnings(&view.state, &job.definition.job));
             applied.warnings.extend(gpu_slices::warning(&view.state, &job.definition.job));
             if !version.changed {
@@ -240,12 +245,18 @@ impl Jobs<'_> {
         Ok(api::ListJobsResponse { next_after, jobs })
     }
 
-    /// Removes a job that was found before, unless the alerts of another one start it.
+    /// Removes a job that was found before, unless another job of its owner starts it or waits for it.
     pub async fn remove(&self, found: &FoundJob, because: Cause) -> Result<(), Refused> {
         let view = self.submissions.state.view().await?;
         if let Some(id) = in_place(|| alerting_job(&view, found)) {
             return Err(Refused::Conflict(Hinted::new(
                 format!("an alert of the job `{id}` starts it"),
+                "change or remove that job first",
+            )));
+        }
+        if let Some(id) = waiting_job(&view, found) {
+            return Err(Refused::Conflict(Hinted::new(
+                format!("the job `{id}` waits for it"),
                 "change or remove that job first",
             )));
         }
@@ -281,6 +292,26 @@ fn other_author(view: &View, id: &JobId, own_token: &str) -> Option<String> {
         "`{id}` is unchanged, so it keeps the rights of the token `{0}`, and its schedules pause when that token expires or is revoked; apply it again then, or keep the token and replace its value with `windlass token rotate {0}`",
         token.name
     ))
+}
+
+/// Refuses a `wait_for` with an unknown job or a cycle. The state machine does too, but a plan never
+/// gets there.
+fn check_waits(view: &View, jobs: &[JobToApply]) -> Result<(), Refused> {
+    let schedules_only = |JobToApply { definition, .. }: &JobToApply| {
+        let JobSpec { namespace, name, .. } = &definition.job;
+        let job =
+            JobSpec { namespace: namespace.clone(), name: name.clone(), ..JobSpec::default() };
+        JobDefinition { schedules: definition.schedules.clone(), ..JobDefinition::new(job) }
+    };
+    let definitions = Vec::from_iter(jobs.iter().map(schedules_only));
+    view.state.jobs().check_waits(&definitions).map_err(Refused::invalid)
+}
+
+/// Another job of the same owner that waits for this one. Other owners cannot keep a job registered.
+fn waiting_job(view: &View, found: &FoundJob) -> Option<JobId> {
+    let jobs = view.state.jobs();
+    let is_own = |id: &&JobId| jobs.get(id).is_some_and(|job| job.owner == found.job.owner);
+    jobs.downstream(&found.id).find(is_own).cloned()
 }
 
 /// Another job with an alert that starts this one.

@@ -33,8 +33,8 @@ pub fn assign(
     Ok(jobs.iter_mut().map(assign).collect())
 }
 
-/// The registered jobs of this source and owner that are not among `jobs`. Refuses if an alert of
-/// a job that stays starts one of them.
+/// The registered jobs of this source and owner that are not among `jobs`. Refuses if a job
+/// that stays starts one of them, or waits for one.
 pub fn gone(
     view: &View,
     jobs: &[JobToApply],
@@ -55,6 +55,18 @@ pub fn gone(
 
     let gone_ids: BTreeSet<&JobId> = gone.iter().map(|found| &found.id).collect();
     for staying in applied().chain(kept.iter().map(|found| &found.definition)) {
+        let mut awaited = staying.schedules.iter().flat_map(|schedule| &schedule.wait_for);
+        if let Some(upstream) = awaited.find(|upstream| gone_ids.contains(&upstream.job)) {
+            return Err(Refused::Conflict(Hinted::new(
+                format!(
+                    "`{}` would be removed, but the job `{}` waits for it",
+                    upstream.job,
+                    staying.id()
+                ),
+                "change that job, or bring the file back",
+            )));
+        }
+
         for (_, alert) in staying.alerts() {
             if let AlertTarget::Job(id) = &alert.target
                 && gone_ids.contains(id)

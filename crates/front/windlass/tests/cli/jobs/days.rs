@@ -189,3 +189,42 @@ fn a_job_waits_for_a_day_until_that_is_repaired_or_marked() {
     until(|| done(line(&node, "audit --json")).contains("holiday").then_some(()));
     assert_eq!(read(&node, "days"), "2026-03-02 eu\n");
 }
+
+#[test]
+fn apply_checks_what_a_job_waits_for_and_what_its_alerts_start() {
+    let node = Home::new().up();
+    let file = |name: &str, schedule: &str, more: &str| {
+        let rest = "params: {day: {type: date, default: today}}\ntasks: [{script: 'true'}]";
+        let schedule = format!("{{at: 2099-01-01 06:00, {schedule}}}");
+        write(
+            &node,
+            &format!("{name}.yaml"),
+            &format!("name: {name}\nschedule: {schedule}\n{more}\n{rest}"),
+        );
+    };
+    file("report", "wait_for: [load]", "");
+    refused(line(&node, "plan report.yaml"), "no job `load`");
+    file("load", "wait_for: [report]", "");
+    refused(line(&node, "apply report.yaml load.yaml"), "cycle");
+    file("load", "wait_for: [load]", "");
+    done(line(&node, "apply report.yaml load.yaml"));
+    assert_eq!(line(&node, "job show load --json").json()["downstream"], json!(["report"]));
+    refused(line(&node, "job rm load"), "`report` waits for it");
+
+    for (zone, runs, warns) in
+        [("UTC", "ticks", false), ("UTC", "all", true), ("Asia/Tokyo", "ticks", true)]
+    {
+        file(
+            "load",
+            &format!("zone: {zone}"),
+            &format!("on: {{succeeded: {{job: report}}, runs: {runs}}}"),
+        );
+        let applied = line(&node, "apply load.yaml");
+        assert_eq!(applied.to_string().contains("`wait_for: [load]`"), warns, "{applied}");
+        done(applied);
+    }
+
+    // The job that is started may get its date later.
+    apply(&node, "name: report\ntasks: [{script: 'true'}]");
+    assert!(line(&node, "apply report.yaml").to_string().contains("`wait_for: [load]`"));
+}
