@@ -3,12 +3,14 @@
 import { count, local, printable } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { html } from "../vendor/preact.js";
-import { Ago, Message, RunLink, State, Table } from "./basics.js";
+import { Ago, Message, RunLink, Section, State, Table } from "./basics.js";
 
 const WAITING = { approval: "approval", release: "held" };
 
 /** The state whose color a tick has. Those that the overview counts are `not_run`. */
-export function stateOf({ outcome, reason, run_state, run_waits_for, repaired_by }) {
+export function stateOf({ outcome, reason, run_state, run_waits_for, repaired_by, state, result }) {
+  if (result === "marked") return "marked";
+  if (state === "failed" && (repaired_by || run_state === "succeeded")) return "failed";
   if (repaired_by) return "repaired";
   if (outcome === "ran") return WAITING[run_waits_for] ?? run_state ?? "succeeded";
   if (reason === "paused") return "paused";
@@ -16,7 +18,7 @@ export function stateOf({ outcome, reason, run_state, run_waits_for, repaired_by
 }
 
 export const Outcome = ({ tick }) =>
-  html`<${State} state=${stateOf(tick)} text=${tick.reason === "paused" || tick.run_state || tick.repaired_by ? undefined : tick.outcome} />`;
+  html`<${State} state=${stateOf(tick)} text=${tick.reason === "paused" || tick.run_state || tick.repaired_by || tick.result === "marked" ? undefined : tick.outcome} />`;
 
 export function Ledger({ ticks, withSchedule, empty }) {
   const columns = [
@@ -40,6 +42,35 @@ export function Ledger({ ticks, withSchedule, empty }) {
     ["Reason", (tick) => tick.reason && html`<${Message} text=${printable(tick.reason)} />`, "grow"],
   ];
   return html`<${Table} columns=${columns} rows=${ticks} empty=${empty} isStacked />`;
+}
+
+/** The state whose color a tick from a list of states has. */
+export const colorOf = ({ state, result }) => (["marked", "skipped"].includes(result) ? result : state);
+
+/** The address of a tick with its runs, on the page of its job. */
+export const tickLink = ({ schedule, at }) => link(["jobs", schedule.split(":")[0]], { schedule, tick: at });
+
+/** The latest ticks of a schedule that are in the state `failed`, if there are any. */
+export const failedTicks = ({ failed, failed_ticks: ticks }) =>
+  ticks &&
+  html`${ticks.map((tick, at) => html`${at > 0 && ", "}<a href=${tickLink(tick)}>${local(tick.local)}</a>`)}${
+    failed > ticks.length && ` and ${failed - ticks.length} more`
+  }`;
+
+/** What a tick waits for, and the commands that repair that. */
+export const Wait = ({ tick: { why, repairs, expires_at } }) =>
+  html`<${Message} text=${why} />${expires_at && html`<small>; it expires <${Ago} at=${expires_at} /></small>`}
+    ${repairs.map((command) => html`<div><code>${command}</code></div>`)}`;
+
+export function WaitingTicks({ ticks }) {
+  const columns = [
+    ["Tick", (tick) => html`<a href=${tickLink(tick)}>${local(tick.local)}</a>`, "tight"],
+    ["Why", (tick) => html`<div><${Wait} tick=${tick} /></div>`, "grow"],
+  ];
+  return (
+    ticks?.length > 0 &&
+    html`<${Section} title="Waiting ticks"><${Table} columns=${columns} rows=${ticks} isStacked /><//>`
+  );
 }
 
 /** The days of a backfill that have failed and are not repaired, if there are any. */

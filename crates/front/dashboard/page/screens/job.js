@@ -11,10 +11,11 @@ import { Ago, Empty, Facts, Field, Filter, Heading, Loaded, Section, Tabs } from
 import { Graph } from "../parts/graph.js";
 import { RunTable } from "../parts/run-table.js";
 import { Screen } from "../parts/screen.js";
-import { undeliveredAlerts } from "../parts/ticks.js";
+import { failedTicks, undeliveredAlerts, WaitingTicks } from "../parts/ticks.js";
 import { html } from "../vendor/preact.js";
 import { Grid } from "./job/grid.js";
 import { OutputSearch } from "./job/search.js";
+import { Tick } from "./job/tick.js";
 
 const RUNS = ["25", "50", "100", "250"].map((runs) => [runs, runs]);
 
@@ -48,8 +49,12 @@ function Start({ id, version, definition }) {
   <//>`;
 }
 
+const jobLinks = (names) =>
+  names?.map((name, at) => html`${at > 0 && ", "}<a href=${link(["jobs", name])}>${name}</a>`);
+
 function JobFacts({ id, registered }) {
-  const { job, definition, schedules = [] } = registered ?? {};
+  const { job, definition, schedules = [], upstream, downstream } = registered ?? {};
+  const failing = schedules.filter(({ failed }) => failed);
   const facts = {
     Owner: job?.owner,
     Version: job?.version,
@@ -59,6 +64,9 @@ function JobFacts({ id, registered }) {
       schedules.length > 0 &&
       schedules.map((one) => html`<div><a href=${link(["schedules", one.id])}>${one.description}</a></div>`),
     "Next tick": job?.next_at && html`<${Ago} at=${job.next_at} />`,
+    "Waits for": jobLinks(upstream),
+    "Awaited by": jobLinks(downstream),
+    "Failed ticks": failing.length > 0 && failing.map((one) => html`<div>${failedTicks(one)}</div>`),
     "Undelivered alerts": undeliveredAlerts(job?.undelivered),
     Runs: html`<a href=${link(["runs"], { name: id.split("/").at(-1), flat: true })}>all runs</a>`,
   };
@@ -85,13 +93,19 @@ function Unused({ registered }) {
     ${tasks.length > 1 && html`<${Section} title="Graph">${graph}<//>`}`;
 }
 
-function History({ id, registered, query: { runs: limit = "50", grep } }) {
+function History({ id, registered, query: { runs: limit = "50", grep, schedule = id, tick } }) {
+  const waiting = html`<${WaitingTicks} ticks=${registered?.schedules.flatMap((one) => one.waiting_ticks ?? [])} />`;
   return html`<${Loaded} live=${useLive(() => get(["grid"], { job: id, limit }), [id, limit])}>
     ${(grid) => {
+      const chosen =
+        tick &&
+        registered &&
+        html`<${Tick} schedule=${schedule} at=${tick} runs=${grid.runs} owner=${registered.job.owner} />`;
       if (!grid.runs.length)
-        return html`${registered && html`<${JobFacts} id=${id} registered=${registered} />`}<${Unused} registered=${registered} />`;
+        return html`${registered && html`<${JobFacts} id=${id} registered=${registered} />`}${chosen || waiting}<${Unused} registered=${registered} />`;
       return html`<div class="above"><${JobFacts} id=${id} registered=${registered} /><${Filter} label="Runs shown" name="runs" usual="50" choices=${RUNS} /></div>
-        <${Grid} grid=${grid} />
+        <${Grid} grid=${grid} chosen=${tick} />
+        ${chosen || waiting}
         ${grid.tasks.length > 1 && html`<${LatestGraph} run=${grid.runs[0].run.run} />`}
         <${Section} title="Latest runs"><${RunTable} rows=${grid.runs.slice(0, 5)} /><//>
         <${OutputSearch} runs=${grid.runs} grep=${grep} />`;

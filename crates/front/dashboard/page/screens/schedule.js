@@ -19,7 +19,15 @@ import {
   Section,
   State,
 } from "../parts/basics.js";
-import { failedBackfills, Ledger, Preview, stateOf, undeliveredAlerts } from "../parts/ticks.js";
+import {
+  failedBackfills,
+  failedTicks,
+  Ledger,
+  Preview,
+  stateOf,
+  undeliveredAlerts,
+  WaitingTicks,
+} from "../parts/ticks.js";
 import { html, useState } from "../vendor/preact.js";
 
 const DAY_MS = 86_400_000;
@@ -27,12 +35,12 @@ const [WEEKS, CALENDAR_TICKS_MAX, LEDGER_ROWS] = [5, 1000, 50];
 
 async function load(id, cursor) {
   const [schedule] = (await get(["schedules", id])).schedules;
-  const [{ job, definition }, preview, ledger] = await Promise.all([
+  const [{ job, definition, downstream }, preview, ledger] = await Promise.all([
     get(["jobs", schedule.job]),
     get(["preview"], { schedule: schedule.id, limit: 100 }),
     list(["schedules", schedule.id, "ticks"], "ticks", { limit: CALENDAR_TICKS_MAX, cursor }),
   ]);
-  return { schedule, job, params: Object.keys(definition.params ?? {}), preview, ledger };
+  return { schedule, job, downstream, params: Object.keys(definition.params ?? {}), preview, ledger };
 }
 
 /** Days in the zone of the schedule. A day with ticks that did not run is a hole. */
@@ -42,7 +50,9 @@ function Calendar({ ledger, upcoming, zone, chosen, isLatest, back }) {
     const counts = days.get(tick.local.slice(0, 10)) ?? {};
     days.set(tick.local.slice(0, 10), { ...counts, [state]: (counts[state] ?? 0) + (tick.count ?? 1) });
   };
-  for (const tick of ledger.entries) note(tick, stateOf(tick));
+  // A tick that has several entries counts once, with the latest of them.
+  const latest = new Map(ledger.entries.toReversed().map((tick) => [`${tick.at} ${tick.count}`, tick]));
+  for (const tick of latest.values()) note(tick, stateOf(tick));
   const earliest = ledger.next && ledger.entries.at(-1)?.local.slice(0, 10);
   const planned = new Set(upcoming.map((tick) => tick.local.slice(0, 10)));
   const dayOf = (instant) => new Date(instant).toLocaleDateString("sv", { timeZone: zone });
@@ -78,43 +88,57 @@ const WHICH = [
   ["", "all"],
   ["failed", "those that have failed"],
   ["missed", "those that did not run"],
+  ["unfinished", "all that have not succeeded"],
 ];
 const PLANNED_MAX = 62;
 
 /** The node reads the dates, in the zone of the schedule. Fields that are left empty change no parameter. */
-function backfillOf({ from, to, which, reason, ...rest }) {
+function backfillOf({ from, to, which, downstream, reason, ...rest }) {
   const params = Object.entries(rest).filter(([, value]) => value);
   return {
     ...{ from: from || null, to: to || null, local: true, reason },
     ...(which && { [which]: true }),
+    ...(downstream && { downstream: true }),
     params: Object.fromEntries(params.map(([name, value]) => [name.replace("param.", ""), value])),
   };
 }
 
-function BackfillFields({ id, zone, params }) {
+/** What a backfill would repeat and leave out in one schedule. */
+const remarks = ({ succeeded, left_out }) =>
+  `${succeeded ? ` It repeats ${count(succeeded, "tick")} that succeeded.` : ""}${left_out ? ` It leaves out ${count(left_out, "tick")} already waiting or running.` : ""}`;
+
+const JOBS = [
+  ["", "only this one"],
+  ["yes", "also those that wait for it"],
+];
+
+function BackfillFields({ id, zone, params, isAwaited }) {
   const [values, setValues] = useState({});
-  const { from, to, which } = useSettled(values);
+  const { from, to, which, downstream } = useSettled(values);
   const plan = async () =>
-    (from || which) && post(["schedules", id, "backfill"], { ...backfillOf({ from, to, which }), dry_run: true });
-  const { data, error } = useLive(plan, [from, to, which]);
+    (from || which) &&
+    post(["schedules", id, "backfill"], { ...backfillOf({ from, to, which, downstream }), dry_run: true });
+  const { data, error } = useLive(plan, [from, to, which, downstream]);
   const onInput = ({ target }) => setValues({ ...values, [target.name]: target.value });
   const more = data?.local.length - PLANNED_MAX;
   return html`<${Field} label="From" name="from" placeholder="3d, or 2026-11-20" required=${!values.which} onInput=${onInput} wide />
     <${Field} label="To" name="to" placeholder="now" onInput=${onInput} wide />
     <${Field} label="Ticks" name="which" choices=${WHICH} value=${values.which} onChange=${onInput} wide />
+    ${isAwaited && html`<${Field} label="Jobs" name="downstream" choices=${JOBS} value=${values.downstream} onChange=${onInput} wide />`}
     ${params.map((name) => html`<${Field} label=${name} name=${`param.${name}`} placeholder="as in the schedule" wide />`)}
     <${Failure} error=${error} />
-    <p role="status">${data && `${count(data.ticks.length, "tick")} would run, one after another, in ${zone}.`}</p>
+    <p role="status">${data && `${count(data.ticks.length, "tick")} would run, one after another, in ${zone}.${remarks(data)}`}</p>
+    ${data?.downstream?.map((part) => html`<p>${`${count(part.ticks.length, "tick")} of ${part.schedule} would follow.${remarks(part)}`}</p>`)}
     ${data && html`<ul class="plain planned">${data.local.slice(0, PLANNED_MAX).map((tick) => html`<li>${local(tick)}</li>`)}${more > 0 && html`<li>and ${more} more</li>`}</ul>`}`;
 }
 
-function Actions({ schedule: { id, zone, paused, backfill }, params }) {
+function Actions({ schedule: { id, zone, paused, backfill }, params, isAwaited }) {
   const change = (verb, body) => (values) => post(["schedules", id, verb], { ...values, ...body });
   const fill = (values) => change("backfill")(backfillOf(values));
   const verb = paused ? "Resume" : "Pause";
   return html`<${Action} label=${verb} title=${`${verb} ${id}?`} send=${change(verb.toLowerCase())} />
     <${Action} label="Run now" title=${`Run ${id} now?`} send=${change("run")} />
-    <${Action} label="Backfill" title=${`Run past ticks of ${id}`} send=${fill}><${BackfillFields} ...${{ id, zone, params }} /><//>
+    <${Action} label="Backfill" title=${`Run past ticks of ${id}`} send=${fill}><${BackfillFields} ...${{ id, zone, params, isAwaited }} /><//>
     ${
       backfill > 0 &&
       html`<${Action} label="Cancel backfill" title="Drop the ticks that have not started?" isHarmful
@@ -131,12 +155,14 @@ function Body({ schedule, preview, ledger, query }) {
       schedule.running.length > 0 && schedule.running.slice(0, 10).map((run) => html`<${RunLink} run=${run} />${" "}`),
     Waiting: schedule.waiting + schedule.backfill > 0 && count(schedule.waiting + schedule.backfill, "tick"),
     "Failures in a row": schedule.failures || null,
+    "Failed ticks": schedule.failed !== schedule.backfill_failed && failedTicks(schedule),
     "Failed in a backfill": failedBackfills(schedule),
     "Undelivered alerts": undeliveredAlerts(schedule.undelivered),
   };
   const ofDay = ledger.entries.filter((tick) => !query.day || tick.local.startsWith(query.day));
   const ticks = query.all ? ofDay : ofDay.slice(0, LEDGER_ROWS);
   return html`<${Facts} facts=${facts} />
+    <${WaitingTicks} ticks=${schedule.waiting_ticks} />
     <div class="columns">
       <${Section} title=${schedule.paused ? "Next ticks, if it is resumed" : "Next ticks"}><${Preview} preview=${preview} /><//>
       <${Section} title="Calendar">
@@ -153,9 +179,9 @@ function Body({ schedule, preview, ledger, query }) {
 
 export default function Schedule({ id, query }) {
   const live = useLive(() => load(id, query.cursor), [id, query.cursor]);
-  const { schedule, job, params } = live.data ?? {};
+  const { schedule, job, params, downstream } = live.data ?? {};
   return html`<${Heading} title=${`Schedule ${schedule?.id ?? id}`} beside=${schedule?.paused && html`<${State} state="paused" />`}>
-      ${schedule && mayChange(job.owner) && html`<${Actions} schedule=${schedule} params=${params} />`}
+      ${schedule && mayChange(job.owner) && html`<${Actions} schedule=${schedule} params=${params} isAwaited=${Boolean(downstream)} />`}
     <//>
     <${Loaded} live=${live}>${(data) => html`<${Body} ...${data} query=${query} />`}<//>`;
 }

@@ -1,11 +1,11 @@
 // What needs a person, the most pressing kind first.
 
-import { count, number, printable, words } from "../../lib/format.js";
+import { count, local, number, printable, words } from "../../lib/format.js";
 import { link, linkWith } from "../../lib/route.js";
 import { Decision } from "../../parts/approval.js";
 import { Ago, Message, NodeLink, State, Took } from "../../parts/basics.js";
 import { titleOf } from "../../parts/run-table.js";
-import { failedBackfills } from "../../parts/ticks.js";
+import { failedBackfills, failedTicks, tickLink } from "../../parts/ticks.js";
 import { html } from "../../vendor/preact.js";
 
 /** Of each kind, until somebody asks for all. */
@@ -76,6 +76,26 @@ const ofBackfill = (schedule) =>
     failedBackfills(schedule),
   );
 
+/** Failed ticks that no other entry stands for, and the first tick of each schedule that waits for a repair. */
+function ofUnfinished({ unfinished = [], failing }) {
+  const entries = [];
+  for (const schedule of unfinished) {
+    const { id, job, failed = 0, backfill_failed = 0, waiting_ticks: [tick] = [] } = schedule;
+    // Whoever has canceled a run knows about it.
+    const isNews = schedule.failed_ticks?.some(({ result }) => result === "failed");
+    if (isNews && failed > backfill_failed && !failing.some((other) => other.job === job)) {
+      const title = html`<a href=${link(["jobs", job])}>${id}</a>: ${count(failed, "tick")} failed`;
+      entries.push(entry("failed", "tick", title, failedTicks(schedule)));
+    }
+    if (tick?.repairs.length) {
+      entries.push(
+        entry("held", "waiting", html`<a href=${tickLink(tick)}>${id} of ${local(tick.local)}</a>`, said(tick.why)),
+      );
+    }
+  }
+  return entries;
+}
+
 const ofExpiring = ({ id, expiring_token, token_expires_at }) =>
   entry(
     "degraded",
@@ -126,6 +146,7 @@ export function Attention({ day, members, nodes, alerts, pools, showsAll }) {
     day.approvals.map(ofApproval),
     day.failing.map(ofJob),
     day.backfills.map(ofBackfill),
+    ofUnfinished(day),
     day.late.map(ofSchedule),
     day.expiring.map(ofExpiring),
     ofTicks(day),

@@ -1,7 +1,7 @@
 //! A backfilled schedule: its days, their repairs, and their output.
 
 use super::*;
-use crate::jobs::days::{backfilled, until_idle};
+use crate::jobs::days::{backfilled, until_idle, with_waiting_report};
 use crate::jobs::read;
 
 #[test]
@@ -30,8 +30,28 @@ fn failed_days_are_found_and_repaired_and_dates_are_those_of_the_schedule() -> R
     assert_eq!(read(&node, "days"), "2026-03-02 us\n2026-03-03 eu\n2026-03-04 eu\n");
 
     browser.go(&at(&node, "jobs/daily"))?;
-    browser.until("document.querySelector('.dates')?.textContent.startsWith('03-0103-0203-03')")?;
-    browser.until("document.querySelector('.grid path[data-state=repaired]') && !document.querySelector('.grid [data-state=failed]')")?;
+    browser.until("document.querySelector('.dates')?.textContent === '03-0103-0203-0303-04'")?;
+    browser.until("document.querySelector('.ticks').textContent === '222' && !document.querySelector('.grid [data-state=failed]')")?;
+    browser.run("document.querySelectorAll('.ticks a')[1].click()", &[])?;
+    browser.until_shown("Tick 2026-03-02 23:30")?;
+    browser.until("document.querySelector('table a[href=\"#/runs/2\"]')")?;
+    assert_eq!(browser.errors()?, NO_ERRORS);
+    Ok(())
+}
+
+#[test]
+fn a_waiting_job_leads_to_the_failed_day_which_is_marked_as_done() -> Result<()> {
+    let node = with_waiting_report();
+    let browser = logged_in(&node)?;
+    browser.click("report of 2026-03-02 23:45")?;
+    browser.until_shown("schedule backfill daily --unfinished")?;
+    browser.click("daily")?;
+    browser.until_shown("Awaited by")?;
+    browser.click("2026-03-02 23:30")?;
+    browser.click("Mark as done")?;
+    browser.fill("Reason", "holiday")?;
+    browser.run("document.querySelector('dialog[open] form').requestSubmit()", &[])?;
+    browser.until("document.querySelector('.ticks [data-state=marked]')")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }
