@@ -1,4 +1,5 @@
-//! Schedules: many that are due at once, many that are idle, the lateness of one, and a long outage.
+//! Schedules: many that are due at once, many that are idle, the lateness of one, one that waits
+//! for another, and a long outage.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -25,6 +26,9 @@ const IDLE_PERCENT_MAX: f64 = 1.0;
 const IDLE_WATCH: Duration = Duration::from_secs(20);
 const TICKS: u64 = 100;
 const LATE_SECONDS_MAX: f64 = 0.020;
+const RELEASE_SECONDS_MAX: f64 = 0.050;
+/// From 1 January to 1 March.
+const RELEASED_DAYS: usize = 60;
 /// From Friday evening to Monday morning.
 const WEEKEND_HOURS: u64 = 63;
 const RECOVERY_SECONDS_MAX: f64 = 1.0;
@@ -35,8 +39,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     crate::tools::install(&["faketime"])?;
     type Part = fn(&Harness) -> Result<Vec<Row>>;
-    let parts: [(&str, Part); 4] =
-        [("due", due), ("idle", idle), ("lateness", lateness), ("outage", outage)];
+    let parts: [(&str, Part); 5] = [
+        ("due", due),
+        ("idle", idle),
+        ("lateness", lateness),
+        ("release", release),
+        ("outage", outage),
+    ];
     let rows = parts.into_iter().flat_map(|(name, part)| {
         part(harness)
             .unwrap_or_else(|error| vec![Row::failed(format!("schedules, {name}"), &error)])
@@ -116,6 +125,46 @@ fn lateness(harness: &Harness) -> Result<Vec<Row>> {
     let target = format!("at most {}", pairs::show(LATE_SECONDS_MAX));
     let row = row.beside(format!("{} (a loop that sleeps)", pairs::show(bare)));
     Ok(vec![row.target(target, harness.verdict(late <= LATE_SECONDS_MAX))])
+}
+
+/// A backfill of two jobs. One notes the time as its last step, and the one that waits as its first.
+fn release(harness: &Harness) -> Result<Vec<Row>> {
+    let node = harness.node("release", &[])?;
+    let notes = |name: &str| harness.directory.join(format!("release-{name}"));
+    for (name, work, wait_for) in
+        [("load", "sleep 0.2;", json!([])), ("report", "", json!(["load"]))]
+    {
+        let script = format!("{work} date +%s.%N >> '{}'", notes(name).display());
+        let tasks = json!([{ "script": script, "resources": { "cpus": 0.1 } }]);
+        let schedule = json!({ "cron": "@daily", "until": "2026-01-01", "wait_for": wait_for });
+        let job = json!({ "name": name, "schedule": schedule, "tasks": tasks });
+        let path = notes(name).with_extension("json");
+        fs::write(&path, job.to_string()).context("writing a job file")?;
+        node.run(&["apply", &path.display().to_string()])?;
+    }
+    let range = ["--from", "2025-01-01", "--to", "2025-03-01"];
+    node.run(&[&["schedule", "backfill", "load", "--downstream"][..], &range].concat())?;
+
+    let times = |name: &str| -> Vec<f64> {
+        let text = fs::read_to_string(notes(name)).unwrap_or_default();
+        text.lines().filter_map(|line| line.parse().ok()).collect()
+    };
+    let deadline = Instant::now() + 4 * TIMEOUT;
+    while times("report").len() < RELEASED_DAYS {
+        if Instant::now() > deadline {
+            bail!("{} of {RELEASED_DAYS} days have run", times("report").len());
+        }
+        sleep(Duration::from_millis(100));
+    }
+    harness.end(node)?;
+
+    let days = times("load").into_iter().zip(times("report"));
+    let delays: Vec<f64> = days.map(|(ended, started)| started - ended).collect();
+    let delay = pairs::percentile(&delays, 0.99);
+    let work = format!("from a day's success to the task that waited, p99 of {RELEASED_DAYS}");
+    let target = format!("at most {}", pairs::show(RELEASE_SECONDS_MAX));
+    let row = Row::new(work, pairs::show(delay));
+    Ok(vec![row.target(target, harness.verdict(delay <= RELEASE_SECONDS_MAX))])
 }
 
 /// The schedules are registered under the right clock. The node then starts with one that is set forward.
