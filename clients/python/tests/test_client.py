@@ -87,6 +87,15 @@ def test_a_registered_job_is_started_with_parameters(client):
     assert (text(run), client.run("greet").id) == (b"Ann\n", run.id)
 
 
+def test_a_marked_tick_is_left_out_of_a_backfill(client):
+    client.apply({"name": "leap", "schedule": "0 6 29 2 *", "tasks": [{"command": ["true"]}]})
+    assert len(client.mark("leap", "2020-02-29", reason="done elsewhere")) == 1
+    years = ("2020-01-01", "2024-12-31")
+    assert [tick["state"] for tick in client.ticks("leap", *years)] == ["missing", "succeeded"]
+    plan = client.backfill("leap", *years, unfinished=True, dry_run=True)
+    assert plan["ticks"] == ["2024-02-29T06:00:00Z"]
+
+
 def test_a_run_is_explained_waited_for_and_canceled(client, until):
     run = client.submit(["sleep", "600"], name="nap")
     with pytest.raises(TimeoutError):

@@ -85,6 +85,34 @@ class Client:
         found = self._transport.call(Request("GET", path, headers=headers), json.load)
         return Run(self._transport, found["run"]["run"], self._actor)
 
+    def ticks(
+        self, schedule: str, first: str | None = None, last: str | None = None, *, limit: int = 100
+    ) -> list[dict[str, Any]]:
+        """The latest ticks of a schedule with their states, latest first.
+
+        `first` and `last` are dates or times in the zone of the schedule, such as "2026-12-24".
+        """
+        query = {"from": first, "to": last, "limit": limit}
+        return list(self._transport.get(f"{_schedule_path(schedule)}/states", **query)["ticks"])
+
+    def backfill(
+        self, schedule: str, first: str | None = None, last: str | None = None, **options: Any
+    ) -> dict[str, Any]:
+        """Runs past ticks, and returns which.
+
+        The options are the flags of `windlass schedule backfill`, such as `unfinished`, `downstream`,
+        `parallel` and `dry_run`, and `params` as a dictionary.
+        """
+        body = {"from": first, "to": last, "local": True, "actor": self._actor, **options}
+        return dict(self._transport.post(f"{_schedule_path(schedule)}/backfill", body))
+
+    def mark(
+        self, schedule: str, first: str, last: str | None = None, *, reason: str
+    ) -> list[dict[str, Any]]:
+        """Marks past ticks as done without running them, and returns those that had not succeeded."""
+        body = {"from": first, "to": last, "reason": reason, "actor": self._actor}
+        return list(self._transport.post(f"{_schedule_path(schedule)}/mark", body)["ticks"])
+
     @property
     def owner(self) -> str:
         """The owner of the runs that this client submits."""
@@ -117,6 +145,10 @@ class Client:
         for warning in answer.get("warnings", []):
             warnings.warn(warning, stacklevel=3)
         return Run(self._transport, answer["run"], self._actor)
+
+
+def _schedule_path(schedule: str) -> str:
+    return f"/schedules/{urllib.parse.quote(schedule, safe='')}"
 
 
 def _key(given: str | None) -> dict[str, str]:
