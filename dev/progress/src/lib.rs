@@ -8,6 +8,7 @@ mod checks;
 mod clients;
 mod cluster;
 mod commands;
+mod days;
 mod draw;
 mod incidents;
 mod machines;
@@ -28,8 +29,19 @@ type Fault = String;
 
 /// Runs the world of a seed. With `trace`, it prints each submission, start and end.
 pub fn run(seed: u64, trace: bool) -> Result<Seen, String> {
-    // A broken invariant of the planner panics, and must be reported with its seed like any fault.
-    std::panic::catch_unwind(|| world::run(seed, trace)).unwrap_or_else(|panic| {
+    catching_panics(|| world::run(seed, trace))
+}
+
+/// The same for a world of jobs that wait for each other's ticks.
+pub fn run_days(seed: u64, trace: bool) -> Result<Seen, String> {
+    catching_panics(|| days::run(seed, trace))
+}
+
+/// A broken invariant panics, and must be reported with its seed like any fault.
+fn catching_panics(
+    world: impl FnOnce() -> Result<Seen, Fault> + std::panic::UnwindSafe,
+) -> Result<Seen, Fault> {
+    std::panic::catch_unwind(world).unwrap_or_else(|panic| {
         let formatted = panic.downcast_ref::<String>().map(String::as_str);
         let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
         Err(format!("panicked: {}", message.unwrap_or("no message")))

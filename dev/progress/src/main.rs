@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-const USAGE: &str = "usage: progress (--seed N | --seeds A-B) [--trace]";
+const USAGE: &str = "usage: progress (--seed N | --seeds A-B) [--days] [--trace]";
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
+    let (days, words): (Vec<String>, Vec<String>) =
+        std::env::args().skip(1).partition(|word| word == "--days");
+    let run = if days.is_empty() { progress::run } else { progress::run_days };
     let Some((first, last, trace)) = parse(&words) else {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
@@ -15,7 +17,7 @@ fn main() -> ExitCode {
     let mut seen = progress::Seen::new();
     let mut seeds_by_check: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     for seed in first..=last {
-        match progress::run(seed, trace) {
+        match run(seed, trace) {
             Ok(one) => {
                 for (what, count) in one {
                     *seen.entry(what).or_default() += count;

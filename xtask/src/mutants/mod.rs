@@ -55,6 +55,11 @@ const CHECKERS: &[Checker] = &[
         method: Method::Tests(&["placement::sharing"]),
     },
     Checker {
+        package: "progress",
+        rules: progress::IN_DAYS,
+        method: Method::Worlds { seeds: 200, chunk: 5, more: &["--days"], is_optimized: true },
+    },
+    Checker {
         package: "storm",
         rules: storm::RULES,
         method: Method::Worlds { seeds: 120, chunk: 4, more: &[], is_optimized: false },

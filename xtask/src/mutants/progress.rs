@@ -117,3 +117,25 @@ pub(super) const IN_TESTS: &[Rule] = &[
         to: "competes && is_own_claim &&",
     },
 ];
+
+/// Those that the worlds of jobs which wait for each other find.
+pub(super) const IN_DAYS: &[Rule] = &[
+    Rule {
+        name: "only the latest is awaited",
+        file: "crates/core/state-machine/src/jobs/gate.rs",
+        from: "latest_ms.min(previous_ms.saturating_add(1))",
+        to: "latest_ms",
+    },
+    Rule {
+        name: "a repair releases nothing",
+        file: "crates/core/state-machine/src/scheduling/waits.rs",
+        from: "if schedule.queued().next().is_some() {",
+        to: "if !schedule.backfill.is_empty() {",
+    },
+    Rule {
+        name: "a wait makes ticks skip",
+        file: "crates/core/state-machine/src/scheduling/waits.rs",
+        from: ".any(|live| live.has_waited)",
+        to: ".any(|live| live.has_waited && live.is_held)",
+    },
+];

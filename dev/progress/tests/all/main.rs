@@ -31,3 +31,19 @@ fn all_work_that_can_run_does() {
         assert!(seen.contains_key(command), "no world has committed {command}");
     }
 }
+
+#[test]
+fn ticks_start_exactly_when_those_that_they_wait_for_have_succeeded() {
+    let mut seen = progress::Seen::new();
+    for seed in 1..=40 {
+        let one = progress::run_days(seed, false).unwrap_or_else(|fault| {
+            panic!("{fault}\nreplay: cargo run -p progress -- --days --seed {seed} --trace")
+        });
+        for (what, count) in one {
+            *seen.entry(what).or_default() += count;
+        }
+    }
+    for what in ["clock changes", "expiries", "held reruns", "marks", "releases", "skips"] {
+        assert!(seen.get(what).is_some_and(|count| *count >= 3), "{what}: {seen:?}");
+    }
+}

@@ -208,7 +208,9 @@ impl Ticks<'_> {
                 10 * TOO_MANY,
                 &[TickResult::Succeeded, TickResult::Marked],
             );
-            let succeeded = selection.ticks.iter().filter(|tick| results.contains_key(&tick.at_ms));
+            let succeeded = selection.ticks.iter().filter(|tick| {
+                results.contains_key(&tick.at_ms) && !self.in_progress.contains_key(&tick.at_ms)
+            });
             selection.succeeded = succeeded.count() as u64;
         }
         selection

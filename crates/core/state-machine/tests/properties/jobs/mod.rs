@@ -15,3 +15,4 @@ mod stored;
 mod support;
 mod triggers;
 mod versions;
+mod waits;

@@ -1,0 +1,298 @@
+//! Keeps each tick of each job on its own, from the calendar, the commands and the events.
+
+use std::collections::BTreeMap;
+
+use model::definition::AlertKind;
+use model::{
+    JobDefinition, RunId, ScheduleSpec, TaskState, TickOutcome, TickRecord, TickState, Trigger,
+    level,
+};
+use proto::record::command::Kind;
+use state_machine::{Event, State};
+use timetable::{Timetable, Zones};
+
+use super::DAY_MS;
+use crate::{Fault, Seen};
+
+#[derive(Default)]
+pub(super) struct Oracle {
+    pub(super) jobs: BTreeMap<String, Job>,
+    pub(super) now_ms: u64,
+    pub(super) seen: Seen,
+}
+
+pub(super) struct Job {
+    pub(super) spec: ScheduleSpec,
+    /// Its ticks are kept from this instant on, long before it was applied.
+    pub(super) since_ms: u64,
+    pub(super) ends: BTreeMap<u64, End>,
+    pub(super) queued: Vec<Queued>,
+    pub(super) live: BTreeMap<RunId, Live>,
+    /// How many ticks of backfills may run at once.
+    pub(super) parallel: usize,
+    applied_ms: u64,
+    /// The times of its ticks by its current schedule, past and future.
+    calendar: Vec<u64>,
+}
+
+/// How a tick has ended for now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    BeforeJob,
+    Missed,
+    Skipped,
+    Marked,
+    Ran { run: RunId, has_succeeded: bool },
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Queued {
+    pub(super) at_ms: u64,
+    pub(super) previous_ms: Option<u64>,
+    pub(super) is_backfill: bool,
+    pub(super) has_other_params: bool,
+    pub(super) queued_ms: u64,
+    /// Since when it has lacked a tick without a break; the maximum while it lacks none.
+    pub(super) lacks_since_ms: u64,
+    pub(super) has_waited: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Live {
+    pub(super) at_ms: u64,
+    /// What started it; `None` for a rerun.
+    pub(super) trigger: Option<Trigger>,
+    pub(super) has_other_params: bool,
+    pub(super) has_waited: bool,
+}
+
+impl Oracle {
+    pub(super) fn define(&mut self, definition: &JobDefinition, now_ms: u64) {
+        let name = &definition.job.name;
+        let spec = definition.schedules[0].clone();
+        let applied_ms = self.jobs.get(name).map_or(now_ms, |job| job.applied_ms);
+        let since_ms = applied_ms - 16 * DAY_MS;
+        let timetable =
+            Timetable::new(&spec, name, applied_ms, &mut Zones::default()).expect("it is valid");
+        let times = timetable.past_ticks(since_ms).map(|tick| tick.at_ms);
+        let calendar = Vec::from_iter(times.take_while(|ms| *ms < applied_ms + 20 * DAY_MS));
+
+        if let Some(job) = self.jobs.get_mut(name) {
+            job.spec = spec;
+            job.calendar = calendar;
+            return;
+        }
+        let past = calendar.iter().filter(|ms| **ms <= now_ms);
+        let ends = past.map(|ms| (*ms, End::BeforeJob)).collect();
+        let job = Job {
+            spec,
+            since_ms,
+            ends,
+            queued: Vec::new(),
+            live: BTreeMap::new(),
+            parallel: 1,
+            applied_ms,
+            calendar,
+        };
+        self.jobs.insert(name.clone(), job);
+    }
+
+    /// Queues the ticks that have become due.
+    pub(super) fn advance(&mut self, now_ms: u64) {
+        for job in self.jobs.values_mut() {
+            let [first, end] = [self.now_ms, now_ms]
+                .map(|until_ms| job.calendar.partition_point(|ms| *ms <= until_ms));
+            for position in first..end {
+                let mut tick = job.new_tick(job.calendar[position], now_ms);
+                // If an edit adds `wait_for` while it is queued, it waits only for the latest ticks.
+                tick.previous_ms.take_if(|_| job.spec.wait_for.is_empty());
+                job.ends.entry(tick.at_ms).or_insert(End::Missed);
+                job.queued.push(tick);
+            }
+        }
+        self.now_ms = now_ms;
+    }
+
+    /// Takes a command that was accepted, with what it has caused.
+    pub(super) fn observe(
+        &mut self,
+        command: &Kind,
+        events: &[Event],
+        state: &State,
+    ) -> Result<(), Fault> {
+        let has_rules = state.level() >= level::TICK_STATES;
+        self.note_command(command, state);
+        for event in events {
+            match event {
+                Event::RunEnded { run, last, .. } => {
+                    let has_succeeded = last.verdict().state == TaskState::Succeeded;
+                    self.job(&last.spec.name).end(*run, has_succeeded, has_rules);
+                }
+                Event::Tick(entry) | Event::PausedTick(entry) => {
+                    let has_alert = events.iter().any(|event| {
+                        matches!(event, Event::Alert(alert) if alert.kind == AlertKind::Missed && alert.schedule == entry.schedule)
+                    });
+                    self.enter(entry, has_rules, has_alert)?;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn note_command(&mut self, command: &Kind, state: &State) {
+        let now_ms = self.now_ms;
+        match command {
+            Kind::BackfillSchedule(backfill) => {
+                let job = self.job(&backfill.job);
+                let has_other_params = !backfill.params.is_empty();
+                for tick in &backfill.ticks {
+                    let tick = job.new_tick(tick.at_ms, now_ms);
+                    job.ends.entry(tick.at_ms).or_insert(End::Missed);
+                    job.queued.push(Queued { is_backfill: true, has_other_params, ..tick });
+                    job.parallel = backfill.parallel as usize;
+                }
+            }
+            Kind::MarkTicks(mark) => {
+                self.note("marks");
+                self.job(&mark.job)
+                    .ends
+                    .extend(mark.ticks.iter().map(|tick| (tick.at_ms, End::Marked)));
+            }
+            Kind::SubmitJob(submit) => {
+                let spec = proto::decode_job(&submit.job).expect("it was accepted");
+                let Some(source) = &spec.source else { return };
+                let has_other_params = spec.params().iter().any(|(_, value)| value != "all");
+                let live = Live {
+                    at_ms: source.tick_ms,
+                    trigger: None,
+                    has_other_params,
+                    has_waited: false,
+                };
+                self.job(&spec.name).live.insert(state.last_run(), live);
+            }
+            _ => {}
+        }
+    }
+
+    /// Takes the ticks of an entry of the ledger out of the queue.
+    fn enter(&mut self, entry: &TickRecord, has_rules: bool, has_alert: bool) -> Result<(), Fault> {
+        let name = entry.schedule.job.as_str();
+        let is_entered = |tick: &Queued| {
+            (entry.tick.at_ms..=entry.last_ms).contains(&tick.at_ms)
+                && tick.is_backfill == (entry.trigger == Trigger::Backfill)
+        };
+        if entry.outcome == TickOutcome::Dst {
+            self.note("clock changes");
+        }
+        if entry.outcome == TickOutcome::Ran && !self.jobs[name].queued.iter().any(is_entered) {
+            return Err(format!("not due: {entry:?}"));
+        }
+
+        for _ in 0..entry.count {
+            let Some(position) = self.jobs[name].queued.iter().position(is_entered) else { break };
+            let tick = self.jobs[name].queued[position];
+            if has_rules {
+                self.check_entry(entry, tick, has_alert)?;
+            }
+
+            let job = self.job(name);
+            job.queued.remove(position);
+            if let Some(run) = entry.run.filter(|_| entry.outcome == TickOutcome::Ran) {
+                let Queued { at_ms, has_other_params, has_waited, .. } = tick;
+                job.live.insert(
+                    run,
+                    Live { at_ms, trigger: Some(entry.trigger), has_other_params, has_waited },
+                );
+            } else if matches!(job.ends[&tick.at_ms], End::BeforeJob | End::Missed) {
+                let is_skipped =
+                    matches!(entry.outcome, TickOutcome::Overlap | TickOutcome::Replaced);
+                job.ends.insert(tick.at_ms, if is_skipped { End::Skipped } else { End::Missed });
+            }
+        }
+        Ok(())
+    }
+
+    /// The jobs and times of the ticks that a tick waits for, and that have not succeeded.
+    pub(super) fn lacking(&self, name: &str, tick: Queued) -> Vec<(&str, u64)> {
+        let mut lacking = Vec::new();
+        for upstream in &self.jobs[name].spec.wait_for {
+            let is_own = upstream.job.as_str() == name;
+            let other = &self.jobs[upstream.job.as_str()];
+            let is_idle =
+                |ms: u64, end: End| other.ends[&ms] == end && other.state(ms) == TickState::Missing;
+
+            let until_ms = tick.at_ms - u64::from(is_own);
+            let earlier = other.ends.range(..=until_ms).rev().map(|(ms, _)| *ms);
+            let mut earlier = earlier.filter(|ms| !is_idle(*ms, End::Skipped));
+            let latest = earlier.next().filter(|ms| !(is_own && is_idle(*ms, End::BeforeJob)));
+            let since_previous = earlier
+                .take_while(|ms| {
+                    !is_own && tick.previous_ms.is_some_and(|previous_ms| *ms > previous_ms)
+                })
+                .filter(|ms| tick.is_backfill || !is_idle(*ms, End::BeforeJob));
+
+            let open =
+                since_previous.chain(latest).filter(|ms| other.state(*ms) != TickState::Succeeded);
+            lacking.extend(open.map(|ms| (upstream.job.as_str(), ms)));
+        }
+        lacking
+    }
+
+    pub(super) fn note(&mut self, what: &'static str) {
+        *self.seen.entry(what).or_default() += 1;
+    }
+
+    pub(super) fn job(&mut self, name: &str) -> &mut Job {
+        self.jobs.get_mut(name).expect("it is defined")
+    }
+}
+
+impl Job {
+    pub(super) fn state(&self, at_ms: u64) -> TickState {
+        if self.live.iter().any(|(run, live)| live.at_ms == at_ms && self.counts(*run, at_ms)) {
+            return TickState::Running;
+        }
+        if self.queued.iter().any(|tick| tick.at_ms == at_ms) {
+            return TickState::Waiting;
+        }
+        match self.ends.get(&at_ms) {
+            Some(End::Marked | End::Ran { has_succeeded: true, .. }) => TickState::Succeeded,
+            Some(End::Ran { .. }) => TickState::Failed,
+            _ => TickState::Missing,
+        }
+    }
+
+    /// Whether no later run of its tick has ended.
+    pub(super) fn counts(&self, run: RunId, at_ms: u64) -> bool {
+        !matches!(self.ends.get(&at_ms), Some(End::Ran { run: ended, .. }) if *ended > run)
+    }
+
+    /// Whether a live run before this one has the tick and the parameters.
+    pub(super) fn has_run_before(&self, run: RunId, at_ms: u64, has_other_params: bool) -> bool {
+        self.live
+            .range(..run)
+            .any(|(_, live)| live.at_ms == at_ms && live.has_other_params == has_other_params)
+    }
+
+    fn new_tick(&self, at_ms: u64, now_ms: u64) -> Queued {
+        let earlier = &self.calendar[..self.calendar.partition_point(|ms| *ms < at_ms)];
+        Queued {
+            at_ms,
+            previous_ms: earlier.last().copied(),
+            is_backfill: false,
+            has_other_params: false,
+            queued_ms: now_ms,
+            lacks_since_ms: now_ms,
+            has_waited: false,
+        }
+    }
+
+    fn end(&mut self, run: RunId, has_succeeded: bool, has_rules: bool) {
+        let Some(live) = self.live.remove(&run) else { return };
+        let never_ran = has_rules && self.has_run_before(run, live.at_ms, live.has_other_params);
+        if self.counts(run, live.at_ms) && !never_ran {
+            self.ends.insert(live.at_ms, End::Ran { run, has_succeeded });
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Examples, for what the oracle does not judge: which ticks a backfill takes downstream.
+
+use model::definition::Timing;
+use model::{ScheduleSpec, instant, level};
+use query::ticks::Wanted;
+
+use super::cluster::Cluster;
+use super::draw;
+
+/// A time in March 2026, such as `28T06`.
+fn march(time: &str) -> u64 {
+    instant::parse_ms(&format!("2026-03-{time}:00:00Z")).unwrap()
+}
+
+#[test]
+fn a_backfill_takes_the_ticks_downstream_that_wait_for_it() {
+    let mut cluster = Cluster::new(march("31T12"), level::HIGHEST, false).unwrap();
+    for (name, cron, wait_for) in [
+        ("load", "0 6 * * *", &[][..]),
+        ("twice", "0 0,12 * * *", &["load"][..]),
+        ("report", "0 7 * * MON", &["load", "twice"][..]),
+    ] {
+        let mut schedule = ScheduleSpec::new(Timing::cron(cron));
+        schedule.wait_for = wait_for.iter().map(|job| job.parse().unwrap()).collect();
+        cluster.apply(&draw::job(name, schedule)).unwrap();
+    }
+
+    let mut backfill = |from: &str, to: &str| {
+        let selection =
+            cluster.select("load", march(from)..=march(to), Wanted::default(), &[]).unwrap();
+        cluster.ended.clear();
+        cluster.backfill("load", &selection.ticks, &[], 1).unwrap();
+        cluster.backfill_downstream("load", &selection.ticks).unwrap();
+        cluster.finish_runs().unwrap();
+        let ran = cluster.ended.values().map(|job| {
+            let tick = instant::rfc3339_seconds(job.source.as_ref().unwrap().tick_ms);
+            format!("{} {}", job.name, &tick[8..13])
+        });
+        Vec::from_iter(ran)
+    };
+    assert!(backfill("23T00", "30T23").contains(&"report 30T07".to_owned()));
+    assert_eq!(
+        backfill("26T00", "26T23"),
+        ["load 26T06", "twice 26T12", "twice 27T00", "report 30T07"]
+    );
+}
