@@ -5,10 +5,11 @@ import http.server
 import json
 import math
 import threading
+import time
 
 import pytest
 
-from windlass import Refused, transport
+from windlass import Refused, Run, transport
 from windlass.target import Target
 
 
@@ -42,3 +43,10 @@ def test_a_request_is_repeated_after_the_delay_that_the_node_asks_for(monkeypatc
 def test_a_delay_beyond_the_patience_raises_the_refusal():
     with refusing(1, patience=1) as node, pytest.raises(Refused):
         node.get("/runs")
+
+
+def test_a_refused_wait_lasts_until_its_timeout():
+    begun = time.monotonic()
+    with refusing(1, patience=30) as node, pytest.raises(TimeoutError, match="overloaded"):
+        Run(node, 1, None).wait(0.3)
+    assert time.monotonic() - begun >= 0.3

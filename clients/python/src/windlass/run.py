@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from .errors import WindlassError
+from .errors import Refused, WindlassError
 from .progress import Progress, as_html
 from .target import StrPath
 from .transport import Request, Stop, Transport
@@ -81,7 +81,15 @@ class Run:
                 left = max(deadline - time.monotonic(), 0)
                 seconds = math.ceil(min(left, 1 if bar.is_visible else WAIT_SECONDS))
                 request = Request("GET", f"{self._path}/wait", {"timeout": seconds}, turn_deadline=deadline)
-                waited = self._transport.call(request, json.load)
+                try:
+                    waited = self._transport.call(request, json.load)
+                except Refused as refused:
+                    if not refused.retry_after:
+                        raise
+                    # The node has asked for a pause that ends after the deadline.
+                    time.sleep(max(deadline - time.monotonic(), 0))
+                    problem = f"run {self.id} was not seen to end within {timeout} s: the node is overloaded"
+                    raise TimeoutError(problem) from refused
                 bar.show(waited["elements_ended"], waited["elements"])
                 if ended := waited["ended"]:
                     return End(ended["run"]["state"], ended["exit_code"], ended["summary"])

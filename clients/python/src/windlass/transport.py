@@ -179,9 +179,10 @@ class Transport:
         if isinstance(error, Refused) and error.status not in PASSING:
             raise error
         if isinstance(error, Refused) and error.retry_after:
-            if time.monotonic() + error.retry_after > (deadline or tries.deadline()):
+            left = (deadline or tries.deadline()) - time.monotonic()
+            if error.retry_after > left:
                 raise error
-            time.sleep(_with_jitter(error.retry_after))
+            time.sleep(min(_with_jitter(error.retry_after), left))
             return
         if isinstance(error, ssl.SSLCertVerificationError):
             raise WindlassError(f"cannot trust the node at {address}: {error}; give `ca=`") from None
