@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import os
 import queue
 import socket
@@ -24,6 +25,9 @@ GREETING_SECONDS = 10
 STRANGERS_MAX = 32
 #: Looking for new files takes at most this part of the time.
 LOOKING_PART = 0.01
+#: How often a worker checks whether its client is gone, and how many checks in a row must agree.
+CHECK_SECONDS = 0.2
+CHECKS_MIN = 20
 
 
 class _Connection:
@@ -45,7 +49,7 @@ class _Connection:
 class _Server:
     """The threads that talk with the client."""
 
-    def __init__(self, key: bytes, port: int) -> None:
+    def __init__(self, key: bytes, port: int, alone_seconds: float) -> None:
         self.requests: queue.SimpleQueue[tuple[int, list[bytes]]] = queue.SimpleQueue()
         self._key = key
         #: Tells this process from that of another attempt.
@@ -53,7 +57,10 @@ class _Server:
         self._lock = threading.Lock()
         self._strangers = threading.Semaphore(STRANGERS_MAX)
         self._current: _Connection | None = None
+        self._alone_seconds = alone_seconds
         self._alone_since = time.monotonic()
+        #: When the last request was answered; infinite while one is in progress.
+        self._busy_until = -math.inf
         self._number = 0
         self._answer: tuple[dict[str, Any], bytes] | None = None
         #: The connection that waits for the answer.
@@ -65,18 +72,32 @@ class _Server:
     def answer(self, head: dict[str, Any], data: bytes) -> None:
         with self._lock:
             self._answer = head, data
+            self._busy_until = time.monotonic()
             self._deliver()
 
-    def end_when_alone(self, seconds: float) -> None:
-        while self._current or time.monotonic() < self._alone_since + seconds:
-            time.sleep(1)
-        print(f"windlass: the executor has been gone for {seconds:g} s", file=sys.stderr)
+    def end_when_alone(self) -> None:
+        """Exits when the client is gone.
+
+        The clock alone cannot tell: while a call holds the GIL, time passes and no thread can accept the
+        client's new connection. Between the checks, those threads get their turns.
+        """
+        checks, since = 0, self._alone_since
+        while checks < CHECKS_MIN or time.monotonic() < since + self._alone_seconds:
+            time.sleep(CHECK_SECONDS)
+            checks += 1
+            if self._current or self._alone_since != since:
+                checks, since = 0, self._alone_since
+        print(f"windlass: the executor has been gone for {self._alone_seconds:g} s", file=sys.stderr)
         calling.flush()
         os._exit(1)
 
     def _accept(self, listener: socket.socket) -> None:
         while self._strangers.acquire():
             to_client, _ = listener.accept()
+            # Beside a call that holds the GIL, every greeting may time out, so the attempt has to count.
+            # It does not at an idle worker, which any user of the node could otherwise keep alive.
+            if time.monotonic() < self._busy_until + self._alone_seconds:
+                self._alone_since = time.monotonic()
             threading.Thread(target=self._talk, args=(_Connection(to_client),), daemon=True).start()
 
     def _talk(self, connection: _Connection) -> None:
@@ -116,6 +137,7 @@ class _Server:
                 return wire.send(connection, {})
             if kind != wire.AGAIN:
                 self._number, self._answer = number, None
+                self._busy_until = math.inf
                 self._held.update(pieces)
                 for piece in forgotten:
                     del self._held[piece]
@@ -146,8 +168,10 @@ def _for_its_effect(function: Any, *args: Any) -> None:
 def main(alone_seconds: str, version: str, *paths: str) -> None:
     calling.prepare(list(paths))
     written, look_at, kept = calling.Written(), 0.0, Globals()
-    server = _Server(os.environ.pop(wire.KEY).encode(), int(os.environ["WINDLASS_PORT"]))
-    threading.Thread(target=server.end_when_alone, args=(float(alone_seconds),), daemon=True).start()
+    server = _Server(
+        os.environ.pop(wire.KEY).encode(), int(os.environ["WINDLASS_PORT"]), float(alone_seconds)
+    )
+    threading.Thread(target=server.end_when_alone, daemon=True).start()
     while True:
         kind, parts = server.requests.get()
         if kind == wire.STOP:
