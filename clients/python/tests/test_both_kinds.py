@@ -2,11 +2,13 @@
 
 import functools
 import os
+import pickle
 import signal
 import sys
 import threading
 import time
 import warnings
+from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
 
 import cloudpickle
@@ -14,7 +16,7 @@ import joblib
 import pytest
 
 import windlass
-from windlass import Refused
+from windlass import Refused, TaskError
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
 
@@ -91,3 +93,42 @@ def test_joblib_runs_its_work_here_and_raises_its_errors(executor):
         assert joblib.Parallel(n_jobs=-1)(map(joblib.delayed(where), range(3))) == ["alpha"] * 3
         with pytest.raises(ZeroDivisionError):
             joblib.Parallel(n_jobs=2)([joblib.delayed(divmod)(1, 0), joblib.delayed(time.sleep)(600)])
+
+
+class ExitsWhenUnpickled:
+    def __reduce__(self):
+        return sys.exit, (1,)
+
+
+def test_errors_name_the_node_and_other_versions_and_have_the_types_of_a_process_pool(executor):
+    Path("joblib.py").write_text("")
+    Path("joblib-0.1.dist-info").mkdir()
+    Path("joblib-0.1.dist-info/METADATA").touch()
+    differs = f"versions differ: joblib is 0.1 on the node and {joblib.__version__} here"
+    with executor(files=["joblib.py", "joblib-0.1.dist-info"]) as pool:
+        raised = pool.submit(lambda: __import__("joblib").Parallel).exception(60)
+        unread = pool.submit(lambda: __import__("joblib") and ExitsWhenUnpickled()).exception(60)
+        unsent = pool.submit(threading.Lock).exception(60)
+        died = pool.submit(os._exit, 1).exception(60)
+    assert f"on alpha\n{differs}\n" in str(raised.__cause__) and differs in str(unread)
+    for error, kind in [
+        (unread, BrokenProcessPool),
+        (unsent, pickle.PicklingError),
+        (died, BrokenProcessPool),
+    ]:
+        assert isinstance(error, kind) and isinstance(error, TaskError) and "on alpha" in str(error)
+
+
+def test_remote_warnings_pass_the_filters_here_and_are_never_raised(executor):
+    def fit():
+        warnings.warn("not converged", type("OnlyThere", (FutureWarning,), {}), stacklevel=1)
+        warnings.warn("boring", FutureWarning, stacklevel=1)
+        return 1
+
+    with warnings.catch_warnings(record=True) as said, executor() as pool:
+        warnings.simplefilter("error", FutureWarning)
+        warnings.filterwarnings("ignore", "boring", module=__name__)
+        assert pool.submit(fit).result(60) == 1
+    assert [str(one.message) for one in said if one.category is FutureWarning] == [
+        "not converged (on the node alpha)"
+    ]

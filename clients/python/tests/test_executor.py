@@ -20,8 +20,8 @@ from windlass import (
     Executor,
     NodeLost,
     OutOfMemory,
+    ProcessDied,
     Refused,
-    TaskError,
     TimedOut,
     WindlassError,
 )
@@ -86,7 +86,7 @@ def test_what_cannot_travel_is_named():
     assert "returned a value that cannot be pickled" in str(outcome(threading.Lock))
     assert "raised an unpicklable error: ValueError" in str(outcome(raises_a_lock))
     error = outcome(lambda: (print("last words", file=sys.stderr), os._exit(9)))
-    assert type(error) is TaskError and "exit code 9\nlast words" in str(error)
+    assert type(error) is ProcessDied and "exit code 9\nlast words" in str(error)
 
 
 def test_timeouts_and_lack_of_memory_have_their_types():

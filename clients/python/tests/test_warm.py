@@ -18,7 +18,7 @@ import joblib
 import numpy
 import pytest
 
-from windlass import CannotStart, Client, Executor, NodeLost, OutOfMemory, TaskError, TimedOut
+from windlass import CannotStart, Client, Executor, NodeLost, OutOfMemory, ProcessDied, TimedOut
 from windlass.remote import wire
 from windlass.transport import Tunnel
 
@@ -151,7 +151,7 @@ def test_a_worker_that_dies_fails_only_its_call():
         assert pool.submit(int, "an earlier failure").exception(60)
         dies = pool.submit(lambda: (print("last words", file=sys.stderr), os._exit(9)))
         assert pool.submit(abs, -1).result(60) == 1
-        assert type(dies.exception()) is TaskError and "exit code 9\nlast words" in str(dies.exception())
+        assert type(dies.exception()) is ProcessDied and "exit code 9\nlast words" in str(dies.exception())
         idle = pool.submit(os.getpid)
         os.kill(idle.result(60), signal.SIGKILL)
         idle.run.wait(60)

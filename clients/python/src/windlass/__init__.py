@@ -5,10 +5,13 @@
 
 from .client import Client
 from .errors import (
+    CannotPickle,
     CannotStart,
+    CannotUnpickle,
     InitializerFailed,
     NodeLost,
     OutOfMemory,
+    ProcessDied,
     Refused,
     RemoteTraceback,
     TaskError,
@@ -23,7 +26,9 @@ from .run import End, Output, Run
 __version__ = "0.2.0"
 
 __all__ = [
+    "CannotPickle",
     "CannotStart",
+    "CannotUnpickle",
     "Client",
     "End",
     "Executor",
@@ -32,6 +37,7 @@ __all__ = [
     "NodeLost",
     "OutOfMemory",
     "Output",
+    "ProcessDied",
     "Refused",
     "RemoteTraceback",
     "Run",

@@ -1,5 +1,6 @@
 """What can go wrong with a request, and with a function on a node."""
 
+import pickle
 from concurrent.futures.process import BrokenProcessPool
 from typing import Any
 
@@ -42,12 +43,24 @@ class TimedOut(TaskError):
     """It has run for longer than its `timeout`."""
 
 
-class OutOfMemory(TaskError):
+class OutOfMemory(TaskError, BrokenProcessPool):
     """It was killed for lack of memory."""
 
 
-class NodeLost(TaskError):
+class NodeLost(TaskError, BrokenProcessPool):
     """Its node was lost, and it may not run again."""
+
+
+class ProcessDied(TaskError, BrokenProcessPool):
+    """Its process has ended without a result. Unlike a process pool, the executor takes more calls."""
+
+
+class CannotPickle(TaskError, pickle.PicklingError):
+    """The node cannot pickle what it has returned or raised."""
+
+
+class CannotUnpickle(TaskError, pickle.UnpicklingError, BrokenProcessPool):
+    """The node cannot unpickle the call, or this process cannot unpickle the result."""
 
 
 class CannotStart(TaskError):

@@ -2,11 +2,23 @@
 
 import json
 import pickle
-import warnings
 import weakref
+from collections.abc import Mapping
 from typing import Any
 
-from .errors import CannotStart, NodeLost, OutOfMemory, Refused, RemoteTraceback, TaskError, TimedOut
+from . import notices
+from .errors import (
+    CannotPickle,
+    CannotStart,
+    CannotUnpickle,
+    NodeLost,
+    OutOfMemory,
+    ProcessDied,
+    Refused,
+    RemoteTraceback,
+    TaskError,
+    TimedOut,
+)
 from .remote.calling import VERSION
 from .remote.once import OUTCOME
 from .remote.wire import GOES_ON
@@ -33,23 +45,25 @@ def read(run: Run, element: dict[str, Any]) -> Outcome:
     except Refused as refused:
         if (attempt["outcome"].get("artifacts") or {}).get("files") and refused.status != 404:
             raise
-        return [], death(run, element)
-    name, head = f"{element['id']} on {attempt['node']}", json.loads(line)
+        return [], death(run, element, {})
+    name, head = _name(element), json.loads(line)
+    versions = head.pop("versions", {})
+    notices.show_remote(attempt["node"], head.pop("warnings", ()))
     if written := head.pop("written", None):
         warn_of_dropped(run, name, written, kept(run, _select(element)))
     if not head and element["state"] != "succeeded":
         return [], TaskError(f"{name} has returned, but then failed: {_summary(element)}")
-    return decode(name, head, data)
+    return decode(name, head, data, versions)
 
 
 def failure(element: dict[str, Any]) -> TaskError | None:
     """What has kept an element that has ended from starting or going on, if the cluster knows it."""
-    name, attempt = element["id"], element["attempts"][-1] if element["attempts"] else {}
+    name, attempt = _name(element), element["attempts"][-1] if element["attempts"] else {}
     ended = attempt.get("outcome") or {}
     if element["state"] == "timed_out":
         return TimedOut(f"{name} has taken longer than its timeout")
     if element["state"] == "lost":
-        return NodeLost(f"{name} was lost with the node {attempt.get('node')}")
+        return NodeLost(f"{element['id']} was lost with the node {attempt.get('node')}")
     if element["state"] == "canceled":
         return TaskError(f"{name} was canceled")
     if element["state"] != "succeeded" and (ended.get("usage") or {}).get("out_of_memory"):
@@ -59,14 +73,15 @@ def failure(element: dict[str, Any]) -> TaskError | None:
     return None
 
 
-def death(run: Run, element: dict[str, Any]) -> TaskError:
+def death(run: Run, element: dict[str, Any], versions: Mapping[str, str]) -> TaskError:
     """The error for a process that has ended without an answer, with its last words."""
-    name, output = element["id"], run.output(_select(element), follow=False)
+    name, output = _name(element), run.output(_select(element), follow=False)
     stderr = b"".join(one.data for one in output if one.stream == "stderr")
     tail = stderr[-STDERR_BYTES:].decode(errors="replace").rpartition(GOES_ON)[2]
     if element["attempts"][-1]["outcome"]["exit_code"] in NOT_EXECUTED:
         return CannotStart(f"{name}: {tail.strip() or _summary(element)}; {OTHER_PYTHON}")
-    return TaskError(f"{name} has ended without a result: {_summary(element)}\n{tail}".strip())
+    problem = f"{name} has ended without a result: {_summary(element)}\n{tail}".strip()
+    return ProcessDied(problem + notices.differences(versions))
 
 
 def kept(run: Run, select: str | None) -> list[str]:
@@ -80,7 +95,12 @@ def warn_of_dropped(run: Run, name: str, written: list[str], kept: list[str]) ->
         _WARNED.add(run)
         names = ", ".join(f"`{path}`" for path in dropped[:3]) + (" and more" if dropped[3:] else "")
         hint = f"keep files with `Executor(artifacts=[{dropped[0]!r}])`, or write to a shared path"
-        warnings.warn(f"{name} has written {names}, which is deleted when it ends; {hint}", stacklevel=1)
+        notices.warn(f"{name} has written {names}, which is deleted when it ends; {hint}")
+
+
+def _name(element: dict[str, Any]) -> str:
+    attempts = element["attempts"]
+    return f"{element['id']} on {attempts[-1]['node']}" if attempts else str(element["id"])
 
 
 def _select(element: dict[str, Any]) -> str:
@@ -92,25 +112,34 @@ def _summary(element: dict[str, Any]) -> str:
     return str(attempt.get("summary") or (element.get("because") or {}).get("reason") or element["state"])
 
 
-def decode(name: str, head: dict[str, Any], data: bytes) -> Outcome:
+def decode(name: str, head: dict[str, Any], data: bytes, versions: Mapping[str, str]) -> Outcome:
+    """Reads an answer of the process `name`, which has imported packages with these versions."""
+
+    def failed(kind: type[TaskError], problem: str) -> Outcome:
+        return [], kind(problem + notices.differences(versions))
+
     if "version" in head:
         return [], CannotStart(f"{name} has Python {head['version']}, and this is {VERSION}; {OTHER_PYTHON}")
     if "missing" in head:
         hint = f"send it with `files=`, set PYTHONPATH with `env=`, or {OTHER_PYTHON}"
-        return [], CannotStart(f"{name}: {head['missing']}; {hint}")
+        return failed(CannotStart, f"{name}: {head['missing']}; {hint}")
     if "unread" in head:
-        return [], TaskError(f"{name} cannot unpickle its call: {head['unread']}")
+        return failed(CannotUnpickle, f"{name} cannot unpickle its call: {head['unread']}")
     if "unsent" in head:
-        return [], TaskError(f"{name} returned a value that cannot be pickled: {head['unsent']}")
+        return failed(CannotPickle, f"{name} returned a value that cannot be pickled: {head['unsent']}")
+
+    # Unpickling runs foreign code. Even its `SystemExit` must not end the thread that others wait for.
     try:
         values, raised = pickle.loads(data)
-    except Exception as error:
-        return [], TaskError(f"{name} returned a value that cannot be unpickled here: {error!r}")
+    except BaseException as error:
+        return failed(CannotUnpickle, f"{name} returned a value that cannot be unpickled here: {error!r}")
     if "raised" not in head:
         return values, None
+
     try:
         exception: BaseException = pickle.loads(raised)
-    except Exception:
-        exception = TaskError(f"{name} raised an unpicklable error: {head['raised'].splitlines()[-1]}")
-    exception.__cause__ = RemoteTraceback(f"in {name}\n{head['raised']}")
+    except BaseException:
+        kind = CannotUnpickle if raised else CannotPickle
+        exception = kind(f"{name} raised an unpicklable error: {head['raised'].splitlines()[-1]}")
+    exception.__cause__ = RemoteTraceback(f"in {name}{notices.differences(versions)}\n{head['raised']}")
     return values, exception

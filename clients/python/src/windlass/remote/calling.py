@@ -37,7 +37,7 @@ def make(version: str, load: Callable[[], tuple[Any, Any]]) -> tuple[dict[str, A
         function, chunk = load()
     except ImportError as error:
         return {"missing": str(error)}, b""
-    except Exception as error:
+    except BaseException as error:
         return {"unread": f"{type(error).__name__}: {error}"}, b""
     head, values, raised = {}, [], b""
     try:
@@ -49,7 +49,7 @@ def make(version: str, load: Callable[[], tuple[Any, Any]]) -> tuple[dict[str, A
             raised = cloudpickle.dumps(error)
     try:
         return head, cloudpickle.dumps((values, raised))
-    except Exception as error:
+    except BaseException as error:
         return {"unsent": f"{type(error).__name__}: {error}"}, b""
 
 

@@ -13,6 +13,7 @@ import struct
 from typing import Any
 
 from . import DIRECTORY, calling
+from .notes import Notes
 
 CALLS = f"{DIRECTORY}/calls"
 OUTCOME = f"{DIRECTORY}/outcome"
@@ -37,9 +38,10 @@ def _unpack(position: int) -> Any:
 def main(version: str, *paths: str) -> None:
     calling.prepare(list(paths))
     outcome, written = os.path.abspath(OUTCOME), calling.Written()
+    notes = Notes()
     head, data = calling.make(version, lambda: (_unpack(0), _unpack(1 + int(os.environ["WINDLASS_INDEX"]))))
     with open(outcome, "wb") as file:
-        file.write(json.dumps({**head, "written": written.names()}).encode() + b"\n")
+        file.write(json.dumps({**head, **notes.take(), "written": written.names()}).encode() + b"\n")
         file.write(data)
     calling.log(head)
     calling.leave(1 if head else 0)

@@ -18,6 +18,7 @@ import time
 from typing import Any
 
 from . import calling, wire
+from .notes import Notes
 from .state import Globals
 
 GREETING_SECONDS = 10
@@ -168,6 +169,7 @@ def _for_its_effect(function: Any, *args: Any) -> None:
 def main(alone_seconds: str, version: str, *paths: str) -> None:
     calling.prepare(list(paths))
     written, look_at, kept = calling.Written(), 0.0, Globals()
+    notes = Notes()
     server = _Server(
         os.environ.pop(wire.KEY).encode(), int(os.environ["WINDLASS_PORT"]), float(alone_seconds)
     )
@@ -184,5 +186,5 @@ def main(alone_seconds: str, version: str, *paths: str) -> None:
         if kind == wire.CALL and (begun := time.monotonic()) >= look_at:
             head["written"] = written.names()
             look_at = begun + (time.monotonic() - begun) / LOOKING_PART
-        server.answer(head, data)
+        server.answer({**head, **notes.take()}, data)
         del parts, data

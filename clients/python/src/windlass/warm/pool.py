@@ -11,12 +11,11 @@ import math
 import os
 import threading
 import time
-import warnings
 import weakref
 from collections.abc import Callable
 from typing import Any
 
-from .. import outcome
+from .. import notices, outcome
 from ..errors import CannotStart, InitializerFailed, NodeLost, TimedOut, WindlassError
 from ..future import Future
 from ..remote import wire
@@ -165,7 +164,7 @@ class Pool:
             future._parts = []
             future._note_outcome(([], error))
         if goes_on:
-            warnings.warn(f"the executor continues with one worker less: {error}", stacklevel=1)
+            notices.warn(f"the executor continues with one worker less: {error}")
 
     def _run_worker(self, place: int) -> None:
         worker = Worker(self._setup)
@@ -204,7 +203,7 @@ class Pool:
             self._initializing.add(worker)
         try:
             head, data = worker.ask(wire.INITIALIZE, self._initializer, math.inf)
-            _, error = outcome.decode(worker.name, head, data)
+            _, error = outcome.decode(worker.name, head, data, worker.versions)
         except Ended as ended:
             if worker.doom or ended.is_canceled or isinstance(ended.cause, NodeLost):
                 return False
@@ -275,7 +274,9 @@ class Pool:
             return None
         limit = self._settings.timeout_seconds
         try:
-            return outcome.decode(worker.name, *worker.ask(wire.CALL, parts, time.monotonic() + limit))
+            return outcome.decode(
+                worker.name, *worker.ask(wire.CALL, parts, time.monotonic() + limit), worker.versions
+            )
         except Overdue:
             worker.doom = f"its call has taken longer than its timeout of {limit:g} s"
             worker.end()

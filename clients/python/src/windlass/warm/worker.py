@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from .. import outcome
+from .. import notices, outcome
 from ..bundle import MAIN
 from ..errors import CannotStart, NodeLost, Refused, TaskError, TimedOut
 from ..remote import calling, wire
@@ -55,6 +55,8 @@ class Worker:
         self.name = f"run {self.run.id}"
         #: Why it is to be canceled.
         self.doom: str | None = None
+        #: Those of Python and the packages that it has imported.
+        self.versions: dict[str, str] = {}
         self._keeps_files = bool(setup.options.get("artifacts") or setup.options.get("optional_artifacts"))
         self._node = ""
         self._tunnel: Tunnel | None = None
@@ -103,6 +105,8 @@ class Worker:
             except BROKEN:
                 self._disconnect()
                 continue
+            self.versions = head.get("versions", self.versions)
+            notices.show_remote(self._node, head.get("warnings", ()))
             if head.get("written") and not self._keeps_files:
                 outcome.warn_of_dropped(self.run, self.name, head["written"], kept=[])
             return head, data
@@ -163,7 +167,7 @@ class Worker:
         element = next(self.run.elements())
         attempts = element["attempts"]
         if element["state"] in FINAL_STATES:
-            cause = outcome.failure(element) or outcome.death(self.run, element)
+            cause = outcome.failure(element) or outcome.death(self.run, element, self.versions)
             if isinstance(cause, TimedOut):
                 cause = TimedOut(
                     f"{self.name} has reached the `--max-time` of its quota, which ends a worker"
