@@ -132,3 +132,21 @@ def test_remote_warnings_pass_the_filters_here_and_are_never_raised(executor):
     assert [str(one.message) for one in said if one.category is FutureWarning] == [
         "not converged (on the node alpha)"
     ]
+
+
+def test_a_callback_may_shut_its_executor_down_and_exit(executor, tmp_path):
+    def wait(name):
+        while not (tmp_path / name).exists():
+            time.sleep(0.01)
+
+    def callback(_):
+        pool.shutdown()
+        Path("second").touch()
+        sys.exit()
+
+    pool = executor(cpus=0.1)
+    first, second = pool.submit(wait, "first"), pool.submit(wait, "second")
+    first.add_done_callback(callback)
+    Path("first").touch()
+    second.result(60)
+    pool.shutdown()

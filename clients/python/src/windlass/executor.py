@@ -69,6 +69,7 @@ class Executor(concurrent.futures.Executor):
         )
         self._runs = Runs(setup)
         self._runner: Runner = Pool(setup, warm) if warm else self._runs
+        self._thread_name = setup.thread_name
         self._progress = progress
         #: How many calls Dask and joblib submit at once.
         self._max_workers = warm.max_workers if warm else 1024
@@ -104,11 +105,13 @@ class Executor(concurrent.futures.Executor):
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Takes no more calls. `cancel_futures` cancels also those that run."""
+        # In the callback of a future, it would wait for its own thread.
+        in_callback = threading.current_thread().name.startswith(self._thread_name)
         for runner in dict.fromkeys([self._runner, self._runs]):
             unfinished = runner.close()
             if cancel_futures:
                 runner.cancel(unfinished)
-            if wait:
+            if wait and not in_callback:
                 runner.join()
             else:
                 threading.Thread(target=runner.join, daemon=True).start()
@@ -134,7 +137,10 @@ class Executor(concurrent.futures.Executor):
                     concurrent.futures.wait(futures[-1:], min(_left(deadline) or DRAW_SECONDS, DRAW_SECONDS))
                 values, exception = futures[-1].result(_left(deadline))
                 futures.pop()
-                yield from values
+                # Keeps no reference to a value that the caller has received.
+                values.reverse()
+                while values:
+                    yield values.pop()
                 if exception is not None:
                     raise exception
             bar.show(total, total)

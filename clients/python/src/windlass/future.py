@@ -1,6 +1,7 @@
 """The future of a call."""
 
 import concurrent.futures
+import logging
 import threading
 from typing import TypeVar
 
@@ -9,6 +10,9 @@ from .outcome import Outcome
 from .run import Run
 
 T = TypeVar("T")
+
+#: Where the standard executors report what no caller receives.
+LOGGER = logging.getLogger("concurrent.futures")
 
 
 class Future(concurrent.futures.Future[T]):
@@ -55,9 +59,13 @@ class Future(concurrent.futures.Future[T]):
         if not self._undecided.acquire(blocking=False):
             return
         values, exception = outcome
-        if self._is_chunk:
-            self.set_result(outcome)  # type: ignore[arg-type]
-        elif exception is not None:
-            self.set_exception(exception)
-        else:
-            self.set_result(values[0])
+        try:
+            if self._is_chunk:
+                self.set_result(outcome)  # type: ignore[arg-type]
+            elif exception is not None:
+                self.set_exception(exception)
+            else:
+                self.set_result(values[0])
+        except SystemExit:
+            # It would end only this thread, which other calls need.
+            LOGGER.exception("exception calling callback for %r", self)

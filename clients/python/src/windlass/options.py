@@ -43,7 +43,8 @@ def count(name: str, value: object, least: int) -> int:
     if not hasattr(value, "__index__") or isinstance(value, bool):
         raise TypeError(f"{name} is a whole number, not {value!r}")
     if (number := int(value.__index__())) < least:
-        raise ValueError(f"{name} must be at least {least}")
+        bound = "greater than 0" if least == 1 else f"at least {least}"
+        raise ValueError(f"{name} must be {bound}")
     return number
 
 

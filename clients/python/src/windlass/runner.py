@@ -26,6 +26,11 @@ class Setup:
     #: For `Client.submit`, with the label of the executor.
     options: Mapping[str, Any]
 
+    @property
+    def thread_name(self) -> str:
+        """How the names of the threads begin that end this executor's futures, and so run their callbacks."""
+        return f"windlass-{self.options['labels'][LABEL][:8]}"
+
 
 class Runner(Protocol):
     def submit(self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool) -> list[Future[Any]]:

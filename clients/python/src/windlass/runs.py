@@ -86,5 +86,5 @@ class Runs:
         with self._lock:
             if self._is_closed:
                 raise RuntimeError("cannot schedule new futures after shutdown")
-            self._watchers.append(Watcher(self._client._transport, path, query))
+            self._watchers.append(Watcher(self._client._transport, path, query, self._setup.thread_name))
             return self._watchers[-1]

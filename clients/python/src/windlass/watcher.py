@@ -20,7 +20,7 @@ KINDS = ("started", "attempt_ended", "elements_ended")
 class Watcher:
     """Watches the runs that `path` and `query` select, from now on."""
 
-    def __init__(self, transport: Transport, path: str, query: Mapping[str, object]) -> None:
+    def __init__(self, transport: Transport, path: str, query: Mapping[str, object], name: str) -> None:
         self._transport = transport
         self._path = path
         self._query = {**query, "kind": KINDS}
@@ -33,10 +33,8 @@ class Watcher:
         self._has_gaps = False
         #: Why no more events come.
         self.failure: Exception | None = None
-        self._fetchers = ThreadPoolExecutor(FETCHERS, "windlass-fetch")
-        threading.Thread(
-            target=self._watch, args=(self._index(),), name="windlass-watch", daemon=True
-        ).start()
+        self._fetchers = ThreadPoolExecutor(FETCHERS, f"{name}-fetch")
+        threading.Thread(target=self._watch, args=(self._index(),), name=f"{name}-watch", daemon=True).start()
 
     def add(self, run: Run, futures: list[Future[Any]], *, may_have_ended: bool = False) -> None:
         with self._lock:

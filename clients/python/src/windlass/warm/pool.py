@@ -17,7 +17,7 @@ from typing import Any
 
 from .. import notices, outcome
 from ..errors import CannotStart, InitializerFailed, NodeLost, TimedOut, WindlassError
-from ..future import Future
+from ..future import LOGGER, Future
 from ..remote import wire
 from ..runner import Call, Setup
 from .pieces import Parts, Pieces
@@ -98,10 +98,10 @@ class Pool:
             for worker in workers:
                 worker.doom = "its call was canceled"
             self._changed.notify_all()
-        for future in own:
-            future._note_canceled()
         for worker in workers:
             threading.Thread(target=_stop, args=(worker,), name="windlass-cancel", daemon=True).start()
+        for future in own:
+            future._note_canceled()
 
     def close(self) -> list[Future[Any]]:
         with self._lock:
@@ -127,7 +127,9 @@ class Pool:
             if self._places and time.monotonic() < self._grow_at:
                 return
             place = next(number for number in itertools.count() if number not in self._places)
-            threading.Thread(target=self._keep, args=(place,), name="windlass-worker", daemon=True).start()
+            threading.Thread(
+                target=self._keep, args=(place,), name=self._setup.thread_name, daemon=True
+            ).start()
             self._places.add(place)
 
     def _calls(self) -> int:
@@ -148,6 +150,8 @@ class Pool:
 
     def _give_up(self, place: int, error: Exception) -> None:
         """The calls that wait fail, unless there are other workers for them."""
+        if isinstance(error, InitializerFailed) and not self._broken:
+            LOGGER.critical("Exception in initializer:", exc_info=error)
         with self._lock:
             self._grow_at = time.monotonic() + BACKOFF_SECONDS
             if isinstance(error, InitializerFailed):
