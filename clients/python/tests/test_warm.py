@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 import time
+import types
 from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
 
@@ -20,6 +21,7 @@ import pytest
 
 from windlass import CannotStart, Client, Executor, NodeLost, OutOfMemory, ProcessDied, TimedOut
 from windlass.remote import wire
+from windlass.remote.serve import UNCONFIRMED_SECONDS
 from windlass.transport import Tunnel
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
@@ -178,6 +180,38 @@ def test_retries_repeat_a_call_once_its_worker_has_ended(tmp_path):
     assert len(list(tmp_path.glob("try-*"))) == 3
 
 
+def test_each_call_of_a_chunk_has_its_own_retries(tmp_path):
+    def insert(row):
+        with open(tmp_path / "calls", "a") as file:
+            file.write(row)
+        is_first = (tmp_path / "calls").read_text().count(row) == 1
+        if row == "c":
+            time.sleep(2 * UNCONFIRMED_SECONDS)
+        if row == "d" and is_first:
+            os._exit(1)
+        if row == "f" or (row == "b" and is_first):
+            raise OSError("try again")
+        return row
+
+    with Executor(1, retries=1) as pool:
+        rows = pool.map(insert, "abcdefg", chunksize=7)
+        assert [next(rows) for _ in range(5)] == list("abcde")
+        with pytest.raises(OSError, match="try again"):
+            next(rows)
+    assert Path("calls").read_text() == "abbcddeff"
+
+
+def test_each_call_of_a_chunk_has_its_own_timeout(monkeypatch):
+    # For the client, each answer takes 40 minutes.
+    answers = []
+    clock = types.SimpleNamespace(monotonic=lambda: time.monotonic() + 2400 * len(answers), sleep=time.sleep)
+    monkeypatch.setattr("windlass.warm.worker.time", clock)
+    monkeypatch.setattr("windlass.warm.worker.Worker._read_notes", answers.append)
+    with Executor(1, timeout="1h") as pool:
+        assert list(pool.map(abs, range(5), chunksize=5)) == [*range(5)]
+        assert sum(head["more"] for head in answers) == 4
+
+
 def test_a_timeout_and_a_cancel_stop_one_call(windlass, until):
     with Executor(1, timeout="1s") as pool:
         assert type(pool.submit(lambda: 9**9**9).exception(60)) is TimedOut
@@ -264,8 +298,11 @@ def test_what_is_large_travels_once_for_each_worker_unless_it_changes(monkeypatc
         assert (pool.submit(numpy.transpose, array.reshape(1000, -1).T).result(60).ravel() == array).all()
 
 
+@pytest.mark.parametrize(("chunksize", "retries"), [(1, 0), (10, 1)])
 @pytest.mark.parametrize("method", ["read", "write"])
-def test_each_call_is_made_once_wherever_the_connection_breaks(monkeypatch, tmp_path, method):
+def test_each_call_is_made_once_wherever_the_connection_breaks(
+    monkeypatch, tmp_path, method, chunksize, retries
+):
     real, times = getattr(Tunnel, method), iter(range(1_000_000))
 
     def unreliable(self, argument):
@@ -278,8 +315,9 @@ def test_each_call_is_made_once_wherever_the_connection_breaks(monkeypatch, tmp_
             return file.write(f"{number}\n") and number
 
     monkeypatch.setattr(Tunnel, method, unreliable)
-    with Executor(1) as pool:
-        assert list(pool.map(note, range(30), [bytes([n // 3]) * 99_999 for n in range(30)])) == [*range(30)]
+    large = [bytes([n // max(3, chunksize)]) * 99_999 for n in range(30)]
+    with Executor(1, retries=retries) as pool:
+        assert list(pool.map(note, range(30), large, chunksize=chunksize)) == [*range(30)]
     assert Path("calls").read_text().split() == [str(number) for number in range(30)]
 
 

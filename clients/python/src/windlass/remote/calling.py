@@ -8,7 +8,7 @@ import os
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
 from . import DIRECTORY
@@ -24,21 +24,38 @@ def prepare(paths: list[str]) -> None:
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
 
 
-def make(version: str, load: Callable[[], tuple[Any, Any]]) -> tuple[dict[str, Any], bytes]:
+def make(
+    version: str, load: Callable[[], tuple[Any, Any]], one_by_one: bool = False
+) -> Iterator[tuple[dict[str, Any], bytes, bool]]:
     """Calls the function from `load` with each of its arguments, until one call raises.
 
-    Returns what has gone wrong, and the pickled values with the exception.
+    Yields once, or after each call: what has gone wrong, the pickled values with the exception, and
+    whether more will follow.
     """
     if version != VERSION:
-        return {"version": VERSION}, b""
-    import cloudpickle
-
+        yield {"version": VERSION}, b"", False
+        return
     try:
         function, chunk = load()
     except ImportError as error:
-        return {"missing": str(error)}, b""
+        yield {"missing": str(error)}, b"", False
+        return
     except BaseException as error:
-        return {"unread": f"{type(error).__name__}: {error}"}, b""
+        yield {"unread": f"{type(error).__name__}: {error}"}, b"", False
+        return
+
+    groups = [[call] for call in chunk] if one_by_one else [chunk]
+    for group in groups:
+        head, data = _call(function, group)
+        has_more = not head and group is not groups[-1]
+        yield head, data, has_more
+        if not has_more:
+            return
+
+
+def _call(function: Any, chunk: Any) -> tuple[dict[str, Any], bytes]:
+    import cloudpickle
+
     head, values, raised = {}, [], b""
     try:
         for args, kwargs in chunk:

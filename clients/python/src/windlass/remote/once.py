@@ -39,7 +39,9 @@ def main(version: str, *paths: str) -> None:
     calling.prepare(list(paths))
     outcome, written = os.path.abspath(OUTCOME), calling.Written()
     notes = Notes()
-    head, data = calling.make(version, lambda: (_unpack(0), _unpack(1 + int(os.environ["WINDLASS_INDEX"]))))
+    [(head, data, _)] = calling.make(
+        version, lambda: (_unpack(0), _unpack(1 + int(os.environ["WINDLASS_INDEX"])))
+    )
     with open(outcome, "wb") as file:
         file.write(json.dumps({**head, **notes.take(), "written": written.names()}).encode() + b"\n")
         file.write(data)

@@ -1,7 +1,7 @@
 """A warm worker: makes the calls of its client, one at a time, in the main thread.
 
-Requests are numbered and the last answer is kept. A client whose connection breaks makes another one
-and asks for that answer, so no call is lost or made twice.
+Requests are numbered, and the answers to the last one are kept. A client whose connection breaks makes
+another one and asks for those that it lacks, so no call is lost or made twice.
 """
 
 from __future__ import annotations
@@ -29,6 +29,9 @@ LOOKING_PART = 0.01
 #: How often a worker checks whether its client is gone, and how many checks in a row must agree.
 CHECK_SECONDS = 0.2
 CHECKS_MIN = 20
+#: After so long, a worker starts the next call of CALL_EACH only when the client has all answers. Otherwise
+#: a disconnected client would count several calls against one timeout, or repeat them after a crash.
+UNCONFIRMED_SECONDS = 0.2
 
 
 class _Connection:
@@ -51,7 +54,7 @@ class _Server:
     """The threads that talk with the client."""
 
     def __init__(self, key: bytes, port: int, alone_seconds: float) -> None:
-        self.requests: queue.SimpleQueue[tuple[int, list[bytes]]] = queue.SimpleQueue()
+        self.requests: queue.SimpleQueue[tuple[int, int, list[bytes]]] = queue.SimpleQueue()
         self._key = key
         #: Tells this process from that of another attempt.
         self._instance = os.urandom(16)
@@ -63,8 +66,12 @@ class _Server:
         #: When the last request was answered; infinite while one is in progress.
         self._busy_until = -math.inf
         self._number = 0
-        self._answer: tuple[dict[str, Any], bytes] | None = None
-        #: The connection that waits for the answer.
+        self._answers: list[tuple[dict[str, Any], bytes]] = []
+        #: How many of the answers were sent.
+        self._sent = 0
+        #: Set when the client says that it has all answers so far.
+        self._confirmed = threading.Event()
+        #: The connection that waits for the answers.
         self._asker: _Connection | None = None
         self._held: dict[int, bytes] = {}
         listener = socket.create_server(("127.0.0.1", port))
@@ -72,9 +79,13 @@ class _Server:
 
     def answer(self, head: dict[str, Any], data: bytes) -> None:
         with self._lock:
-            self._answer = head, data
-            self._busy_until = time.monotonic()
+            self._answers.append((head, data))
+            if not head.get("more"):
+                self._busy_until = time.monotonic()
+            self._confirmed.clear()
             self._deliver()
+        if head.get("confirm"):
+            self._confirmed.wait()
 
     def end_when_alone(self) -> None:
         """Exits when the client is gone.
@@ -129,37 +140,49 @@ class _Server:
             wire.send(connection, (self._instance, self._number))
 
     def _receive(self, connection: _Connection) -> None:
-        (kind, number, parts, new, forgotten), _ = wire.receive(connection)
+        # `done` counts what the client has: answers for AGAIN, and otherwise results from earlier tries.
+        (kind, number, done, parts, new, forgotten), _ = wire.receive(connection)
         pieces = {piece: wire.exactly(connection, length) for piece, length in new}
         with self._lock:
             if self._current is not connection:
                 raise ConnectionError("the client has made another connection")
             if kind == wire.PING:
                 return wire.send(connection, {})
-            if kind != wire.AGAIN:
-                self._number, self._answer = number, None
+            if kind == wire.AGAIN:
+                if self._asker is not connection:
+                    self._sent = done
+                if done == len(self._answers):
+                    self._confirmed.set()
+            else:
+                self._number, self._answers, self._sent = number, [], 0
                 self._busy_until = math.inf
                 self._held.update(pieces)
                 for piece in forgotten:
                     del self._held[piece]
-                self.requests.put((kind, [self._held[one] if type(one) is int else one for one in parts]))
+                self.requests.put(
+                    (kind, done, [self._held[one] if type(one) is int else one for one in parts])
+                )
             self._asker = connection
             self._deliver()
 
     def _deliver(self) -> None:
-        if self._asker and self._answer:
-            asker, self._asker = self._asker, None
+        while self._asker and self._sent < len(self._answers):
+            head, data = self._answers[self._sent]
             try:
-                wire.send(asker, self._answer[0], self._answer[1:])
+                wire.send(self._asker, head, [data])
+                self._sent += 1
             except OSError:
-                asker.cut()
+                self._asker.cut()
+                self._asker = None
 
 
-def _load(kind: int, parts: list[bytes], kept: Globals) -> tuple[Any, Any]:
+def _load(kind: int, done: int, parts: list[bytes], kept: Globals) -> tuple[Any, Any]:
     load = kept.loader(b"".join(parts))
     function, shapes = load(), load()
     chunk = [([load() for _ in range(count)], {name: load() for name in names}) for count, names in shapes]
-    return (functools.partial(_for_its_effect, function) if kind == wire.INITIALIZE else function), chunk
+    if kind == wire.INITIALIZE:
+        function = functools.partial(_for_its_effect, function)
+    return function, chunk[done:]
 
 
 def _for_its_effect(function: Any, *args: Any) -> None:
@@ -175,16 +198,23 @@ def main(alone_seconds: str, version: str, *paths: str) -> None:
     )
     threading.Thread(target=server.end_when_alone, daemon=True).start()
     while True:
-        kind, parts = server.requests.get()
+        kind, done, parts = server.requests.get()
         if kind == wire.STOP:
             server.answer({"written": written.names()}, b"")
             calling.leave(0)
-        head, data = calling.make(version, functools.partial(_load, kind, parts, kept))
-        calling.log(head, after=wire.GOES_ON)
-        if kind == wire.INITIALIZE:
-            kept.keep()
-        if kind == wire.CALL and (begun := time.monotonic()) >= look_at:
-            head["written"] = written.names()
-            look_at = begun + (time.monotonic() - begun) / LOOKING_PART
-        server.answer({**head, **notes.take()}, data)
-        del parts, data
+
+        load = functools.partial(_load, kind, done, parts, kept)
+        confirmed_at = time.monotonic()
+        for head, data, has_more in calling.make(version, load, one_by_one=kind == wire.CALL_EACH):
+            calling.log(head, after=wire.GOES_ON)
+            now = time.monotonic()
+            if kind == wire.INITIALIZE:
+                kept.keep()
+            elif now >= look_at:
+                head["written"] = written.names()
+                look_at = now + (time.monotonic() - now) / LOOKING_PART
+            confirm = has_more and now > confirmed_at + UNCONFIRMED_SECONDS
+            server.answer({**head, **notes.take(), "more": has_more, "confirm": confirm}, data)
+            if confirm:
+                confirmed_at = time.monotonic()
+        del load, parts, data

@@ -28,7 +28,8 @@ WRITE_BYTES = 1 << 20
 #: How long a client may be silent before it asks again.
 SILENT_SECONDS = 45.0
 
-INITIALIZE, CALL, AGAIN, PING, STOP = range(5)
+#: The kinds of requests. CALL has one answer for its whole chunk, and CALL_EACH has one for each call.
+INITIALIZE, CALL, CALL_EACH, AGAIN, PING, STOP = range(6)
 
 
 class Stream(Protocol):

@@ -16,13 +16,14 @@ from collections.abc import Callable
 from typing import Any
 
 from .. import notices, outcome
-from ..errors import CannotStart, InitializerFailed, NodeLost, TimedOut, WindlassError
+from ..errors import CannotStart, InitializerFailed, NodeLost, WindlassError
 from ..future import LOGGER, Future
 from ..remote import wire
 from ..runner import Call, Setup
+from .chunks import Tried, try_chunk
 from .pieces import Parts, Pieces
 from .settings import NOTHING, Settings
-from .worker import LOOK_SECONDS, Ended, Overdue, Worker
+from .worker import LOOK_SECONDS, Ended, Worker
 
 #: After a worker could not start, the pool makes do with the others for so long.
 BACKOFF_SECONDS = 30.0
@@ -37,7 +38,9 @@ class _Waiting(Future[Any]):
         #: Empty once it is canceled or has ended.
         self._parts = parts
         self._version = version
-        self._tries = 0
+        #: The results of the calls of its chunk that have succeeded, and the failures of the next one.
+        self._values: list[Any] = []
+        self._failures = 0
         self._worker: Worker | None = None
 
     def cancel(self) -> bool:
@@ -206,7 +209,7 @@ class Pool:
                 return True
             self._initializing.add(worker)
         try:
-            head, data = worker.ask(wire.INITIALIZE, self._initializer, math.inf)
+            [(head, data)] = worker.ask(wire.INITIALIZE, self._initializer, math.inf)
             _, error = outcome.decode(worker.name, head, data, worker.versions)
         except Ended as ended:
             if worker.doom or ended.is_canceled or isinstance(ended.cause, NodeLost):
@@ -240,7 +243,6 @@ class Pool:
                         return None
                     future, _ = self._queue.popitem(last=False)
                     future._worker, future._run, future._has_started = worker, worker.run, True
-                    future._tries += 1
                     self._running.add(future)
                     self._wake()
                     self._grow()
@@ -253,41 +255,30 @@ class Pool:
         return None
 
     def _call(self, worker: Worker, future: _Waiting) -> None:
-        may_repeat = future._tries <= self._settings.retries
-        try:
-            result = self._outcome(worker, future._parts)
-        except Exception as error:
-            # Nobody can tell whether the call still runs.
-            worker.doom, result, may_repeat = f"its executor has failed: {error}", ([], error), False
+        result = try_chunk(worker, self._settings, future._parts, done=len(future._values))
+        if result.values:
+            future._values += result.values
+            future._failures = 0
+            result.values.clear()
+
         with self._lock:
             self._running.remove(future)
             future._worker = None
-            if result and result[1] is not None and may_repeat and future._parts and not self._broken:
+            if self._should_repeat(future, result) and future._parts and not self._broken:
                 future._has_started = False
                 self._queue[future] = None
                 return self._queue.move_to_end(future, last=False)
             future._parts = []
-        if result:
-            future._note_outcome(result)
-        else:
+        if result.is_canceled:
             future._note_canceled()
+        else:
+            future._note_outcome((future._values, result.error))
 
-    def _outcome(self, worker: Worker, parts: Parts) -> outcome.Outcome | None:
-        """None for a call that was canceled. When this returns, the call no longer runs."""
-        if not parts:
-            return None
-        limit = self._settings.timeout_seconds
-        try:
-            return outcome.decode(
-                worker.name, *worker.ask(wire.CALL, parts, time.monotonic() + limit), worker.versions
-            )
-        except Overdue:
-            worker.doom = f"its call has taken longer than its timeout of {limit:g} s"
-            worker.end()
-            return [], TimedOut(f"the call in {worker.name} has taken longer than its timeout")
-        except Ended as ended:
-            worker.doom = "its attempt has ended"
-            return None if ended.is_canceled else ([], ended.cause)
+    def _should_repeat(self, future: _Waiting, result: Tried) -> bool:
+        if result.error is None or not result.may_repeat:
+            return False
+        future._failures += 1
+        return future._failures <= self._settings.retries
 
 
 def _stop(worker: Worker) -> None:

@@ -24,6 +24,11 @@ class Settings:
     timeout_seconds: float
     retries: int
 
+    @property
+    def follows_each_call(self) -> bool:
+        """Whether the client has to know which call of a chunk is running."""
+        return self.retries > 0 or self.timeout_seconds < math.inf
+
     @classmethod
     def of(
         cls,

@@ -4,7 +4,7 @@ import contextlib
 import math
 import secrets
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from .. import notices, outcome
@@ -25,6 +25,9 @@ GREETING_SECONDS = 15.0
 GRACE = "3s"
 #: After this part of the time that a quota allows, a worker gets no more calls.
 OLD_PART = 0.5
+
+#: A head of plain values, and pickled results.
+Answer = tuple[dict[str, Any], bytes]
 
 
 class Ended(Exception):
@@ -63,7 +66,7 @@ class Worker:
         #: The process and the attempt that have answered first.
         self._known: tuple[bytes, int] | None = None
         self._number = 0
-        #: The last request that it had when the connection was made.
+        #: The last request that it had when the connection was made, or that was sent since.
         self._received = 0
         self._held = Held()
         self._heard_at = 0.0
@@ -87,29 +90,45 @@ class Worker:
         """Whether a longer call could not finish in the time that it has left."""
         return time.monotonic() - self._started_at > self._limit_seconds * OLD_PART
 
-    def ask(self, kind: int, parts: Parts, deadline: float) -> tuple[dict[str, Any], bytes]:
-        """Sends a request once, and waits for its answer."""
+    def ask(self, kind: int, parts: Parts, seconds: float, done: int = 0) -> Iterator[Answer]:
+        """Sends a request once, and waits up to `seconds` for each answer. It skips `done` calls."""
         self._number += 1
         new, forgotten = self._held.update(parts)
         references = [one.number if isinstance(one, Piece) else one for one in parts]
-        request = kind, self._number, references, [(one.number, len(one.data)) for one in new], forgotten
+        lengths = [(one.number, len(one.data)) for one in new]
+        request = kind, self._number, done, references, lengths, forgotten
+
+        answers = 0
+        must_ask = True
+        deadline = time.monotonic() + seconds
         while True:
             tunnel = self._connected(deadline)
             try:
                 tunnel.set_timeout(_left(deadline, wire.SILENT_SECONDS))
-                if self._received == self._number:
-                    wire.send(tunnel, (wire.AGAIN, 0, (), (), ()))
-                else:
+                if self._received != self._number:
                     wire.send(tunnel, request, [one.data for one in new])
+                    self._received = self._number
+                elif must_ask:
+                    wire.send(tunnel, (wire.AGAIN, 0, answers, (), (), ()))
                 head, data = self._answer(tunnel)
             except BROKEN:
                 self._disconnect()
+                must_ask = True
                 continue
-            self.versions = head.get("versions", self.versions)
-            notices.show_remote(self._node, head.get("warnings", ()))
-            if head.get("written") and not self._keeps_files:
-                outcome.warn_of_dropped(self.run, self.name, head["written"], kept=[])
-            return head, data
+
+            self._read_notes(head)
+            yield head, data
+            if not head.get("more"):
+                return
+            answers += 1
+            must_ask = head["confirm"]
+            deadline = time.monotonic() + seconds
+
+    def _read_notes(self, head: dict[str, Any]) -> None:
+        self.versions = head.get("versions", self.versions)
+        notices.show_remote(self._node, head.get("warnings", ()))
+        if head.get("written") and not self._keeps_files:
+            outcome.warn_of_dropped(self.run, self.name, head["written"], kept=[])
 
     def is_fit(self) -> bool:
         """Whether it should get another call. One that has died meanwhile must not make that call fail."""
@@ -122,7 +141,7 @@ class Worker:
             tunnel = self._connected(math.inf)
             try:
                 tunnel.set_timeout(GREETING_SECONDS)
-                wire.send(tunnel, (wire.PING, 0, (), (), ()))
+                wire.send(tunnel, (wire.PING, 0, 0, (), (), ()))
                 self._answer(tunnel)
             except BROKEN:
                 self._disconnect()
@@ -131,7 +150,7 @@ class Worker:
     def stop(self) -> None:
         """Lets it exit by itself, so that its run succeeds."""
         with contextlib.suppress(Ended, Overdue):
-            head, _ = self.ask(wire.STOP, [], time.monotonic() + GREETING_SECONDS)
+            [(head, _)] = self.ask(wire.STOP, [], GREETING_SECONDS)
             with contextlib.suppress(TimeoutError):
                 self.run.wait(self._transport.patience if not self._keeps_files else None, progress=False)
             if self._keeps_files:
@@ -144,7 +163,7 @@ class Worker:
             self.run.cancel(reason=self.doom or "its executor no longer needs it")
             self.run.wait(progress=False)
 
-    def _answer(self, tunnel: Tunnel) -> tuple[dict[str, Any], bytes]:
+    def _answer(self, tunnel: Tunnel) -> Answer:
         head, length = wire.receive(tunnel)
         data = wire.exactly(tunnel, length)
         self._heard_at = time.monotonic()
