@@ -8,6 +8,8 @@ from unittest import mock
 import pytest
 
 from windlass.remote import serve
+from windlass.warm.faults import Faults
+from windlass.warm.worker import Worker
 
 
 @pytest.mark.parametrize(
@@ -32,3 +34,43 @@ def test_a_worker_that_rarely_gets_the_gil_lives_while_its_client_tries_to_conne
     server._busy_until = math.inf if is_busy else 0
     server.end_when_alone()
     assert (len(turns) > 100) == survives
+
+
+def test_a_node_is_avoided_for_long_only_if_the_function_succeeds_elsewhere():
+    faults = Faults()
+    assert faults.note_failed_import("b", "no lab", "step", ["a", "b"], now=0)
+    assert not faults.note_success("a", "other", now=1) and not faults.note_success("b", "step", now=1)
+    assert faults.has("b", now=1) and not faults.has("b", now=31)
+    assert "avoids the node b" in faults.note_success("a", "step", now=2)[0]
+    assert faults.confirmed(now=600) == {"b"} and not faults.has("b", now=603)
+
+
+def test_an_import_that_fails_everywhere_is_the_fault_of_no_node():
+    faults = Faults()
+    assert faults.note_failed_import("c", "no lab", "step", "abc", now=0)
+    assert [faults.note_failed_import(node, "typo", "f", "abc", now=0) for node in "aba"] == [
+        True,
+        False,
+        False,
+    ]
+    assert [node for node in "abc" if faults.has(node, now=0)] == ["c"]
+
+
+def test_a_worker_leaves_a_degraded_node_unless_it_was_placed_there_nevertheless():
+    def worker():
+        worker = Worker(setup, set(), degraded)
+        worker.node = "b"
+        return worker
+
+    def stays(worker, state):
+        setup.client._transport.get.return_value = {"state": state, "reason": "stuck", "drain": None}
+        return worker._node_takes_work()
+
+    setup = mock.MagicMock(options={"labels": {}})
+    setup.bundle.upload.return_value = 1, {}
+    setup.client._transport.patience = 30
+    degraded = {}
+    first, second = worker(), worker()
+    assert stays(first, "ready") and not stays(first, "degraded") and not stays(second, "degraded")
+    third = worker()
+    assert stays(third, "degraded") and stays(third, "ready") and not stays(third, "degraded")

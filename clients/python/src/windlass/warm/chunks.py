@@ -18,6 +18,10 @@ class Tried:
     error: BaseException | None = None
     may_repeat: bool = True
     is_canceled: bool = False
+    #: The message of an import that has failed.
+    missing: str | None = None
+    #: False if that was before the function began.
+    has_begun: bool = True
 
 
 def try_chunk(worker: Worker, settings: Settings, parts: Parts, done: int) -> Tried:
@@ -42,6 +46,10 @@ def _collect(tried: Tried, worker: Worker, settings: Settings, parts: Parts, don
                 continue
             values, tried.error = outcome.decode(worker.name, head, data, worker.versions)
             tried.values += values
+            if "missing" in head:
+                tried.missing, tried.has_begun = head["missing"], False
+            elif isinstance(tried.error, ImportError):
+                tried.missing = str(tried.error)
             # After a result that cannot be unpickled here, the worker has gone on to the next calls.
             tried.may_repeat = tried.error is None or not head["more"]
     except Overdue:

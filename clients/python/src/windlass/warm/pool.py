@@ -16,25 +16,31 @@ from collections.abc import Callable
 from typing import Any
 
 from .. import notices, outcome
-from ..errors import CannotStart, InitializerFailed, NodeLost, WindlassError
+from ..errors import CannotStart, InitializerFailed, NodeLost, ProcessDied, WindlassError
 from ..future import LOGGER, Future
 from ..remote import wire
 from ..runner import Call, Setup
 from .chunks import Tried, try_chunk
+from .faults import Faults
 from .pieces import Parts, Pieces
 from .settings import NOTHING, Settings
-from .worker import LOOK_SECONDS, Ended, Worker
+from .worker import LOOK_SECONDS, Ended, Worker, other_nodes
 
 #: After a worker could not start, the pool makes do with the others for so long.
 BACKOFF_SECONDS = 30.0
 #: How long to wait for workers when all calls are canceled. Without a node, they end by themselves.
 CANCEL_SECONDS = 5.0
+#: On how many nodes in a row a place tries to start a worker.
+STARTS_MAX = 3
+#: How long a call that one node cannot import waits for a worker that has no node yet.
+PLACING_SECONDS = 10.0
 
 
 class _Waiting(Future[Any]):
-    def __init__(self, pool: "Pool", parts: Parts, version: int, is_chunk: bool) -> None:
+    def __init__(self, pool: "Pool", function: str, parts: Parts, version: int, is_chunk: bool) -> None:
         super().__init__(None, 0, is_chunk)
         self._pool = pool
+        self._function = function
         #: Empty once it is canceled or has ended.
         self._parts = parts
         self._version = version
@@ -58,7 +64,10 @@ class Pool:
         self._lock = threading.RLock()
         self._queue: collections.OrderedDict[_Waiting, None] = collections.OrderedDict()
         self._running: set[_Waiting] = set()
-        self._places: set[int] = set()
+        #: Each with its worker, or None just before it has one.
+        self._places: dict[int, Worker | None] = {}
+        self._faults = Faults()
+        self._degraded: dict[str, str] = {}
         self._initializing: set[Worker] = set()
         #: What wakes each place that waits for a call.
         self._idle: dict[int, threading.Condition] = {}
@@ -74,7 +83,8 @@ class Pool:
         if os.getpid() != self._process:
             raise RuntimeError("warm workers serve only the process that has made their executor")
         version = self._setup.bundle.version()
-        futures = [_Waiting(self, self._pieces.pickle(fn, chunk), version, is_map) for chunk in chunks]
+        name = str(getattr(fn, "__qualname__", type(fn)))
+        futures = [_Waiting(self, name, self._pieces.pickle(fn, chunk), version, is_map) for chunk in chunks]
         with self._lock:
             if self._broken:
                 raise self._broken
@@ -121,7 +131,9 @@ class Pool:
     def _wake(self) -> None:
         """Always the first one, so that those which are not needed stay idle and end."""
         if self._queue and self._idle:
-            self._idle.pop(min(self._idle)).notify()
+            place = next((place for place in sorted(self._idle) if not self._is_paused(place)), None)
+            if place is not None:
+                self._idle.pop(place).notify()
         elif self._is_closed and not self._queue:
             self._changed.notify_all()
 
@@ -133,38 +145,75 @@ class Pool:
             threading.Thread(
                 target=self._keep, args=(place,), name=self._setup.thread_name, daemon=True
             ).start()
-            self._places.add(place)
+            self._places[place] = None
 
     def _calls(self) -> int:
         return len(self._queue) + len(self._running)
 
+    def _nodes(self) -> set[str]:
+        """The nodes of the workers. An empty name stands for a worker that may get a node soon."""
+        recently = time.monotonic() - PLACING_SECONDS
+        nodes = set()
+        for worker in self._places.values():
+            if worker is None:
+                nodes.add("")
+            elif worker.node or worker.submitted_at > recently:
+                nodes.add(worker.node)
+        return nodes
+
+    def _is_paused(self, place: int) -> bool:
+        """Whether its worker leaves the calls to workers on better nodes."""
+        worker = self._places[place]
+        now = time.monotonic()
+        if worker is None or not self._faults.has(worker.node, now):
+            return False
+        return any(not self._faults.has(node, now) for node in self._nodes())
+
     def _keep(self, place: int) -> None:
         """Runs one worker after the other, while there are calls for this place."""
+        failed_starts = 0
         while True:
             with self._lock:
+                self._places[place] = None
                 self._wake()
-                if self._calls() < len(self._places):
-                    self._places.remove(place)
+                if self._calls() < sum(not self._is_paused(one) for one in self._places):
+                    del self._places[place]
                     return self._changed.notify_all()
             try:
                 self._run_worker(place)
+                failed_starts = 0
             except Exception as error:
-                return self._give_up(place, error)
+                failed_starts += 1
+                if not self._avoid_node(place, error) or failed_starts == STARTS_MAX:
+                    return self._give_up(place, error)
+                notices.warn(f"the executor tries another node: {error}")
+
+    def _avoid_node(self, place: int, error: Exception) -> bool:
+        """Notes that the worker of a place could not start. Returns whether another node is worth a try."""
+        with self._lock:
+            worker = self._places[place]
+            if worker is None or not worker.node or not _may_be_fault_of_node(error):
+                return False
+            self._faults.note_failed_start(worker.node, str(error), time.monotonic())
+            avoided = self._faults.confirmed(time.monotonic())
+        with contextlib.suppress(Exception):
+            return bool(other_nodes(self._setup, avoided))
+        return False
 
     def _give_up(self, place: int, error: Exception) -> None:
         """The calls that wait fail, unless there are other workers for them."""
-        if isinstance(error, InitializerFailed) and not self._broken:
-            LOGGER.critical("Exception in initializer:", exc_info=error)
         with self._lock:
+            del self._places[place]
             self._grow_at = time.monotonic() + BACKOFF_SECONDS
-            if isinstance(error, InitializerFailed):
+            others_may_succeed = self._places and _may_be_fault_of_node(error)
+            if isinstance(error, InitializerFailed) and not others_may_succeed and not self._broken:
+                LOGGER.critical("Exception in initializer:", exc_info=error)
                 self._broken = error
                 self.close()
-            goes_on = len(self._places) > 1 and not self._broken
+            goes_on = bool(self._places) and not self._broken
             failed = [] if goes_on else list(self._queue)
             for future in failed:
                 del self._queue[future]
-            self._places.remove(place)
             self._wake()
             self._changed.notify_all()
         for future in failed:
@@ -174,7 +223,11 @@ class Pool:
             notices.warn(f"the executor continues with one worker less: {error}")
 
     def _run_worker(self, place: int) -> None:
-        worker = Worker(self._setup)
+        with self._lock:
+            avoided = self._faults.confirmed(time.monotonic())
+        worker = Worker(self._setup, avoided, self._degraded)
+        with self._lock:
+            self._places[place] = worker
         try:
             if self._wait_for_start(worker) and self._initialize(worker):
                 with contextlib.suppress(Ended):
@@ -225,6 +278,8 @@ class Pool:
         return True
 
     def _serve(self, place: int, worker: Worker) -> None:
+        with self._lock:
+            self._faults.note_start(worker.node)
         calls = 0
         while calls < self._settings.calls_max and (future := self._take(place, worker, is_new=not calls)):
             self._call(worker, future)
@@ -237,7 +292,12 @@ class Pool:
         until = time.monotonic() + self._settings.idle_seconds
         while worker.is_fit():
             with self._lock:
-                if self._queue:
+                if self._is_paused(place):
+                    self._wake()
+                    # It is replaced on another node, unless it is here because there was no other.
+                    if worker.node in self._faults.confirmed(time.monotonic()) - worker.avoided:
+                        return None
+                elif self._queue:
                     if next(iter(self._queue))._version > worker.version or (worker.is_old() and not is_new):
                         self._wake()
                         return None
@@ -247,10 +307,11 @@ class Pool:
                     self._wake()
                     self._grow()
                     return future
-                if self._is_closed or (left := until - time.monotonic()) <= 0:
+                left = until - time.monotonic()
+                if not self._queue and (self._is_closed or left <= 0):
                     return None
                 self._idle[place] = waking = threading.Condition(self._lock)
-                waking.wait(min(left, LOOK_SECONDS))
+                waking.wait(LOOK_SECONDS if self._queue else min(left, LOOK_SECONDS))
                 self._idle.pop(place, None)
         return None
 
@@ -260,11 +321,16 @@ class Pool:
             future._values += result.values
             future._failures = 0
             result.values.clear()
+        if result.error is None and not result.is_canceled:
+            with self._lock:
+                warnings = self._faults.note_success(worker.node, future._function, time.monotonic())
+            for warning in warnings:
+                notices.warn(warning)
 
         with self._lock:
             self._running.remove(future)
             future._worker = None
-            if self._should_repeat(future, result) and future._parts and not self._broken:
+            if self._should_repeat(worker, future, result) and future._parts and not self._broken:
                 future._has_started = False
                 self._queue[future] = None
                 return self._queue.move_to_end(future, last=False)
@@ -274,11 +340,24 @@ class Pool:
         else:
             future._note_outcome((future._values, result.error))
 
-    def _should_repeat(self, future: _Waiting, result: Tried) -> bool:
+    def _should_repeat(self, worker: Worker, future: _Waiting, result: Tried) -> bool:
         if result.error is None or not result.may_repeat:
             return False
+        if result.missing is not None:
+            others_may_succeed = self._faults.note_failed_import(
+                worker.node, result.missing, future._function, self._nodes(), time.monotonic()
+            )
+            if others_may_succeed and not result.has_begun:
+                return True
         future._failures += 1
         return future._failures <= self._settings.retries
+
+
+def _may_be_fault_of_node(error: Exception) -> bool:
+    """Whether a worker that has failed to start with this error might start elsewhere."""
+    if isinstance(error, InitializerFailed):
+        return isinstance(error.__cause__, ImportError)
+    return isinstance(error, CannotStart | ProcessDied)
 
 
 def _stop(worker: Worker) -> None:

@@ -11,12 +11,12 @@ from .. import notices, outcome
 from ..bundle import MAIN
 from ..errors import CannotStart, NodeLost, Refused, TaskError, TimedOut
 from ..remote import calling, wire
-from ..run import FINAL_STATES
+from ..run import FINAL_STATES, Run
 from ..runner import WORKER_LABEL, Setup
 from ..transport import BROKEN, Tunnel
 from .pieces import Held, Parts, Piece
 
-#: How often an idle or busy worker's node is looked at, for a drain.
+#: How often an idle or busy worker's node is looked at, for a drain or a fault.
 LOOK_SECONDS = 2.0
 #: After so long without an answer, a worker is asked whether it is there before it gets a call.
 FRESH_SECONDS = 0.002
@@ -25,6 +25,8 @@ GREETING_SECONDS = 15.0
 GRACE = "3s"
 #: After this part of the time that a quota allows, a worker gets no more calls.
 OLD_PART = 0.5
+#: How many nodes a task may name.
+NAMES_MAX = 1024
 
 #: A head of plain values, and pickled results.
 Answer = tuple[dict[str, Any], bytes]
@@ -44,9 +46,10 @@ class Overdue(Exception):
 
 
 class Worker:
-    """Only its own thread uses it, except for `run` and `doom`."""
+    """Only its own thread uses it, except for `run`, `doom`, `node` and `submitted_at`."""
 
-    def __init__(self, setup: Setup) -> None:
+    def __init__(self, setup: Setup, avoided: set[str], degraded: dict[str, str]) -> None:
+        """`degraded` is shared by the workers of a pool, and says why they have left nodes."""
         self._transport = setup.client._transport
         self._actor = setup.client._actor
         self._key = secrets.token_hex(32)
@@ -54,14 +57,19 @@ class Worker:
         self.version, files = setup.bundle.upload()
         alone = f"{2 * self._transport.patience:g}"
         command = [setup.python, MAIN, "serve", alone, calling.VERSION, *setup.bundle.paths]
-        self.run = setup.client.submit(command, **_options(setup.options, self._key), files=[files])
+        self._degraded = degraded
+        self._degraded_before = dict(degraded)
+        self.run = _submit(setup, command, {**_options(setup.options, self._key), "files": [files]}, avoided)
+        self.avoided = avoided
+        self.submitted_at = time.monotonic()
         self.name = f"run {self.run.id}"
         #: Why it is to be canceled.
         self.doom: str | None = None
         #: Those of Python and the packages that it has imported.
         self.versions: dict[str, str] = {}
         self._keeps_files = bool(setup.options.get("artifacts") or setup.options.get("optional_artifacts"))
-        self._node = ""
+        #: Empty until it is placed.
+        self.node = ""
         self._tunnel: Tunnel | None = None
         #: The process and the attempt that have answered first.
         self._known: tuple[bytes, int] | None = None
@@ -126,7 +134,7 @@ class Worker:
 
     def _read_notes(self, head: dict[str, Any]) -> None:
         self.versions = head.get("versions", self.versions)
-        notices.show_remote(self._node, head.get("warnings", ()))
+        notices.show_remote(self.node, head.get("warnings", ()))
         if head.get("written") and not self._keeps_files:
             outcome.warn_of_dropped(self.run, self.name, head["written"], kept=[])
 
@@ -135,7 +143,7 @@ class Worker:
         now = time.monotonic()
         if now >= self._look_at:
             self._look_at = now + LOOK_SECONDS
-            if self._is_draining():
+            if not self._node_takes_work():
                 return False
         while not self.doom and self._heard_at < now - FRESH_SECONDS:
             tunnel = self._connected(math.inf)
@@ -169,11 +177,17 @@ class Worker:
         self._heard_at = time.monotonic()
         return head, data
 
-    def _is_draining(self) -> bool:
+    def _node_takes_work(self) -> bool:
         try:
-            return bool(self._transport.get(f"/nodes/{self._node}")["drain"])
+            node = self._transport.get(f"/nodes/{self.node}")
         except Refused:
-            return False
+            return True
+        if node["state"] != "degraded":
+            self._degraded_before.pop(self.node, None)
+            return not node["drain"]
+        # Some reasons are only warnings. The cluster shows that by placing a new worker there nevertheless.
+        self._degraded[self.node] = node["reason"]
+        return bool(self._degraded_before.get(self.node) == node["reason"])
 
     def _connected(self, deadline: float) -> Tunnel:
         begun = time.monotonic()
@@ -185,6 +199,8 @@ class Worker:
     def _try_to_connect(self, deadline: float) -> bool:
         element = next(self.run.elements())
         attempts = element["attempts"]
+        if attempts and not self._known:
+            self.node = attempts[-1]["node"]
         if element["state"] in FINAL_STATES:
             cause = outcome.failure(element) or outcome.death(self.run, element, self.versions)
             if isinstance(cause, TimedOut):
@@ -216,14 +232,35 @@ class Worker:
         if self._known[0] != instance:
             tunnel.close()
             return False
-        self._tunnel, self._received, self._node = tunnel, received, attempts[-1]["node"]
-        self.name = f"run {self.run.id} on {self._node}"
+        self._tunnel, self._received = tunnel, received
+        self.name = f"run {self.run.id} on {self.node}"
         return True
 
     def _disconnect(self) -> None:
         if self._tunnel:
             self._tunnel.close()
         self._tunnel = None
+
+
+def other_nodes(setup: Setup, avoided: set[str]) -> list[str]:
+    """The names of the other machines that are ready, and that the user's `nodes` names if it names any."""
+    allowed = {str(name) for name in (setup.options.get("nodes") or {}).get("names") or ()}
+    names = []
+    for node in setup.client._transport.get("/nodes")["nodes"]:
+        is_allowed = not allowed or node["name"] in allowed or str(node["id"]) in allowed
+        is_usable = node["state"] == "ready" and node["epoch"] and not node.get("url")
+        if is_allowed and is_usable and node["name"] not in avoided:
+            names.append(node["name"])
+    return names[:NAMES_MAX]
+
+
+def _submit(setup: Setup, command: list[str], options: dict[str, Any], avoided: set[str]) -> Run:
+    # A job cannot exclude nodes, so it names all others. It is refused if none of those could ever run it.
+    with contextlib.suppress(Refused):
+        if avoided and (names := other_nodes(setup, avoided)):
+            nodes = {**(options.get("nodes") or {}), "names": names}
+            return setup.client.submit(command, **{**options, "nodes": nodes})
+    return setup.client.submit(command, **options)
 
 
 def _pause_after(begun: float) -> float:
