@@ -1,12 +1,18 @@
 """Decisions that need no node."""
 
 import contextlib
+import io
 import math
+import os
+import pickle
+import sys
 import types
+from pathlib import Path, PurePosixPath, PureWindowsPath
 from unittest import mock
 
 import pytest
 
+from windlass import jobs, paths, upload
 from windlass.remote import serve
 from windlass.warm.faults import Faults
 from windlass.warm.worker import Worker
@@ -74,3 +80,39 @@ def test_a_worker_leaves_a_degraded_node_unless_it_was_placed_there_nevertheless
     assert stays(first, "ready") and not stays(first, "degraded") and not stays(second, "degraded")
     third = worker()
     assert stays(third, "degraded") and stays(third, "ready") and not stays(third, "degraded")
+
+
+@pytest.mark.parametrize(
+    ("platform", "here", "is_shared"),
+    [
+        ("win32", r"C:\lab", False),
+        ("darwin", "/Users/ann", False),
+        ("darwin", "/nfs/lab", True),
+        ("linux", "/Users/ann", True),
+    ],
+)
+def test_paths_that_only_a_laptop_has_are_no_defaults(monkeypatch, platform, here, is_shared):
+    def task(**options):
+        return jobs.prepare(None, jobs.of_command([PureWindowsPath(r"bin\train"), r"a\b"], options))["tasks"][
+            0
+        ]
+
+    monkeypatch.setattr(paths, "sys", types.SimpleNamespace(platform=platform, executable=f"{here}/python"))
+    monkeypatch.setattr(paths, "os", types.SimpleNamespace(**{**vars(os), "getcwd": lambda: here}))
+    assert task() == {"command": ["bin/train", r"a\b"], "cwd": here if is_shared else None}
+    assert task(cwd="/srv")["cwd"] == "/srv"
+    assert paths.interpreter() == (f"{here}/python" if is_shared else f"python3.{sys.version_info.minor}")
+
+
+def test_files_arguments_and_results_travel_between_windows_and_linux(monkeypatch):
+    Path("lab").mkdir()
+    Path("lab/train.py").touch()
+    assert list(upload.gather(Path(), PureWindowsPath(r"my\src"))) == ["my/src/lab/train.py"]
+
+    monkeypatch.setattr("pathlib.WindowsPath", PureWindowsPath)
+    file = io.BytesIO()
+    paths.Pickler(file).dump(PureWindowsPath(r"data\in.csv"))
+    assert pickle.loads(file.getvalue()) == Path("data/in.csv")
+
+    monkeypatch.setattr(paths, "sys", types.SimpleNamespace(platform="win32"))
+    assert type(paths.unpickle(pickle.dumps(Path("/srv")))) is PurePosixPath

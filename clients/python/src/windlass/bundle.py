@@ -30,7 +30,7 @@ class Bundle:
     def __init__(self, transport: Transport, files: Sequence[StrPath]) -> None:
         roots = (destination(one) if _holds_modules(Path(one)) else destination(one).parent for one in files)
         #: What belongs on `sys.path`.
-        self.paths = list(dict.fromkeys([".", *map(str, roots)]))
+        self.paths = list(dict.fromkeys([".", *(root.as_posix() for root in roots)]))
         self._transport = transport
         # The program may change its directory.
         self._given = [(Path(one).absolute(), destination(one)) for one in files]

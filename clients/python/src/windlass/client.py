@@ -158,5 +158,5 @@ def _key(given: str | None) -> dict[str, str]:
 def _login() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
-        return str(os.getuid())
+    except (ImportError, KeyError, OSError):
+        return str(os.getuid()) if hasattr(os, "getuid") else "unknown"

@@ -4,13 +4,13 @@ import concurrent.futures
 import contextlib
 import itertools
 import os
-import sys
 import threading
 import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, ParamSpec, TypeVar
 
+from . import paths
 from .bundle import Bundle
 from .client import Client
 from .future import Future
@@ -33,6 +33,7 @@ class Executor(concurrent.futures.Executor):
     """Runs calls on any node: each in a run of its own, or with `max_workers` on workers that stay warm.
 
     The node runs `python`, by default the path of this interpreter, or with `image` its `python3`.
+    It may also be a command, such as `["uv", "run", "python"]`.
     `files` are uploaded, and can be imported. All other options are those of `Client.submit`.
     `Executor(4)` is short for `Executor(max_workers=4)`.
     """
@@ -46,7 +47,7 @@ class Executor(concurrent.futures.Executor):
         initargs: Iterable[Any] = (),
         max_tasks_per_child: int | None = None,
         idle_timeout: str | None = None,
-        python: StrPath | None = None,
+        python: StrPath | Sequence[StrPath] | None = None,
         files: Sequence[StrPath] = (),
         progress: bool = True,
         **options: Any,
@@ -61,9 +62,11 @@ class Executor(concurrent.futures.Executor):
         warm = Settings.of(max_workers, initializer, initargs, max_tasks_per_child, idle_timeout, options)
         check(client, options, is_warm=warm is not None)
         in_container = options.get("image") or options.get("container")
+        python = python or ("python3" if in_container else paths.interpreter())
+        command = [python] if isinstance(python, str | os.PathLike) else python
         setup = Setup(
             client,
-            os.fspath(python or ("python3" if in_container else sys.executable)),
+            [paths.text(word) for word in command],
             Bundle(client._transport, files),
             {**options, "labels": {**(options.get("labels") or {}), LABEL: str(uuid.uuid4())}},
         )

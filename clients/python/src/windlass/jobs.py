@@ -5,6 +5,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from . import paths
 from .target import StrPath
 from .transport import Transport
 from .upload import uploaded
@@ -29,7 +30,7 @@ def of_command(command: Sequence[StrPath], options: Mapping[str, Any]) -> Job:
             task.setdefault(within, {})[field] = task.pop(name)
     if "gpus" in task:
         task.setdefault("resources", {}).setdefault("counted", {})["gpu"] = task.pop("gpus")
-    words = [os.fspath(word) if isinstance(word, os.PathLike) else str(word) for word in command]
+    words = [paths.text(word) if isinstance(word, os.PathLike) else str(word) for word in command]
     return {**job, "tasks": [{**task, "command": words}]}
 
 
@@ -45,6 +46,5 @@ def prepare(transport: Transport, given: Mapping[str, Any]) -> Job:
     defaults = job.get("defaults") or {}
     for task in [] if has_directory or "container" in defaults else tasks:
         if task is not defaults and "container" not in task:
-            own = task.get("cwd") or defaults.get("cwd")
-            task["cwd"] = os.path.join(os.getcwd(), own) if own else os.getcwd()
+            task["cwd"] = paths.working_directory(task.get("cwd") or defaults.get("cwd"))
     return job

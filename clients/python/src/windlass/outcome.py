@@ -1,12 +1,11 @@
 """Turns an element that has ended into what its calls have returned and raised."""
 
 import json
-import pickle
 import weakref
 from collections.abc import Mapping
 from typing import Any
 
-from . import notices
+from . import notices, paths
 from .errors import (
     CannotPickle,
     CannotStart,
@@ -130,14 +129,14 @@ def decode(name: str, head: dict[str, Any], data: bytes, versions: Mapping[str, 
 
     # Unpickling runs foreign code. Even its `SystemExit` must not end the thread that others wait for.
     try:
-        values, raised = pickle.loads(data)
+        values, raised = paths.unpickle(data)
     except BaseException as error:
         return failed(CannotUnpickle, f"{name} returned a value that cannot be unpickled here: {error!r}")
     if "raised" not in head:
         return values, None
 
     try:
-        exception: BaseException = pickle.loads(raised)
+        exception: BaseException = paths.unpickle(raised)
     except BaseException:
         kind = CannotUnpickle if raised else CannotPickle
         exception = kind(f"{name} raised an unpicklable error: {head['raised'].splitlines()[-1]}")

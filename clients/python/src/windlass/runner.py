@@ -7,6 +7,7 @@ from typing import Any, Protocol
 from .bundle import Bundle
 from .client import Client
 from .future import Future
+from .paths import Pickler
 
 #: Its value is the id of the executor.
 LABEL = "python-executor"
@@ -14,6 +15,8 @@ LABEL = "python-executor"
 WORKER_LABEL = "python-worker"
 
 Call = tuple[tuple[Any, ...], Mapping[str, Any]]
+#: Takes a file and a protocol.
+MakePickler = Callable[[Any, int], Pickler]
 
 
 @dataclass(frozen=True)
@@ -21,7 +24,8 @@ class Setup:
     """What the runs of an executor are made of."""
 
     client: Client
-    python: str
+    #: The command that starts the interpreter.
+    python: list[str]
     bundle: Bundle
     #: For `Client.submit`, with the label of the executor.
     options: Mapping[str, Any]
@@ -33,7 +37,9 @@ class Setup:
 
 
 class Runner(Protocol):
-    def submit(self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool) -> list[Future[Any]]:
+    def submit(
+        self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool, pickler: MakePickler = Pickler
+    ) -> list[Future[Any]]:
         """Returns one future for each chunk."""
 
     def cancel(self, futures: list[Future[Any]]) -> None: ...

@@ -1,18 +1,18 @@
 """Makes each call a run, which outlives its caller."""
 
 import concurrent.futures
+import io
 import re
 import threading
 from collections.abc import Callable, Mapping
 from typing import Any
 
-import cloudpickle
-
 from .bundle import MAIN
 from .errors import WindlassError
 from .future import Future
+from .paths import Pickler
 from .remote import calling, once
-from .runner import LABEL, WORKER_LABEL, Call, Setup
+from .runner import LABEL, WORKER_LABEL, Call, MakePickler, Setup
 from .upload import upload
 from .watcher import Watcher
 
@@ -26,15 +26,17 @@ class Runs:
         self._watchers: list[Watcher] = []
         self._is_closed = False
 
-    def submit(self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool) -> list[Future[Any]]:
-        calls = once.pack([cloudpickle.dumps(part) for part in (fn, *chunks)])
+    def submit(
+        self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool, pickler: MakePickler = Pickler
+    ) -> list[Future[Any]]:
+        calls = once.pack([_pickle(pickler, part) for part in (fn, *chunks)])
         bundle, options = self._setup.bundle, self._setup.options
         with self._lock:
             if self._is_closed or not self._own or self._own.failure:
                 self._own = self._new_watcher("/events", {"label": f"{LABEL}={options['labels'][LABEL]}"})
             watcher = self._own
         run = self._client.submit(
-            [self._setup.python, MAIN, "once", calling.VERSION, *bundle.paths],
+            [*self._setup.python, MAIN, "once", calling.VERSION, *bundle.paths],
             **{**options, "optional_artifacts": [*(options.get("optional_artifacts") or ()), once.OUTCOME]},
             files=[bundle.upload()[1], upload(self._client._transport, {once.CALLS: calls})],
             array=f"0-{len(chunks) - 1}",
@@ -88,3 +90,9 @@ class Runs:
                 raise RuntimeError("cannot schedule new futures after shutdown")
             self._watchers.append(Watcher(self._client._transport, path, query, self._setup.thread_name))
             return self._watchers[-1]
+
+
+def _pickle(pickler: MakePickler, value: object) -> bytes:
+    file = io.BytesIO()
+    pickler(file, 5).dump(value)
+    return file.getvalue()

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
+from . import paths
 from .errors import Refused, Unreachable, WindlassError
 from .target import Address, Target
 
@@ -146,7 +147,7 @@ class Transport:
                 stream.watch(connection.sock)
             headers = {**self._authorization(address), **request.headers}
             # A node that refuses a body does not read the rest of it, but has answered.
-            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+            with contextlib.suppress(BrokenPipeError, ConnectionAbortedError, ConnectionResetError):
                 connection.request(request.method, request.url(), request.body and request.body(), headers)
             response = connection.getresponse()
             self._has_answered = True
@@ -308,7 +309,7 @@ def _read_events(response: http.client.HTTPResponse) -> Iterator[tuple[str, Any,
 def _plain(value: Any) -> Any:
     """What stands in JSON for a path, a range, and NumPy's arrays and numbers."""
     if isinstance(value, os.PathLike):
-        return os.fspath(value)
+        return paths.text(value)
     if isinstance(value, range):
         return list(value)
     if hasattr(value, "tolist"):

@@ -21,7 +21,7 @@ Files = Mapping[str, Path | bytes]
 def destination(given: StrPath) -> Path:
     """Where a path is in the directory of a task: as given if it is below the current one, else by name."""
     path = Path(os.path.normpath(given))
-    return Path(path.resolve().name) if path.is_absolute() or ".." in path.parts else path
+    return Path(path.resolve().name) if path.anchor or ".." in path.parts else path
 
 
 def gather(root: Path, to: Path) -> dict[str, Path]:
@@ -29,13 +29,13 @@ def gather(root: Path, to: Path) -> dict[str, Path]:
     if not root.is_dir():
         if not root.is_file():
             raise WindlassError(f"cannot upload `{root}`: there is no such file or directory")
-        return {str(to): root}
+        return {to.as_posix(): root}
     files = {}
     for directory, directories, names in os.walk(root, onerror=_unreadable):
         directories[:] = [name for name in directories if name not in LEFT_OUT]
         for path in (Path(directory, name) for name in names + directories):
             if path.is_file():
-                files[str(to / path.relative_to(root))] = path
+                files[(to / path.relative_to(root)).as_posix()] = path
             elif path.is_symlink():
                 raise WindlassError(f"cannot upload `{path}`: the link is not to a file; name the files")
     return files
@@ -57,7 +57,10 @@ def uploaded(transport: Transport, paths: Iterable[Any]) -> list[Any]:
     if isinstance(paths, str | os.PathLike | Mapping):
         raise TypeError(f"`files` is a list of paths, such as [{paths!r}]")
     return [
-        {"path": os.fspath(one), **upload(transport, gather(Path(one), destination(one)))}
+        {
+            "path": os.fspath(one).replace(os.sep, "/"),
+            **upload(transport, gather(Path(one), destination(one))),
+        }
         if isinstance(one, str | os.PathLike)
         else one
         for one in paths

@@ -11,9 +11,7 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-import cloudpickle
-
-from ..runner import Call
+from ..runner import Call, MakePickler
 
 LARGE_BYTES = 1 << 15
 #: How many bytes of a piece are looked at to find the one that it may be equal to.
@@ -37,9 +35,9 @@ class Pieces:
         self._numbers = itertools.count()
         self._known: weakref.WeakValueDictionary[tuple[int, bytes], Piece] = weakref.WeakValueDictionary()
 
-    def pickle(self, function: Callable[..., Any], chunk: list[Call]) -> Parts:
+    def pickle(self, function: Callable[..., Any], chunk: list[Call], pickler: MakePickler) -> Parts:
         sink = _Sink(self)
-        dump = cloudpickle.Pickler(sink, protocol=5).dump
+        dump = pickler(sink, 5).dump
         dump(function)
         dump([(len(args), list(kwargs)) for args, kwargs in chunk])
         # One by one, so that the frames of an argument do not depend on the length of those before it.

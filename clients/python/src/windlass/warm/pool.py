@@ -18,8 +18,9 @@ from typing import Any
 from .. import notices, outcome
 from ..errors import CannotStart, InitializerFailed, NodeLost, ProcessDied, WindlassError
 from ..future import LOGGER, Future
+from ..paths import Pickler
 from ..remote import wire
-from ..runner import Call, Setup
+from ..runner import Call, MakePickler, Setup
 from .chunks import Tried, try_chunk
 from .faults import Faults
 from .pieces import Parts, Pieces
@@ -59,7 +60,7 @@ class Pool:
         self._setup = setup
         self._settings = settings
         self._pieces = Pieces()
-        self._initializer = self._pieces.pickle(settings.initializer, [(settings.initargs, {})])
+        self._initializer = self._pieces.pickle(settings.initializer, [(settings.initargs, {})], Pickler)
         self._process = os.getpid()
         self._lock = threading.RLock()
         self._queue: collections.OrderedDict[_Waiting, None] = collections.OrderedDict()
@@ -79,12 +80,16 @@ class Pool:
         self._broken: Exception | None = None
         _POOLS.add(self)
 
-    def submit(self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool) -> list[Future[Any]]:
+    def submit(
+        self, fn: Callable[..., Any], chunks: list[list[Call]], is_map: bool, pickler: MakePickler = Pickler
+    ) -> list[Future[Any]]:
         if os.getpid() != self._process:
             raise RuntimeError("warm workers serve only the process that has made their executor")
         version = self._setup.bundle.version()
         name = str(getattr(fn, "__qualname__", type(fn)))
-        futures = [_Waiting(self, name, self._pieces.pickle(fn, chunk), version, is_map) for chunk in chunks]
+        futures = [
+            _Waiting(self, name, self._pieces.pickle(fn, chunk, pickler), version, is_map) for chunk in chunks
+        ]
         with self._lock:
             if self._broken:
                 raise self._broken

@@ -56,7 +56,7 @@ class Worker:
         #: That of the files that it has.
         self.version, files = setup.bundle.upload()
         alone = f"{2 * self._transport.patience:g}"
-        command = [setup.python, MAIN, "serve", alone, calling.VERSION, *setup.bundle.paths]
+        command = [*setup.python, MAIN, "serve", alone, calling.VERSION, *setup.bundle.paths]
         self._degraded = degraded
         self._degraded_before = dict(degraded)
         self.run = _submit(setup, command, {**_options(setup.options, self._key), "files": [files]}, avoided)
