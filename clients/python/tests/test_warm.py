@@ -1,6 +1,7 @@
 """Workers that stay warm."""
 
 import concurrent.futures
+import gc
 import os
 import pickle
 import signal
@@ -15,6 +16,7 @@ from pathlib import Path
 
 import cloudpickle
 import dask
+import dask.bag
 import joblib
 import numpy
 import pytest
@@ -420,3 +422,17 @@ def test_scikit_learn_and_dask_run_on_workers():
             assert min(cross_val_score(DecisionTreeClassifier(), x, y, scoring=on_a_worker, n_jobs=-1)) > 0.8
         assert dask.compute(dask.delayed(sum)([dask.delayed(abs)(-2), 3]), scheduler=pool) == (5,)
         assert concurrent.futures.wait([pool.submit(abs, 1)], 60).done
+
+
+def test_dask_shuffles_with_tasks_or_is_warned_of():
+    def groups():
+        return dask.bag.range(8, npartitions=2).groupby(lambda row: row % 2)
+
+    gc.collect()  # Executors that were never shut down.
+    built_before = groups()
+    with Executor(1) as pool:
+        assert not any("partd" in str(key) for key in groups().dask)
+        assert sum(len(rows) for _, rows in groups().compute(scheduler=pool)) == 8
+        with pytest.warns(UserWarning, match="dataframe.shuffle.method"):
+            built_before.compute(scheduler=pool)
+    assert dask.config.get("dataframe.shuffle.method", None) is None

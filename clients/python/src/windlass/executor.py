@@ -7,10 +7,11 @@ import os
 import threading
 import time
 import uuid
+import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, ParamSpec, TypeVar
 
-from . import paths
+from . import dask_shuffle, paths
 from .bundle import Bundle
 from .client import Client
 from .future import Future
@@ -75,10 +76,20 @@ class Executor(concurrent.futures.Executor):
         self._thread_name = setup.thread_name
         self._progress = progress
         #: How many calls Dask and joblib submit at once.
-        self._max_workers = warm.max_workers if warm else 1024
+        self._calls_at_once = warm.max_workers if warm else 1024
+        dask_shuffle.hold(self._thread_name)
+        self._release_dask = weakref.finalize(self, dask_shuffle.release, self._thread_name)
+
+    @property
+    def _max_workers(self) -> int:
+        """Dask reads this before it plans a computation, and may have been imported only now."""
+        if self._release_dask.alive:
+            dask_shuffle.hold(self._thread_name)
+        return self._calls_at_once
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Calls a function."""
+        dask_shuffle.warn_of_disk(fn, args)
         return self._runner.submit(fn, [[(args, kwargs)]], is_map=False)[0]
 
     def map(
@@ -108,6 +119,7 @@ class Executor(concurrent.futures.Executor):
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Takes no more calls. `cancel_futures` cancels also those that run."""
+        self._release_dask()
         # In the callback of a future, it would wait for its own thread.
         in_callback = threading.current_thread().name.startswith(self._thread_name)
         for runner in dict.fromkeys([self._runner, self._runs]):
