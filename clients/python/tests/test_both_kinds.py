@@ -13,6 +13,7 @@ from pathlib import Path
 
 import cloudpickle
 import joblib
+import numpy
 import pytest
 
 import windlass
@@ -150,3 +151,18 @@ def test_a_callback_may_shut_its_executor_down_and_exit(executor, tmp_path):
     Path("first").touch()
     second.result(60)
     pool.shutdown()
+
+
+def test_what_joblib_writes_to_a_memmap_arrives(executor):
+    def fill(at, deep):
+        out[0, at] = at + 1
+        deep["column"][1:] = numpy.nan, at
+        private[0] = 9
+
+    out = numpy.memmap("out", dtype=float, shape=(3, 4), mode="w+")
+    private = numpy.memmap("out", dtype=float, mode="c")
+    calls = [joblib.delayed(fill)(at, {"column": numpy.asarray(out)[:, at]}) for at in range(4)]
+    with executor() as pool, pool.joblib():
+        joblib.Parallel(n_jobs=2, batch_size=2)(calls)
+    numpy.testing.assert_equal(numpy.fromfile("out"), [1, 2, 3, 4, *[numpy.nan] * 4, 0, 1, 2, 3])
+    assert private[0] != 9

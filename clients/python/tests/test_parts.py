@@ -10,9 +10,11 @@ import types
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from unittest import mock
 
+import numpy
 import pytest
 
-from windlass import jobs, paths, upload
+from windlass import joblib_calls, jobs, paths, upload
+from windlass.memmaps import Memmaps
 from windlass.remote import serve
 from windlass.warm.faults import Faults
 from windlass.warm.worker import Worker
@@ -116,3 +118,14 @@ def test_files_arguments_and_results_travel_between_windows_and_linux(monkeypatc
 
     monkeypatch.setattr(paths, "sys", types.SimpleNamespace(platform="win32"))
     assert type(paths.unpickle(pickle.dumps(Path("/srv")))) is PurePosixPath
+
+
+def test_two_changes_of_one_element_of_a_memmap_are_warned_of():
+    total = numpy.memmap("total", dtype=complex, shape=1, mode="w+")
+    memmaps, file = Memmaps(), io.BytesIO()
+    memmaps.pickler(file, 5).dump((lambda: numpy.add(total, 1, out=total), memmaps.tracked))
+    _, writes = joblib_calls.call(*pickle.loads(file.getvalue()))
+    memmaps.apply(writes)
+    assert total[0] == 1
+    with pytest.warns(UserWarning, match="give each call its own elements"):
+        memmaps.apply(writes)

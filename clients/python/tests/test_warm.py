@@ -200,7 +200,12 @@ def test_each_call_of_a_chunk_has_its_own_retries(tmp_path):
         assert [next(rows) for _ in range(5)] == list("abcde")
         with pytest.raises(OSError, match="try again"):
             next(rows)
-    assert Path("calls").read_text() == "abbcddeff"
+        assert Path("calls").read_text() == "abbcddeff"
+
+        Path("calls").unlink()
+        with pool.joblib():
+            assert joblib.Parallel(2, batch_size=2)(map(joblib.delayed(insert), "abxy")) == list("abxy")
+        assert Path("calls").read_text() == "abbxy"
 
 
 def test_each_call_of_a_chunk_has_its_own_timeout(monkeypatch):

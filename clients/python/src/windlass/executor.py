@@ -75,6 +75,7 @@ class Executor(concurrent.futures.Executor):
         self._runner: Runner = Pool(setup, warm) if warm else self._runs
         self._thread_name = setup.thread_name
         self._progress = progress
+        self._follows_each_call = warm is not None and warm.follows_each_call
         #: How many calls Dask and joblib submit at once.
         self._calls_at_once = warm.max_workers if warm else 1024
         dask_shuffle.hold(self._thread_name)
@@ -115,7 +116,7 @@ class Executor(concurrent.futures.Executor):
         """In this `with` block, joblib and scikit-learn's `n_jobs` run their work here."""
         from .joblib_backend import configure  # Most users do not have joblib.
 
-        return configure(self, self._max_workers, self._runner.cancel)
+        return configure(self._runner, self._calls_at_once, self._follows_each_call)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Takes no more calls. `cancel_futures` cancels also those that run."""

@@ -2,37 +2,47 @@
 
 import concurrent.futures
 import contextlib
+import warnings
+import weakref
 from collections.abc import Callable
 from typing import Any
 
 import joblib
-from joblib.parallel import AutoBatchingMixin, ParallelBackendBase
+from joblib.parallel import AutoBatchingMixin, BatchedCalls, ParallelBackendBase
 
+from . import joblib_calls
 from .errors import WindlassError
-
-Cancel = Callable[[list[Any]], None]
+from .memmaps import Memmaps
+from .runner import Call, Runner
 
 
 def configure(
-    executor: concurrent.futures.Executor, workers: int, cancel: Cancel
+    runner: Runner, workers: int, splits_batches: bool
 ) -> contextlib.AbstractContextManager[object]:
     if not hasattr(ParallelBackendBase, "submit"):
         raise WindlassError(f"joblib {joblib.__version__} is too old; install 1.5 or newer")
     config: contextlib.AbstractContextManager[object]
-    config = joblib.parallel_config(_Backend(executor, workers, cancel))
+    config = joblib.parallel_config(_Backend(runner, workers, splits_batches))
     return config
 
 
 class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
     supports_retrieve_callback = True
 
-    def __init__(self, executor: concurrent.futures.Executor, workers: int, cancel: Cancel) -> None:
+    def __init__(self, runner: Runner, workers: int, splits_batches: bool) -> None:
         super().__init__()
-        self._executor = executor
-        self._workers = workers
-        self._cancel = cancel
+        self._runner = runner
+        self._max_workers = workers
+        #: Whether a batch becomes a chunk, in which each call has its own retries and timeout.
+        self._splits_batches = splits_batches
         #: Each with its `Parallel`.
-        self._futures: dict[concurrent.futures.Future[Any], object] = {}
+        self._futures: dict[Any, object] = {}
+        self._memmaps: weakref.WeakKeyDictionary[Any, Memmaps] = weakref.WeakKeyDictionary()
+
+    def configure(self, *args: Any, **options: Any) -> Any:
+        if options.get("initializer"):
+            warnings.warn("joblib's `initializer` is not run; give it to the `Executor`", stacklevel=1)
+        return super().configure(*args, **options)
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:
         if n_jobs == 0:
@@ -40,16 +50,24 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
         if n_jobs is None or n_jobs > 0:
             return n_jobs or 1
         # With 1, joblib would do the work in this process.
-        return max(self._workers + 1 + n_jobs, 2)
+        return max(self._max_workers + 1 + n_jobs, 2)
 
-    def submit(self, func: Callable[[], Any], callback: Callable[[Any], object] | None = None) -> Any:
+    def submit(self, func: Any, callback: Callable[[Any], object] | None = None) -> Any:
+        batches = [func]
+        if self._splits_batches:
+            nested = self.get_nested_backend()
+            batches = [BatchedCalls([item], nested) for item in func.items]
+        memmaps = Memmaps()
+        chunk: list[Call] = [((batch, memmaps.tracked), {}) for batch in batches]
+
         future: concurrent.futures.Future[Any]
         try:
-            future = self._executor.submit(func)
+            [future] = self._runner.submit(joblib_calls.call, [chunk], is_map=True, pickler=memmaps.pickler)
         except Exception as error:
             # joblib submits from callbacks too, where nobody would see it.
             future = concurrent.futures.Future()
             future.set_exception(error)
+        self._memmaps[future] = memmaps
         self._futures[future] = getattr(callback, "parallel", None)
         future.add_done_callback(self._futures.pop)
         if callback:
@@ -57,12 +75,18 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
         return future
 
     def retrieve_result_callback(self, future: concurrent.futures.Future[Any]) -> Any:
-        return future.result()
+        results, exception = future.result()
+        memmaps = self._memmaps.pop(future)
+        for _, writes in results:
+            memmaps.apply(writes)
+        if exception is not None:
+            raise exception
+        return [value for values, _ in results for value in values]
 
     def abort_everything(self, ensure_ready: bool = True) -> None:
         # Several may share this back end, and joblib does not say which one has failed.
         futures = self._futures.copy().items()
-        self._cancel([future for future, parallel in futures if getattr(parallel, "_aborting", True)])
+        self._runner.cancel([future for future, parallel in futures if getattr(parallel, "_aborting", True)])
 
     def terminate(self) -> None:
         self.reset_batch_stats()

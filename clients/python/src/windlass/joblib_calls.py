@@ -1,0 +1,34 @@
+"""What runs on a node around joblib's calls: it finds what they write to their copies of memmaps.
+
+These functions travel by value, so they use nothing else of this package.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+#: The number of a memmap, the flat indices of the elements that have changed, and their old and new bytes.
+Write = tuple[int, Any, Any, Any]
+
+
+def call(batch: Callable[[], list[Any]], tracked: list[Any]) -> tuple[list[Any], list[Write]]:
+    values = batch()
+    writes = []
+    for number, array, before in tracked:
+        indices = (array != before).ravel().nonzero()[0]
+        if len(indices):
+            writes.append((number, indices, before.flat[indices], array.flat[indices]))
+            before.flat[indices] = array.flat[indices]
+    return values, writes
+
+
+def track(tracked: list[Any], number: int, array: Any) -> Any:
+    """Is called while the copy of a memmap is unpickled."""
+    tracked.append((number, raw(array), raw(array).copy()))
+    return array
+
+
+def raw(array: Any) -> Any:
+    """A view in which elements are equal if their bytes are, even NaN."""
+    # Integers are compared much faster.
+    kind = "u" if array.itemsize in (1, 2, 4, 8) else "V"
+    return array.__array__().view(f"{kind}{array.itemsize}")
