@@ -92,6 +92,8 @@ def test_joblib_runs_its_work_here_and_raises_its_errors(executor):
 
     with executor() as pool, pool.joblib():
         assert joblib.Parallel(n_jobs=-1)(map(joblib.delayed(where), range(3))) == ["alpha"] * 3
+        initialized = joblib.Parallel(2, initializer=sys.setrecursionlimit, initargs=[1234])
+        assert initialized([joblib.delayed(sys.getrecursionlimit)()]) == [1234]
         with pytest.raises(ZeroDivisionError):
             joblib.Parallel(n_jobs=2)([joblib.delayed(divmod)(1, 0), joblib.delayed(time.sleep)(600)])
 

@@ -2,7 +2,7 @@
 
 import concurrent.futures
 import contextlib
-import warnings
+import uuid
 import weakref
 from collections.abc import Callable
 from typing import Any
@@ -38,11 +38,16 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
         #: Each with its `Parallel`.
         self._futures: dict[Any, object] = {}
         self._memmaps: weakref.WeakKeyDictionary[Any, Memmaps] = weakref.WeakKeyDictionary()
+        #: By `Parallel`.
+        self._initializers: weakref.WeakKeyDictionary[Any, joblib_calls.Initializer] = (
+            weakref.WeakKeyDictionary()
+        )
 
-    def configure(self, *args: Any, **options: Any) -> Any:
-        if options.get("initializer"):
-            warnings.warn("joblib's `initializer` is not run; give it to the `Executor`", stacklevel=1)
-        return super().configure(*args, **options)
+    def configure(self, n_jobs: int = 1, parallel: Any = None, **options: Any) -> Any:
+        options = {**self.backend_kwargs, **options}
+        if function := options.get("initializer"):
+            self._initializers[parallel] = str(uuid.uuid4()), function, options.get("initargs", ())
+        return super().configure(n_jobs, parallel, **options)
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:
         if n_jobs == 0:
@@ -53,12 +58,14 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
         return max(self._max_workers + 1 + n_jobs, 2)
 
     def submit(self, func: Any, callback: Callable[[Any], object] | None = None) -> Any:
+        parallel = getattr(callback, "parallel", self.parallel)
+        initializer = self._initializers.get(parallel)
         batches = [func]
         if self._splits_batches:
             nested = self.get_nested_backend()
             batches = [BatchedCalls([item], nested) for item in func.items]
         memmaps = Memmaps()
-        chunk: list[Call] = [((batch, memmaps.tracked), {}) for batch in batches]
+        chunk: list[Call] = [((batch, memmaps.tracked, initializer), {}) for batch in batches]
 
         future: concurrent.futures.Future[Any]
         try:
@@ -68,7 +75,7 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
             future = concurrent.futures.Future()
             future.set_exception(error)
         self._memmaps[future] = memmaps
-        self._futures[future] = getattr(callback, "parallel", None)
+        self._futures[future] = parallel
         future.add_done_callback(self._futures.pop)
         if callback:
             future.add_done_callback(callback)

@@ -1,16 +1,29 @@
-"""What runs on a node around joblib's calls: it finds what they write to their copies of memmaps.
+"""What runs on a node around joblib's calls: its initializer, and the search for writes to memmaps.
 
 These functions travel by value, so they use nothing else of this package.
 """
 
+import os
 from collections.abc import Callable
 from typing import Any
 
 #: The number of a memmap, the flat indices of the elements that have changed, and their old and new bytes.
 Write = tuple[int, Any, Any, Any]
+#: A unique key, the function and its arguments.
+Initializer = tuple[str, Callable[..., object], Any]
+#: The variable with the key of the initializer that this process has run last. Globals would not last.
+INITIALIZED = "PYTHON_WORKER_INITIALIZER"
 
 
-def call(batch: Callable[[], list[Any]], tracked: list[Any]) -> tuple[list[Any], list[Write]]:
+def call(
+    batch: Callable[[], list[Any]], tracked: list[Any], initializer: Initializer | None = None
+) -> tuple[list[Any], list[Write]]:
+    if initializer:
+        key, function, args = initializer
+        if os.environ.get(INITIALIZED) != key:
+            function(*args)
+            os.environ[INITIALIZED] = key
+
     values = batch()
     writes = []
     for number, array, before in tracked:
