@@ -9,6 +9,7 @@ GUIDE = Path(__file__).parents[3] / "docs/guides/python.md"
 def test_the_examples_run():
     examples = re.findall(r"```python\n(.*?)```", GUIDE.read_text(), re.DOTALL)
     names = {"__name__": "__main__"}
+    Path("requirements.txt").touch()
     for example in examples:
         exec(example, names)
     assert names["best"]["item"]["lr"] == "0.01"
