@@ -64,6 +64,8 @@ const LONG: &[(&str, &str)] = &[
     ("tests/cluster/main.rs", "forwarding::s3::a_million"),
     ("tests/cluster/main.rs", "forwarding::syslog::a_million"),
     ("tests/cluster/main.rs", "pools::program::a_pool_grows"),
+    ("tests/cluster/main.rs", "python::executors_work_on_nodes"),
+    ("tests/cli/main.rs", "python_package::suite_of"),
     ("tests/cli/main.rs", "containers::kills::for_five_thousand"),
     ("tests/cli/main.rs", "criu::in_the_emulated_machine"),
     ("tests/cli/main.rs", "slurm::clients::workflows"),

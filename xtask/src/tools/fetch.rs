@@ -32,6 +32,11 @@ pub(super) fn nginx(dir: &Path, _: &str) -> Result<()> {
     debian::unpack(&["nginx"], dir)
 }
 
+/// The tests of Python's standard library, and the library, which has their helpers.
+pub(super) fn cpython(dir: &Path, _: &str) -> Result<()> {
+    debian::unpack(&["libpython3.11-testsuite", "libpython3.11-stdlib"], dir)
+}
+
 /// That of Debian 12 does not start on new kernels, so this is the one of Debian 13.
 pub(super) fn criu(dir: &Path, _: &str) -> Result<()> {
     debian::make_with(include_str!("criu.sh"), &[], dir)

@@ -68,13 +68,22 @@ const fn python(dir: &'static str, list: &'static str) -> Fetched {
 }
 
 /// Those that only long tests use.
-const FOR_LONG_TESTS: [&str; 7] =
-    ["debian-13", "python/lab", "python/wheels", "python/workflows", "slurm", "open-mpi-5", "sshd"];
+const FOR_LONG_TESTS: [&str; 9] = [
+    "cpython",
+    "python/uv",
+    "debian-13",
+    "python/lab",
+    "python/wheels",
+    "python/workflows",
+    "slurm",
+    "open-mpi-5",
+    "sshd",
+];
 
 /// Those that no test uses. Each benchmark installs what it needs.
 const FOR_BENCHMARKS: [&str; 3] = ["parallel", "rsync", "target/python/peers"];
 
-const FETCHED: [Fetched; 27] = [
+const FETCHED: [Fetched; 29] = [
     python("python/client", "docs/examples/python/requirements.txt"),
     python("python/etcd3", "xtask/src/tools/etcd3.txt"),
     python("python/lab", "xtask/src/tools/lab.txt"),
@@ -85,12 +94,14 @@ const FETCHED: [Fetched; 27] = [
     python("python/smtp", "xtask/src/tools/smtp.txt"),
     python("python/strangers", "xtask/src/tools/requirements.txt"),
     python("python/submitit", "xtask/src/tools/submitit.txt"),
+    python("python/uv", "xtask/src/tools/uv.txt"),
     python("python/wheels", "xtask/src/tools/wheels.txt"),
     python("python/workflows", "xtask/src/tools/workflows.txt"),
     Fetched { dir: "npm", list: "crates/front/dashboard/package-lock.json", make: fetch::npm },
     Fetched { dir: "kernel", list: "", make: fetch::kernel },
     Fetched { dir: "debian-12", list: "xtask/src/tools/bootstrap.sh", make: fetch::debian_12 },
     Fetched { dir: "debian-13", list: "xtask/src/tools/bootstrap.sh", make: fetch::debian_13 },
+    Fetched { dir: "cpython", list: "", make: fetch::cpython },
     Fetched { dir: "criu", list: "", make: fetch::criu },
     Fetched { dir: "etcd", list: "", make: fetch::etcd },
     Fetched { dir: "rsyslog", list: "", make: fetch::rsyslog },

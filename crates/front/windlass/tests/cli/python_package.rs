@@ -10,6 +10,11 @@ use crate::jobs::{done, refused};
 use crate::node::{CommandOutput, Home, Node};
 
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python");
+const PYTEST: &[&str] =
+    &["-m", "pytest", "-p", "no:cacheprovider", "--tb=short", "--basetemp", "tests"];
+/// For the tests of other projects, which wait without a timeout.
+const END_A_HANG: &[&str] =
+    &["-o", "faulthandler_timeout=300", "-o", "faulthandler_exit_on_timeout=true"];
 
 /// Python as the user of `home`, who has installed the package.
 fn with_package(home: &Home) -> Command {
@@ -29,11 +34,16 @@ fn with_package(home: &Home) -> Command {
     command
 }
 
-fn pytest(file: &str) {
-    let node = Home::new().up();
+fn pytest_at(node: &Node) -> Command {
     let mut command = with_package(node.home());
     command.env("WINDLASS_NODE", node.api()).env("BINARY", testkit::binary());
-    command.args(["-m", "pytest", "-p", "no:cacheprovider", "--tb=short", "--basetemp", "tests"]);
+    command.args(PYTEST);
+    command
+}
+
+fn pytest(file: &str) {
+    let node = Home::new().up();
+    let mut command = pytest_at(&node);
     if ["test_executor.py", "test_warm.py"].contains(&file) && !rustix::process::geteuid().is_root()
     {
         // A limit of memory takes cgroups.
@@ -61,6 +71,35 @@ fn warm_workers_make_many_calls() {
 #[test]
 fn both_kinds_of_executor_do_what_people_expect() {
     pytest("test_both_kinds.py");
+}
+
+#[test]
+fn the_parts_of_the_package_work_alone() {
+    let home = Home::new();
+    let files = ["test_parts.py", "test_overload.py"].map(|file| format!("{PACKAGE}/tests/{file}"));
+    let mut command = testkit::command(&python("package"), &home.path());
+    command.env("PYTHONPATH", format!("{PACKAGE}/src")).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.args(PYTEST).args(files);
+    done(CommandOutput(command.output().unwrap()));
+}
+
+#[test]
+fn suite_of_cpython_passes_except_for_the_documented_differences() {
+    let cpython = testkit::needs::fetched("cpython");
+    let node = Home::new().up();
+    let mut command = pytest_at(&node);
+    command.env("CPYTHON", cpython).args(END_A_HANG);
+    command.arg(format!("{PACKAGE}/tests/suite_of_cpython.py"));
+    done(CommandOutput(command.output().unwrap()));
+}
+
+#[test]
+fn suite_of_joblib_passes_except_for_the_documented_differences() {
+    let node = Home::new().up();
+    let mut command = pytest_at(&node);
+    command.env("PYTHONPATH", format!("{PACKAGE}/src:{PACKAGE}/tests")).args(END_A_HANG);
+    command.args(["-p", "suite_of_joblib", "--pyargs", "joblib.test.test_parallel"]);
+    done(CommandOutput(command.output().unwrap()));
 }
 
 #[test]

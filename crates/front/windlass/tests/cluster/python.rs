@@ -60,6 +60,32 @@ fn the_call_of_a_lost_warm_worker_fails_or_is_repeated_and_the_others_go_on() {
     assert_eq!(shown, "running\nNodeLost entry entry\n");
 }
 
+#[test]
+fn executors_work_on_nodes_that_share_no_directory() {
+    testkit::needs::root();
+    let uv = testkit::needs::fetched("python/uv/bin/uv");
+    let harness = Harness::new();
+    let local = harness.path("local");
+    std::fs::create_dir(&local).unwrap();
+
+    let health = format!("test ! -e {}/broken", local.display());
+    let start = |name: &'static str, words: &[&str]| {
+        let wrapper =
+            ["unshare", "--mount", "sh", "-c", "mount -t tmpfs none local && exec \"$@\"", "sh"];
+        let mut command = testkit::wrap(&wrapper, &harness.windlass());
+        command.args(words).args(["--name", name, "--cpus", "2", "--api", "127.0.0.1:0"]);
+        command.args(["--health-command", &health, "--health-interval", "10s"]);
+        harness.start_command(command, name)
+    };
+    let a = start("a", &["up", "--peer", "127.0.0.1:0"]);
+    let token = harness.token(&a, &["--roles", "worker"]);
+    let _b = start("b", &["join", a.ready["peer"].as_str().unwrap(), "--token", &token]);
+
+    let mut python = python(&harness, a.api(), "nodes_apart.py");
+    let output = python.env("LOCAL", local).env("UV", uv).output().unwrap();
+    assert!(output.status.success(), "{}", testkit::text(&output.stdout));
+}
+
 fn python(harness: &Harness, api: &str, script: &str) -> Command {
     let mut python =
         testkit::command(testkit::needs::python("package").as_ref(), &harness.path(""));
