@@ -49,6 +49,8 @@ def test_a_node_is_avoided_for_long_only_if_the_function_succeeds_elsewhere():
     assert faults.note_failed_import("b", "no lab", "step", ["a", "b"], now=0)
     assert not faults.note_success("a", "other", now=1) and not faults.note_success("b", "step", now=1)
     assert faults.has("b", now=1) and not faults.has("b", now=31)
+    faults.note_running("a", "step", now=2)
+    assert faults.has("b", now=31)
     assert "avoids the node b" in faults.note_success("a", "step", now=2)[0]
     assert faults.confirmed(now=600) == {"b"} and not faults.has("b", now=603)
 

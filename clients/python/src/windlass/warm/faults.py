@@ -59,6 +59,12 @@ class Faults:
             self._of_node[node] = _Fault(problem, now + SUSPECTED_SECONDS, function)
         return True
 
+    def note_running(self, node: str, function: str, now: float) -> None:
+        """A suspicion lasts while the call runs that will decide it, which may take hours."""
+        for other, fault in self._of_node.items():
+            if fault.function == function and other != node:
+                fault.until = now + SUSPECTED_SECONDS
+
     def note_success(self, node: str, function: str, now: float) -> list[str]:
         """Returns a warning for each fault that this confirms."""
         warnings = []

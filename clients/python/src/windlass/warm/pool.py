@@ -86,7 +86,7 @@ class Pool:
         if os.getpid() != self._process:
             raise RuntimeError("warm workers serve only the process that has made their executor")
         version = self._setup.bundle.version()
-        name = str(getattr(fn, "__qualname__", type(fn)))
+        name = _identify(fn)
         futures = [
             _Waiting(self, name, self._pieces.pickle(fn, chunk, pickler), version, is_map) for chunk in chunks
         ]
@@ -174,6 +174,11 @@ class Pool:
             return False
         return any(not self._faults.has(node, now) for node in self._nodes())
 
+    def _prolong_suspicions(self) -> None:
+        for future in self._running:
+            if future._worker:
+                self._faults.note_running(future._worker.node, future._function, time.monotonic())
+
     def _keep(self, place: int) -> None:
         """Runs one worker after the other, while there are calls for this place."""
         failed_starts = 0
@@ -216,6 +221,8 @@ class Pool:
                 self._broken = error
                 self.close()
             goes_on = bool(self._places) and not self._broken
+            if goes_on:
+                notices.warn(f"the executor continues with one worker less: {error}")
             failed = [] if goes_on else list(self._queue)
             for future in failed:
                 del self._queue[future]
@@ -224,8 +231,6 @@ class Pool:
         for future in failed:
             future._parts = []
             future._note_outcome(([], error))
-        if goes_on:
-            notices.warn(f"the executor continues with one worker less: {error}")
 
     def _run_worker(self, place: int) -> None:
         with self._lock:
@@ -298,6 +303,7 @@ class Pool:
         while worker.is_fit():
             with self._lock:
                 if self._is_paused(place):
+                    self._prolong_suspicions()
                     self._wake()
                     # It is replaced on another node, unless it is here because there was no other.
                     if worker.node in self._faults.confirmed(time.monotonic()) - worker.avoided:
@@ -356,6 +362,12 @@ class Pool:
                 return True
         future._failures += 1
         return future._failures <= self._settings.retries
+
+
+def _identify(function: object) -> str:
+    """Tells functions apart without keeping them alive, even lambdas and versions of a notebook's cell."""
+    name = getattr(function, "__qualname__", type(function))
+    return f"{name} {id(getattr(function, '__code__', None))}"
 
 
 def _may_be_fault_of_node(error: Exception) -> bool:
