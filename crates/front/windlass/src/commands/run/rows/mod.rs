@@ -88,6 +88,7 @@ impl Rows {
 
         let mut json = String::from("[");
         let mut doubt = separator_doubt.or_else(|| doubt(&heading, text));
+        let mut last_row = None;
         for row in records {
             let row = row.map_err(|error| error.to_string())?;
             if doubt.is_none() && row.len() > 1 && row == heading {
@@ -101,6 +102,10 @@ impl Rows {
             if json.len() > LIST_BYTES_MAX {
                 return Err("has more than 512 MiB with the names in each row".to_owned());
             }
+            last_row = Some(row);
+        }
+        if doubt.is_none() && last_row.as_ref().is_some_and(is_total) {
+            doubt = Some("the last row looks like a total, and runs like the others".to_owned());
         }
         if json.pop() == Some('[') {
             return Err("has no rows below the names of its columns".to_owned());
@@ -174,12 +179,19 @@ fn doubt(heading: &StringRecord, text: &str) -> Option<String> {
         "values"
     } else if first.starts_with("# ") {
         "a comment"
+    } else if first.starts_with("```") {
+        "a fence of Markdown"
     } else if stands_apart {
         "a title"
     } else {
         return None;
     };
     Some(format!("the first row is used as the column names, but looks like {looks_like}"))
+}
+
+/// Whether a row begins like the sums that a spreadsheet puts below a table.
+fn is_total(row: &StringRecord) -> bool {
+    row.len() > 1 && ["Total", "TOTAL", "Grand Total"].contains(&row[0].trim())
 }
 
 /// Lines are quicker to count than rows, of which there are never more.
@@ -247,6 +259,14 @@ mod tests {
         let odd = ["1,2\n3,4", "# x, y\na,b", "On:,May\n\na,b\n1,2", "a|b\n1|2", "a,b\n1,2\na,b"];
         assert_eq!(odd.map(warns), [true; 5]);
         assert_eq!(["id,2025\n1,2", "#id,b\n1,2", "a,b\n\n1,2\n\n3,4"].map(warns), [false; 3]);
+    }
+
+    #[test]
+    fn a_total_and_a_fence_of_markdown_get_a_warning() {
+        let warning = |text| Rows::parse(text, None).unwrap().doubt.unwrap_or_default();
+        assert!(warning("a,b\nx,1\nTotal,1\n").contains("a total"));
+        assert!(warning("```csv\na\nx\n```\n").contains("Markdown"));
+        assert_eq!(warning("a,b\nTotal,1\nx,1\n"), "");
     }
 
     #[test]
