@@ -2,7 +2,7 @@
 
 use client::{Client, Target};
 use model::job::alerts::AlertState;
-use model::{Actor, Counted, ReasonCode, Resources, RunSelector, TaskState};
+use model::{Actor, Counted, JobId, ReasonCode, Resources, RunSelector, TaskState};
 use proto::api::{
     AttemptStatus, Holder, ListAlertsRequest, ListRunsRequest, Reason, RunFilter, TickSummary,
     Usual, Why, WhyRequest, WhyResponse,
@@ -11,7 +11,7 @@ use proto::released_texts;
 
 use crate::failure::Failure;
 use crate::show::table::{printable, screen_width, truncate};
-use crate::show::{color, fold, out, time, title};
+use crate::show::{color, expired_wait, fold, out, time, title};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,6 +45,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             return Err(failure);
         }
     };
+    if !args.json && args.id.parse::<JobId>().is_ok() {
+        expired_wait::note(&client, &args.id).await;
+    }
     let answer = ask(&mut client, &args.id).await?;
     if args.json {
         out::json(&json::Whys::from(&answer))?;

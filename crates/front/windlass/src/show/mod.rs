@@ -6,6 +6,7 @@ pub(crate) mod ask;
 pub(crate) mod color;
 pub(crate) mod command;
 pub(crate) mod diff;
+pub(crate) mod expired_wait;
 pub(crate) mod fold;
 pub(crate) mod item;
 pub(crate) mod out;

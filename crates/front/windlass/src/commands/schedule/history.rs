@@ -10,8 +10,8 @@ use proto::job::TickRecord;
 use super::repairs::repairs;
 use crate::complete;
 use crate::failure::Failure;
-use crate::show::out;
 use crate::show::table::{Align, Table, printable};
+use crate::show::{expired_wait, out};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
@@ -52,8 +52,12 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         return out::json(&json::Ledger::from(&all)).map(|()| 0);
     }
 
+    let expired = all.ticks.iter().find_map(expired_wait::line);
     let entries = all.waiting_ticks.iter().map(waiting_entry).chain(all.ticks).collect();
     out::data(table(&latest_first(entries, system::now_ms())) + &repairs(&all.waiting_ticks))?;
+    if let Some(text) = expired {
+        out::note(text);
+    }
     if all.damaged > 0 {
         out::note("parts of the ledger are damaged, so entries may be missing");
     }
