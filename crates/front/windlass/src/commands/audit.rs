@@ -187,12 +187,19 @@ fn table(changes: &[Change]) -> String {
             change.reason.clone(),
         ]);
     }
-    table.render()
+    table.without_truncation().render()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_reason_is_shown_in_full() {
+        let reason = format!("subject {}", "x".repeat(300));
+        let change = Change { reason: reason.clone(), ..Default::default() };
+        assert!(table(&[change]).contains(&reason));
+    }
 
     #[test]
     fn changes_are_listed_with_actor_object_and_reason() {
