@@ -9,13 +9,13 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
 
 use client::failure::Failure;
-use model::job::slurm::{STEP_PARENT, TMPDIR_ID};
+use model::job::slurm::STEP_PARENT;
 use proto::frame::{self, Decoder};
 use proto::step::from_step::Kind;
 use proto::step::{FromStep, Order, Task, ToStep, to_step};
@@ -110,10 +110,7 @@ pub(crate) fn execute_at_terminal() -> Result<u8, Failure> {
 /// Replaces this process with the first task, which so has its terminal. Returns only if that fails.
 pub(crate) fn become_first_task(order: &Order) -> Failure {
     let Some(task) = order.tasks.first() else { return Failure::new("the step has no task") };
-    let mut command = match command(order, task) {
-        Ok(command) => command,
-        Err(error) => return failed("start the task")(error),
-    };
+    let mut command = command(order, task);
     let error = command.exec();
     failed(&format!("execute `{}`", command.get_program().display()))(error)
 }
@@ -170,13 +167,13 @@ fn spawn(order: &Order, task: &Task) -> io::Result<Child> {
             File::options().create(true).append(true).open(path).map(Stdio::from)
         }
     };
-    let mut command = command(order, task)?;
+    let mut command = command(order, task);
     command.process_group(0).stdout(stream(&task.output)?).stderr(stream(&task.error)?);
     command.stdin(if order.has_stdin { Stdio::piped() } else { Stdio::null() }).spawn()
 }
 
 /// The command of a task, with the streams of this process.
-fn command(order: &Order, task: &Task) -> io::Result<Command> {
+fn command(order: &Order, task: &Task) -> Command {
     let mut words = order.words.iter().map(|word| OsStr::from_bytes(word));
     let cwd = Path::new(OsStr::from_bytes(&order.cwd));
     let program = words.next().unwrap_or_default();
@@ -196,34 +193,15 @@ fn command(order: &Order, task: &Task) -> io::Result<Command> {
         }
     }
     command.envs(std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"WINDLASS_")));
-    if let Some(dir) = make_tmpdir(Path::new(variable(order, "TMPDIR")), cwd)? {
-        command.env("TMPDIR", dir);
+    let wanted = variable(order, "TMPDIR");
+    if wanted.is_empty() || tmpdir::make(&cwd.join(wanted)).is_err() {
+        command.env("TMPDIR", tmpdir::DEFAULT);
     }
     command.env("HOSTNAME", OsStr::from_bytes(rustix::system::uname().nodename().to_bytes()));
 
     let gpus = if task.gpus.is_empty() { &order.gpus } else { &task.gpus };
     set_visible_gpus(&mut command, gpus);
-    Ok(command)
-}
-
-/// Makes the step's `TMPDIR` on this node. Returns the job's private one if it has to take its place.
-fn make_tmpdir(wanted: &Path, cwd: &Path) -> io::Result<Option<PathBuf>> {
-    let make_wanted =
-        || !wanted.as_os_str().is_empty() && tmpdir::make_named(&cwd.join(wanted)).is_ok();
-    if !tmpdir::is_private(wanted) && make_wanted() {
-        return Ok(None);
-    }
-
-    // Under an older leader, only the first node of the job has the id.
-    let Some(id) = std::env::var(TMPDIR_ID).ok().and_then(|id| id.parse().ok()) else {
-        make_wanted();
-        return Ok(None);
-    };
-    let private = tmpdir::make_private(id)?;
-    if wanted.starts_with(&private) && make_wanted() {
-        return Ok(None);
-    }
-    Ok(Some(private))
+    command
 }
 
 /// Narrows the job's GPU variables to the GPUs at these positions; an empty list keeps all.

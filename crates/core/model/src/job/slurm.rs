@@ -21,9 +21,6 @@ pub struct SlurmJob {
 pub const ENVIRONMENT: &str = "WINDLASS_ENVIRONMENT";
 /// The maximum size of that secret.
 pub const ENVIRONMENT_BYTES_MAX: usize = 1 << 20;
-/// The variable with the number in the name of an attempt's temporary directory. The leader chooses
-/// it, so that the directory has the same path on all nodes of the job.
-pub const TMPDIR_ID: &str = "WINDLASS_TMPDIR_ID";
 /// The maximum size of a script, as in Slurm.
 pub const SCRIPT_BYTES_MAX: usize = 4 << 20;
 /// The name of the processes whose descendants are steps.

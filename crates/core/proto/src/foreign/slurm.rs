@@ -1,6 +1,6 @@
 //! How a job of `sbatch` or `srun` differs from other tasks on its way to a node.
 
-use model::job::slurm::{ENVIRONMENT, TMPDIR_ID};
+use model::job::slurm::ENVIRONMENT;
 
 use crate::job::{Slurm, Task, Variable};
 use crate::session::TaskToken;
@@ -50,13 +50,6 @@ impl Task {
         if counts.iter().any(|count| *count != counts[0]) {
             let list: Vec<String> = counts.iter().map(u64::to_string).collect();
             self.set_variable("SLURM_GPUS_BY_NODE", list.join(","));
-        }
-    }
-
-    /// Names the temporary directory of a task that has one.
-    pub fn name_tmpdir(&mut self, id: u64) {
-        if self.slurm().is_some() {
-            self.set_variable(TMPDIR_ID, id.to_string());
         }
     }
 

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use model::job::output::Placeholders;
-use model::job::slurm::{STEP_PARENT, TMPDIR_ID};
+use model::job::slurm::STEP_PARENT;
 use proto::supervisor::Prologue;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::{Errno, FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
@@ -78,34 +78,24 @@ pub(super) fn command(
         command.envs(GPU_COPIES.map(|(name, copy)| (copy, variable(name))));
     }
     command.env(STEPS, in_memory("steps", b"")?);
-    command.env("TMPDIR", make_tmpdir()?);
+    command.env("TMPDIR", make_tmpdir());
     command.env("HOSTNAME", OsStr::from_bytes(rustix::system::uname().nodename().to_bytes()));
     Ok(command)
 }
 
-/// Makes the directory that the job has exported, or else a private one.
-fn make_tmpdir() -> io::Result<PathBuf> {
-    // A job that another one has submitted must not share the directory that it inherits.
-    if let Some(exported) = std::env::var_os("TMPDIR").map(PathBuf::from)
-        && !tmpdir::is_private(&exported)
-    {
-        match tmpdir::make_named(&exported) {
-            Ok(()) => return Ok(exported),
+/// Makes the directory that the job has exported, or else returns the default.
+fn make_tmpdir() -> PathBuf {
+    if let Some(exported) = std::env::var_os("TMPDIR").map(PathBuf::from) {
+        match tmpdir::make(&exported) {
+            Ok(()) => return exported,
             Err(error) => eprintln!(
-                "windlass: cannot use `{}` as TMPDIR, so the job gets a private one: {error}",
-                exported.display()
+                "windlass: cannot use `{}` as TMPDIR, so the job gets {}: {error}",
+                exported.display(),
+                tmpdir::DEFAULT
             ),
         }
     }
-
-    let path = tmpdir::make_private(number(TMPDIR_ID))?;
-    // The lock keeps another node on this machine from removing the directory.
-    if let Ok(dir) = File::open(&path)
-        && dir.try_lock_shared().is_ok()
-    {
-        keep_open(dir)?;
-    }
-    Ok(path)
+    tmpdir::DEFAULT.into()
 }
 
 fn write_script(path: String, script: &[u8]) -> io::Result<String> {
@@ -169,12 +159,7 @@ fn in_memory(name: &str, content: &[u8]) -> io::Result<String> {
     };
     let mut file = File::from(created?);
     file.write_all(content)?;
-    Ok(format!("/proc/{}/fd/{}", std::process::id(), keep_open(file)?))
-}
-
-/// Lets the command inherit a file, and returns its descriptor.
-fn keep_open(file: File) -> io::Result<i32> {
     let kept = fcntl_dupfd_cloexec(&file, DESCRIPTORS_FROM).unwrap_or_else(|_| file.into());
     fcntl_setfd(&kept, FdFlags::empty())?;
-    Ok(kept.into_raw_fd())
+    Ok(format!("/proc/{}/fd/{}", std::process::id(), kept.into_raw_fd()))
 }

@@ -40,7 +40,6 @@ mod stdin_files;
 mod termination;
 mod thread_loop;
 mod threads;
-mod tmpdir;
 
 pub use startup::attempts_max;
 

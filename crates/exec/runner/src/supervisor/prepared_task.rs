@@ -16,7 +16,6 @@ use super::mask::Masks;
 use super::port::Port;
 use super::result_dirs::{ResultDirs, SharedFile, UserDir};
 use super::stdin_files::StdinFiles;
-use super::tmpdir::Tmpdir;
 use super::{hostfile, prologue};
 use crate::containment::Settings;
 use crate::spawn::ProcessTemplate;
@@ -51,8 +50,6 @@ pub(super) struct PreparedTask {
     pub(super) hostfile: Option<SharedFile>,
     /// The directory for its batch script, which is made at the same time.
     pub(super) script_dir: Option<UserDir>,
-    /// A message with such a task has a single attempt.
-    pub(super) tmpdir: Option<Tmpdir>,
 }
 
 /// A signal that is sent some time before the timeout.
@@ -98,7 +95,6 @@ impl PreparedTask {
         if let Some(port) = &port {
             port.fill(&mut spec);
         }
-        let tmpdir = Tmpdir::of(&mut spec, options.slurm.is_some(), &user);
         let has_script = options.slurm.as_ref().is_some_and(|job| !job.script.is_empty());
         let script_dir = has_script.then(|| host.script_dirs.dir(is_other_user.then_some(&user)));
         let order = prologue::order(&spec, &mut options, &user, script_dir.as_ref())
@@ -190,7 +186,6 @@ impl PreparedTask {
             port,
             hostfile,
             script_dir,
-            tmpdir,
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })
     }

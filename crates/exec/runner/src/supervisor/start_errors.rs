@@ -116,7 +116,6 @@ mod tests {
             port: None,
             hostfile: None,
             script_dir: None,
-            tmpdir: None,
             prologue: None,
             template,
             settings: Default::default(),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use client::failure::Failure;
 use model::job::output::Placeholders;
-use model::job::slurm::{NO_INDEX, TMPDIR_ID};
+use model::job::slurm::NO_INDEX;
 use proto::step::{Order, Task};
 use task_variables::slurm::ALLOCATION;
 
@@ -157,9 +157,7 @@ fn variables(
 ) -> Vec<Vec<u8>> {
     let of_job =
         job.variables.iter().map(|(name, value)| format!("SLURM_{name}={value}").into_bytes());
-    let mut exported = export::variables(flags.job.export.as_deref(), std::env::vars_os());
-    // Each node sets this itself. An older one would pass on the path without making the directory.
-    exported.retain(|name, value| name != "TMPDIR" || !is_tmpdir_of_job(Path::new(&*value)));
+    let exported = export::variables(flags.job.export.as_deref(), std::env::vars_os());
     let exported =
         exported.into_iter().map(|(name, value)| [name.into_vec(), value.into_vec()].join(&b'='));
 
@@ -199,11 +197,6 @@ fn variables(
         .chain(cpus)
         .chain(allocation);
     inherited.chain(added.map(String::into_bytes)).collect()
-}
-
-fn is_tmpdir_of_job(path: &Path) -> bool {
-    let id: Option<u64> = std::env::var(TMPDIR_ID).ok().and_then(|id| id.parse().ok());
-    id.is_some_and(|id| system::tmpdir::private_paths(id).iter().any(|own| own == path))
 }
 
 #[cfg(test)]

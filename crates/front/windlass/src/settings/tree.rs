@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
 /// `docs/reference/environment.md` lists those set for tasks.
-pub(super) const RESERVED: [&str; 27] = [
+pub(super) const RESERVED: [&str; 26] = [
     task_variables::JOB,
     task_variables::RUN,
     task_variables::TASK,
@@ -32,7 +32,6 @@ pub(super) const RESERVED: [&str; 27] = [
     task_variables::slurm::GPU_COPIES[0].1,
     task_variables::slurm::GPU_COPIES[1].1,
     task_variables::slurm::GPU_COPIES[2].1,
-    model::job::slurm::TMPDIR_ID,
     task_variables::TOKEN,
 ];
 

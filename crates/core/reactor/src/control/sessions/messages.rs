@@ -143,7 +143,6 @@ fn assignment(
         narrowing: run.spec.narrowing.get().map(Into::into),
         ..for_node.token_scope()
     });
-    for_node.name_tmpdir(tmpdir_id(state, placed, if spec.gang.is_some() { 0 } else { index }));
     if spec.takes_idle_gpus() {
         for_node.tell_gpu_counts(&gpu_counts(state, run, task, ordinal));
     }
@@ -162,13 +161,6 @@ fn assignment(
         gpus: assigned.map_or(0, |assigned| assigned.gpus.0),
         token,
     }
-}
-
-/// A number that differs between attempts, also between those of clusters that share a machine.
-fn tmpdir_id(state: &State, placed: &Placed<'_>, index: u32) -> u64 {
-    let cluster = state.cluster().map_or(0, |cluster| cluster.id.0.as_u64_pair().1);
-    let words = [cluster, placed.fence.0, placed.run.0, placed.task.into(), index.into()];
-    words.into_iter().fold(0, |hash, word| splitmix::mix(hash ^ word))
 }
 
 /// The number of GPUs that an element holds, or that each member of its gang holds.

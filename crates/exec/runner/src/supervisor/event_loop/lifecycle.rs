@@ -402,9 +402,6 @@ fn completion(
         if let Some(order) = &task.prologue {
             prologue::complete(order, files, attempt, outcome);
         }
-        if let Some(tmpdir) = &task.tmpdir {
-            tmpdir.remove();
-        }
         if let Some(request) = checkpoint {
             request.complete(outcome);
         }

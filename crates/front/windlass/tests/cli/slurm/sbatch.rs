@@ -204,19 +204,9 @@ fn a_job_can_wait_for_the_start_of_another() {
 }
 
 #[test]
-fn each_job_has_a_tmpdir_of_its_own_that_is_removed_only_if_empty() {
-    let site = Site::new();
-    let script = "echo $TMPDIR; echo kept > ${TMPDIR:?}/file\n\
-        sbatch -W -Q -a 1-2 -o inner-%a.out --wrap 'echo $TMPDIR; ls -A $TMPDIR'; cat inner-?.out";
-    let output = site.batch("", script);
-
-    let dirs: std::collections::BTreeSet<&str> = output.lines().collect();
-    assert!(dirs.len() == 3 && dirs.iter().all(|dir| dir.contains("/windlass-job-")), "{output}");
-    for empty in output.lines().skip(1) {
-        site.until(&format!("test -e {empty} || echo gone"), "gone\n");
-    }
-    let used = output.lines().next().unwrap();
-    assert_eq!(site.out(&format!("cat {used}/file; rm {used}/file; rmdir {used}")), "kept\n");
+fn a_job_without_a_tmpdir_gets_the_shared_one() {
+    let submit = "env -u TMPDIR sbatch -QW -o out --wrap 'echo $TMPDIR'; cat out";
+    assert_eq!(Site::new().out(submit), "/tmp\n");
 }
 
 #[test]
