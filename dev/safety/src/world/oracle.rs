@@ -100,6 +100,9 @@ impl Oracle {
             .values_mut()
             .filter_map(|tries| tries.waits.as_mut())
             .for_each(|(since, _)| shift(since));
+        for (_, at_ms) in self.taken.values_mut() {
+            *at_ms = at_ms.saturating_add_signed(by_ms);
+        }
         let deadlines = std::mem::take(&mut self.deadlines).into_iter();
         self.deadlines = deadlines
             .map(|(at_ms, run, task, all)| (at_ms.saturating_add_signed(by_ms), run, task, all))

@@ -170,7 +170,10 @@ impl World {
             };
             let Some(Change::Delivery(delivery)) = &change.kind else { continue };
             let key = &delivery.params[0].value;
-            if event.run != oracle.taken.get(key).map(|(run, _)| run.0) {
+            let expected = oracle.taken.get(key).map(|(run, _)| run.0);
+            // Undoing a leap of the time makes a delivery young again that had looked expired.
+            let may_be_young = expected.is_none() && oracle.state.cluster_time().shifts > 0;
+            if event.run != expected && !may_be_young {
                 return Err(format!(
                     "`{key}` has the run {:?}, and is answered {event:?}",
                     oracle.taken.get(key)
