@@ -117,7 +117,9 @@ impl Ledger {
         loop {
             let all = self.due.owed.get(&entry.schedule).map_or(&[][..], Vec::as_slice);
             let is_it = |of: &Owed| of.first_ms == from_ms && of.triggers.contains(&entry.trigger);
-            let at = all.iter().position(is_it);
+            // A tick is owed twice if it still waits when the clock passes it again.
+            let fair = (0..all.len()).find(|at| is_it(&all[*at]) && self.is_fair(entry, all, *at));
+            let at = fair.or_else(|| all.iter().position(is_it));
             let at = at.ok_or_else(|| format!("{from_ms} is not due, or has an entry: {all:?}"))?;
             let owed = all[at];
             if !self.is_fair(entry, all, at) {
