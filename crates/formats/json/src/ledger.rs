@@ -347,7 +347,8 @@ pub struct Backfilled {
     pub left_out: u64,
     /// How many of `ticks` have succeeded, and run again.
     pub succeeded: u64,
-    /// With `downstream`, the same for each schedule that waits for these ticks.
+    /// With `downstream`, the same for each schedule that waits for these ticks. With `cancel`, the
+    /// ticks that were dropped from the backfills that waited for this one.
     pub downstream: Vec<DownstreamBackfill>,
 }
 

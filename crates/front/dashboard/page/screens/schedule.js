@@ -141,7 +141,7 @@ function Actions({ schedule: { id, zone, paused, backfill }, params, isAwaited }
     <${Action} label="Backfill" title=${`Run past ticks of ${id}`} send=${fill}><${BackfillFields} ...${{ id, zone, params, isAwaited }} /><//>
     ${
       backfill > 0 &&
-      html`<${Action} label="Cancel backfill" title="Drop the ticks that have not started?" isHarmful
+      html`<${Action} label="Cancel backfill" title="Drop the ticks that have not started, also downstream?" isHarmful
       send=${change("backfill", { cancel: true })} />`
     }`;
 }

@@ -56,7 +56,7 @@ impl Schedules<'_> {
 
         let plan = |history: &History| -> Result<BackfillPlan, Refused> {
             let ticks = Ticks::new(&view, history, found, position)?;
-            let selection = ticks.select(range, wanted, &pairs, now_ms())?;
+            let selection = ticks.select(range.clone(), wanted, &pairs, now_ms())?;
             if wanted.failed || wanted.unfinished {
                 require_earlier_params(&view, history, found, position, &selection.ticks, params)?;
             }
@@ -65,11 +65,46 @@ impl Schedules<'_> {
             if has_downstream {
                 let mut all = [&selection.ticks[..], &selection.left_out[..]].concat();
                 all.sort_by_key(|tick| tick.at_ms);
-                downstream = ticks.downstream(&all, now_ms())?;
+                let unfinished = wanted.unfinished.then_some(&range);
+                downstream = ticks.downstream_with(&all, unfinished, now_ms())?;
             }
             Ok(BackfillPlan { messages: ticks.messages(&selection.ticks), selection, downstream })
         };
         self.history.read(plan).await
+    }
+
+    /// The other schedules whose backfills wait for the queued backfill of this one, each after those
+    /// that it waits for. The selection of each has all of its queued backfill ticks.
+    pub async fn waiting_backfills(
+        &self,
+        found: &FoundJob,
+        position: usize,
+    ) -> Result<Vec<Downstream>, Refused> {
+        let queued = |found: &FoundJob, position: usize| -> Vec<Moment> {
+            let mut ticks =
+                Vec::from_iter(found.job.schedules[position].backfill.iter().map(|one| one.tick));
+            ticks.sort_by_key(|tick| tick.at_ms);
+            ticks
+        };
+        let view = self.state.view().await?;
+        let find = |history: &History| -> Result<Vec<Downstream>, Refused> {
+            let ticks = Ticks::new(&view, history, found, position)?;
+            ticks.downstream(&queued(found, position), now_ms())
+        };
+
+        // If there are too many ticks downstream to queue them, the backfill can still be canceled.
+        let parts = self.history.read(find).await.unwrap_or_default();
+        let mut waiting = Vec::new();
+        for part in parts {
+            let in_progress =
+                BTreeSet::from_iter(part.selection.left_out.iter().map(|tick| tick.at_ms));
+            let ticks = queued(&part.found, part.position);
+            if ticks.iter().any(|tick| in_progress.contains(&tick.at_ms)) {
+                let selection = Selection { ticks, ..Selection::default() };
+                waiting.push(Downstream { selection, messages: Vec::new(), ..part });
+            }
+        }
+        Ok(waiting)
     }
 
     /// Queues these ticks. Without any it drops those that are queued, and returns their number.

@@ -119,6 +119,16 @@ impl Ticks<'_> {
     /// The past ticks of other schedules that wait for these, directly or not. Each schedule comes after those that
     /// it waits for, and has to be queued after them, or it would start on their old results.
     pub fn downstream(&self, ticks: &[Moment], now_ms: u64) -> Result<Vec<Downstream>, Refused> {
+        self.downstream_with(ticks, None, now_ms)
+    }
+
+    /// The same, and in each of those schedules also the ticks in the range `unfinished` that have not succeeded.
+    pub fn downstream_with(
+        &self,
+        ticks: &[Moment],
+        unfinished: Option<&RangeInclusive<u64>>,
+        now_ms: u64,
+    ) -> Result<Vec<Downstream>, Refused> {
         let start = (self.found.id.clone(), self.position);
         let waiters = all_waiters(self.view, &start);
         let own = BTreeSet::from_iter(ticks.iter().map(|tick| tick.at_ms));
@@ -126,9 +136,18 @@ impl Ticks<'_> {
         let mut parts = Vec::new();
 
         for node in upstream_first(&waiters, &start) {
-            let Some(own) = times.remove(&node).filter(|own| !own.is_empty()) else { continue };
             let found = FoundJob::find(self.view, &node.0, None)?;
             let ticks = Ticks::new(self.view, self.history, &found, node.1)?;
+            let mut own = times.remove(&node).unwrap_or_default();
+            if let Some(range) = unfinished.filter(|_| node != start) {
+                let wanted = Wanted { unfinished: true, ..Wanted::default() };
+                let selection = ticks.select(range.clone(), wanted, &[], now_ms)?;
+                own.extend(selection.ticks.iter().map(|tick| tick.at_ms));
+            }
+            if own.is_empty() {
+                continue;
+            }
+
             for waiter in &waiters[&node] {
                 let job = FoundJob::find(self.view, &waiter.0, None)?;
                 let waiting = Ticks::new(self.view, self.history, &job, waiter.1)?;

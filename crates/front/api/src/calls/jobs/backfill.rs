@@ -21,9 +21,6 @@ impl Service {
         if parallel > model::definition::limits::BACKFILL_PARALLEL_MAX {
             return Err(invalid("parallel: must be at most 100"));
         }
-        if request.cancel && request.downstream {
-            return Err(invalid("downstream: cannot be combined with `cancel`"));
-        }
 
         let (id, name) = JobId::parse_with_schedule(&request.schedule).map_err(invalid)?;
         let found = self.startable_job(caller, &id).await?;
@@ -33,11 +30,11 @@ impl Service {
         let handle = self.handle_for(caller);
         let schedules = handle.schedules();
 
+        if request.cancel && dry_run {
+            return Ok(BackfillScheduleResponse::default());
+        }
         if request.cancel {
-            let cancel = schedules.backfill(&found, position, Vec::new(), 0, Vec::new(), because);
-            let dropped = if dry_run { 0 } else { cancel.await? };
-            let schedule = found.label(position);
-            return Ok(BackfillScheduleResponse { schedule, dropped, ..Default::default() });
+            return self.cancel_backfill(caller, &found, position, because).await;
         }
 
         let scope = BackfillScope {
@@ -47,7 +44,7 @@ impl Service {
             has_downstream: request.downstream,
         };
         let plan = schedules.plan_backfill(&found, position, scope).await?;
-        authorize_downstream(caller, &plan.downstream)?;
+        check_downstream(caller, &plan.downstream)?;
         let answer = response(found.label(position), &plan);
         if dry_run {
             return Ok(answer);
@@ -62,6 +59,35 @@ impl Service {
         }
         self.queue_downstream(caller, plan.downstream, parallel, &because).await?;
         Ok(answer)
+    }
+
+    /// Cancels a backfill, and before it those that wait for it, which would start on its old results.
+    async fn cancel_backfill(
+        &self,
+        caller: &Caller,
+        found: &FoundJob,
+        position: usize,
+        because: Cause,
+    ) -> Result<BackfillScheduleResponse, Refused> {
+        let handle = self.handle_for(caller);
+        let schedules = handle.schedules();
+        let mut waiting = schedules.waiting_backfills(found, position).await?;
+        waiting.retain(|one| caller.may_change(&one.found.job.owner));
+        for one in waiting.iter().rev() {
+            schedules
+                .backfill(&one.found, one.position, Vec::new(), 0, Vec::new(), because.clone())
+                .await?;
+        }
+
+        let dropped =
+            schedules.backfill(found, position, Vec::new(), 0, Vec::new(), because).await?;
+        let schedule = found.label(position);
+        Ok(BackfillScheduleResponse {
+            schedule,
+            dropped,
+            downstream: parts(&waiting),
+            ..Default::default()
+        })
     }
 
     async fn queue_downstream(
@@ -98,11 +124,21 @@ impl Service {
     }
 }
 
-/// Checks that the caller may start each job that the backfill would queue ticks of.
-fn authorize_downstream(caller: &Caller, parts: &[Downstream]) -> Result<(), Refused> {
-    for Downstream { found, .. } in parts.iter().filter(|part| !part.messages.is_empty()) {
+/// Checks that the caller may start each job that the backfill would queue ticks of. A paused schedule
+/// runs only for somebody who names it.
+fn check_downstream(caller: &Caller, parts: &[Downstream]) -> Result<(), Refused> {
+    let one_by_one = "backfill each job by its name, without `--downstream`";
+    for Downstream { found, position, .. } in parts.iter().filter(|part| !part.messages.is_empty())
+    {
         let id = &found.id;
-        caller.require_owner(&found.job.owner, &format!("backfill another user's job `{id}`"))?;
+        if !caller.may_change(&found.job.owner) {
+            let why = format!("the job `{id}` downstream belongs to `{}`", found.job.owner);
+            return Err(Refused::Forbidden(Hinted::new(why, one_by_one)));
+        }
+        if found.job.schedules[*position].paused.is_some() {
+            let why = format!("the schedule `{}` downstream is paused", found.label(*position));
+            return Err(Refused::Conflict(Hinted::new(why, format!("resume it, or {one_by_one}"))));
+        }
         caller.require_rights_of(&found.definition.job, &format!("the job `{id}`"))?;
     }
     Ok(())
@@ -111,8 +147,7 @@ fn authorize_downstream(caller: &Caller, parts: &[Downstream]) -> Result<(), Ref
 fn response(schedule: String, plan: &BackfillPlan) -> BackfillScheduleResponse {
     let DownstreamBackfill { schedule, ticks_ms, offsets_s, left_out, succeeded } =
         part(schedule, &plan.selection);
-    let parts = plan.downstream.iter();
-    let downstream = parts.map(|one| part(one.found.label(one.position), &one.selection)).collect();
+    let downstream = parts(&plan.downstream);
     BackfillScheduleResponse {
         ticks_ms,
         dropped: 0,
@@ -122,6 +157,10 @@ fn response(schedule: String, plan: &BackfillPlan) -> BackfillScheduleResponse {
         succeeded,
         downstream,
     }
+}
+
+fn parts(downstream: &[Downstream]) -> Vec<DownstreamBackfill> {
+    downstream.iter().map(|one| part(one.found.label(one.position), &one.selection)).collect()
 }
 
 fn part(schedule: String, selection: &Selection) -> DownstreamBackfill {

@@ -59,8 +59,8 @@ pub(super) struct Args {
     /// Only list the ticks
     #[arg(long)]
     dry_run: bool,
-    /// Cancel the backfill ticks that have not started
-    #[arg(long, conflicts_with_all = ["from", "to", "missed", "failed", "unfinished", "downstream", "params", "parallel", "dry_run"])]
+    /// Cancel the backfill ticks that have not started, also downstream
+    #[arg(long, conflicts_with_all = ["from", "to", "missed", "failed", "unfinished", "params", "parallel", "dry_run"])]
     cancel: bool,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -112,7 +112,8 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         return out::json(&json::Backfilled::from(&answer)).map(|()| 0);
     }
     if cancel {
-        return out::line(format!("{name}: {} dropped", count(answer.dropped))).map(|()| 0);
+        out::line(format!("{name}: {} dropped", count(answer.dropped)))?;
+        return print_parts(&answer.downstream, "dropped").map(|()| 0);
     }
 
     if answer.ticks_ms.is_empty() {
@@ -124,7 +125,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     if dry_run {
         print_plan(&parts, &zone)?;
     } else {
-        print_queued(&parts)?;
+        print_parts(&parts, "queued")?;
     }
     for DownstreamBackfill { schedule, left_out, .. } in
         parts.iter().filter(|part| part.left_out > 0)
@@ -189,8 +190,8 @@ fn print_plan(parts: &[DownstreamBackfill], zone: &Zone) -> Result<(), Failure> 
     Ok(())
 }
 
-fn print_queued(parts: &[DownstreamBackfill]) -> Result<(), Failure> {
-    parts.iter().filter_map(|part| summary(part, "queued")).try_for_each(out::line)
+fn print_parts(parts: &[DownstreamBackfill], verb: &str) -> Result<(), Failure> {
+    parts.iter().filter_map(|part| summary(part, verb)).try_for_each(out::line)
 }
 
 /// `load: 2 ticks queued, from … to …`; `None` if the part has no ticks.

@@ -228,3 +228,22 @@ fn apply_checks_what_a_job_waits_for_and_what_its_alerts_start() {
     apply(&node, "name: report\ntasks: [{script: 'true'}]");
     assert!(line(&node, "apply report.yaml").to_string().contains("`wait_for: [load]`"));
 }
+
+#[test]
+fn a_backfill_is_canceled_and_resumed_downstream_too() {
+    let node = with_waiting_report();
+    apply(&node, &daily(&node).replace("echo", "sleep 600; echo"));
+    done(line(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-04 --downstream"));
+    assert!(
+        done(line(&node, "schedule backfill daily --cancel")).contains("report: 4 ticks dropped")
+    );
+    assert_eq!(states(&node, "report"), "succeeded missing missing succeeded");
+
+    done(line(&node, "schedule mark daily 2026-03-02 --to 2026-03-03 --reason holiday"));
+    let resume =
+        "schedule backfill daily --unfinished --downstream --from 2026-03-02 --to 2026-03-04";
+    done(line(&node, "schedule pause report"));
+    refused(line(&node, resume), "`report` downstream is paused");
+    done(line(&node, "schedule resume report"));
+    assert!(done(line(&node, resume)).contains("report: 2 ticks queued"));
+}
