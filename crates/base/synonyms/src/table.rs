@@ -209,7 +209,7 @@ pub(crate) const TABLE: &[Row] = &[
     ("external_task_sensor external_dag_id external_task_id execution_delta execution_date_fn trigger_dag_id",
         &[(Field, "a tick waits for the ticks of another job since its previous one: `schedule: {cron: \"0 7 * * *\", wait_for: [load]}`")]),
     ("depends_on_past wait_for_downstream",
-        &[(Field, "a tick waits for the previous one if its job names itself: `schedule: {cron: \"0 7 * * *\", wait_for: [load]}`")]),
+        &[(Field, "a tick waits for the previous one if its job names itself; the job `load` would have `schedule: {cron: \"0 7 * * *\", wait_for: [load]}`")]),
     ("dataset datasets assets outlets inlets",
         &[(Field, "Windlass tracks no data; a job waits for the job that writes it: `schedule: {cron: \"0 7 * * *\", wait_for: [load]}`")]),
     ("all_nodes every_node on_all sysbatch daemonset broadcast", &[

@@ -102,6 +102,7 @@ impl Jobs<'_> {
                 ..outlook::outlook(&view, &job.definition, now_ms(), &mut zones)
             };
             applied.warnings.extend(self.secret_warnings(&view, &job.definition));
+            applied.warnings.extend(stranded_waiters(&view, &jobs, &job.definition));
             applied.warnings.extend(alert_dates::warnings(&view, &jobs, &job.definition, now_ms()));
             applied.warnings.extend(missing_nodes::warnings(&view.state, &job.definition.job));
             applied.warnings.extend(gpu_slices::warning(&view.state, &job.definition.job));
@@ -305,6 +306,33 @@ fn check_waits(view: &View, jobs: &[JobToApply]) -> Result<(), Refused> {
     };
     let definitions = Vec::from_iter(jobs.iter().map(schedules_only));
     view.state.jobs().check_waits(&definitions).map_err(Refused::invalid)
+}
+
+/// A warning for each job outside of the request that waits for a schedule which this version lacks.
+/// It is no refusal, since the waiting job cannot name a new schedule before that exists.
+fn stranded_waiters(
+    view: &View,
+    request: &[JobToApply],
+    definition: &JobDefinition,
+) -> Vec<String> {
+    let id = definition.id();
+    let mut warnings = Vec::new();
+    for waiter in view.state.jobs().downstream(&id) {
+        let Ok(found) = FoundJob::find(view, waiter, None) else { continue };
+        let mut awaited = found.definition.schedules.iter().flat_map(|schedule| &schedule.wait_for);
+        let gone = awaited.find(|one| {
+            one.job == id
+                && !definition.schedules.iter().any(|schedule| one.includes(&schedule.name))
+        });
+        if let Some(gone) = gone
+            && request.iter().all(|job| job.definition.id() != *waiter)
+        {
+            warnings.push(format!(
+                "`{waiter}` waits for the schedule `{gone}`, which this version does not have; its ticks will be missed until its `wait_for` is changed"
+            ));
+        }
+    }
+    warnings
 }
 
 /// Another job of the same owner that waits for this one. Other owners cannot keep a job registered.

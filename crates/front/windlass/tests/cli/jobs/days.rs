@@ -210,6 +210,8 @@ fn apply_checks_what_a_job_waits_for_and_what_its_alerts_start() {
     done(line(&node, "apply report.yaml load.yaml"));
     assert_eq!(line(&node, "job show load --json").json()["downstream"], json!(["report"]));
     refused(line(&node, "job rm load"), "`report` waits for it");
+    write(&node, "load.yaml", "name: load\ntasks: [{script: 'true'}]");
+    assert!(line(&node, "apply load.yaml").to_string().contains("`report` waits for the schedule"));
 
     for (zone, runs, warns) in
         [("UTC", "ticks", false), ("UTC", "all", true), ("Asia/Tokyo", "ticks", true)]
