@@ -40,7 +40,7 @@ pub struct TickSummary {
     pub state: String,
     /// How it came to that state, such as `marked` or `canceled`; `null` while it waits or runs.
     pub result: Option<String>,
-    /// Its run that has not ended, if it has one.
+    /// Its run that has not ended, or in a page of states a recent one that has failed.
     pub run: Option<u64>,
     /// Up to 10 ticks that it still waits for.
     pub awaited: Vec<AwaitedTick>,

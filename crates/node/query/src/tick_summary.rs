@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use history::History;
+use history::{History, RunFilter};
 use model::instant::rfc3339_local;
-use model::{Moment, Refused, TickState, Trigger};
+use model::{Moment, Refused, RunId, TaskState, TickState, Trigger};
 use proto::api::{AwaitedTick, TickStatus, TickSummary};
 use timetable::{Timetable, Zones};
 
@@ -52,6 +52,38 @@ pub fn list(
         _ => summary(&label, tick),
     };
     Ok(ticks.iter().map(explain).collect())
+}
+
+/// Gives each failed tick its latest unsuccessful run, if that is among the latest runs of the job.
+pub fn add_failed_runs(
+    history: &History,
+    found: &FoundJob,
+    position: usize,
+    ticks: &mut [TickSummary],
+) {
+    let failed = ticks.iter_mut().filter(|tick| tick.state == TickState::Failed.name());
+    let mut failed = BTreeMap::from_iter(failed.map(|tick| (tick.tick_ms, tick)));
+    if failed.is_empty() {
+        return;
+    }
+
+    let filter = RunFilter {
+        name: Some(found.id.name().to_owned()),
+        namespace: Some(found.id.namespace().to_owned()),
+        owner: Some(found.job.owner.to_string()),
+        ..RunFilter::default()
+    };
+    let page = history.list(&filter, RunId::MAX, PAGE);
+    for head in page.heads.iter().filter(|head| head.profile.state != TaskState::Succeeded) {
+        if !failed.is_empty()
+            && let Ok(job) = crate::resolve::job(history, head.run)
+            && let Some(source) = &job.source
+            && found.job.position(&source.schedule) == Some(position)
+            && let Some(tick) = failed.remove(&source.tick_ms)
+        {
+            tick.run = head.run.0;
+        }
+    }
 }
 
 /// The ticks at these times, by their time. A time that is no tick of the schedule is left out.
@@ -132,7 +164,10 @@ fn explain(schedule: &str, timetable: &Timetable, wait: &Wait) -> TickSummary {
     let mut period = Vec::new();
     if wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(needs_repair) {
         let previous_ms = timetable.previous_ms(wait.tick.at_ms);
-        period.extend(previous_ms.map(|ms| Moment { at_ms: ms + 1_000, ..wait.tick }));
+        let zone = &timetable.calendar().zone;
+        period.extend(
+            previous_ms.map(|ms| Moment { at_ms: ms + 1_000, offset_s: zone.offset_s(ms) }),
+        );
         period.push(wait.tick);
     }
 
@@ -151,8 +186,8 @@ fn explain(schedule: &str, timetable: &Timetable, wait: &Wait) -> TickSummary {
         offset_s: wait.tick.offset_s,
         state: TickState::Waiting.to_string(),
         awaited: wait.awaited.iter().map(awaited).collect(),
-        why: sentence(&wait.awaited),
-        repairs: repairs(&wait.awaited, &period),
+        why: sentence(&wait.awaited, wait.tick.offset_s),
+        repairs: repairs(schedule, &wait.awaited, &period),
         expires_ms: wait.expires_ms.filter(|_| can_expire).unwrap_or(0),
         ..TickSummary::default()
     }
@@ -163,8 +198,9 @@ fn needs_repair(awaited: &Awaited) -> bool {
     matches!(awaited.state, TickState::Missing | TickState::Failed)
 }
 
-/// Names one of the awaited ticks, if possible one that needs a repair.
-fn sentence(awaited: &[Awaited]) -> String {
+/// Names one of the awaited ticks, if possible one that needs a repair. Its time has an offset if that
+/// differs from the offset of the waiting tick.
+fn sentence(awaited: &[Awaited], own_offset_s: i32) -> String {
     let Some(named) = awaited.iter().min_by_key(|one| !needs_repair(one)) else {
         return String::new();
     };
@@ -180,13 +216,14 @@ fn sentence(awaited: &[Awaited]) -> String {
         (_, None) => "waits too".to_owned(),
     };
     let more = if awaited.len() > 1 { ", and for further ticks" } else { "" };
-    let (time, _) = local_time(tick);
+    let (time, offset) = local_time(tick);
+    let time = if tick.offset_s == own_offset_s { time } else { time + &offset };
     format!("it waits for `{schedule}` of {}, which {state}{more}", time.replace('T', " "))
 }
 
 /// For each schedule with awaited ticks that need a repair, the command that runs them. Its range also
 /// includes the moments of `period`.
-fn repairs(awaited: &[Awaited], period: &[Moment]) -> Vec<String> {
+fn repairs(waiter: &str, awaited: &[Awaited], period: &[Moment]) -> Vec<String> {
     let mut by_schedule = BTreeMap::<&str, Vec<Moment>>::new();
     for one in awaited.iter().filter(|one| needs_repair(one) && one.tick.is_some()) {
         by_schedule.entry(&one.schedule).or_default().extend(one.tick);
@@ -197,7 +234,9 @@ fn repairs(awaited: &[Awaited], period: &[Moment]) -> Vec<String> {
         let last = ticks.iter().chain(period).max_by_key(|tick| tick.at_ms)?;
         // Without its offset, a time would be ambiguous when the clocks go back.
         let [from, to] = [*first, *last].map(local_time).map(|(time, offset)| time + &offset);
-        Some(format!("windlass schedule backfill {schedule} --unfinished --from {from} --to {to}"))
+        // A schedule that waits for itself needs all of its earlier ticks.
+        let from = if schedule == waiter { String::new() } else { format!(" --from {from}") };
+        Some(format!("windlass schedule backfill {schedule} --unfinished{from} --to {to}"))
     };
     by_schedule.into_iter().filter_map(command).collect()
 }
@@ -232,21 +271,22 @@ mod tests {
             awaited(5, TickState::Missing),
         ];
         assert_eq!(
-            sentence(&days),
+            sentence(&days, 3_600),
             "it waits for `load` of 1970-01-03 01:00, which has failed, and for further ticks"
         );
         let range = "--from 1970-01-03T01:00+01:00 --to 1970-01-05T01:00+01:00";
         assert_eq!(
-            repairs(&days, &[]),
+            repairs("report", &days, &[]),
             [format!("windlass schedule backfill load --unfinished {range}")]
         );
-        assert!(repairs(&days[..1], &[]).is_empty());
+        assert!(repairs("report", &days[..1], &[]).is_empty());
+        assert!(repairs("load", &days, &[])[0].contains("--unfinished --to"));
     }
 
     #[test]
     fn a_removed_job_has_no_repair() {
         let gone = [Awaited { tick: None, ..awaited(2, TickState::Missing) }];
-        assert!(sentence(&gone).contains("was removed"));
-        assert!(repairs(&gone, &[]).is_empty());
+        assert!(sentence(&gone, 0).contains("was removed"));
+        assert!(repairs("report", &gone, &[]).is_empty());
     }
 }

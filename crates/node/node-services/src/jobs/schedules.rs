@@ -170,6 +170,10 @@ impl Schedules<'_> {
 
         let next_to_ms = ticks.get(limit).map_or(0, |tick| tick.tick_ms);
         ticks.truncate(limit);
+        let add_runs = |history: &History| {
+            tick_summary::add_failed_runs(history, &found, position, &mut ticks)
+        };
+        self.history.read(add_runs).await;
         Ok(api::ListTickStatesResponse { ticks, next_to_ms })
     }
 

@@ -2,6 +2,7 @@
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
+use model::instant::rfc3339_local;
 use model::{TickResult, level};
 use proto::api::{ListTickStatesRequest, TickSummary};
 
@@ -49,8 +50,14 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
 
     let columns = ["TICK", "STATE", "NOTE"].map(|name| (name, Align::Left));
     let mut table = Table::new(&columns).without_truncation();
+    // When the clocks go back, two ticks can have the same local time.
+    let has_offsets = page.ticks.windows(2).any(|pair| pair[0].offset_s != pair[1].offset_s);
     for tick in &page.ticks {
-        table.row(vec![title::tick(tick.tick_ms, tick.offset_s), tick.state.clone(), note(tick)]);
+        let mut time = title::tick(tick.tick_ms, tick.offset_s);
+        if has_offsets {
+            time = format!("{time} {}", &rfc3339_local(tick.tick_ms, tick.offset_s)[19..]);
+        }
+        table.row(vec![time, tick.state.clone(), note(tick)]);
     }
     out::data(table.render() + &repairs(&page.ticks))?;
     if page.next_to_ms > 0 {
@@ -62,11 +69,12 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
 /// What the state of a tick does not say.
 fn note(tick: &TickSummary) -> String {
     if tick.run > 0 {
-        return format!("run {}", tick.run);
+        return format!("run {} {}", tick.run, tick.result).trim_end().to_owned();
     }
     let note = match tick.result.parse::<TickResult>() {
         Ok(TickResult::Marked) => "marked as done",
         Ok(TickResult::Canceled) => "its run was canceled",
+        Ok(TickResult::Missed) => "`windlass schedule history` says why",
         Ok(TickResult::Skipped) => "skipped, so no tick waits for it",
         Ok(TickResult::BeforeJob) => "before the job was applied",
         Ok(TickResult::Restored) => "it may have run before the restore",

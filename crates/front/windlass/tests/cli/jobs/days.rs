@@ -173,6 +173,8 @@ fn a_job_waits_for_a_day_until_that_is_repaired_or_marked() {
         );
     }
 
+    assert!(done(line(&node, "schedule ticks daily")).contains("run 2 failed"));
+
     let days = "--from 2026-03-01 --to 2026-03-04";
     let plan = line(&node, &format!("schedule backfill daily {days} --downstream --dry-run"));
     for said in
