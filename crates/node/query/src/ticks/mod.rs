@@ -111,13 +111,13 @@ impl<'a> Ticks<'a> {
 
         let oldest_needed = results.keys().nth_back(limit.saturating_sub(1));
         let from_ms = oldest_needed.copied().unwrap_or(*range.start());
-        let unknown = from_ms..=self.last_unknown_ms().min(*range.end());
+        let unknown = from_ms..=self.last_unknown_ms(wanted).min(*range.end());
         if unknown.is_empty() || *unknown.end() == 0 {
             return results;
         }
 
-        let takes_all = wanted.len() == TickResult::ALL.len();
-        let past = self.past(&unknown, if takes_all { limit } else { usize::MAX });
+        let counts = |at_ms, result| self.result_from_history(at_ms, result).is_some_and(is_wanted);
+        let past = self.past(&unknown, limit, &counts);
         for spans in [&past.manual_results, &past.results] {
             let spans = spans.iter().rev().filter(|span| is_wanted(span.result));
             let ticks = spans.flat_map(|span| self.results_in(*span, &unknown));
@@ -129,9 +129,13 @@ impl<'a> Ticks<'a> {
         results
     }
 
-    /// The state knows each tick after this instant.
-    fn last_unknown_ms(&self) -> u64 {
-        let summary = self.states.results.iter().rfind(|span| span.result.is_summary());
+    /// The state knows each tick with a wanted result after this instant.
+    fn last_unknown_ms(&self, wanted: &[TickResult]) -> u64 {
+        let wants_settled = wanted.iter().any(|result| !result.is_awaited());
+        let summary = self.states.results.iter().rfind(|span| {
+            span.result == TickResult::Forgotten
+                || (wants_settled && span.result == TickResult::Settled)
+        });
         summary.map_or(0, |span| span.last_ms).max(self.states.known_after_ms)
     }
 

@@ -42,7 +42,8 @@ impl Ticks<'_> {
     /// The command that completes the results in the state with the past.
     pub fn recall(&self) -> RecallTicks {
         let until_ms = self.states.known_after_ms;
-        let Past { mut results, cut_off_ms, .. } = self.past(&(0..=until_ms), RECALLED_MAX);
+        let Past { mut results, cut_off_ms, .. } =
+            self.past(&(0..=until_ms), RECALLED_MAX, &|_, _| true);
         if cut_off_ms > 1 {
             results.replace(TickSpan::range(1, cut_off_ms - 1, TickResult::Forgotten));
         }
@@ -67,8 +68,13 @@ impl Ticks<'_> {
         }
     }
 
-    /// The results of a range, as far back as its latest `limit` entries of due ticks.
-    pub(super) fn past(&self, range: &RangeInclusive<u64>, limit: usize) -> Past {
+    /// The results of a range, as far back as its latest `limit` due ticks whose time and result count.
+    pub(super) fn past(
+        &self,
+        range: &RangeInclusive<u64>,
+        limit: usize,
+        counts: &dyn Fn(u64, TickResult) -> bool,
+    ) -> Past {
         let names = self.names();
         let reruns = LazyCell::new(|| self.reruns(&names, *range.start()));
         let mut past = Past::default();
@@ -110,9 +116,13 @@ impl Ticks<'_> {
                 }
                 _ => continue,
             }
-            count += usize::from(was_due);
-            if was_due && count == limit {
-                past.cut_off_ms = at_ms;
+
+            let result = results.result(at_ms).or(entry.outcome.result());
+            if was_due && entry.count == 1 && result.is_some_and(|result| counts(at_ms, result)) {
+                count += 1;
+                if count == limit {
+                    past.cut_off_ms = at_ms;
+                }
             }
         }
 
