@@ -146,8 +146,12 @@ impl Oracle {
             Kind::BackfillSchedule(backfill) => {
                 let job = self.job(&backfill.job);
                 let has_other_params = !backfill.params.is_empty();
-                for tick in &backfill.ticks {
-                    let tick = job.new_tick(tick.at_ms, now_ms);
+                for sent in &backfill.ticks {
+                    let mut tick = job.new_tick(sent.at_ms, now_ms);
+                    // A tick at an old time has no previous one in the calendar.
+                    if !job.calendar.contains(&sent.at_ms) {
+                        tick.previous_ms = Some(sent.previous_ms).filter(|ms| *ms > 0);
+                    }
                     job.ends.entry(tick.at_ms).or_insert(End::Missed);
                     job.queued.push(Queued { is_backfill: true, has_other_params, ..tick });
                     job.parallel = backfill.parallel as usize;

@@ -1,4 +1,4 @@
-//! Examples, for what the oracle does not judge: which ticks a backfill takes downstream.
+//! Examples, for what the oracle does not judge: which ticks a backfill takes downstream, and after an edit.
 
 use model::definition::Timing;
 use model::{ScheduleSpec, instant, level};
@@ -43,4 +43,29 @@ fn a_backfill_takes_the_ticks_downstream_that_wait_for_it() {
         backfill("26T00", "26T23"),
         ["load 26T06", "twice 26T12", "twice 27T00", "report 30T07"]
     );
+}
+
+#[test]
+fn a_day_stays_one_tick_when_its_time_is_edited() {
+    for edited in ["0 5 * * *", "0 7 * * *"] {
+        let load = |cron| draw::job("load", ScheduleSpec::new(Timing::cron(cron)));
+        let mut cluster = Cluster::new(march("10T12"), level::HIGHEST, false).unwrap();
+        cluster.apply(&load("0 6 * * *")).unwrap();
+        cluster.elect_after(3 * super::DAY_MS).unwrap();
+        cluster.finish_runs().unwrap();
+        cluster.apply(&load(edited)).unwrap();
+
+        let days = march("11T00")..=march("13T23");
+        let all = cluster.select("load", days.clone(), Wanted::default(), &[]).unwrap();
+        let times = Vec::from_iter(all.ticks.iter().map(|tick| tick.at_ms));
+        assert_eq!(times, ["11T06", "12T06", "13T06"].map(march));
+        assert_eq!(all.succeeded, 1);
+
+        let unfinished = Wanted { unfinished: true, ..Wanted::default() };
+        let missed = cluster.select("load", days.clone(), unfinished, &[]).unwrap().ticks;
+        assert_eq!(missed, all.ticks[..2]);
+        cluster.backfill("load", &missed, &[], 1).unwrap();
+        cluster.finish_runs().unwrap();
+        assert!(cluster.select("load", days, unfinished, &[]).unwrap().ticks.is_empty());
+    }
 }

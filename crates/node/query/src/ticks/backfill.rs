@@ -8,6 +8,7 @@ use proto::record::DueTick;
 use state_machine::Schedule;
 use state_machine::jobs::Neighbors;
 
+use super::moved::only_tick_of_day;
 use super::{Ticks, moment};
 use crate::jobs::FoundJob;
 use crate::view::View;
@@ -81,6 +82,7 @@ impl Ticks<'_> {
             let ticks = ticks
                 .take_while(|at_ms| at_ms <= range.end())
                 .take(TOO_MANY + self.in_progress.len());
+            let ticks = ticks.map(|at_ms| self.known_time(at_ms));
             return self.selection(ticks, params).map(|selection| self.with_successes(selection));
         }
 
@@ -184,23 +186,24 @@ impl Ticks<'_> {
         for &at_ms in times {
             let is_skipped =
                 |ms: u64| upstream.states.results.result(ms) == Some(TickResult::Skipped);
-            let next = upstream.timetable.ticks(at_ms).find(|tick| !is_skipped(tick.at_ms));
-            let next_ms = next.map_or(u64::MAX, |tick| tick.at_ms);
+            let new_ms = only_tick_of_day(&upstream.timetable, at_ms).unwrap_or(at_ms);
+            let mut later =
+                upstream.timetable.ticks(new_ms).map(|tick| upstream.known_time(tick.at_ms));
+            let next_ms = later.find(|ms| *ms > at_ms && !is_skipped(*ms)).unwrap_or(u64::MAX);
 
-            let own = self.timetable.ticks(at_ms.saturating_sub(1)).map(|tick| tick.at_ms);
+            // The tick of that day may have been after it, and have an earlier time by now.
+            let from_ms = only_tick_of_day(&self.timetable, at_ms).unwrap_or(at_ms).min(at_ms);
+            let own = self
+                .timetable
+                .ticks(from_ms.saturating_sub(1))
+                .map(|tick| self.known_time(tick.at_ms))
+                .filter(|ms| *ms >= at_ms);
             let mut own = own.take_while(|ms| *ms <= until_ms);
             waiting.extend(own.next());
             let room = (TOO_MANY + self.in_progress.len()).saturating_sub(waiting.len());
             waiting.extend(own.take_while(|ms| *ms < next_ms).take(room));
         }
         waiting
-    }
-
-    pub(super) fn neighbors(&self, at_ms: u64) -> Neighbors {
-        Neighbors {
-            previous_ms: self.timetable.previous_ms(at_ms).unwrap_or(0),
-            next_ms: self.timetable.next_ms(at_ms).unwrap_or(0),
-        }
     }
 
     /// Sorts out the ticks that wait or run with the same parameters.

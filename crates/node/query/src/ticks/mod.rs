@@ -4,6 +4,7 @@
 //! results, and for old ones that it has summed up.
 
 mod backfill;
+mod moved;
 mod past;
 mod waits;
 
@@ -154,7 +155,11 @@ impl<'a> Ticks<'a> {
         span: TickSpan,
         range: &RangeInclusive<u64>,
     ) -> impl Iterator<Item = (u64, TickResult)> {
-        ticks_of(&self.timetable, span, range.clone()).map(move |at_ms| (at_ms, span.result))
+        let is_own_tick =
+            move |ms: &u64| span.result != TickResult::BeforeJob || self.known_time(*ms) == *ms;
+        ticks_of(&self.timetable, span, range.clone())
+            .filter(is_own_tick)
+            .map(move |at_ms| (at_ms, span.result))
     }
 
     fn tick(&self, at_ms: u64, result: TickResult) -> Tick {
@@ -204,12 +209,19 @@ fn ticks_of(
     let has_ticks =
         timetable.next_ms(span.first_ms.saturating_sub(1)).is_some_and(|ms| ms <= span.last_ms);
     let counts_ends = span.result != TickResult::BeforeJob || !has_ticks;
+    let ends = [span.first_ms, span.last_ms]
+        .map(|ms| (counts_ends && TickSpan::is_tick(ms)).then_some(ms));
+    let new_times_of_ends = ends.map(|end| moved::only_tick_of_day(timetable, end?));
+
     let previous = move |before_ms: &u64| {
-        let ends = [span.first_ms, span.last_ms].into_iter();
-        let ends = ends.filter(|ms| counts_ends && TickSpan::is_tick(*ms) && ms < before_ms);
+        let ends = ends.into_iter().flatten().filter(|ms| ms < before_ms);
         ends.chain(timetable.previous_ms(*before_ms)).max().filter(|ms| *ms >= part.first_ms)
     };
-    Box::new(std::iter::successors(previous(&part.last_ms.saturating_add(1)), previous))
+    let ticks = std::iter::successors(previous(&part.last_ms.saturating_add(1)), previous);
+    Box::new(
+        ticks
+            .filter(move |ms| ends.contains(&Some(*ms)) || !new_times_of_ends.contains(&Some(*ms))),
+    )
 }
 
 fn moment(timetable: &Timetable, at_ms: u64) -> Moment {

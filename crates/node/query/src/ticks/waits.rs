@@ -111,7 +111,7 @@ impl AwaitedSchedule {
         })
     }
 
-    /// Some of the ticks that are lacking.
+    /// The first of the ticks that are lacking.
     fn ticks(&self, lack: Lack) -> Vec<u64> {
         match lack {
             Lack::Removed | Lack::Unrecorded => Vec::new(),
@@ -120,10 +120,13 @@ impl AwaitedSchedule {
             Lack::Unsuccessful(part) => {
                 // The latest tick is awaited even if it is before this part of its span.
                 let span = self.results.iter().find(|span| span.last_ms >= part.last_ms);
-                let mut ticks = ticks_of(&self.timetable, *span.unwrap_or(&part), 0..=part.last_ms);
+                let last_named =
+                    self.timetable.ticks(part.first_ms.saturating_sub(1)).nth(AWAITED_MAX - 1);
+                let until_ms = last_named.map_or(part.last_ms, |tick| tick.at_ms.min(part.last_ms));
+                let mut ticks = ticks_of(&self.timetable, *span.unwrap_or(&part), 0..=until_ms);
                 let latest = ticks.next();
                 let others = ticks.take_while(|at_ms| *at_ms >= part.first_ms);
-                latest.into_iter().chain(others).take(AWAITED_MAX).collect()
+                latest.into_iter().chain(others).collect()
             }
         }
     }

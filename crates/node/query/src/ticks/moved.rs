@@ -1,0 +1,65 @@
+//! Keeps a day one tick when an edit moves it to another time of day.
+//!
+//! The new calendar also has a tick on each past day. Where both the old and the new times give a day exactly one
+//! tick, the two are the same, and it keeps its old time.
+
+use std::ops::RangeInclusive;
+
+use model::TickResult;
+use state_machine::jobs::{Neighbors, TickSpan};
+use timetable::Timetable;
+
+use super::Ticks;
+
+const DAY_MS: u64 = 86_400_000;
+
+impl Ticks<'_> {
+    /// The time under which the state knows a tick of the calendar.
+    pub(super) fn known_time(&self, at_ms: u64) -> u64 {
+        if only_tick_of_day(&self.timetable, at_ms).is_none() {
+            return at_ms;
+        }
+
+        let day = day_of(&self.timetable, at_ms);
+        let spans = self
+            .states
+            .results
+            .within(day.clone())
+            .filter(|span| span.result != TickResult::BeforeJob);
+        let decided = spans
+            .flat_map(|span| [span.first_ms, span.last_ms])
+            .filter(|ms| TickSpan::is_tick(*ms));
+        let queued = self.schedule.blocked.iter().chain(self.schedule.backfill.iter());
+        let mut known =
+            decided.chain(queued.map(|one| one.tick.at_ms).filter(|ms| day.contains(ms)));
+        let first_ms = known.next().unwrap_or(at_ms);
+        if known.all(|ms| ms == first_ms) { first_ms } else { at_ms }
+    }
+
+    /// The ticks before and after a tick, which may be at an old time.
+    pub(super) fn neighbors(&self, at_ms: u64) -> Neighbors {
+        let at_ms = only_tick_of_day(&self.timetable, at_ms).unwrap_or(at_ms);
+        Neighbors {
+            previous_ms: self.timetable.previous_ms(at_ms).unwrap_or(0),
+            next_ms: self.timetable.next_ms(at_ms).unwrap_or(0),
+        }
+    }
+}
+
+/// The calendar's tick on the local day of an instant, if that day has exactly one.
+pub(super) fn only_tick_of_day(timetable: &Timetable, at_ms: u64) -> Option<u64> {
+    let day = day_of(timetable, at_ms);
+    let ticks = timetable.ticks(*day.start()).map(|tick| tick.at_ms);
+    let mut ticks = ticks.take_while(|ms| day.contains(ms));
+    ticks.next().filter(|_| ticks.next().is_none())
+}
+
+/// The local day of an instant. Both ends lie just before a midnight, so that neither is taken for a tick.
+fn day_of(timetable: &Timetable, at_ms: u64) -> RangeInclusive<u64> {
+    let zone = &timetable.calendar().zone;
+    let local_ms = at_ms.saturating_add_signed(i64::from(zone.offset_s(at_ms)) * 1_000);
+    let midnight_ms = local_ms - local_ms % DAY_MS;
+    let [start_ms, end_ms] = [midnight_ms, midnight_ms + DAY_MS]
+        .map(|ms| zone.instant_ms(ms).unwrap_or(at_ms).saturating_sub(1));
+    start_ms..=end_ms
+}
