@@ -107,7 +107,10 @@ impl Gate {
         let own = self.entries.iter_mut().filter(|entry| entry.is_own);
         for schedule in own.flat_map(|entry| &mut entry.schedules) {
             schedule.in_progress.remove(&at_ms);
-            schedule.results.set(at_ms, TickResult::Missed);
+            // It keeps an earlier result.
+            if matches!(schedule.results.result(at_ms), None | Some(TickResult::BeforeJob)) {
+                schedule.results.set(at_ms, TickResult::Missed);
+            }
         }
     }
 }

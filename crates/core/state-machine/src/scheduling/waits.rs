@@ -3,6 +3,8 @@
 //! Whether a tick may start is decided in the step that starts it. So a tick that was released, but has not had
 //! its turn, waits again if somebody repeats a tick that it needs.
 
+use std::collections::BTreeMap;
+
 use model::definition::{AlertKind, Overlap};
 use model::{TickOutcome, Trigger, instant, text};
 
@@ -112,13 +114,18 @@ impl Scheduler<'_> {
         }
 
         let mut gate = self.gate();
+        let mut counts = self.counts_in_progress();
         let mut expired = Vec::new();
         for mut pending in
             self.schedule.blocked.take().into_iter().chain(self.schedule.backfill.take())
         {
             if pending.expires_ms(self.spec()).is_some_and(|ends_ms| ends_ms <= now_ms) {
                 if let Some(why) = self.reason_to_give_up(&gate, pending) {
-                    gate.note_expired(pending.tick.at_ms);
+                    let count = counts.entry(pending.tick.at_ms).or_default();
+                    *count -= 1;
+                    if *count == 0 {
+                        gate.note_expired(pending.tick.at_ms);
+                    }
                     self.record_quietly(pending, TickOutcome::Window, &why);
                     expired.push((pending.tick.at_ms, why));
                     continue;
@@ -139,6 +146,17 @@ impl Scheduler<'_> {
         };
         let summary = format!("the tick of {tick} did not run: {why}{others}");
         self.raise(AlertKind::Missed, *tick_ms, None, summary);
+    }
+
+    /// How often each tick is queued or running.
+    fn counts_in_progress(&self) -> BTreeMap<u64, usize> {
+        let running =
+            self.live_runs().iter().filter(|live| !live.is_superseded).map(|live| live.tick_ms);
+        let mut counts = BTreeMap::new();
+        for at_ms in running.chain(self.schedule.queued().map(|pending| pending.tick.at_ms)) {
+            *counts.entry(at_ms).or_default() += 1;
+        }
+        counts
     }
 
     /// Why a tick whose time is over does not run. It gets more time if it only waits for its turn, or if it is of
