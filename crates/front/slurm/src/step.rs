@@ -199,13 +199,13 @@ fn command(order: &Order, task: &Task) -> Command {
     }
     command.env("HOSTNAME", OsStr::from_bytes(rustix::system::uname().nodename().to_bytes()));
 
-    let gpus = if task.gpus.is_empty() { &order.gpus } else { &task.gpus };
-    set_visible_gpus(&mut command, gpus);
+    set_visible_gpus(&mut command, order, task);
     command
 }
 
-/// Narrows the job's GPU variables to the GPUs at these positions; an empty list keeps all.
-fn set_visible_gpus(command: &mut Command, gpus: &[u32]) {
+/// Narrows the job's GPU variables to the GPUs of a task.
+fn set_visible_gpus(command: &mut Command, order: &Order, task: &Task) {
+    let gpus = if task.gpus.is_empty() { &order.gpus } else { &task.gpus };
     for (name, copy) in GPU_COPIES {
         // On the other nodes of the job no script has run, and there is no copy yet.
         let Ok(all) = std::env::var(copy).or_else(|_| std::env::var(name)) else { continue };
@@ -225,7 +225,11 @@ fn set_visible_gpus(command: &mut Command, gpus: &[u32]) {
             }
         }
 
-        let visible = visible.join(",");
+        // If the step has reserved no GPUs, the script may choose among those of the job.
+        let chosen = std::env::var(name).unwrap_or_default();
+        let is_visible = |id: &str| visible.iter().any(|own| own == id);
+        let keeps_choice = order.gpus.is_empty() && chosen.split(',').all(is_visible);
+        let visible = if keeps_choice { chosen } else { visible.join(",") };
         if name == task_variables::gpus::IDS {
             command.env("SLURM_STEP_GPUS", &visible);
         }

@@ -70,6 +70,10 @@ fn steps_divide_the_gpus_of_their_job() {
     let script = "show() { srun -n1 --gpus 1 sh -c 'echo $CUDA_VISIBLE_DEVICES >> seen; until test $(wc -l < seen) = 2; do sleep 0.05; done'; }
         show & show; wait; sort seen | xargs; srun -n1 printenv CUDA_VISIBLE_DEVICES; squeue -h -o %b";
     assert_eq!(site.batch("-n2 --gres=gpu:2", script), "0 1\n0,1\ngres:gpu:2\n");
+
+    let script = "show() { CUDA_VISIBLE_DEVICES=$1 srun -n1 $2 printenv CUDA_VISIBLE_DEVICES; }
+        show 1; show 1,0 --overlap; show 2; show 1 --gpus=2; show 1 --gres=none";
+    assert_eq!(site.batch("-n2 --gres=gpu:2", script), "1\n1,0\n0,1\n0,1\n\n");
 }
 
 #[test]
