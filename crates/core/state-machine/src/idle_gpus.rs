@@ -2,8 +2,11 @@
 //!
 //! This happens after the placement, and the planner knows nothing of it. If the GPUs were part of
 //! the request, the task could not run on nodes with fewer of them, or under a smaller quota.
+//!
+//! These extra GPUs are granted only while all the owner's GPUs stay within the quota. But they never
+//! count against a later request: the exclusive task may be waiting for the job that makes it.
 
-use model::{Counted, GpuSet, NodeId, RunId, TaskPosition, TaskSpec, gpus, level};
+use model::{Amounts, Counted, GpuSet, NodeId, RunId, TaskPosition, TaskSpec, gpus, level};
 
 use crate::context::Context;
 use crate::node::Node;
@@ -43,16 +46,17 @@ pub(crate) fn grant(
         .collect();
 
     // Each round gives every attempt one more GPU, and drops the attempts that find none.
-    let one = model::Amounts { counted: Counted::of_gpus(gpus::WHOLE), ..Default::default() };
     while !attempts.is_empty() {
         attempts.retain(|&(node, seq)| {
-            if state.sharing.check_quota(&owner, &one).is_err() {
+            let counted = Counted::of_gpus(state.sharing.extra_gpu_milli(&owner) + gpus::WHOLE);
+            let extra = Amounts { counted, ..Amounts::default() };
+            if state.sharing.check_quota(&owner, &extra).is_err() {
                 return false;
             }
             let Some(gpu) = next_idle(state, node, seq) else { return false };
             let Some(node) = state.node_mut(node) else { return false };
             node.add_gpu(seq, gpu);
-            state.sharing.holdings.add_counted(&owner, &one.counted);
+            state.sharing.holdings.add_extra_gpus(&owner, gpus::WHOLE);
             true
         });
     }
@@ -66,6 +70,11 @@ pub(crate) fn counted_with(spec: &TaskSpec, own: GpuSet) -> Counted {
         counted.add(&Counted::of_gpus(own_milli.saturating_sub(counted.get(gpus::NAME))));
     }
     counted
+}
+
+/// The thousandths of GPUs in `held` that the task has not requested.
+pub(crate) fn extra_milli(spec: &TaskSpec, held: &Counted) -> u64 {
+    held.get(gpus::NAME).saturating_sub(spec.counted.get(gpus::NAME))
 }
 
 /// An attempt has either a share of one GPU, or whole ones.

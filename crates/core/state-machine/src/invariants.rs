@@ -316,12 +316,14 @@ impl State {
             let Some(run) = self.runs.get_if_decoded(at.run) else { continue };
             let owner = &run.spec.owner;
             let task = at.task as usize;
-            let amounts = Amounts { resources: at.own(), counted: at.counted.clone() };
+            let spec = &run.spec.tasks[task];
+            let amounts = Amounts { resources: at.own(), counted: spec.counted.clone() };
             holdings.place(owner, run.generation(), 1, &amounts);
+            holdings.add_extra_gpus(owner, crate::idle_gpus::extra_milli(spec, &at.counted));
             if run.tasks[task].live.get(&at.ordinal).is_some_and(|live| live.started_us > 0) {
                 holdings.start(owner, dominant(at.wants, &at.counted));
             }
-            if run.spec.tasks[task].preemptible {
+            if spec.preemptible {
                 holdings.preemptible.insert((at.run, at.task));
             }
         }

@@ -1,10 +1,9 @@
 //! Releases the resources of an ended attempt, and records its usage and its run time.
 
-use model::{
-    Amounts, Element, Ending, JobSpec, Occupancy, Outcome, StopCause, TaskSpec, gpus, level,
-};
+use model::{Amounts, Element, Ending, JobSpec, Occupancy, Outcome, StopCause, TaskSpec, level};
 
 use crate::context::Context;
+use crate::idle_gpus;
 use crate::node::Node;
 use crate::run::ActiveAttempt;
 use crate::sharing::{Dominant, dominant};
@@ -32,13 +31,12 @@ pub(super) fn occupancy(
     let node = state.node(live.node).filter(|node| !node.borrowers.is_empty());
     let loans = node.into_iter().flat_map(|node| node.loans_of(live.seq));
     let outcome_has_limit = outcome.usage.memory_limit_bytes == live.raised_memory_bytes;
-    let gpu_milli = state.counted_of(live, spec).get(gpus::NAME);
     Occupancy {
         is_since_placement: live.has_room_since_placement,
         until_ms: if ends_now { until_ms } else { 0 },
         shared_cpu_ms: loans.map(|loan| loan.cpu_ms(until_ms)).fold(0, u64::saturating_add),
         raised_memory_bytes: if outcome_has_limit { 0 } else { live.raised_memory_bytes },
-        extra_gpu_milli: gpu_milli.saturating_sub(spec.counted.get(gpus::NAME)),
+        extra_gpu_milli: idle_gpus::extra_milli(spec, state.counted_of(live, spec)),
     }
 }
 
@@ -56,8 +54,9 @@ pub(super) fn release(
     state.locks.release(&spec.locks);
 
     let mut resources = spec.resources_at(live.raised_memory_bytes);
-    let held = state.counted_of(live, spec).clone();
-    let usage_rate = dominant(resources, &held);
+    let held = state.counted_of(live, spec);
+    let usage_rate = dominant(resources, held);
+    let extra_gpu_milli = idle_gpus::extra_milli(spec, held);
     if let Some(node) = state.node_mut(live.node) {
         resources.cpu_milli = remove_from(node, live.seq, context).unwrap_or(resources.cpu_milli);
         if !outcome.is_checkpointed() {
@@ -75,7 +74,10 @@ pub(super) fn release(
     }
 
     let counted = if is_start_reported { usage_rate } else { Dominant::default() };
-    let amounts = Amounts { resources, counted: held };
+    let amounts = Amounts { resources, counted: spec.counted.clone() };
+    if extra_gpu_milli > 0 {
+        state.sharing.holdings.release_extra_gpus(&job.owner, extra_gpu_milli);
+    }
     state.sharing.holdings.release(&job.owner, generation, &amounts, counted);
 }
 

@@ -62,6 +62,8 @@ struct Holding {
     elements: PlacedCounts,
     /// The resources that count against the quota. Prefetched elements count; borrowed CPUs do not.
     amounts: Amounts,
+    /// The thousandths of GPUs that exclusive tasks hold beyond their requests. Not in `amounts`.
+    extra_gpu_milli: u64,
     /// The resources of the owner's elements that are reported as started. Each millisecond adds
     /// these amounts to the owner's usage.
     running: Dominant,
@@ -132,6 +134,11 @@ impl Sharing {
     /// Returns the resources of the owner's placed elements, which count against its quota.
     pub fn held(&self, owner: &str) -> Amounts {
         self.holdings.by_owner.get(owner).map(|holding| holding.amounts.clone()).unwrap_or_default()
+    }
+
+    /// Returns the thousandths of GPUs that the owner's exclusive tasks hold beyond their requests.
+    pub(crate) fn extra_gpu_milli(&self, owner: &str) -> u64 {
+        self.holdings.by_owner.get(owner).map_or(0, |holding| holding.extra_gpu_milli)
     }
 
     /// Checks that the owner's quota allows `more` in addition to the resources that the owner holds.
@@ -235,10 +242,16 @@ impl Holdings {
         holding.amounts.add(amounts);
     }
 
-    /// Adds what a placed element has received beyond its request.
-    pub(crate) fn add_counted(&mut self, owner: &str, more: &model::Counted) {
+    /// Adds GPUs that a placed element has received beyond its request.
+    pub(crate) fn add_extra_gpus(&mut self, owner: &str, milli: u64) {
         let Some(holding) = self.by_owner.get_mut(owner) else { return };
-        holding.amounts.counted.add(more);
+        holding.extra_gpu_milli += milli;
+    }
+
+    /// Removes the GPUs that an element has held beyond its request.
+    pub(crate) fn release_extra_gpus(&mut self, owner: &str, milli: u64) {
+        let Some(holding) = self.by_owner.get_mut(owner) else { return };
+        holding.extra_gpu_milli = holding.extra_gpu_milli.saturating_sub(milli);
     }
 
     /// Updates the CPUs that count against the owner's quota. One element held `before` and now

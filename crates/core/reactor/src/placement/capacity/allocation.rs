@@ -30,6 +30,8 @@ pub(crate) struct Allocation<'a> {
     /// The resources that the attempt will release when it ends. CPUs that it has lent to a child
     /// are part of the child's allocation instead.
     pub(crate) amounts: Amounts,
+    /// The counted resources that count against the quota. An exclusive task may hold more GPUs.
+    pub(crate) requested: &'a Counted,
     pub(crate) gpus: GpuSet,
     pub(crate) locks: &'a Counted,
     pub(crate) is_stopping: bool,
@@ -108,6 +110,7 @@ impl<'a> Allocation<'a> {
                 resources: Resources { cpu_milli, ..assigned.wants },
                 counted: assigned.counted.clone(),
             },
+            requested: &spec.counted,
             gpus: assigned.gpus,
             locks: &spec.locks,
             is_stopping: live.is_being_ended(),
@@ -158,6 +161,7 @@ impl<'a> Allocation<'a> {
             generation: state.generation_of(request.shape),
             priority: request.priority(),
             amounts: request.demand.amounts(),
+            requested: request.demand.counted(),
             gpus: GpuSet::default(),
             locks: request.locks(),
             is_stopping: false,

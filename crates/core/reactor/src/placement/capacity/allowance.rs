@@ -251,7 +251,9 @@ impl Allowance<'_> {
             && allocation.owner == self.owner
         {
             let wanted = request.demand.amounts().times(request.shape.at_once());
-            let contested = wanted.only_those_in(&allocation.amounts);
+            let counted = allocation.requested.clone();
+            let held = Amounts { resources: allocation.amounts.resources, counted };
+            let contested = wanted.only_those_in(&held);
             let lacks_tasks = allocation.generation == self.generation
                 && quota.task_fit_count(self.generation, request).is_err();
             if lacks_tasks || quota.limit.fit_count(&quota.used, &contested).is_err() {
@@ -268,7 +270,7 @@ impl Allowance<'_> {
             && allocation.owner == self.owner
         {
             quota.used.resources = quota.used.resources.beyond(allocation.amounts.resources);
-            quota.used.counted.sub(&allocation.amounts.counted);
+            quota.used.counted.sub(allocation.requested);
             quota.placed.remove_one(allocation.generation);
         }
     }

@@ -67,6 +67,32 @@ fn a_quota_limits_the_gpus_of_a_gang_but_does_not_delay_it() {
 }
 
 #[test]
+fn extra_gpus_leave_the_whole_quota_to_requests() {
+    let mut world = nodes(&[4, 4]);
+    world.set_quota("ann", gpu_quota(3));
+    for task in [exclusive(4), array(4, with_gpus(1, task(1)))] {
+        world.submit("ann", task);
+        world.place();
+    }
+    assert_eq!([held(&world, 1), held(&world, 2)], [vec![3], vec![1, 1, 1]]);
+}
+
+#[test]
+fn exclusive_tasks_share_one_quota_for_their_extra_gpus() {
+    let mut world = nodes(&[2, 2]);
+    world.set_quota("ann", gpu_quota(3));
+    for _ in 0..3 {
+        world.submit("ann", exclusive(4));
+        world.place();
+        world.restart();
+    }
+    assert_eq!([held(&world, 1), held(&world, 2)], [[2], [1]]);
+
+    world.end(1);
+    assert_eq!(held(&world, 3), [2]);
+}
+
+#[test]
 fn gpus_in_use_are_left_alone() {
     let mut world = nodes(&[3]);
     for task in [with_gpus(1, task(0)), exclusive(4)] {
