@@ -197,7 +197,8 @@ impl State {
     pub(crate) fn schedule_fault(&self, schedule: &Schedule) -> Option<&'static str> {
         let running = schedule.running().count();
         let states = schedule.tick_states();
-        let has_no_reason_to_wait = states.wait_ends_ms.is_none() && states.runs.is_empty();
+        let has_no_reason_to_wait =
+            states.wait_ends_ms.is_none() && states.runs.is_empty() && schedule.paused.is_none();
         let has_run = |pending: &crate::jobs::PendingTick| {
             states.runs.iter().any(|live| live.tick_ms == pending.tick.at_ms)
         };

@@ -32,6 +32,9 @@ impl Oracle {
                 }
                 self.note("skips");
             }
+            TickOutcome::Paused if tick.has_waited => {
+                return Err(format!("lost to a pause: {entry:?}"));
+            }
             TickOutcome::Window if !entry.detail.is_empty() => {
                 let is_early = self.now_ms < tick.queued_ms + job.spec.wait_limit_ms();
                 if is_early || !has_alert || self.lacking(name, tick).is_empty() {
@@ -205,6 +208,6 @@ fn has_room(job: &Job, tick: Queued) -> bool {
     if tick.is_backfill {
         count < job.parallel
     } else {
-        count == 0 || job.spec.overlap == Overlap::Allow
+        !job.is_paused && (count == 0 || job.spec.overlap == Overlap::Allow)
     }
 }

@@ -30,6 +30,7 @@ pub(super) struct Job {
     pub(super) live: BTreeMap<RunId, Live>,
     /// How many ticks of backfills may run at once.
     pub(super) parallel: usize,
+    pub(super) is_paused: bool,
     applied_ms: u64,
     /// The times of its ticks by its current schedule, past and future.
     calendar: Vec<u64>,
@@ -91,6 +92,7 @@ impl Oracle {
             queued: Vec::new(),
             live: BTreeMap::new(),
             parallel: 1,
+            is_paused: false,
             applied_ms,
             calendar,
         };
@@ -157,6 +159,7 @@ impl Oracle {
                     job.parallel = backfill.parallel as usize;
                 }
             }
+            Kind::PauseSchedule(pause) => self.job(&pause.job).is_paused = !pause.resume,
             Kind::MarkTicks(mark) => {
                 self.note("marks");
                 self.job(&mark.job)

@@ -228,6 +228,10 @@ fn continue_as(
 
     if !earlier.has_same_ticks(spec) {
         let schedule = Arc::make_mut(&mut schedule);
+        if level >= model::level::TICK_STATES {
+            // Otherwise the new times would seem to have had ticks before the edit.
+            schedule.begin_states();
+        }
         let until_ms = schedule.until_ms.max(now_ms);
         if level >= model::level::CLOCKS {
             schedule.set_progress(until_ms, schedule.spent())

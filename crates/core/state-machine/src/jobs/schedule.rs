@@ -268,8 +268,15 @@ impl Schedule {
         }
     }
 
+    /// Keeps the states of its ticks from now on.
+    pub(crate) fn begin_states(&mut self) {
+        if self.states.is_none() {
+            self.states = Some(Box::new(self.initial_states()));
+        }
+    }
+
     /// What a schedule knows that has not kept any result yet.
-    pub(crate) fn initial_states(&self) -> TickStates {
+    fn initial_states(&self) -> TickStates {
         let runs = self.active.iter().map(|(run, pending)| TickRun {
             run: run.0,
             tick_ms: pending.tick.at_ms,

@@ -68,8 +68,8 @@ impl Scheduler<'_> {
         let version = registered.current().clone();
         let before = registered.schedules[position].clone();
         let mut schedule = Schedule::clone(&before);
-        if context.level >= level::TICK_STATES && schedule.states.is_none() {
-            schedule.states = Some(Box::new(schedule.initial_states()));
+        if context.level >= level::TICK_STATES {
+            schedule.begin_states();
         }
 
         let id = ScheduleId { job: job.clone(), name: schedule.name.clone() };

@@ -9,7 +9,7 @@ use crate::event::{Event, JobChange};
 use crate::jobs::Pause;
 
 impl Scheduler<'_> {
-    /// Pauses the schedule. Ticks that wait are missed; backfills go on.
+    /// Pauses the schedule. Ticks that wait for a run are missed, blocked ones are kept, and backfills go on.
     pub(crate) fn pause(&mut self, because: Cause) {
         let change = JobChange::Paused { schedule: self.id.name.clone() };
         self.context.events.push(Event::job(&self.id.job, change, &because));
@@ -21,7 +21,7 @@ impl Scheduler<'_> {
             self.schedule.deadlines.clear();
         }
         self.schedule.paused = Some(Box::new(pause));
-        for pending in self.schedule.take_waiting() {
+        for pending in self.schedule.waiting.take() {
             self.record(pending, TickOutcome::Paused, None, "");
         }
     }

@@ -13,6 +13,9 @@ use crate::context::Context;
 use crate::jobs::{Gate, Lack, Obstacle, PendingTick, Schedule, Sparse};
 use crate::state::State;
 
+/// How often waiting ticks check a full quota, in milliseconds. The runs of other jobs end without telling them.
+const QUOTA_RETRY_MS: u64 = 5_000;
+
 /// Starts what has waited for the jobs whose ticks have changed.
 pub(super) fn wake_downstream(state: &mut State, context: &mut Context) {
     while let Some(changed) = context.changed_upstream.pop_first() {
@@ -71,7 +74,8 @@ impl Scheduler<'_> {
 
         // With `allow`, half of the room for runs is left to backfills and to ticks on request.
         let most = if self.spec().overlap == Overlap::Allow { Schedule::ACTIVE_MAX / 2 } else { 1 };
-        while self.schedule.running().count() < most
+        while self.schedule.paused.is_none()
+            && self.schedule.running().count() < most
             && let Some(at) = self.first_to_start(gate, &self.schedule.blocked)
             && let Some(pending) = self.schedule.blocked.remove(at)
         {
@@ -81,7 +85,20 @@ impl Scheduler<'_> {
 
     /// The position of the first tick in a queue that may start.
     pub(super) fn first_to_start(&self, gate: &Gate, queue: &Sparse<PendingTick>) -> Option<usize> {
+        if self.waits_for_quota() {
+            return None;
+        }
         queue.iter().position(|pending| self.may_start(gate, *pending))
+    }
+
+    /// Whether released ticks wait until their owner may have another run. Otherwise the job upstream would take
+    /// each place that becomes free, and all of them would be refused.
+    fn waits_for_quota(&self) -> bool {
+        let job = &self.definition.job;
+        let is_refused = |runs| self.state.sharing.refuses(job, runs).is_some();
+        !self.spec().wait_for.is_empty()
+            && is_refused(self.state.owner_run_count(&job.owner))
+            && !is_refused(0)
     }
 
     /// Begins the waits of new ticks of backfills, which then start oldest first.
@@ -98,10 +115,14 @@ impl Scheduler<'_> {
         self.schedule.backfill.make_contiguous().sort_by_key(|pending| pending.tick.at_ms);
     }
 
-    /// Tells the leader when the first wait expires.
+    /// Tells the leader when the first wait expires, or the quota has to be checked again.
     pub(super) fn set_wait_timer(&mut self) {
         let ends = self.schedule.queued().filter_map(|pending| pending.expires_ms(self.spec()));
-        let wait_ends_ms = ends.min();
+        let mut wait_ends_ms = ends.min();
+        if self.waits_for_quota() {
+            let retry_ms = self.wall_ms().saturating_add(QUOTA_RETRY_MS);
+            wait_ends_ms = wait_ends_ms.map(|ends_ms| ends_ms.min(retry_ms));
+        }
         if let Some(states) = &mut self.schedule.states {
             states.wait_ends_ms = wait_ends_ms;
         }
@@ -181,6 +202,8 @@ impl Scheduler<'_> {
 
     /// The leader's wall clock, by which waits expire. It is never 0, which stands for no wait.
     fn wall_ms(&self) -> u64 {
-        self.state.cluster_time.to_wall_ms(self.context.now_ms).max(1)
+        // The cluster's time may lag a little, and a timer in the leader's past would fire again and again.
+        let time = self.state.cluster_time;
+        time.to_wall_ms(self.context.now_ms).max(time.ticked_until_ms).max(1)
     }
 }

@@ -83,6 +83,29 @@ fn a_wait_for_a_removed_job_expires_and_a_tick_on_request_does_not_wait() {
 }
 
 #[test]
+fn a_released_tick_waits_for_room_in_the_quota() {
+    let mut load = waiting("load", &[]);
+    load.schedules.push(ScheduleSpec { name: "2".to_owned(), ..load.schedules[0].clone() });
+    let mut world = World::with_job(&load);
+    world.accept(apply(&waiting("nightly", &["load:1"])));
+    world.accept(tick_of_load("1", 1));
+    world.accept(tick_of_load("2", 1));
+    world.tick([2]);
+    let quota = Some(proto::job::Quota { runs: Some(1), ..Default::default() });
+    world.accept(Kind::SetQuota(Box::new(record::SetQuota {
+        owner: "ann".into(),
+        quota,
+        ..Default::default()
+    })));
+
+    world.end(1, SUCCESS);
+    assert_eq!(world.live_runs(), [2]);
+    assert!(world.schedule().tick_states().wait_ends_ms.unwrap() < 60_000);
+    world.end(2, SUCCESS);
+    assert_eq!(world.live_runs(), [3]);
+}
+
+#[test]
 fn an_earlier_level_keeps_no_states_and_runs_a_tick_twice_at_once() {
     for (level, runs) in [(level::TICK_STATES - 1, 2), (level::TICK_STATES, 1)] {
         let mut world = World::with_job(&nightly(|_| ()));
