@@ -161,10 +161,10 @@ def test_what_joblib_writes_to_a_memmap_arrives(executor):
         deep["column"][1:] = numpy.nan, at
         private[0] = 9
 
-    out = numpy.memmap("out", dtype=float, shape=(3, 4), mode="w+")
+    out = numpy.memmap("out", dtype=">f8", shape=(3, 4), mode="w+")
     private = numpy.memmap("out", dtype=float, mode="c")
     calls = [joblib.delayed(fill)(at, {"column": numpy.asarray(out)[:, at]}) for at in range(4)]
     with executor() as pool, pool.joblib():
         joblib.Parallel(n_jobs=2, batch_size=2)(calls)
-    numpy.testing.assert_equal(numpy.fromfile("out"), [1, 2, 3, 4, *[numpy.nan] * 4, 0, 1, 2, 3])
+    numpy.testing.assert_equal(numpy.fromfile("out", ">f8"), [1, 2, 3, 4, *[numpy.nan] * 4, 0, 1, 2, 3])
     assert private[0] != 9

@@ -10,10 +10,13 @@ import types
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from unittest import mock
 
+import dask.array
+import dask.local
 import numpy
 import pytest
 
-from windlass import joblib_calls, jobs, paths, upload
+from windlass import dask_shuffle, joblib_calls, jobs, paths, upload
+from windlass.joblib_backend import _Backend
 from windlass.memmaps import Memmaps
 from windlass.remote import serve
 from windlass.warm.faults import Faults
@@ -131,3 +134,27 @@ def test_two_changes_of_one_element_of_a_memmap_are_warned_of():
     assert total[0] == 1
     with pytest.warns(UserWarning, match="give each call its own elements"):
         memmaps.apply(writes)
+
+
+def test_calls_may_write_different_fields_of_one_record():
+    rows = numpy.memmap("rows", dtype=[("a", ">i4"), ("b", "S3")], shape=1, mode="w+")
+    memmaps, file = Memmaps(), io.BytesIO()
+    memmaps.pickler(file, 5).dump((rows, memmaps.tracked))
+    for field, value in [("a", 7), ("b", b"xyz")]:
+        copy, tracked = pickle.loads(file.getvalue())
+        copy[field] = value
+        memmaps.apply(joblib_calls.call(list, tracked)[1])
+    assert rows.tolist() == [(7, b"xyz")]
+
+
+def test_memmaps_whose_writes_cannot_come_back_are_warned_of():
+    class Local(dask.local.SynchronousExecutor):
+        def submit(self, function, *args):
+            dask_shuffle.warn_of_disk(function, args)
+            return super().submit(function, *args)
+
+    out = numpy.memmap("out", dtype=float, shape=4, mode="w+")
+    with pytest.warns(UserWarning, match="what Dask stores"):
+        dask.array.ones(4, chunks=2).store(out, lock=False, scheduler=Local())
+    with pytest.warns(UserWarning, match="pass it to each call"):
+        _Backend(None, 2, False).configure(2, mock.Mock(), initializer=print, initargs=[{"out": out}])

@@ -10,6 +10,9 @@ import threading
 import warnings
 from typing import Any
 
+from . import notices
+from .memmaps import has_memmap
+
 SETTING = "dataframe.shuffle.method"
 #: How the keys begin of the tasks that make the directory of a shuffle, for bags and for data frames.
 DISK_KEYS = ("partd-", "zpartd-")
@@ -44,11 +47,15 @@ def _unset(config: Any) -> None:
 
 
 def warn_of_disk(function: object, args: tuple[Any, ...]) -> None:
-    """Warns if a call is the beginning of a shuffle through the disk."""
+    """Warns if a call is the beginning of a shuffle through the disk, or stores an array in a memmap."""
     if not args or function is not getattr(sys.modules.get("dask.local"), "batch_execute_tasks", None):
         return
-    for key, *_ in args[0]:
+    for key, task, *_ in args[0]:
         name = key[0] if isinstance(key, tuple) and key else key
+        if "store-" in str(name) and has_memmap(task):
+            notices.warn(
+                "what Dask stores in a memmap on a node is lost; assign the result of `compute` to it"
+            )
         if str(name).startswith(DISK_KEYS):
             # Unlike `warn`, it shows the warning for every wrong result, and not only for the first.
             warnings.warn_explicit(

@@ -10,9 +10,9 @@ from typing import Any
 import joblib
 from joblib.parallel import AutoBatchingMixin, BatchedCalls, ParallelBackendBase
 
-from . import joblib_calls
+from . import joblib_calls, notices
 from .errors import WindlassError
-from .memmaps import Memmaps
+from .memmaps import Memmaps, has_memmap
 from .runner import Call, Runner
 
 
@@ -47,6 +47,8 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
         options = {**self.backend_kwargs, **options}
         if function := options.get("initializer"):
             self._initializers[parallel] = str(uuid.uuid4()), function, options.get("initargs", ())
+            if has_memmap(self._initializers[parallel]):
+                notices.warn("later writes to a memmap of the initializer are lost; pass it to each call")
         return super().configure(n_jobs, parallel, **options)
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:

@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable
 from typing import Any
 
-#: The number of a memmap, the flat indices of the elements that have changed, and their old and new bytes.
+#: The number of a column, the flat indices of the elements that have changed, and their old and new bytes.
 Write = tuple[int, Any, Any, Any]
 #: A unique key, the function and its arguments.
 Initializer = tuple[str, Callable[..., object], Any]
@@ -34,14 +34,20 @@ def call(
     return values, writes
 
 
-def track(tracked: list[Any], number: int, array: Any) -> Any:
+def track(tracked: list[Any], first_number: int, array: Any, dtype: Any) -> Any:
     """Is called while the copy of a memmap is unpickled."""
-    tracked.append((number, raw(array), raw(array).copy()))
+    # NumPy has converted it to the byte order of this machine.
+    array = array.astype(dtype, copy=False)
+    for number, column in enumerate(columns(array), first_number):
+        tracked.append((number, column, column.copy()))
     return array
 
 
-def raw(array: Any) -> Any:
-    """A view in which elements are equal if their bytes are, even NaN."""
+def columns(array: Any) -> list[Any]:
+    """Views of an array, or of each of its fields, in which elements are equal if their bytes are."""
+    array = array.__array__()
+    if array.dtype.names:
+        return [column for name in array.dtype.names for column in columns(array[name])]
     # Integers are compared much faster.
     kind = "u" if array.itemsize in (1, 2, 4, 8) else "V"
-    return array.__array__().view(f"{kind}{array.itemsize}")
+    return [array.view(f"{kind}{array.itemsize}")]

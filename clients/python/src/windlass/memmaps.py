@@ -4,9 +4,11 @@ joblib's own processes map the same file. A node may lack it, and over NFS, writ
 overwrite each other. So a call gets a copy, and the elements that it has changed are written here.
 """
 
+import contextlib
 import mmap
 import sys
 import threading
+import types
 from typing import Any
 
 import cloudpickle
@@ -24,20 +26,21 @@ class Memmaps:
     def __init__(self) -> None:
         #: Stays empty here. On the node, each copy adds itself to this list.
         self.tracked: list[Any] = []
-        self._arrays: list[Any] = []
+        self._columns: list[Any] = []
 
     def pickler(self, file: Any, protocol: int) -> paths.Pickler:
         return _Pickler(file, protocol, self)
 
     def reduce(self, array: Any) -> Any:
-        self._arrays.append(array)
+        first_number = len(self._columns)
+        self._columns += joblib_calls.columns(array)
         with _WRITING:
             copy = array.copy(order="A")
-        return joblib_calls.track, (self.tracked, len(self._arrays) - 1, copy)
+        return joblib_calls.track, (self.tracked, first_number, copy, array.dtype)
 
     def apply(self, writes: list[joblib_calls.Write]) -> None:
         for number, indices, old, new in writes:
-            elements = joblib_calls.raw(self._arrays[number]).flat
+            elements = self._columns[number].flat
             with _WRITING:
                 has_conflict = (elements[indices] != old).any()
                 elements[indices] = new
@@ -57,6 +60,23 @@ class _Pickler(paths.Pickler):
         if _writes_to_file(value):
             return self._memmaps.reduce(value)
         return super().reducer_override(value)
+
+
+def has_memmap(value: object) -> bool:
+    """Whether a writable memmap would travel with a value."""
+    found = []
+
+    class Finder(paths.Pickler):
+        def reducer_override(self, part: Any) -> Any:
+            if not _writes_to_file(part):
+                return super().reducer_override(part)
+            found.append(part)
+            return tuple, ()
+
+    # What cannot be pickled is reported when it is sent.
+    with contextlib.suppress(Exception):
+        Finder(types.SimpleNamespace(write=lambda _: None), 5).dump(value)
+    return bool(found)
 
 
 def _writes_to_file(value: Any) -> bool:
