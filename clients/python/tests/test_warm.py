@@ -148,6 +148,7 @@ def test_an_idle_worker_gives_its_room_back_and_another_takes_the_next_call():
         assert pool.submit(os.getpid).result(60) != first.result()
     with Executor(1, max_tasks_per_child=2) as pool:
         assert len(set(pool.map(lambda _: os.getpid(), range(5)))) == 3
+        assert len(set(pool.map(hash, ["alike in all workers"] * 2))) == 1
 
 
 def test_a_worker_that_dies_fails_only_its_call():

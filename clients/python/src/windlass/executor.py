@@ -4,6 +4,8 @@ import concurrent.futures
 import contextlib
 import itertools
 import os
+import secrets
+import sys
 import threading
 import time
 import uuid
@@ -63,6 +65,9 @@ class Executor(concurrent.futures.Executor):
         warm = Settings.of(max_workers, initializer, initargs, max_tasks_per_child, idle_timeout, options)
         check(client, options, is_warm=warm is not None)
         in_container = options.get("image") or options.get("container")
+        # Forked processes hash strings alike, and Dask's shuffles rely on it. An image may have its own seed.
+        if not in_container or "dask" in sys.modules:
+            options["env"] = {"PYTHONHASHSEED": str(secrets.randbits(32)), **(options.get("env") or {})}
         python = python or ("python3" if in_container else paths.interpreter())
         command = [python] if isinstance(python, str | os.PathLike) else python
         setup = Setup(
