@@ -58,6 +58,14 @@ def test_a_node_is_avoided_for_long_only_if_the_function_succeeds_elsewhere():
     assert faults.confirmed(now=600) == {"b"} and not faults.has("b", now=603)
 
 
+@pytest.mark.parametrize("modules", [[], ["excel"]])
+def test_a_success_without_the_missing_module_ends_the_suspicion(modules):
+    faults = Faults()
+    faults.note_failed_import("b", "no excel", "read", "ab", now=0, module="excel")
+    faults.note_success("a", "read", now=1, modules=modules)
+    assert faults.has("b", now=1) == bool(modules)
+
+
 def test_an_import_that_fails_everywhere_is_the_fault_of_no_node():
     faults = Faults()
     assert faults.note_failed_import("c", "no lab", "step", "abc", now=0)

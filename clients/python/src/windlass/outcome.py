@@ -46,6 +46,7 @@ def read(run: Run, element: dict[str, Any]) -> Outcome:
             raise
         return [], death(run, element, {})
     name, head = _name(element), json.loads(line)
+    head.pop("imported", None)
     versions = head.pop("versions", {})
     notices.show_remote(attempt["node"], head.pop("warnings", ()))
     if written := head.pop("written", None):

@@ -62,6 +62,9 @@ def _call(function: Any, chunk: Any) -> tuple[dict[str, Any], bytes]:
             values.append(function(*args, **kwargs))
     except BaseException as error:
         head["raised"] = traceback.format_exc()
+        if isinstance(error, ImportError):
+            # Libraries often wrap the error in one with advice, which names no module.
+            head["module"] = error.name or str(getattr(error.__context__, "name", None) or "")
         with contextlib.suppress(Exception):
             raised = cloudpickle.dumps(error)
     try:

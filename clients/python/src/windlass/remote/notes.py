@@ -16,7 +16,7 @@ class Notes:
     def __init__(self) -> None:
         #: A set that keeps its order.
         self._warnings: dict[tuple[Any, ...], None] = {}
-        self._module_count = 0
+        self._modules: set[str] = set()
         self._log = warnings.showwarning
         warnings.showwarning = self._show
 
@@ -26,8 +26,9 @@ class Notes:
         if self._warnings:
             taken, self._warnings = self._warnings, {}
             notes["warnings"] = list(taken)
-        if self._module_count != len(sys.modules):
-            self._module_count = len(sys.modules)
+        if len(self._modules) != len(sys.modules):
+            before, self._modules = self._modules, set(sys.modules)
+            notes["imported"] = list(self._modules - before)
             notes["versions"] = versions.of_imported()
         return notes
 

@@ -22,6 +22,8 @@ class Tried:
     missing: str | None = None
     #: False if that was before the function began.
     has_begun: bool = True
+    #: The module that the function itself has tried to import, if that is known.
+    module: str = ""
 
 
 def try_chunk(worker: Worker, settings: Settings, parts: Parts, done: int) -> Tried:
@@ -50,6 +52,7 @@ def _collect(tried: Tried, worker: Worker, settings: Settings, parts: Parts, don
                 tried.missing, tried.has_begun = head["missing"], False
             elif isinstance(tried.error, ImportError):
                 tried.missing = str(tried.error)
+                tried.module = head.get("module", "")
             # After a result that cannot be unpickled here, the worker has gone on to the next calls.
             tried.may_repeat = tried.error is None or not head["more"]
     except Overdue:

@@ -2,7 +2,7 @@
 
 A failed import may be the fault of the node or of the call, such as a typo. So the node is only suspected,
 and its workers pause. The fault is confirmed when the same function succeeds elsewhere, and the suspicion
-ends when all other workers fail too.
+ends when all other workers fail too, or when the function succeeds without that module.
 """
 
 from collections.abc import Collection
@@ -22,6 +22,8 @@ class _Fault:
     #: The function whose success on another node would confirm it; None if it is confirmed.
     function: str | None
     is_of_start: bool = False
+    #: What the function itself has failed to import, if that is known.
+    module: str = ""
 
 
 class Faults:
@@ -44,7 +46,7 @@ class Faults:
             del self._of_node[node]
 
     def note_failed_import(
-        self, node: str, problem: str, function: str, nodes: Collection[str], now: float
+        self, node: str, problem: str, function: str, nodes: Collection[str], now: float, module: str = ""
     ) -> bool:
         """Returns whether a worker on one of `nodes` may be able to make the call."""
         if len(self._lacking) >= IMPORTS_MAX:
@@ -56,7 +58,7 @@ class Faults:
             self._of_node = {name: fault for name, fault in self._of_node.items() if fault.problem != problem}
             return False
         if not self.has(node, now):
-            self._of_node[node] = _Fault(problem, now + SUSPECTED_SECONDS, function)
+            self._of_node[node] = _Fault(problem, now + SUSPECTED_SECONDS, function, module=module)
         return True
 
     def note_running(self, node: str, function: str, now: float) -> None:
@@ -65,13 +67,17 @@ class Faults:
             if fault.function == function and other != node:
                 fault.until = now + SUSPECTED_SECONDS
 
-    def note_success(self, node: str, function: str, now: float) -> list[str]:
-        """Returns a warning for each fault that this confirms."""
+    def note_success(self, node: str, function: str, now: float, modules: Collection[str] = ()) -> list[str]:
+        """Returns a warning for each fault that this confirms. The worker has imported `modules`."""
         warnings = []
-        for other, fault in self._of_node.items():
-            if fault.function == function and node not in self._lacking.get(fault.problem, [node]):
-                fault.function, fault.until = None, now + CONFIRMED_SECONDS
-                warnings.append(
-                    f"the executor avoids the node {other}, where an import has failed: {fault.problem}"
-                )
+        for other, fault in list(self._of_node.items()):
+            if fault.function != function or node in self._lacking.get(fault.problem, [node]):
+                continue
+            if fault.module and fault.module not in modules:
+                del self._of_node[other]
+                continue
+            fault.function, fault.until = None, now + CONFIRMED_SECONDS
+            warnings.append(
+                f"the executor avoids the node {other}, where an import has failed: {fault.problem}"
+            )
         return warnings

@@ -334,7 +334,9 @@ class Pool:
             result.values.clear()
         if result.error is None and not result.is_canceled:
             with self._lock:
-                warnings = self._faults.note_success(worker.node, future._function, time.monotonic())
+                warnings = self._faults.note_success(
+                    worker.node, future._function, time.monotonic(), worker.modules
+                )
             for warning in warnings:
                 notices.warn(warning)
 
@@ -355,8 +357,10 @@ class Pool:
         if result.error is None or not result.may_repeat:
             return False
         if result.missing is not None:
+            # The next calls may not need what a function imports, so they wait for no worker without a node.
+            nodes = self._nodes() - {""} if result.has_begun else self._nodes()
             others_may_succeed = self._faults.note_failed_import(
-                worker.node, result.missing, future._function, self._nodes(), time.monotonic()
+                worker.node, result.missing, future._function, nodes, time.monotonic(), result.module
             )
             if others_may_succeed and not result.has_begun:
                 return True

@@ -67,6 +67,7 @@ class Worker:
         self.doom: str | None = None
         #: Those of Python and the packages that it has imported.
         self.versions: dict[str, str] = {}
+        self.modules: set[str] = set()
         self._keeps_files = bool(setup.options.get("artifacts") or setup.options.get("optional_artifacts"))
         #: Empty until it is placed.
         self.node = ""
@@ -134,6 +135,7 @@ class Worker:
 
     def _read_notes(self, head: dict[str, Any]) -> None:
         self.versions = head.get("versions", self.versions)
+        self.modules.update(head.get("imported", ()))
         notices.show_remote(self.node, head.get("warnings", ()))
         if head.get("written") and not self._keeps_files:
             outcome.warn_of_dropped(self.run, self.name, head["written"], kept=[])
