@@ -28,6 +28,11 @@ fn a_name_selects_the_own_run_and_a_change_of_another_says_whose_it_is() {
     }
 
     apply_with(&node, "eve", &nightly("nightly"));
+    done(by(&node, "bob", "run --name nightly", "true"));
+    for (user, is_warned) in [("cy", true), ("bob", false)] {
+        let said = said(by(&node, user, "wait nightly", ""));
+        assert_eq!(said.contains("not a run of the registered job"), is_warned, "{said}");
+    }
     token(&node, "fay", "--role submitter");
     refused(with(&node, "fay", "apply job.yaml", ""), "`name: nightly-fay`");
 }
