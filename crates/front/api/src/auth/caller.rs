@@ -395,7 +395,7 @@ impl Caller {
         match (&self.token, wanted, self.run_as.first()) {
             (.., None) if self.person.is_some() => Err(Refused::Forbidden(Hinted::new(
                 format!("{} has no user that tasks could run as", self.who()),
-                "ask an admin for a rule with `--run-as USER`, or for `--map-user` and a Unix user of exactly your name",
+                "ask an admin for a rule with `--run-as USER`, or for `--map-user` and a Unix user of exactly your name; an address maps only within `--user-domain`, and the claim `email` only if the provider has verified it",
             ))),
             (None, ..) | (Some(_), "", None) => Ok(wanted.to_owned()),
             (Some(_), "", Some(first)) => Ok(first.clone()),

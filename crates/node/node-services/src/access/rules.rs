@@ -231,9 +231,13 @@ fn person_warning(state: &State, name: &str, rule: &AccessRule) -> Option<String
             "this does not match `oidc:{name}`, because the provider has not verified that address; `{sure}` does"
         ));
     }
-    let forms = if rule.denies_shown_name { "user name, subject" } else { "subject" };
+    if rule.denies_shown_name {
+        return Some(format!(
+            "this denies nobody who has logged in so far, only a newcomer known as `{name}`; somebody who was renamed keeps the name of her first login, which `windlass audit` shows"
+        ));
+    }
     Some(format!(
-        "nobody known as `{name}` has logged in so far, so the rule applies to anyone who has that name as {forms} or verified mail address"
+        "nobody known as `{name}` has logged in so far, so the rule applies to anyone who has that name as subject or verified mail address"
     ))
 }
 
