@@ -35,7 +35,8 @@ fn tasks_a_node_cannot_start_move_to_another() {
 #[test]
 fn a_node_raises_its_limit_of_open_files_but_not_that_of_tasks() {
     let alpha = alpha();
-    let beta = join(&alpha, "ulimit -Sn 300 && ulimit -Hn 4000", "control,worker", &[]);
+    let peer = ["--peer", "127.0.0.1:0"];
+    let beta = join(&alpha, "ulimit -Sn 300 && ulimit -Hn 4000", "control,worker", &peer);
     let limits = fs::read_to_string(format!("/proc/{}/limits", beta.pid())).unwrap();
     let files = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap();
     assert_eq!(files.split_whitespace().next(), Some("4000"));

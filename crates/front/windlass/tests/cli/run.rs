@@ -254,7 +254,11 @@ fn a_run_survives_a_crash_of_the_node() {
     let addr = node.api().parse().unwrap();
     let node = node.crash().up_at(addr);
     std::fs::OpenOptions::new().write(true).open(&gate).unwrap().write_all(b"two\n").unwrap();
-    assert_eq!(run.ended(), ("two\n".to_owned(), String::new(), Some(3)));
+    let (output, errors, code) = run.ended();
+    assert_eq!((output.as_str(), code), ("two\n", Some(3)));
+    // The client reports a restart only if it is slow.
+    let notice = format!("windlass: the node at {addr} does not answer\n");
+    assert!(errors.is_empty() || errors == notice, "{errors}");
     let runs = node.windlass(&["ps", "--all", "--json"]).json();
     assert_eq!(runs["runs"].as_array().unwrap().len(), 1, "nothing was submitted twice");
 }
