@@ -58,7 +58,12 @@ pub(crate) fn a_counter_is_moved_ten_times_and_prints_every_number_once() {
             0 => harness.json(&a, &["move", "1", "--to", to]).unwrap(),
             _ => a.rest("POST", "/v1/runs/1/move", Some(json!({ "select": "main", "to": to }))),
         };
-        assert_eq!(answer, json!({ "run": 1, "moving": 1, "staying": 0 }));
+        let mut expected = json!({ "run": 1, "moving": 1, "staying": 0 });
+        if attempt % 2 == 1 {
+            // Only the command line tells the node that its user is ann.
+            expected["other_owners"] = json!([{ "run": 1, "owner": "ann" }]);
+        }
+        assert_eq!(answer, expected);
         on = first_line(&harness, &a, attempt).1;
         assert_eq!(on, to);
     }
