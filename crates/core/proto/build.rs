@@ -53,7 +53,9 @@ const FILES: [&str; 31] = [
 
 /// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
 /// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
-const AS_JSON: [(&str, &str); 24] = [
+const AS_JSON: [(&str, &str); 26] = [
+    ("Diagnosis", "Diagnosis"),
+    ("Finding", "Finding"),
     ("HoldRunsResponse", "HeldRuns"),
     ("HeldRun", "HeldRun"),
     ("RunOwner", "RunOwner"),

@@ -27,6 +27,7 @@ pub mod selector;
 pub mod state;
 pub mod tick;
 
+mod finding;
 mod node_state;
 mod occupancy;
 pub mod outcome;
@@ -56,6 +57,7 @@ pub use controllers::Controllers;
 pub use counted::Counted;
 pub use definition::{JobDefinition, JobId, Moment, ScheduleId, ScheduleSpec};
 pub use extension::Extension;
+pub use finding::FindingKind;
 pub use gpu_use::GpuUse;
 pub use gpus::{GpuSet, NodeGpus};
 pub use hint::{Hint, Hinted};

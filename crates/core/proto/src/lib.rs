@@ -9,6 +9,7 @@
 mod codec;
 mod convert;
 mod count;
+mod finding;
 pub mod foreign;
 pub mod frame;
 mod redacted;

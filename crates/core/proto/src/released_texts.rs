@@ -36,6 +36,35 @@ pub fn reason_without_actor(node: &NodeStatus) -> &str {
     drain.map_or(&node.reason, |(_actor, reason)| reason)
 }
 
+model::named_enum! {
+    /// Why a node is degraded. The names are the words with which its reasons begin.
+    NodeFault {
+        /// No output fits on its data disk.
+        DiskFull = "its data disk is full",
+        /// No file can be created there.
+        NoInodes = "its data disk has no free inodes",
+        /// That disk is read-only.
+        DiskReadOnly = "its data disk is read-only",
+        /// That disk returns errors.
+        DiskFails = "its data disk fails",
+        /// That disk hangs.
+        DiskHangs = "its data disk does not respond",
+        /// It cannot make or enter a cgroup.
+        Cgroups = "its cgroups do not work",
+        /// Its supervisor is frozen.
+        Supervisor = "its supervisor does not respond",
+        /// Its health command has not succeeded.
+        HealthCommand = "its health command",
+    }
+}
+
+/// The first fault in the reason of a degraded node, which workers send only as text.
+pub fn node_fault(reason: &str) -> Option<NodeFault> {
+    reason
+        .split("; ")
+        .find_map(|part| NodeFault::ALL.into_iter().find(|fault| part.starts_with(fault.name())))
+}
+
 /// Whether a join that was refused for this reason is worth repeating.
 pub fn is_temporary_join_refusal(why: &str) -> bool {
     why.starts_with(TEMPORARILY_UNAVAILABLE)

@@ -77,7 +77,7 @@ mod why;
 pub use access::{Access, AccessRule, ChangeRule, ChangedRule, Provider, SetProvider};
 pub use forwarded::Forwarded;
 pub use proto::api::{
-    ApproveResponse as Approved, ConfirmOffResponse as ConfirmedOff,
+    ApproveResponse as Approved, ConfirmOffResponse as ConfirmedOff, Diagnosis, Finding,
     GetAuthorityResponse as ClusterAuthority, HeldRun, HoldRunsResponse as HeldRuns,
     MoveElementsResponse as Moving, Outlast, OutlastGroup, OwnerShare,
     ReleaseRunsResponse as ReleasedRuns, ReleasedRun, RequeueElementsResponse as Requeued,

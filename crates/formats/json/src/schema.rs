@@ -51,6 +51,7 @@ fn of_runs_and_nodes() -> Vec<CommandSchema> {
         one("cluster reset-time", schema::<crate::TimeReset>("cluster reset-time")),
         one("cluster verify", schema::<crate::Verified>("cluster verify")),
         one("config show", schema::<Settings>("config show")),
+        one("doctor", schema::<crate::Diagnosis>("doctor")),
         lines("events", schema::<Event>("events")),
         one("graph", schema::<crate::Graph>("graph")),
         one("history", schema::<History>("history")),

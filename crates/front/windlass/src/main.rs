@@ -30,8 +30,8 @@ use clap::error::ErrorKind;
 
 use cli::{Cli, Command};
 use commands::{
-    access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down,
-    events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
+    access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, doctor,
+    down, events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
     move_elements, node, plan, pool, port_forward, priority, ps, purge, quota, release, requeue,
     rerun, results, rsh, run, schedule, secret, share, signal, simulate, status, tasks, timeout,
     token, top, trigger, ui, up, usage, version, wait, whoami, why,
@@ -156,6 +156,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Node(args) => client(node::execute(args, target)),
         Command::Pool(args) => client(pool::execute(args, target)),
         Command::Cluster(args) => client(cluster::execute(args, target)),
+        Command::Doctor(args) => client(doctor::execute(args, &line.flags, &Cli::command())),
         Command::Audit(args) => client(audit::execute(args, target)),
         Command::Login(_) => client(login::log_in(target)),
         Command::Logout(_) => client(login::log_out(target)),

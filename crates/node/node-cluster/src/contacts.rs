@@ -44,13 +44,18 @@ struct Move {
     to: String,
 }
 
+/// The control nodes and their addresses, as the data directory has them.
+pub(crate) fn stored(data_dir: &Path) -> Vec<(NodeId, String)> {
+    let text = fs::read_to_string(data_dir.join("peer").join(FILE)).unwrap_or_default();
+    text.lines().take(CONTACTS_MAX).filter_map(line).collect()
+}
+
 impl Contacts {
     /// Reads the contacts from the data directory. If the file is lost or damaged, this node can
     /// still be reached by the others.
     pub fn open(data_dir: &Path, own: NodeId, dialer: Arc<Dialer>) -> Contacts {
         let dir = data_dir.join("peer");
-        let text = fs::read_to_string(dir.join(FILE)).unwrap_or_default();
-        let stored = text.lines().take(CONTACTS_MAX).filter_map(line).collect();
+        let stored = stored(data_dir).into_iter().collect();
         let moves = Mutex::new(read_moves(&dir, &stored));
         let (seeds, known, members, listed) = Default::default();
         let contacts = Contacts { dir, own, dialer, seeds, known, moves, members, listed };

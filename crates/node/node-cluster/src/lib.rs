@@ -15,6 +15,7 @@
 //!  wire           the leader's answers as messages
 //!  read, commit   linearizable reads and changes of the state, at any control node
 //!  verify         compares the states of the control nodes
+//!  vitals         what each node measures about itself, for `doctor`
 //!  peers          what a control node does for other nodes, and for those that join
 //!  session        the connection between a worker and the leader
 //!  api_proxy      forwards API requests from a worker-only node
@@ -73,6 +74,7 @@ pub mod session;
 pub mod snapshot;
 pub mod store;
 pub mod verify;
+pub mod vitals;
 pub(crate) mod wire;
 
 pub use config::{ClusterConfig, Join};

@@ -23,6 +23,7 @@ use crate::activity::Activity;
 use crate::alerts::Alerts;
 use crate::awaited::Awaited;
 use crate::cluster_time::ClusterTime;
+use crate::doctor::Doctor;
 use crate::exec::Execs;
 use crate::files::FileService;
 use crate::hearsay::Hearsay;
@@ -346,6 +347,11 @@ impl Handle {
             health: &self.parts.health,
             repair: self.repair(),
         }
+    }
+
+    /// Finds what is wrong with the cluster.
+    pub fn doctor(&self) -> Doctor<'_> {
+        Doctor { parts: &self.parts, cluster: self.cluster(), hearsay: self.hearsay() }
     }
 
     fn repair(&self) -> &Arc<Repair> {

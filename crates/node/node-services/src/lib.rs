@@ -15,6 +15,7 @@ pub mod alerts;
 mod awaited;
 pub mod changes;
 pub mod cluster_time;
+pub mod doctor;
 pub mod exec;
 pub mod feed;
 pub mod files;

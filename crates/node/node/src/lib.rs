@@ -38,6 +38,7 @@ pub use node_base::metrics::DROPPED_LOG_LINES;
 pub use node_base::stopping::StopReason;
 pub use node_cluster::hook::HookConfig;
 pub use node_cluster::{ClusterConfig, Join, snapshot as cluster_snapshot};
+pub use node_services::doctor::examine_machine;
 pub use node_services::{Handle, View, WorkerHandle, events};
 /// The record format level that this version writes.
 pub use output_forwarding::Destination;

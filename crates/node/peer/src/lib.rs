@@ -70,3 +70,4 @@ pub use rustls::pki_types::CertificateDer;
 pub use service::Service;
 pub use token::{Fault as JoinTokenFault, JoinToken};
 pub use trust::{Refusal, Trust};
+pub use verify::is_about_dates;

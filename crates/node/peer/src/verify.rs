@@ -210,7 +210,7 @@ pub(crate) fn explain(error: &rustls::Error) -> String {
             other => other.to_string(),
         },
         rustls::Error::AlertReceived(alert) => refuses(match alert {
-            AlertDescription::CertificateExpired => "it has expired, or a clock is wrong",
+            AlertDescription::CertificateExpired => EXPIRED_FOR_PEER,
             AlertDescription::CertificateRevoked => "it was revoked",
             AlertDescription::UnknownCA => "it does not belong to the other side's cluster",
             AlertDescription::CertificateUnknown => {
@@ -222,6 +222,15 @@ pub(crate) fn explain(error: &rustls::Error) -> String {
         rustls::Error::InvalidMessage(_) => "the other side does not use TLS".to_owned(),
         other => other.to_string(),
     }
+}
+
+const EXPIRED_FOR_PEER: &str = "it has expired, or a clock is wrong";
+
+/// Whether a connection has failed because either side finds the other's certificate out of date.
+/// `why` is the error of [`identify`](crate::identify), whose words come from the function above.
+pub fn is_about_dates(why: &str) -> bool {
+    let refusals = [Refusal::Expired, Refusal::NotYetValid];
+    why.contains(EXPIRED_FOR_PEER) || refusals.iter().any(|one| why.contains(&one.to_string()))
 }
 
 /// Checks the certificates of other nodes, and presents this node's own.

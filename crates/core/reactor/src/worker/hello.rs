@@ -3,6 +3,7 @@
 use model::job::limits::LABELS_MAX;
 use model::{Counted, gpus};
 use proto::job::{Crowding, Enforcement, Label, Unstored};
+use proto::released_texts::NodeFault;
 use proto::session::{Condition, Hello};
 use task_variables::gpus::Gpu;
 
@@ -102,7 +103,7 @@ impl Worker {
     /// Why the node takes no work, as far as the daemon can tell.
     fn health_problem(&self) -> Option<&str> {
         if !self.supervisor_responds {
-            Some("its supervisor does not respond")
+            Some(NodeFault::Supervisor.name())
         } else if !self.unhealthy.is_empty() {
             Some(&self.unhealthy)
         } else {

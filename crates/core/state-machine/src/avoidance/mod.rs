@@ -49,6 +49,12 @@ impl State {
         tasks.map(|((_, position), _)| *position)
     }
 
+    /// Each node that a task avoids, with the run of that task.
+    pub fn avoided_nodes(&self) -> impl Iterator<Item = (RunId, NodeId)> {
+        let tasks = self.track_records.of_tasks.iter();
+        tasks.flat_map(|(task, suspects)| suspects.avoided.iter().map(move |node| (task.0, *node)))
+    }
+
     /// If a task avoids the node: how often it has failed there in a row, and when the node's pause
     /// or trial ends, in Unix milliseconds.
     pub fn avoids(&self, task: QueuedTask, node: NodeId) -> Option<(u32, u64)> {

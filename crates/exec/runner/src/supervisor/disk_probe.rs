@@ -10,6 +10,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
+use proto::released_texts::NodeFault;
 use segments::DiskSpace;
 
 /// The pause between two probes while the node has work or a fault, and otherwise.
@@ -90,19 +91,18 @@ impl DiskProbe {
 
 /// What is wrong with the disk that holds `dir`, if anything.
 fn probe(dir: &Path) -> Option<String> {
-    const FULL: &str = "its data disk is full";
     if DiskSpace::of(dir).is_some_and(|space| space.is_full()) {
-        return Some(FULL.to_owned());
+        return Some(NodeFault::DiskFull.to_string());
     }
 
     let file = File::options().write(true).custom_flags(libc::O_TMPFILE).open(dir);
     let error = file.and_then(|mut file| file.write_all(&[0])).err()?;
     match error.raw_os_error()? {
-        libc::ENOSPC if lacks_inodes(dir) => Some("its data disk has no free inodes".to_owned()),
-        libc::ENOSPC | libc::EDQUOT => Some(FULL.to_owned()),
-        libc::EROFS => Some("its data disk is read-only".to_owned()),
+        libc::ENOSPC if lacks_inodes(dir) => Some(NodeFault::NoInodes.to_string()),
+        libc::ENOSPC | libc::EDQUOT => Some(NodeFault::DiskFull.to_string()),
+        libc::EROFS => Some(NodeFault::DiskReadOnly.to_string()),
         libc::EIO | libc::EUCLEAN | libc::ESTALE | libc::ENOTCONN => {
-            Some(format!("its data disk fails: {error}"))
+            Some(format!("{}: {error}", NodeFault::DiskFails))
         }
         // The supervisor may lack descriptors, or the file system may have no files without a name.
         _ => None,

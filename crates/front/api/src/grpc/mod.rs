@@ -385,6 +385,14 @@ impl Windlass for Service {
         respond(Service::get_cluster(self, &caller).await)
     }
 
+    async fn diagnose(
+        &self,
+        request: Request<DiagnoseRequest>,
+    ) -> Result<Response<Diagnosis>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::diagnose(self, &caller, request).await)
+    }
+
     async fn verify_cluster(
         &self,
         request: Request<VerifyClusterRequest>,

@@ -6,8 +6,10 @@ use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use json::{ClusterStatus, CreateJoinToken, JoinToken};
 use proto::api;
+use serde::Deserialize;
+use utoipa::IntoParams;
 
-use super::request::Body;
+use super::request::{Body, Params};
 use super::state::Rest;
 use crate::auth::caller::Caller;
 use crate::reply::problem::Problem;
@@ -24,6 +26,32 @@ pub(super) async fn list(
     caller: Caller,
 ) -> Result<Json<ClusterStatus>, Problem> {
     Ok(Json(ClusterStatus::from(&rest.service.get_cluster(&caller).await?)))
+}
+
+/// What a diagnosis includes.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default)]
+#[into_params(parameter_in = Query)]
+pub(super) struct DiagnosisQuery {
+    /// Whether findings have their `detail`, which may quote errors and output.
+    #[param(default = false)]
+    details: Option<bool>,
+}
+
+/// List what is wrong with the cluster
+///
+/// Returns the findings of `windlass doctor`. This also works without a leader. Without `details`,
+/// the response is safe for a public bug report.
+#[utoipa::path(get, path = "/v1/cluster/diagnosis", tag = "nodes", operation_id = "diagnose",
+    params(DiagnosisQuery),
+    responses((status = 200, description = "The problems and the advice", body = json::Diagnosis)))]
+pub(super) async fn diagnose(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Params(query): Params<DiagnosisQuery>,
+) -> Result<Json<json::Diagnosis>, Problem> {
+    let request = api::DiagnoseRequest { details: query.details.unwrap_or_default() };
+    Ok(Json(rest.service.diagnose(&caller, request).await?))
 }
 
 /// Create a join token

@@ -48,7 +48,7 @@ use crate::reply::problem::PROBLEM;
         files::upload, files::list, files::download,
         nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
-        members::outlast, members::set_outlast, members::confirm_off,
+        members::diagnose, members::outlast, members::set_outlast, members::confirm_off,
         members::verify, members::reset_time, pools::list, pools::add, pools::remove,
         sharing::shares, sharing::set_shares, sharing::quotas, sharing::set_quota, sharing::usage,
         security::list, security::create, security::revoke, security::rotate, audit::list, audit::follow, serve,

@@ -143,6 +143,7 @@ fn routes_of_the_cluster() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/audit", get(audit::list)),
         ("/v1/cluster", get(nodes::cluster)),
         ("/v1/cluster/members", get(members::list)),
+        ("/v1/cluster/diagnosis", get(members::diagnose)),
         ("/v1/cluster/join-tokens", post(members::create_token)),
         ("/v1/cluster/outlast", get(members::outlast).post(members::set_outlast)),
         ("/v1/cluster/confirm-off", post(members::confirm_off)),

@@ -24,7 +24,7 @@ const COMMANDS: [(&str, &str, &str); 8] = [
         "apply plan job schedule secret",
         "trigger alert import lock",
     ),
-    ("Machines", "node", "pool cluster"),
+    ("Machines", "node doctor", "pool cluster"),
     ("Sharing a cluster", "", "login logout whoami share quota usage simulate"),
     ("Administration", "", "access token audit purge config"),
     ("This program", "", "help version completions slurm"),

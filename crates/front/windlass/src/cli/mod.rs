@@ -7,8 +7,8 @@ pub(crate) mod unknown;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::commands::{
-    access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down,
-    events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
+    access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, doctor,
+    down, events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
     move_elements, node, plan, pool, port_forward, priority, ps, purge, quota, release, requeue,
     rerun, results, rsh, run, schedule, secret, share, signal, simulate, slurm, status, tasks,
     timeout, token, top, trigger, ui, up, usage, version, wait, whoami, why,
@@ -139,6 +139,8 @@ on_demand::commands! {
     Pool(pool::Args),
     /// Manage the cluster: members, snapshots and recovery
     Cluster(cluster::Args),
+    /// Say what is wrong with the cluster, and how to repair it
+    Doctor(doctor::Args),
     /// Watch runs, nodes and output live
     Top(top::Args),
     /// Print a link that opens the dashboard

@@ -91,7 +91,7 @@ fn is_given(line: &ArgMatches, setting: &Setting) -> bool {
 }
 
 /// The data directory of this `up`: from its command line, other settings or the default.
-fn data_dir(layers: &Layers, tree: &Tree, line: Option<&ArgMatches>) -> Option<PathBuf> {
+pub(super) fn data_dir(layers: &Layers, tree: &Tree, line: Option<&ArgMatches>) -> Option<PathBuf> {
     let given = line.and_then(|line| line.get_one::<PathBuf>("data_dir").cloned());
     let at = tree.find(&[tree::UP.to_owned()], "data-dir")?;
     let set = layers.values[at].as_ref().and_then(|(values, _)| values.first());

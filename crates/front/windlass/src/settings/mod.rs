@@ -114,6 +114,13 @@ pub(crate) fn read_layers(command: &Command, tree: &Tree, named: Option<&str>) -
     layers
 }
 
+/// The data directory of `up` without flags; `named` is the file given on the command line.
+pub(crate) fn data_dir_of_up(command: &Command, named: Option<&str>) -> Option<std::path::PathBuf> {
+    let tree = Tree::of(command);
+    let layers = Layers::of(command, &tree, &Text::all(named));
+    join_settings::data_dir(&layers, &tree, None)
+}
+
 /// The result of a first, error-tolerant parse of the command line.
 struct PreParsed {
     command: String,

@@ -24,6 +24,7 @@ mod copied_directory;
 mod criu;
 mod dashboard;
 mod disconnects;
+mod doctor;
 mod documented;
 mod drain;
 mod ecs;

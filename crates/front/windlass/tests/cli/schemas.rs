@@ -63,6 +63,7 @@ fn json_output_matches_the_schemas() {
     check(&node, "artifact-ls", &["artifact", "ls", "--json", "last"]);
     check(&node, "events", &["events", "--json", "-n", "100"]);
     check(&node, "purge", &["purge", "--json", "--dry-run", "--all"]);
+    check(&node, "doctor", &["doctor", "--json"]);
     check(&node, "node-ls", &["node", "ls", "--json"]);
     check(&node, "node-status", &["node", "status", "--json"]);
     check(&node, "version", &["version", "--json"]);

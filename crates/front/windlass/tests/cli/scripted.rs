@@ -378,6 +378,10 @@ impl Windlass for Scripted {
         unexpected_call()
     }
 
+    async fn diagnose(&self, _: Request<DiagnoseRequest>) -> Result<Response<Diagnosis>, Status> {
+        unexpected_call()
+    }
+
     async fn verify_cluster(
         &self,
         _: Request<VerifyClusterRequest>,

@@ -17,7 +17,7 @@ use prost::Message;
 use proto::peer::contact_list::Removed;
 use proto::peer::{
     Barrier, Confirmed, Connection, ContactList, FilesReply, FilesRequest, Health, Joined, Piece,
-    PlacedList, Request, Response, copy_request, request, response,
+    PlacedList, Request, Response, VitalsList, copy_request, request, response,
 };
 use proto::record::command::Kind;
 use proto::session::{Output, OutputRequest, Tails, ToControl, ToWorker};
@@ -41,6 +41,7 @@ use crate::peer_listener::PeerListener;
 use crate::read::StateReader;
 use crate::session::SessionServer;
 use crate::verify::Marks;
+use crate::vitals::Reports;
 use crate::wire;
 use node_base::clock::Clock;
 use node_base::disk::Disk;
@@ -68,6 +69,7 @@ pub struct PeerService {
     pub disk: Arc<Disk>,
     pub callers: Arc<Callers>,
     pub marks: Arc<Marks>,
+    pub vitals: Arc<Reports>,
     /// Set once the node has its state.
     pub is_started: AtomicBool,
     pub api_handler: Mutex<Option<Arc<dyn ApiHandler>>>,
@@ -115,6 +117,9 @@ impl PeerService {
         if control && matches!(request, request::Kind::Copies(_)) {
             return Ok(response::Kind::Copies(self.copies.repair.report()));
         }
+        if control && matches!(request, request::Kind::ListVitals(_)) {
+            return Ok(response::Kind::Vitals(VitalsList { reports: self.vitals.current() }));
+        }
         // A node that has no leader yet may need gossip to find one.
         if let request::Kind::Gossip(message) = request {
             return Ok(self.this_node.gossip.answer(from.node, message));
@@ -156,7 +161,12 @@ impl PeerService {
             request::Kind::OutputTotal(_) if control => {
                 Ok(response::Kind::OutputTotal(self.output_owners.sum_of_reports()))
             }
+            request::Kind::Vitals(vitals) => {
+                self.vitals.keep(from.node, vitals);
+                Ok(response::Kind::Passed(proto::peer::Passed {}))
+            }
             request::Kind::Barrier(_)
+            | request::Kind::ListVitals(_)
             | request::Kind::OutputTotal(_)
             | request::Kind::HashState(_)
             | request::Kind::Keys(_)

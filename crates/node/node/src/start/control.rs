@@ -46,6 +46,7 @@ use node_cluster::peers::member_watcher::MemberWatcher;
 use node_cluster::peers::voters::VoterManager;
 use node_cluster::renewal::renewer;
 use node_cluster::session::ControlEndpoints;
+use node_cluster::vitals::{self, Destination};
 use node_services::Handle;
 use node_services::parts::Parts;
 use node_worker::exec::LocalExecs;
@@ -226,6 +227,7 @@ async fn join_group(
     }
 
     super::gossip::spawn_on_control_node(parts, &data_dir.path);
+    spawn_vitals(parts, data_dir);
     spawn_processors(parts);
     let leader = parts.leader.clone();
     let views = parts.views.clone();
@@ -374,6 +376,12 @@ fn spawn_leader_hook(config: &Config, parts: &Parts, api: &ApiAddress) {
         failure: parts.peers.hook_failure.clone(),
     };
     spawn_until_stopped(parts, "leader hook", hook.run());
+}
+
+fn spawn_vitals(parts: &Parts, data_dir: &DataDir) {
+    let destination = Destination::Local(parts.peers.vitals.clone());
+    let reporting = vitals::report(parts.this_node.clone(), data_dir.path.clone(), destination);
+    spawn_until_stopped(parts, "vitals", reporting);
 }
 
 /// Starts a lasting task that must not act any more once the node has stopped.

@@ -108,6 +108,7 @@ pub(super) fn build_parts(
         consensus,
         sessions: Arc::new(sessions),
         marks: Arc::default(),
+        vitals: Arc::default(),
         files: stores.files.clone(),
         peer_listener: Arc::new(peer_listener(config, data_dir, &this_node)),
         certificate_life: config.cluster_config.certificate_life,

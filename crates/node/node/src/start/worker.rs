@@ -36,6 +36,7 @@ use node_cluster::output_owners::OwnersClient;
 use node_cluster::peer_listener::PeerListener;
 use node_cluster::renewal::renewer;
 use node_cluster::session::ControlEndpoints;
+use node_cluster::vitals::{self, Destination};
 use node_services::WorkerHandle;
 use node_worker::exec::LocalExecs;
 use node_worker::task::AssignmentSource;
@@ -121,6 +122,8 @@ pub(super) async fn start(
         refresh_contacts(this_node.clone(), config.name.clone(), address, session.clone());
     let age_clock = AgeClock::open(&data_dir.path);
     let owners = OwnersClient::new(this_node.dialer.clone(), session.clone());
+    let destination = Destination::Session(session.clone());
+    let reporting = vitals::report(this_node.clone(), data_dir.path.clone(), destination);
     let mut tasks = vec![
         removal_watch,
         session_client,
@@ -129,6 +132,7 @@ pub(super) async fn start(
             .spawn("certificate renewal", renewer(&this_node, &config.cluster_config).run()),
         background::Lasting.spawn("files upkeep", files.upkeep(None, age_clock.clone())),
         background::Lasting.spawn("contacts", refresh),
+        background::Lasting.spawn("vitals", reporting),
         background::Lasting.spawn("output reports", owners.clone().report_own(output.clone())),
         background::Lasting.spawn(
             "output pruning",

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use model::{Attempt, NotStarted, StopCause};
 use proto::job::Crowding;
+use proto::released_texts::NodeFault;
 use proto::supervisor::{Condition, from_supervisor::Kind as Event};
 
 use super::EventLoop;
@@ -85,7 +86,7 @@ impl Health {
 
     fn current_fault(&self) -> Option<&str> {
         if self.disk_hangs {
-            return Some("its data disk does not respond");
+            return Some(NodeFault::DiskHangs.name());
         }
         self.disk.fault().or(self.cgroup_fault.as_deref())
     }
@@ -132,7 +133,7 @@ impl EventLoop {
         // Descriptors come back as tasks end, and say nothing about cgroups.
         let error = error
             .filter(|error| !matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)));
-        self.health.cgroup_fault = error.map(|error| format!("its cgroups do not work: {error}"));
+        self.health.cgroup_fault = error.map(|error| format!("{}: {error}", NodeFault::Cgroups));
         self.publish_fault();
         self.health.cgroup_fault.is_none()
     }

@@ -19,6 +19,19 @@ impl Service {
         self.handle.verifier().verify().await
     }
 
+    pub(crate) async fn diagnose(
+        &self,
+        caller: &Caller,
+        request: DiagnoseRequest,
+    ) -> Result<Diagnosis, Refused> {
+        caller.require_role(Role::Viewer, "examine the cluster")?;
+        let mut diagnosis = self.handle.doctor().diagnose().await;
+        if !request.details {
+            diagnosis.remove_details();
+        }
+        Ok(diagnosis)
+    }
+
     pub(crate) async fn get_cluster(&self, caller: &Caller) -> Result<GetClusterResponse, Refused> {
         caller.require_role(Role::Viewer, "look at the cluster")?;
         let status = self.handle.cluster().status().await?;

@@ -2,22 +2,18 @@
 //!
 //! The state remembers what the receivers were told, so the next leader goes on from there.
 
-mod findings;
+mod patience;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use journal::while_leading;
-use model::NodeId;
-use node_cluster::control_input::Input;
 use node_services::Handle;
 use node_services::parts::Parts;
 use proto::record::command::Kind;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use findings::{Patience, findings};
+use patience::Patience;
 
 /// How often the leader looks within a lease.
 const LOOKS_PER_LEASE: u64 = 6;
@@ -36,11 +32,8 @@ async fn watch(parts: &Parts, handle: &Handle, lease_ms: u64) {
             continue;
         }
 
-        let Ok(status) = handle.cluster().status().await else { continue };
-        let Some(spared) = spared_nodes(parts).await else { continue };
+        let found = handle.doctor().troubles().await;
         let view = parts.views.borrow().clone();
-        let full = parts.health.borrow().full.clone();
-        let found = findings(&view, status, &full, &spared);
 
         let now_ms = begun.elapsed().as_millis() as u64;
         let troubles = view.state.alerts().troubles();
@@ -49,11 +42,4 @@ async fn watch(parts: &Parts, handle: &Handle, lease_ms: u64) {
             let _ = parts.peers.committer.commit(Kind::NoteTrouble(note)).await;
         }
     }
-}
-
-/// The nodes that would be lost by now if fewer were silent; `None` if this node stops.
-async fn spared_nodes(parts: &Parts) -> Option<BTreeSet<NodeId>> {
-    let (reply, answer) = oneshot::channel();
-    parts.inputs.send(Input::SparedNodes(reply)).await.ok()?;
-    answer.await.ok()
 }

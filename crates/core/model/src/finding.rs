@@ -1,0 +1,101 @@
+//! What `doctor`, the cluster's alerts and the dashboard can find wrong with a cluster.
+
+use crate::job::alerts::Trouble;
+use crate::named_enum;
+
+named_enum! {
+    /// The kind of a finding. Likely causes come before their effects, and advice comes last.
+    FindingKind {
+        /// The service on this machine has ended with an error.
+        StartFailed = "start_failed",
+        /// A data disk takes no writes.
+        DiskFailed = "disk_failed",
+        /// A clock differs from the others, or from the cluster's time.
+        ClockWrong = "clock_wrong",
+        /// A certificate has expired, is not valid yet, or cannot be read.
+        CertificateInvalid = "certificate_invalid",
+        /// The etcd with the journal takes no changes, or needs attention.
+        EtcdFailing = "etcd_failing",
+        /// A control node cannot be called from some nodes.
+        Unreachable = "unreachable",
+        /// No daemon runs in the data directory on this machine.
+        NodeStopped = "node_stopped",
+        /// No leader answers.
+        NoLeader = "no_leader",
+        /// The lease of a node has expired.
+        NodeLost = "node_lost",
+        /// A node is not connected, and not known to be lost.
+        NodeDisconnected = "node_disconnected",
+        /// A node reports a fault of its own.
+        NodeDegraded = "node_degraded",
+        /// A voter does not answer.
+        MajorityAtRisk = "majority_at_risk",
+        /// A data disk is nearly full.
+        DiskLow = "disk_low",
+        /// A data disk has few free inodes.
+        InodesLow = "inodes_low",
+        /// A certificate is not being renewed.
+        CertificateExpiring = "certificate_expiring",
+        /// A node no longer offers one of its GPUs.
+        GpuMissing = "gpu_missing",
+        /// A control node lacks files, output or history.
+        CopiesMissing = "copies_missing",
+        /// Several nodes have one name.
+        DuplicateName = "duplicate_name",
+        /// A node cannot forward its output, or not fast enough.
+        ForwardingBehind = "forwarding_behind",
+        /// The command of `--on-leader` fails.
+        HookFailing = "hook_failing",
+        /// A schedule starts no runs, although nobody has paused it.
+        ScheduleStopped = "schedule_stopped",
+        /// A tick waits for another one that needs a repair.
+        ScheduleBlocked = "schedule_blocked",
+        /// The process of `doctor --run` has failed on a node.
+        ProcessFailed = "process_failed",
+        /// A part of the examination was not possible.
+        NotExamined = "not_examined",
+        /// A task keeps failing on one node, and works on others.
+        NodeAvoided = "node_avoided",
+        /// A long run keeps later ticks from starting.
+        ScheduleDelayed = "schedule_delayed",
+        /// The nodes have different versions.
+        VersionsDiffer = "versions_differ",
+        /// Nodes lack cgroups for some limits.
+        LimitsNotEnforced = "limits_not_enforced",
+        /// A cluster of several machines depends on one of them.
+        SingleVoter = "single_voter",
+    }
+}
+
+impl FindingKind {
+    /// Whether it needs a repair. The others are advice about something that may be intended.
+    pub fn is_problem(self) -> bool {
+        !matches!(
+            self,
+            FindingKind::NodeAvoided
+                | FindingKind::ScheduleDelayed
+                | FindingKind::VersionsDiffer
+                | FindingKind::LimitsNotEnforced
+                | FindingKind::SingleVoter
+        )
+    }
+
+    /// The alert that it raises, which has the same name.
+    pub fn trouble(self) -> Option<Trouble> {
+        self.name().parse().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_alert_of_the_cluster_is_a_problem() {
+        for trouble in Trouble::ALL {
+            let kind: FindingKind = trouble.name().parse().unwrap();
+            assert!(kind.is_problem());
+            assert_eq!(kind.trouble(), Some(trouble));
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! `windlass doctor`: says what is wrong with the cluster, or with this machine, and how to repair it.
+//!
+//! A node that gives no answer is a finding, not an error, so that there is always a report.
+
+mod page;
+mod processes;
+mod service_log;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use client::addr::Address;
+use client::failure::exit;
+use client::{Client, Target};
+use model::FindingKind as Kind;
+use proto::api::{DiagnoseRequest, Diagnosis, Finding};
+
+use crate::failure::Failure;
+use crate::global_flags::GlobalFlags;
+use crate::show::out;
+use crate::{dirs, settings};
+
+const DETAILS: &str = "\
+This works without a leader. If the node on this machine gives no answer, its
+data directory and the log of its service are examined instead.
+
+The exit code is 0 if there is no problem, and otherwise 1. Advice does not
+count.";
+
+/// Longer than a node waits for its leader.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = DETAILS)]
+pub(crate) struct Args {
+    /// Also run a process on every node, and read its output
+    #[arg(long)]
+    run: bool,
+
+    /// Examine DIR if the node gives no answer
+    ///
+    /// Default: the data directory that `windlass up` would use.
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+
+    /// Print JSON, which is safe for a public bug report
+    ///
+    /// It names nodes and schedules, and quotes no errors or output.
+    #[arg(long)]
+    json: bool,
+}
+
+/// `line` is the whole command line, for the settings of `up`.
+pub(crate) async fn execute(
+    args: Args,
+    flags: &GlobalFlags,
+    line: &clap::Command,
+) -> Result<u8, Failure> {
+    let target = Target { stale: false, ..flags.target() };
+    let is_local = Address::parse(&target.node)?.is_loopback();
+
+    let mut diagnosis = match ask(&target).await {
+        Ok((mut client, mut diagnosis)) => {
+            if args.run && diagnosis.leader.is_some() {
+                diagnosis.findings.extend(processes::run_on_each_node(&mut client).await);
+            }
+            diagnosis
+        }
+        Err(failure) => {
+            let mut findings = Vec::new();
+            if is_local || args.data_dir.is_some() {
+                findings = examine_machine(&args, flags, line).await;
+            }
+            if !findings.iter().any(|finding| finding.kind == Kind::NodeStopped) {
+                findings.push(not_examined(&failure));
+            }
+            let version = env!("CARGO_PKG_VERSION").to_owned();
+            Diagnosis { version, findings, ..Diagnosis::default() }
+        }
+    };
+    diagnosis.findings.sort_by_key(|finding| !finding.is_problem);
+
+    if args.json {
+        diagnosis.remove_details();
+        out::json(&diagnosis)?;
+    } else {
+        out::data(page::render(&diagnosis))?;
+    }
+    let has_problem = diagnosis.findings.iter().any(|finding| finding.is_problem);
+    Ok(if has_problem { exit::FAILED } else { 0 })
+}
+
+async fn ask(target: &Target) -> Result<(Client, Diagnosis), Failure> {
+    let mut client = Client::connect(target).await?;
+    let call = client.rpc.diagnose(DiagnoseRequest { details: true });
+    let answer = tokio::time::timeout(ANSWER_TIMEOUT, call).await;
+    match answer {
+        Ok(Ok(diagnosis)) => Ok((client, diagnosis.into_inner())),
+        Ok(Err(status)) => Err(client.failure("examine it", &status)),
+        Err(_) => {
+            let failure = Failure::new(format!("the node at {} does not respond", client.addr));
+            Err(Failure { exit: exit::UNREACHABLE, ..failure })
+        }
+    }
+}
+
+async fn examine_machine(args: &Args, flags: &GlobalFlags, line: &clap::Command) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut named = args.data_dir.clone();
+    // A directory that is named here need not be that of the service.
+    if named.is_none() {
+        findings.extend(service_log::last_failure());
+        let file = flags.config.as_deref().and_then(|path| path.to_str());
+        named = settings::data_dir_of_up(line, file);
+    }
+
+    if let Ok(dir) = dirs::data_dir(named) {
+        findings.extend(node::examine_machine(&dir).await);
+    }
+    findings
+}
+
+fn not_examined(failure: &Failure) -> Finding {
+    let why = if failure.exit == exit::UNREACHABLE { "got no answer" } else { "was refused" };
+    Finding::new(Kind::NotExamined, format!("the request to examine the cluster {why}"))
+        .quoting(&failure.text())
+        .with_repair(
+            "ask a running control node, on its machine or with a token of the cluster",
+            "windlass doctor --node ADDR",
+        )
+}

@@ -1,0 +1,74 @@
+//! `windlass doctor` with a real node. No test expects an empty list, since this machine's disk may be low.
+
+use serde_json::Value;
+
+use crate::jobs::{done, line, read, write};
+use crate::node::Home;
+use crate::rest::client::Call;
+
+const MARKER: &str = "MARKER";
+
+/// Has a marker in its command, variable, secret and output, and pauses at its first failure.
+const JOB: &str = "name: nightly
+schedule: {at: 2099-01-01 00:00, pause_after_failures: 1}
+tasks:
+  - script: 'echo MARKER $PLAIN $SEALED; exit 1'
+    env: {PLAIN: MARKER-variable}
+    secrets: [SEALED=password]
+";
+
+fn finding<'a>(diagnosis: &'a Value, kind: &str) -> Option<&'a Value> {
+    diagnosis["findings"].as_array().unwrap().iter().find(|finding| finding["kind"] == kind)
+}
+
+#[test]
+fn problems_are_named_and_repaired_and_the_json_has_nothing_private() {
+    let home = Home::new();
+    let health = format!("echo {MARKER}; test ! -e {}", home.path().join("sick").display());
+    let node = home.up_with(&["--health-command", &health, "--health-interval", "3s"]);
+    write(&node, "password", "MARKER-secret");
+    done(line(&node, "secret set password --file password"));
+    write(&node, "job.yaml", JOB);
+    done(line(&node, "apply job.yaml"));
+    line(&node, "schedule run nightly");
+    node.until(&["doctor", "--json"], |found| finding(found, "schedule_stopped").is_some());
+
+    write(&node, "sick", "");
+    testkit::until("people see the output", || line(&node, "doctor").stdout().contains(MARKER));
+    let printed = line(&node, "doctor --json");
+    assert_eq!(printed.0.status.code(), Some(1), "{printed}");
+    let token = read(&node, "data/token");
+    let of_rest = Call::get(&node, "/v1/cluster/diagnosis").answer().with(200);
+    for found in [printed.json(), of_rest] {
+        assert_eq!(finding(&found, "node_degraded").unwrap()["node"], "alpha");
+        let text = found.to_string();
+        assert!(!text.contains(MARKER) && !text.contains(token.trim()), "{text}");
+    }
+
+    let found = printed.json();
+    let command = finding(&found, "schedule_stopped").unwrap()["command"].as_str().unwrap();
+    done(line(&node, command.strip_prefix("windlass ").unwrap()));
+    std::fs::remove_file(node.home().path().join("sick")).unwrap();
+    let kinds = ["schedule_stopped", "node_degraded", "process_failed", "not_examined"];
+    node.until(&["doctor", "--run", "--json"], |found| {
+        kinds.iter().all(|kind| finding(found, kind).is_none())
+            && line(&node, "logs windlass-doctor").stdout().contains("ok")
+    });
+}
+
+#[test]
+fn a_machine_whose_node_cannot_start_is_examined() {
+    let home = Home::new();
+    let dir = home.path().join(MARKER);
+    std::fs::create_dir(&dir).unwrap();
+    std::fs::write(dir.join("node.json"), MARKER).unwrap();
+    let closed = crate::node::unique_addr().to_string();
+
+    let printed = home.windlass(&["doctor", "--json", "--node", &closed, "--data-dir", MARKER]);
+    assert_eq!(printed.0.status.code(), Some(1), "{printed}");
+    for kind in ["node_stopped", "certificate_invalid"] {
+        assert!(finding(&printed.json(), kind).is_some(), "{printed}");
+    }
+    assert!(!printed.stdout().contains(MARKER), "{printed}");
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 1, "it has written something");
+}

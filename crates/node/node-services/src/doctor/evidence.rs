@@ -1,0 +1,68 @@
+//! All that the checks look at, as plain data.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::NodeId;
+use node_cluster::peers::status::{ClusterStatus, MemberStatus};
+use node_cluster::vitals::Survey;
+use query::{Heard, View};
+use state_machine::TimeFault;
+
+#[derive(Default)]
+pub(super) struct Evidence {
+    pub(super) this_node: NodeId,
+    /// The leader, if it has confirmed the view.
+    pub(super) leader: Option<NodeId>,
+    pub(super) view: Arc<View>,
+    /// The unique names. With plain ones, a healthy node would hide the trouble of its namesake.
+    pub(super) names: BTreeMap<NodeId, String>,
+    /// The nodes that would be lost by now if fewer were silent. Only the leader knows them.
+    pub(super) spared: BTreeSet<NodeId>,
+    /// The voters that refuse work for lack of space.
+    pub(super) full: BTreeSet<NodeId>,
+    pub(super) heard: BTreeMap<NodeId, Heard>,
+    pub(super) survey: Survey,
+    /// Why this node has given up its journal.
+    pub(super) disk_fault: Option<String>,
+    pub(super) is_on_etcd: bool,
+    pub(super) etcd_outage: Option<String>,
+
+    // The rest is from the cluster's status, and empty if there is none.
+    pub(super) members: Vec<MemberStatus>,
+    pub(super) survives: Option<String>,
+    pub(super) time_fault: Option<TimeFault>,
+    pub(super) missing_copies: Vec<String>,
+    pub(super) hook_failure: String,
+    pub(super) etcd_warnings: Vec<String>,
+}
+
+impl Evidence {
+    pub(super) fn add_status(&mut self, status: ClusterStatus) {
+        if self.leader.is_some() {
+            self.survives = Some(status.survives());
+        }
+        self.members = status.members;
+        self.time_fault = status.time_fault;
+        self.missing_copies = status.missing;
+        self.hook_failure = status.hook_failure;
+        self.etcd_warnings = status.store.map(|store| store.warnings).unwrap_or_default();
+    }
+
+    pub(super) fn name(&self, node: NodeId) -> String {
+        self.names.get(&node).cloned().unwrap_or_else(|| node.to_string())
+    }
+
+    /// The time by the clock that counts among the voters, Unix milliseconds.
+    pub(super) fn now_ms(&self) -> u64 {
+        let own = self.members.iter().find(|member| member.node == self.this_node);
+        let ahead_ms = own.and_then(|own| own.clock_ahead_ms).unwrap_or(0);
+        self.survey.unix_ms.saturating_add_signed(ahead_ms.saturating_neg())
+    }
+
+    /// The machines of pools. Their pool replaces them, so they need no person.
+    pub(super) fn pool_nodes(&self) -> BTreeSet<NodeId> {
+        let machines = self.view.state.pools().iter().flat_map(|pool| pool.machines.values());
+        machines.filter_map(|machine| machine.node).collect()
+    }
+}

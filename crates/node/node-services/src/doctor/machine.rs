@@ -1,0 +1,73 @@
+//! Examines a machine by its data directory, for when its node gives no answer.
+
+use std::path::Path;
+
+use model::FindingKind as Kind;
+use node_base::data_dir::{holds_node, read_identity};
+use node_base::disk::Disk;
+use node_base::lock::lock_holder;
+use node_cluster::vitals::of_data_dir;
+use proto::api::Finding;
+use proto::peer::Vitals;
+
+use super::findings::{Findings, RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_SPACE, START};
+use super::vitals::{of_dates, of_disk};
+
+const WHO: &str = "this machine";
+
+/// The findings about this machine, with their details. It writes nothing, and may block.
+pub async fn examine_machine(data_dir: &Path) -> Vec<Finding> {
+    let mut found = Findings::default();
+    if system::now_ms() < system::CLOCK_MS_MIN {
+        let summary = "the clock of this machine shows a time before this version was made";
+        found.add(Finding::new(Kind::ClockWrong, summary).with_repair("set it", SET_CLOCK));
+    }
+    if !data_dir.is_dir() {
+        return found.into_list();
+    }
+
+    let (vitals, unreadable) = of_data_dir(data_dir).await;
+    let of_vitals = [of_disk(WHO, &vitals), of_dates(WHO, &vitals), of_calls(&vitals)];
+    for finding in of_vitals.into_iter().flatten() {
+        found.add(finding);
+    }
+    if Disk::new(data_dir.to_owned()).is_low() {
+        let finding = Finding::new(Kind::DiskLow, "the data disk of this machine is nearly full");
+        found.add(finding.with_repair("free space on that disk", SHOW_SPACE));
+    }
+    if !holds_node(data_dir) {
+        return found.into_list();
+    }
+
+    let unreadable = read_identity(data_dir).err().map(|error| error.to_string()).or(unreadable);
+    if let Some(why) = unreadable {
+        let summary = "the identity or the certificate of this machine's node cannot be read";
+        let repair = "restore that file from a copy, or join with an empty data directory";
+        let finding = Finding::new(Kind::CertificateInvalid, summary);
+        found.add(finding.quoting(&why).with_repair(repair, RESTART));
+    }
+    if lock_holder(data_dir).is_none() {
+        let finding = Finding::new(Kind::NodeStopped, "the node of this machine is not running");
+        found.add(finding.with_repair("start it with `windlass up`, or as a service", START));
+    }
+    found.into_list()
+}
+
+fn of_calls(vitals: &Vitals) -> Option<Finding> {
+    let calls = &vitals.failed_calls;
+    if calls.is_empty() {
+        return None;
+    }
+
+    let finding = if calls.iter().any(|call| call.is_out_of_date) {
+        let summary = "a certificate or a clock is out of date between here and a control node";
+        Finding::new(Kind::CertificateInvalid, summary)
+            .with_repair("set the clock that is wrong", SET_CLOCK)
+    } else {
+        let summary = format!("this machine cannot call {} of the control nodes", calls.len());
+        let repair = "check the network, and on a control node that they run at these addresses";
+        Finding::new(Kind::Unreachable, summary).with_repair(repair, SHOW_CLUSTER)
+    };
+    let errors: Vec<&str> = calls.iter().map(|call| call.why.as_str()).collect();
+    Some(finding.quoting(&errors.join("; ")))
+}

@@ -1,0 +1,110 @@
+//! Finds the schedules that stand still, although nobody has paused them.
+
+use model::text::duration_ms;
+use model::words::shell_line;
+use model::{FindingKind as Kind, RunId, ScheduleId};
+use proto::api::Finding;
+use query::jobs::FoundJob;
+use query::{View, tick_summary};
+use state_machine::Schedule;
+
+use super::evidence::Evidence;
+use super::findings::{Findings, SHOW_CLUSTER};
+
+/// Schedules ignore a jump of the clock for 15 s, so a shorter delay is no fault.
+const LATE_MS_MAX: u64 = 45_000;
+/// A run that keeps later ticks from starting is mentioned from this age on.
+const LONG_RUN_MS: u64 = 3_600_000;
+
+/// Why a schedule starts no runs.
+enum Standstill {
+    NoRights,
+    Failures,
+    Overdue { by_ms: u64 },
+    Blocked,
+    LongRun { run: RunId, age_ms: u64 },
+}
+
+pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
+    let view: &View = &evidence.view;
+    let now_ms = evidence.now_ms();
+    for (id, job) in view.state.jobs().iter() {
+        for (position, schedule) in job.schedules.iter().enumerate() {
+            let needs_repair = || {
+                let ticks = tick_summary::waiting(view, &FoundJob::current(id, job), [position], 1);
+                ticks.iter().any(|tick| !tick.repairs.is_empty())
+            };
+            let Some(why) = standstill(view, schedule, now_ms, needs_repair) else { continue };
+
+            let schedule = ScheduleId { job: id.clone(), name: schedule.name.clone() };
+            found.add(describe(&job.schedule_label(&schedule), &why));
+        }
+    }
+}
+
+/// `needs_repair` says whether its first blocked tick waits for one that will not succeed by itself.
+fn standstill(
+    view: &View,
+    schedule: &Schedule,
+    now_ms: u64,
+    needs_repair: impl FnOnce() -> bool,
+) -> Option<Standstill> {
+    match &schedule.paused {
+        Some(pause) if pause.is_for_token() => return Some(Standstill::NoRights),
+        Some(pause) if pause.is_automatic() => return Some(Standstill::Failures),
+        Some(_) => return None,
+        None => {}
+    }
+
+    // The next tick is at 0 until the leader has looked at a new schedule.
+    let next_ms = schedule.next_ms.filter(|next_ms| *next_ms > 0);
+    let by_ms = next_ms.map_or(0, |next_ms| now_ms.saturating_sub(next_ms));
+    if by_ms > LATE_MS_MAX {
+        return Some(Standstill::Overdue { by_ms });
+    }
+    if !schedule.blocked.is_empty() && needs_repair() {
+        return Some(Standstill::Blocked);
+    }
+
+    let run = schedule.active.iter().map(|(run, _)| *run).min()?;
+    let has_skipped = schedule.last.as_ref().is_some_and(|last| last.run.is_none());
+    if !has_skipped && schedule.waiting.is_empty() {
+        return None;
+    }
+    let age_ms = now_ms.saturating_sub(view.state.run(run)?.submitted_ms);
+    (age_ms >= LONG_RUN_MS).then_some(Standstill::LongRun { run, age_ms })
+}
+
+fn describe(label: &str, why: &Standstill) -> Finding {
+    let finding = |kind: Kind, what: &str| Finding {
+        schedule: Some(label.to_owned()),
+        ..Finding::new(kind, format!("schedule {label} {what}"))
+    };
+
+    match why {
+        Standstill::NoRights => {
+            finding(Kind::ScheduleStopped, "is paused, because its author's rights have ended")
+                .with_repair("apply its job again, with the rights for it", "windlass apply FILE")
+        }
+        Standstill::Failures => {
+            let command = shell_line(["windlass", "schedule", "resume", label]);
+            finding(Kind::ScheduleStopped, "has paused itself after failures")
+                .with_repair("repair its job, and resume it", &command)
+        }
+        Standstill::Overdue { by_ms } => {
+            let what = format!("has not started a tick that was due {} ago", duration_ms(*by_ms));
+            finding(Kind::ScheduleStopped, &what)
+                .with_repair("check the leader's clock and disk", SHOW_CLUSTER)
+        }
+        Standstill::Blocked => {
+            let command = shell_line(["windlass", "schedule", "ticks", label]);
+            finding(Kind::ScheduleBlocked, "waits for a tick that has failed or has not run")
+                .with_repair("rerun, backfill or mark that tick", &command)
+        }
+        Standstill::LongRun { run, age_ms } => {
+            let what = format!("waits for run {run}, which is {} old", duration_ms(*age_ms));
+            finding(Kind::ScheduleDelayed, &what)
+                .with_repair("if that run hangs, cancel it", &format!("windlass cancel {run}"))
+        }
+    }
+}

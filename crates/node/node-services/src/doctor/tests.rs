@@ -1,0 +1,257 @@
+//! Each fault is added to the evidence of a healthy cluster with the voters a, b and c.
+
+use std::sync::Arc;
+
+use model::job::alerts::Trouble;
+use model::{Controllers, Load, NodeId, Resources, Roles, level};
+use node_cluster::peers::status::{MemberStatus, Vote};
+use proto::api::Diagnosis;
+use proto::job::Forwarding;
+use proto::peer::{FailedCall, Vitals};
+use proto::record::{Batch, Command, CreateCluster, Header, RegisterNode, command::Kind};
+use query::View;
+use reactor::control::Connection;
+
+use super::evidence::Evidence;
+use super::examine;
+
+const NOW_S: u64 = 2_000_000_000;
+const MARKER: &str = "MARKER";
+
+fn id(name: char) -> NodeId {
+    NodeId::from_bytes(&[name as u8; 16]).unwrap()
+}
+
+fn apply(view: &mut View, incarnation: u32, kind: Kind) {
+    let header = Some(Header { level: level::HIGHEST, incarnation, ..Header::default() });
+    let commands = vec![Command { kind: Some(kind) }];
+    let index = view.state.applied() + 1;
+    view.state.apply(index, (0, 0), &Batch { header, commands });
+}
+
+fn healthy() -> Evidence {
+    with_registration_of_b(|_| {})
+}
+
+fn with_registration_of_b(change: fn(&mut RegisterNode)) -> Evidence {
+    let mut evidence = Evidence {
+        this_node: id('a'),
+        leader: Some(id('a')),
+        survives: Some("the loss of any one machine".to_owned()),
+        ..Evidence::default()
+    };
+    evidence.survey.unix_ms = NOW_S * 1000;
+
+    let mut view = View::default();
+    let create = CreateCluster { cluster_id: vec![7; 16], incarnation: 1 };
+    apply(&mut view, 0, Kind::CreateCluster(create));
+    for name in ['a', 'b', 'c'] {
+        let mut register = RegisterNode {
+            node_id: id(name).to_bytes(),
+            name: name.to_string(),
+            capacity: Some(Resources { cpu_milli: 1000, memory_bytes: 0 }.into()),
+            supervisor_id: id(name).to_bytes(),
+            ..RegisterNode::default()
+        };
+        if name == 'b' {
+            change(&mut register);
+        }
+        apply(&mut view, 1, Kind::RegisterNode(register));
+
+        let mut connection = Connection { ready: true, ..Connection::default() };
+        connection.enforcement.controllers = Controllers::ALL.bits();
+        view.connections.insert(id(name), connection);
+        evidence.members.push(voter(name));
+        evidence.survey.vitals.insert(id(name), healthy_vitals());
+    }
+    evidence.names = view.state.unique_names();
+    evidence.view = Arc::new(view);
+    evidence
+}
+
+fn voter(name: char) -> MemberStatus {
+    MemberStatus {
+        node: id(name),
+        name: name.to_string(),
+        roles: Roles::BOTH,
+        address: MARKER.to_owned(),
+        api_address: MARKER.to_owned(),
+        joined_ms: 0,
+        vote: Vote::Voter,
+        behind: Some(0),
+        silent_ms: Some(0),
+        clock_ahead_ms: None,
+        lost: false,
+        drained: false,
+    }
+}
+
+fn healthy_vitals() -> Vitals {
+    Vitals {
+        unix_ms: NOW_S * 1000,
+        certificate_renew_at_s: NOW_S + 1_000,
+        certificate_until_s: NOW_S + 2_000,
+        inodes: 1_000,
+        free_inodes: 500,
+        ..Vitals::default()
+    }
+}
+
+fn with_connection_of_b(change: impl FnOnce(&mut Connection)) -> Evidence {
+    let mut evidence = healthy();
+    let mut connection = evidence.view.connections.get(&id('b')).cloned().unwrap();
+    change(&mut connection);
+    Arc::make_mut(&mut evidence.view).connections.insert(id('b'), connection);
+    evidence
+}
+
+fn with_vitals_of_b(change: impl FnOnce(&mut Vitals)) -> Evidence {
+    let mut evidence = healthy();
+    change(evidence.survey.vitals.get_mut(&id('b')).unwrap());
+    evidence
+}
+
+fn failed_call(to: char, is_out_of_date: bool) -> FailedCall {
+    FailedCall { node_id: id(to).to_bytes(), why: MARKER.to_owned(), is_out_of_date }
+}
+
+/// Compares the kinds and nodes of all findings. Each needs a repair, and none may show a marker.
+#[track_caller]
+fn assert_finds(evidence: &Evidence, expected: &[&str]) {
+    let mut diagnosis = Diagnosis { findings: examine(evidence).into_list(), ..Default::default() };
+    diagnosis.remove_details();
+    assert!(!serde_json::to_string(&diagnosis).unwrap().contains(MARKER), "{diagnosis:?}");
+
+    let mut found = Vec::new();
+    for finding in diagnosis.findings {
+        assert!(!finding.repair.is_empty() && !finding.command.is_empty(), "{finding:?}");
+        found.push(match finding.node {
+            Some(node) => format!("{} {node}", finding.kind),
+            None => finding.kind,
+        });
+    }
+    assert_eq!(found, expected);
+}
+
+/// Whether b has the trouble, if that is known.
+fn has_trouble(evidence: &Evidence, trouble: Trouble) -> Option<bool> {
+    let troubles = examine(evidence).into_troubles(evidence);
+    troubles.get(&(trouble, "b".to_owned())).map(Result::is_err)
+}
+
+#[test]
+fn a_healthy_cluster_has_no_finding() {
+    assert_finds(&healthy(), &[]);
+}
+
+#[test]
+fn each_fault_in_the_vitals_names_its_node() {
+    let check = |change: fn(&mut Vitals), expected: &str| {
+        assert_finds(&with_vitals_of_b(change), &[expected]);
+    };
+    check(|b| b.unix_ms -= 60_000, "clock_wrong b");
+    check(|b| b.free_inodes = 3, "inodes_low b");
+    check(|b| b.is_read_only = true, "disk_failed b");
+    check(|b| b.lacks_authority = true, "certificate_expiring b");
+    check(|b| b.certificate_renew_at_s = NOW_S - 60, "certificate_expiring b");
+    check(|b| b.certificate_until_s = NOW_S - 1, "certificate_invalid b");
+    check(|b| b.certificate_from_s = NOW_S + 1, "certificate_invalid b");
+    check(|b| b.failed_calls = vec![failed_call('c', false)], "unreachable c");
+    check(|b| b.failed_calls = vec![failed_call('c', true)], "certificate_invalid c");
+    check(
+        |b| b.failed_calls = vec![failed_call('a', true), failed_call('c', true)],
+        "certificate_invalid b",
+    );
+}
+
+#[test]
+fn a_wrong_clock_of_the_examining_node_is_not_blamed_on_the_others() {
+    let mut evidence = healthy();
+    evidence.survey.unix_ms += 60_000;
+    evidence.members[0].clock_ahead_ms = Some(60_000);
+    assert_finds(&evidence, &["clock_wrong a"]);
+}
+
+#[test]
+fn versions_names_and_gpus_are_checked() {
+    let check = |change: fn(&mut RegisterNode), expected: &str| {
+        assert_finds(&with_registration_of_b(change), &[expected]);
+    };
+    check(|b| b.version = "0.1.0".to_owned(), "versions_differ");
+    check(|b| b.name = "a".to_owned(), &format!("duplicate_name a@{}", id('b')));
+    check(|b| b.missing_gpus = 1, "gpu_missing b");
+}
+
+#[test]
+fn a_silent_voter_is_named_with_and_without_a_leader() {
+    let mut evidence = with_connection_of_b(|b| b.ready = false);
+    evidence.members[1].silent_ms = Some(60_000);
+    evidence.survey.silent.insert(id('b'));
+    evidence.survey.vitals.get_mut(&id('a')).unwrap().failed_calls = vec![failed_call('b', false)];
+    assert_finds(&evidence, &["node_disconnected b", "majority_at_risk"]);
+
+    evidence.leader = None;
+    evidence.survives = None;
+    evidence.survey.silent.insert(id('c'));
+    assert_finds(&evidence, &["no_leader", "node_disconnected b", "node_disconnected c"]);
+}
+
+#[test]
+fn foreign_text_is_only_in_the_details() {
+    let marker = || MARKER.to_owned();
+    let mut evidence = with_connection_of_b(|b| {
+        b.degraded = format!("its health command failed: {MARKER}, its data disk is full");
+        b.forwarding = vec![Forwarding { url: marker(), failure: marker(), ..Default::default() }];
+        b.enforcement.controllers = 0;
+        b.enforcement.reason = marker();
+    });
+    evidence.disk_fault = Some(marker());
+    evidence.etcd_outage = Some(marker());
+    evidence.missing_copies = vec![marker()];
+    evidence.hook_failure = marker();
+
+    let expected = [
+        "disk_failed a",
+        "etcd_failing",
+        "node_degraded b",
+        "copies_missing",
+        "forwarding_behind b",
+        "hook_failing",
+        "limits_not_enforced",
+    ];
+    assert_finds(&evidence, &expected);
+    let findings = examine(&evidence).into_list();
+    assert!(findings.iter().all(|finding| finding.text().contains(MARKER)));
+    assert_eq!(findings[2].summary, "node b is degraded by its health command");
+}
+
+#[test]
+fn a_mass_silence_does_not_delay_the_alert_about_a_node() {
+    let mut evidence = healthy();
+    assert_eq!(has_trouble(&evidence, Trouble::NodeLost), Some(false));
+    evidence.spared.insert(id('b'));
+    assert_eq!(has_trouble(&evidence, Trouble::NodeLost), Some(true));
+}
+
+#[test]
+fn a_disk_near_the_limit_does_not_flap_and_forwarding_may_lag_a_little() {
+    let is_low = |free_disk_bytes: u64| {
+        let load = Some(Load { free_disk_bytes, disk_bytes: 100, ..Load::default() });
+        has_trouble(&with_connection_of_b(|b| b.load = load), Trouble::DiskLow)
+    };
+    assert_eq!([9, 11, 12].map(is_low), [Some(true), None, Some(false)]);
+
+    let is_behind = |behind_bytes: u64| {
+        let forwarding = vec![Forwarding { behind_bytes, ..Forwarding::default() }];
+        has_trouble(&with_connection_of_b(|b| b.forwarding = forwarding), Trouble::ForwardingBehind)
+    };
+    assert_eq!([1 << 20, 1 << 30].map(is_behind), [Some(false), Some(true)]);
+}
+
+#[test]
+fn the_manual_lists_each_kind() {
+    let page = include_str!("../../../../../docs/guides/troubleshooting.md");
+    for kind in model::FindingKind::ALL {
+        assert!(page.contains(&format!("`{kind}`")), "{kind}");
+    }
+}

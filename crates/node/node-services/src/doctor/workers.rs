@@ -1,0 +1,167 @@
+//! Checks the nodes that run tasks, by the state and by what they tell the leader.
+
+use model::job::alerts::Trouble;
+use model::text::size;
+use model::{Controllers, FindingKind as Kind};
+use proto::api::Finding;
+use proto::released_texts::{NodeFault, node_fault};
+use reactor::control::Connection;
+use state_machine::Node;
+
+use super::evidence::Evidence;
+use super::findings::{Findings, REBOOT, RESTART, SHOW_INODES, SHOW_LOG, SHOW_SPACE, some_of};
+use super::network::with_repair_of_silence;
+
+/// A disk is low below this share of free space.
+const LOW_DISK_PERCENT: u32 = 10;
+/// A low disk has recovered from this share of free space on.
+const RECOVERED_DISK_PERCENT: u32 = 12;
+const BEHIND_BYTES_MAX: u64 = 64 << 20;
+
+pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
+    let view = &evidence.view;
+    let pool_nodes = evidence.pool_nodes();
+    for node in view.state.nodes().values().filter(|node| !pool_nodes.contains(&node.id)) {
+        let name = evidence.name(node.id);
+        match view.connections.get(&node.id) {
+            // The connection of a spared node may still look open.
+            Some(connection) if connection.ready && !evidence.spared.contains(&node.id) => {
+                found.rule_out(Trouble::NodeLost, &name, format!("node {name} is back"));
+                check_condition(node, &name, connection, found);
+                check_disk(&name, connection, found);
+                check_forwarding(&name, connection, found);
+                check_gpus(node, &name, found);
+            }
+            _ if node.drain.is_some() || node.reboot.is_some() => {}
+            _ => found.add(not_connected(evidence, node, &name)),
+        }
+    }
+
+    check_avoided(evidence, found);
+    check_limits(evidence, found);
+}
+
+fn not_connected(evidence: &Evidence, node: &Node, name: &str) -> Finding {
+    let (kind, what) = if evidence.spared.contains(&node.id) {
+        (Kind::NodeLost, "has not answered for as long as its lease, like many others")
+    } else if node.is_lost {
+        (Kind::NodeLost, "is lost: it has not answered for as long as its lease")
+    } else {
+        (Kind::NodeDisconnected, "is disconnected")
+    };
+    let finding = Finding::of_node(kind, name, format!("node {name} {what}"));
+    with_repair_of_silence(finding, evidence.heard.get(&node.id))
+}
+
+fn check_condition(node: &Node, name: &str, connection: &Connection, found: &mut Findings) {
+    let reason = &connection.degraded;
+    if reason.is_empty() {
+        found.rule_out(Trouble::NodeDegraded, name, format!("node {name} is ready again"));
+        return;
+    }
+
+    let fault = node_fault(reason);
+    let show_node = format!("windlass node status {}", node.id);
+    let (repair, command) = match fault {
+        Some(NodeFault::DiskFull) => ("free space on that disk", SHOW_SPACE),
+        Some(NodeFault::NoInodes) => ("delete files on that disk", SHOW_INODES),
+        Some(NodeFault::DiskReadOnly | NodeFault::DiskFails) => {
+            ("look for errors with `dmesg`; a reboot checks the disk and mounts it again", REBOOT)
+        }
+        Some(NodeFault::DiskHangs) => (
+            "look for errors with `dmesg`; if a backup has left the disk frozen, unfreeze it",
+            "fsfreeze --unfreeze \"$(stat --format %m DATA_DIR)\"",
+        ),
+        Some(NodeFault::Cgroups) => ("restart the node, in a unit with `Delegate=yes`", RESTART),
+        Some(NodeFault::Supervisor) => ("restart the node, which loses its attempts", RESTART),
+        Some(NodeFault::HealthCommand) | None => {
+            ("repair what the node reports; it then recovers by itself", show_node.as_str())
+        }
+    };
+
+    // The reason may contain the output of the health command, so only its known words are public.
+    let summary = match fault {
+        Some(NodeFault::HealthCommand) => format!("node {name} is degraded by its health command"),
+        Some(fault) => format!("node {name} is degraded: {fault}"),
+        None => format!("node {name} is degraded"),
+    };
+    let finding = Finding::of_node(Kind::NodeDegraded, name, summary).with_repair(repair, command);
+    found.add(Finding { detail: Some(format!("node {name} is degraded: {reason}")), ..finding });
+}
+
+/// Between the two thresholds, an alert neither begins nor ends.
+fn check_disk(name: &str, connection: &Connection, found: &mut Findings) {
+    let Some(load) = connection.load else { return };
+    let Some(free_percent) = load.free_disk_percent() else { return };
+    if free_percent < LOW_DISK_PERCENT {
+        let free = size(load.free_disk_bytes);
+        let summary = format!("the disk of node {name} has only {free} free, {free_percent}%");
+        let finding = Finding::of_node(Kind::DiskLow, name, summary);
+        found.add(finding.with_repair("free space on that disk", SHOW_SPACE));
+    } else if free_percent >= RECOVERED_DISK_PERCENT {
+        found.rule_out(Trouble::DiskLow, name, format!("the disk of node {name} has room again"));
+    }
+}
+
+fn check_forwarding(name: &str, connection: &Connection, found: &mut Findings) {
+    let mut destinations = connection.forwarding.iter();
+    let lagging =
+        destinations.find(|to| !to.failure.is_empty() || to.behind_bytes > BEHIND_BYTES_MAX);
+    let Some(to) = lagging else {
+        let words = format!("node {name} forwards its output again");
+        found.rule_out(Trouble::ForwardingBehind, name, words);
+        return;
+    };
+
+    let summary = format!("node {name} is {} behind with its output", size(to.behind_bytes));
+    let detail = format!("{summary} for {}: {}", to.url, to.failure);
+    let finding = Finding::of_node(Kind::ForwardingBehind, name, summary)
+        .with_repair("repair the destination; the node then catches up", SHOW_LOG);
+    found.add(Finding { detail: Some(detail.trim_end_matches(": ").to_owned()), ..finding });
+}
+
+fn check_gpus(node: &Node, name: &str, found: &mut Findings) {
+    let numbers: Vec<String> = node.missing_gpus.iter().map(|number| number.to_string()).collect();
+    if numbers.is_empty() {
+        return;
+    }
+    let summary = format!("node {name} no longer offers GPU {}", numbers.join(", "));
+    let repair = "look for errors of the driver with `dmesg`, drain the node, and reboot it";
+    found.add(Finding::of_node(Kind::GpuMissing, name, summary).with_repair(repair, REBOOT));
+}
+
+fn check_avoided(evidence: &Evidence, found: &mut Findings) {
+    for (run, node) in evidence.view.state.avoided_nodes() {
+        let name = evidence.name(node);
+        let summary = format!("run {run} keeps failing on node {name}, and avoids it");
+        found.add(
+            Finding::of_node(Kind::NodeAvoided, &name, summary).with_repair(
+                "check that node's mounts and programs",
+                &format!("windlass why {run}"),
+            ),
+        );
+    }
+}
+
+/// One finding stands for all nodes, because they are mostly set up alike.
+fn check_limits(evidence: &Evidence, found: &mut Findings) {
+    let mut names = Vec::new();
+    let mut reason = "";
+    for node in evidence.view.state.nodes().values().filter(|node| !node.has_driver()) {
+        let Some(connection) = evidence.view.connections.get(&node.id) else { continue };
+        let enforced = Controllers::from_bits(connection.enforcement.controllers);
+        if !enforced.contains(Controllers::MEMORY) || !enforced.contains(Controllers::CPU) {
+            names.push(evidence.name(node.id));
+            reason = connection.enforcement.reason.as_str();
+        }
+    }
+    if names.is_empty() {
+        return;
+    }
+
+    let summary = format!("cgroups do not limit memory or CPUs on {}", some_of(names));
+    found.add(Finding::new(Kind::LimitsNotEnforced, summary).quoting(reason).with_repair(
+        "if tasks need limits, run those nodes with cgroups that are delegated to them",
+        "windlass node status NODE",
+    ));
+}
