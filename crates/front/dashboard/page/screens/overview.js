@@ -14,8 +14,8 @@ const HOUR_MS = 3_600_000;
 const EVERY_MS = 600_000;
 /** A delivery or a provider that fails changes nothing in the journal. */
 const TRIES_EVERY_MS = 5000;
-/** A voter that falls silent changes nothing in the journal. */
-const VOTERS_EVERY_MS = 10_000;
+/** A voter that falls silent, or a disk that has room again, changes nothing in the journal. */
+const HEALTH_EVERY_MS = 10_000;
 
 async function load() {
   const [day, cluster, { nodes }, queue, { runs }, { alerts }, { pools }] = await Promise.all([
@@ -28,6 +28,16 @@ async function load() {
     get(["pools"]),
   ]);
   return { day, cluster, nodes, queue, runs, alerts, pools };
+}
+
+/** This works without a leader too. */
+async function loadHealth() {
+  const [{ findings }, { members, etcd }] = await Promise.all([
+    get(["cluster", "diagnosis"], { details: true }),
+    get(["cluster", "members"]),
+  ]);
+  const mayChange = members.length > 1 || Boolean(etcd) || findings.some(({ is_problem }) => is_problem);
+  return { findings, mayChange };
 }
 
 const Tile = ({ label, value, href, isBad, children }) => html`<a class=${`tile ${isBad ? "bad" : ""}`} href=${href}>
@@ -77,13 +87,11 @@ export default function Overview({ query }) {
     everyMs: ({ alerts, pools }) =>
       pools.length || alerts.some(({ state }) => state === "waiting") ? TRIES_EVERY_MS : EVERY_MS,
   });
-  const members = useLive(() => get(["cluster", "members"]), [], {
-    everyMs: (data) => (data.members.length > 1 || data.etcd) && VOTERS_EVERY_MS,
-  });
-  const data = rest.data && members.data && { ...rest.data, members: members.data };
+  const health = useLive(loadHealth, [], { everyMs: ({ mayChange }) => (mayChange ? HEALTH_EVERY_MS : EVERY_MS) });
+  const data = rest.data && health.data && { ...rest.data, findings: health.data.findings };
   return html`<${Heading} title="Overview" />
-    ${!data && rest.error && members.data && html`<${Outage} members=${members.data} />`}
-    <${Loaded} live=${{ data, error: rest.error ?? members.error }}>
+    ${!data && rest.error && health.data && html`<${Outage} findings=${health.data.findings} />`}
+    <${Loaded} live=${{ data, error: rest.error ?? health.error }}>
       ${(data) => html`<${Attention} ...${data} showsAll=${query.all} />
         <${Tiles} ...${data} />
         <${Section} title="Runs that ended in the last day"><${Hours} hours=${data.day.hours} /><//>

@@ -3,7 +3,7 @@
 import { count, local, number, printable, words } from "../../lib/format.js";
 import { link, linkWith } from "../../lib/route.js";
 import { Decision } from "../../parts/approval.js";
-import { Ago, Message, NodeLink, State, Took } from "../../parts/basics.js";
+import { Ago, Message, State, Took } from "../../parts/basics.js";
 import { titleOf } from "../../parts/run-table.js";
 import { failedBackfills, failedTicks, tickLink } from "../../parts/ticks.js";
 import { html } from "../../vendor/preact.js";
@@ -19,21 +19,18 @@ const entry = (state, kind, title, detail, action) => html`<li>
 
 const said = (text) => text && html`<${Message} text=${text} />`;
 
-function ofCluster({ members, missing, etcd, survives }) {
-  const silent = members.filter(({ vote, state }) => vote === "voter" && !["leads", "follows"].includes(state));
-  const about = (state, title, detail) => entry(state, "cluster", html`<a href="#/cluster">${title}</a>`, said(detail));
-  return [
-    etcd?.outage && about("failed", "etcd takes no changes", etcd.outage),
-    silent.length > 0 &&
-      about(
-        "failed",
-        `${count(silent.length, "voter")} silent: ${silent.map(({ name }) => name).join(", ")}`,
-        `It survives ${survives}.`,
-      ),
-    ...(etcd?.warnings ?? []).map((warning) => about("degraded", "etcd needs attention", warning)),
-    missing.length > 0 && about("degraded", "Copies are missing", missing.join("; ")),
-  ].filter(Boolean);
+function ofFinding({ node, schedule, summary, detail, repair, command }) {
+  let [kind, page] = ["cluster", ["cluster"]];
+  // Nodes that share a name are called NAME@ID.
+  if (node) [kind, page] = ["node", ["nodes", node.split("@").at(-1)]];
+  if (schedule) [kind, page] = ["schedule", ["schedules", schedule]];
+  const title = html`<a href=${link(page)}>${said(detail ?? summary)}</a>`;
+  return entry("failed", kind, title, html`${said(repair)}: <code>${printable(command)}</code>`);
 }
+
+/** The problems of `windlass doctor`. A blocked schedule has the entry of its tick, which says more. */
+const ofCluster = (findings) =>
+  findings.filter(({ kind, is_problem }) => is_problem && kind !== "schedule_blocked").map(ofFinding);
 
 const ofApproval = (one) =>
   entry(
@@ -126,23 +123,20 @@ function ofAlerts(alerts, since) {
   return open.map((alert) => entry("not_run", "alert", title(alert), said(alert.error)));
 }
 
-const ofNode = ({ name, state, reason }) =>
-  entry(state, "node", html`<${NodeLink} name=${name} /> is ${state}`, said(reason));
-
 const ofPool = ({ name, problem, failure }) =>
   entry("degraded", "pool", html`<a href="#/nodes">${name}</a> gets no machines`, said(problem ?? failure));
 
 export const isInTrouble = ({ state, drain }) => state !== "ready" && !drain;
 
 /** A node that cannot read the state still knows what is wrong with its cluster. */
-export function Outage({ members }) {
-  const entries = ofCluster(members);
+export function Outage({ findings }) {
+  const entries = ofCluster(findings);
   return entries.length > 0 && html`<ul class="attention">${entries}</ul>`;
 }
 
-export function Attention({ day, members, nodes, alerts, pools, showsAll }) {
+export function Attention({ day, findings, alerts, pools, showsAll }) {
   const kinds = [
-    ofCluster(members),
+    ofCluster(findings),
     day.approvals.map(ofApproval),
     day.failing.map(ofJob),
     day.backfills.map(ofBackfill),
@@ -151,7 +145,6 @@ export function Attention({ day, members, nodes, alerts, pools, showsAll }) {
     day.expiring.map(ofExpiring),
     ofTicks(day),
     ofAlerts(alerts, day.since),
-    nodes.filter(isInTrouble).map(ofNode),
     pools.filter(({ problem, failures }) => problem || failures).map(ofPool),
   ];
   const [all, shown] = [kinds.flat(), kinds.flatMap((entries) => (showsAll ? entries : entries.slice(0, SHOWN_MAX)))];

@@ -150,6 +150,10 @@ fn an_array_and_a_long_log_are_read_with_the_keyboard() -> Result<()> {
     Ok(())
 }
 
+/// The overview has no entry, unless the disk of this machine is low.
+const NEEDS_NOBODY: &str = "document.body.innerText.includes('Nothing needs a person') \
+    || document.querySelector('.attention li:only-child')?.innerText.includes('the disk of node')";
+
 #[test]
 fn an_approval_shows_its_question_and_is_rejected_with_a_reason() -> Result<()> {
     let node = Home::new().up();
@@ -157,7 +161,7 @@ fn an_approval_shows_its_question_and_is_rejected_with_a_reason() -> Result<()> 
         "[{name: gate, approval: 'Ship 2.4?'}, {name: ship, script: 'true', needs: [gate]}]";
     apply(&node, &format!("name: release\ntasks: {tasks}"));
     let browser = logged_in(&node)?;
-    browser.until_shown("Nothing needs a person")?;
+    browser.until(NEEDS_NOBODY)?;
     windlass(&node, "run -d release", "");
     browser.until_shown("Ship 2.4?")?;
     browser.click("Jobs")?;
@@ -165,7 +169,7 @@ fn an_approval_shows_its_question_and_is_rejected_with_a_reason() -> Result<()> 
     browser.click("Overview")?;
     browser.click("Reject gate")?;
     browser.fill("Reason", &format!("not on a Friday{ENTER}"))?;
-    browser.until_shown("Nothing needs a person")?;
+    browser.until(NEEDS_NOBODY)?;
     browser.go(&at(&node, "runs/1"))?;
     browser.until_shown("rejected: not on a Friday")?;
     let status = node.windlass(&["status", "1/ship", "--json"]).json();
