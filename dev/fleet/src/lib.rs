@@ -9,6 +9,7 @@
 // A panic is how a test fails.
 #![allow(clippy::unwrap_used)]
 
+mod doctor;
 mod events;
 mod plan;
 mod probe;

@@ -8,8 +8,8 @@ use crate::events::Load;
 use crate::fleet::Fleet;
 use crate::machine::Machine;
 use crate::plan::Step;
-use crate::probe;
 use crate::work::{self, Work};
+use crate::{doctor, probe};
 
 /// Fails at the first thing that is wrong.
 pub(crate) fn run(fleet: &Fleet, steps: Vec<Step>, rng: &mut Rng) {
@@ -45,6 +45,7 @@ impl Round<'_> {
         self.say(&step.to_string());
         (step.event.inject)(self.fleet, self.machine_of(step), rng);
         probe::all(self.fleet);
+        doctor::until_healthy(self.fleet);
     }
 
     fn inject_while_busy(&self, step: &Step, work: &Work<'_>, rng: &mut Rng) {

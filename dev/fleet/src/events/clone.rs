@@ -8,7 +8,7 @@ use testkit::Rng;
 use super::{Event, Load};
 use crate::fleet::Fleet;
 use crate::machine::Machine;
-use crate::polling;
+use crate::{doctor, polling};
 
 pub(super) const EVENT: Event = Event {
     name: "clone",
@@ -34,5 +34,6 @@ fn inject(fleet: &Fleet, original: &Machine, _: &mut Rng) {
         if has_given_up { Ok(log) } else { Err(format!("the clone has not given up:\n{log}")) }
     });
     assert!(log.contains("windlass join"), "the clone does not say what to do:\n{log}");
+    doctor::until_found(&clone, &["start_failed"], None);
     clone.destroy();
 }

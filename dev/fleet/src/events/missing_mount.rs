@@ -7,6 +7,7 @@ use std::time::Duration;
 use testkit::Rng;
 
 use super::{Event, any_machine};
+use crate::doctor;
 use crate::fleet::{Fleet, at_once};
 use crate::machine::Machine;
 
@@ -41,6 +42,14 @@ fn inject(fleet: &Fleet, broken: &Machine, _: &mut Rng) {
         assert_eq!(failures(&format!("--retries 3 {task}")), 0);
     }
     assert_eq!(fleet.node_of(broken).unwrap()["state"], "ready");
+
+    // A node is avoided only for as long as the run lasts.
+    let client = &fleet.controls()[0];
+    let run =
+        client.run("windlass run -d --array 1-100000 --retries 3 --cwd /srv/project -- sleep 0.2");
+    doctor::until_found(client, &["node_avoided"], Some(broken));
+    client.run(&format!("windlass cancel {}", run.trim()));
+    fleet.until_ended(run.trim(), TIMEOUT);
 
     at_once(fleet.all_but(broken), |machine| {
         machine.run("rm -r /srv/project");

@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use checker::Node as _;
 use testkit::{PATIENCE, pause};
@@ -12,7 +12,7 @@ use testkit::{PATIENCE, pause};
 use super::Event;
 use crate::fleet::{Fleet, at_once};
 use crate::machine::Machine;
-use crate::{polling, probe};
+use crate::{doctor, polling, probe};
 
 pub(super) const SWITCH: Event = Event {
     name: "switch-outage",
@@ -66,14 +66,18 @@ until [ -e end ]; do sleep 1; done";
 
 fn switch_off(fleet: &Fleet, duration: Duration) {
     fleet.machines.iter().for_each(Machine::cut_off);
-    pause(duration);
+    let begun = Instant::now();
+    doctor::until_found(&fleet.controls()[0], &["no_leader"], None);
+    pause(duration.saturating_sub(begun.elapsed()));
     fleet.machines.iter().for_each(Machine::reconnect);
 }
 
 /// For the workers, this is the same as the reboot of a cluster's only control node.
 fn controls_off(fleet: &Fleet, duration: Duration) {
     at_once(fleet.controls(), Machine::shut_down);
-    pause(duration);
+    let begun = Instant::now();
+    doctor::until_found(&fleet.workers()[0], &["unreachable"], None);
+    pause(duration.saturating_sub(begun.elapsed()));
     at_once(fleet.controls(), Machine::boot);
 }
 
@@ -104,7 +108,9 @@ fn controls_read_only(fleet: &Fleet, client: &Machine) {
         }
         Ok(())
     });
-    pause(Machine::LEASE);
+    let begun = Instant::now();
+    doctor::until_found(client, &["disk_failed"], Some(client));
+    pause(Machine::LEASE.saturating_sub(begun.elapsed()));
 
     at_once(fleet.controls(), |machine| {
         machine.run("umount --lazy /var/lib/windlass");

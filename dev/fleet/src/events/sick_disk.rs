@@ -8,7 +8,7 @@ use testkit::{PATIENCE, Rng};
 use super::{Event, any_machine};
 use crate::fleet::Fleet;
 use crate::machine::Machine;
-use crate::polling;
+use crate::{doctor, polling};
 
 pub(super) const FULL: Event = Event {
     name: "full-disk",
@@ -38,26 +38,26 @@ fn full(fleet: &Fleet, machine: &Machine, _: &mut Rng) {
     // `fallocate` takes no space on the host, but leaves a few blocks.
     let fault = "cd /var/lib/windlass
         fallocate --length 1T filler || head --bytes 100M /dev/zero >> filler || true";
-    check(fleet, machine, fault, "rm /var/lib/windlass/filler");
+    let advised = check(fleet, machine, fault, "rm /var/lib/windlass/filler");
+    assert_eq!(advised, "df -h /var/lib/windlass");
 }
 
 fn read_only(fleet: &Fleet, machine: &Machine, _: &mut Rng) {
     // ext4 then refuses all writes until it is mounted again, as it does after an error of the disk.
-    check(fleet, machine, "mount -o remount,abort /var/lib/windlass", "true");
+    let advised = check(fleet, machine, "mount -o remount,abort /var/lib/windlass", "true");
+    assert_eq!(advised, "systemctl reboot");
     machine.reboot();
 }
 
 fn frozen(fleet: &Fleet, machine: &Machine, _: &mut Rng) {
-    check(
-        fleet,
-        machine,
-        "fsfreeze --freeze /var/lib/windlass",
-        "fsfreeze --unfreeze /var/lib/windlass",
-    );
+    let repair = r#"fsfreeze --unfreeze "$(stat --format %m /var/lib/windlass)""#;
+    let advised = check(fleet, machine, "fsfreeze --freeze /var/lib/windlass", repair);
+    assert_eq!(advised, repair);
 }
 
 /// Runs the script `fault` on the machine, checks the cluster, and then runs `repair`.
-fn check(fleet: &Fleet, machine: &Machine, fault: &str, repair: &str) {
+/// Returns the command that `doctor` has advised, which differs for each cause.
+fn check(fleet: &Fleet, machine: &Machine, fault: &str, repair: &str) -> String {
     let client = fleet.all_but(machine).find(|other| other.is_control).unwrap();
     let name = machine.name;
     let task = client.run(&format!("windlass run -d --on {name} --cpus 0.1 -- sleep 7777"));
@@ -74,6 +74,7 @@ fn check(fleet: &Fleet, machine: &Machine, fault: &str, repair: &str) {
         }
         Ok(())
     });
+    let advised = doctor::until_found(client, &["node_degraded"], Some(machine));
     client.run("timeout 60 windlass run --array 1-50 -- echo hello");
 
     assert_eq!(process(), Ok(pid), "the running task has not gone on");
@@ -86,6 +87,7 @@ fn check(fleet: &Fleet, machine: &Machine, fault: &str, repair: &str) {
     // An element that has started on a frozen disk can store its output only afterwards.
     drop(repair);
     fleet.until_succeeded(array.trim(), Machine::LEASE * 4);
+    advised
 }
 
 /// Runs a script on drop, so also after a failure: processes that wait for a frozen disk cannot be killed.

@@ -8,7 +8,7 @@ use super::{Event, any_machine};
 use crate::clock::YEAR_S;
 use crate::fleet::{Fleet, at_once};
 use crate::machine::Machine;
-use crate::{polling, probe};
+use crate::{doctor, polling, probe};
 
 pub(super) const EVENT: Event = Event {
     name: "start-ahead",
@@ -33,5 +33,6 @@ fn inject(fleet: &Fleet, _: &Machine, _: &mut Rng) {
         let status = control.try_run("windlass cluster status")?;
         status.contains(REPAIR).then_some(()).ok_or(status)
     });
+    assert_eq!(doctor::until_found(control, &["clock_wrong"], None), REPAIR);
     control.run(REPAIR);
 }

@@ -35,6 +35,21 @@ impl Machine {
         self.at_switch("ip link set $NAME master switch");
     }
 
+    /// Keeps it from calling the peer listener of another machine, as a firewall does.
+    pub(crate) fn block_calls_to(&self, other: &Machine) {
+        self.change_rule("add", other);
+    }
+
+    /// Undoes [`Machine::block_calls_to`].
+    pub(crate) fn allow_calls_to(&self, other: &Machine) {
+        self.change_rule("delete", other);
+    }
+
+    fn change_rule(&self, verb: &str, other: &Machine) {
+        let address = other.address();
+        self.at_switch(&format!("ip -n $NAME rule {verb} to {address} dport 7401 prohibit"));
+    }
+
     /// Replaces its address by one that no machine has had.
     pub(crate) fn take_new_address(&self) {
         let counter = self.site.path("last-address");
