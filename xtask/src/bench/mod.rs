@@ -12,6 +12,7 @@ mod cluster;
 mod containers;
 mod crowd;
 mod dashboard;
+mod doctor;
 mod durable;
 mod ecs;
 mod etcd;
@@ -108,6 +109,7 @@ const SCALE: &[Work] = &[
     Work { name: "etcd", rows: etcd::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },
+    Work { name: "doctor", rows: doctor::rows },
     Work { name: "size", rows: size::rows },
     Work { name: "failover", rows: failover::rows },
 ];

@@ -89,7 +89,7 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
 }
 
 /// Each host is one of the workers.
-fn join(harness: &Harness, leader: &Node, workers: u64) -> Result<Vec<Node>> {
+pub(super) fn join(harness: &Harness, leader: &Node, workers: u64) -> Result<Vec<Node>> {
     let [uses, others] = [workers / HOSTS, workers / HOSTS - 1].map(|count| count.to_string());
     let host = |number| {
         let token = leader.ask(&["cluster", "token", "--roles", "worker", "--uses", &uses])?;
