@@ -103,9 +103,14 @@ impl ClockCheck {
         }
     }
 
+    /// How far the clock of a node is ahead of the one that counts, if it was compared.
+    pub fn offset_ms(&self, node: NodeId) -> Option<i64> {
+        self.ahead_ms.get(&node).copied()
+    }
+
     /// Whether the clock of a node is known to be wrong.
     pub(crate) fn is_off(&self, node: NodeId) -> bool {
-        self.ahead_ms.get(&node).copied().is_some_and(is_wrong)
+        self.offset_ms(node).is_some_and(is_wrong)
     }
 
     pub(crate) fn log_change(&self, before: &ClockCheck, node: NodeId) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::{Cause, Refused, RunId};
 use node_base::info::Info;
-use node_base::metrics::Metrics;
+use node_base::metrics::{ClusterGauges, Metrics};
 use node_base::stopping::StopReason;
 use node_base::traces::SpanRef;
 use node_cluster::api_proxy::ApiHandler;
@@ -388,6 +388,11 @@ impl Handle {
     /// The node's metrics.
     pub fn metrics(&self) -> &Metrics {
         &self.parts.metrics
+    }
+
+    /// The metrics that depend on other nodes. A follower asks the leader for them.
+    pub async fn cluster_gauges(&self) -> ClusterGauges {
+        crate::cluster_gauges::read(&self.parts).await
     }
 
     /// The number of attempts that run on this node.

@@ -14,6 +14,7 @@ pub mod activity;
 pub mod alerts;
 mod awaited;
 pub mod changes;
+mod cluster_gauges;
 pub mod cluster_time;
 pub mod doctor;
 pub mod exec;

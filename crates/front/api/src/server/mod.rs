@@ -113,12 +113,13 @@ pub(crate) async fn serve(
     let forwarded_auth =
         Arc::new(Authenticator::for_forwarded(tokens.clone()).with_logins(service.logins.clone()));
     let forwarded =
-        routes(service.clone(), forwarded_auth, admission.clone(), requests.clone(), false).await?;
+        routes(service.clone(), forwarded_auth, admission.clone(), requests.clone(), None, false)
+            .await?;
     handle.set_api_handler(Arc::new(RouterHandler(forwarded)));
-    let names = HostNames::of(listening, tls).with_public_url(public_url.as_deref());
+    let names = HostNames::of(listening, tls.clone()).with_public_url(public_url.as_deref());
     let auth = Authenticator::new(names.clone(), token, tokens);
     let auth = Arc::new(auth.with_logins(service.logins.clone()));
-    let routes = routes(service, auth, admission, requests, redirects).await?;
+    let routes = routes(service, auth, admission, requests, tls, redirects).await?;
     let _ = prepared.send(());
     listen(listener, sockets, routes, names, connections, shutdown).await
 }
@@ -221,6 +222,7 @@ async fn routes(
     auth: Arc<Authenticator>,
     admission: Arc<Admission>,
     requests: Arc<RequestMetrics>,
+    tls: Option<SharedCertificate>,
     redirects: bool,
 ) -> Result<Router, Error> {
     // A second set of routes serves the requests that accept stale data.
@@ -247,7 +249,7 @@ async fn routes(
     let router = grpc
         .into_axum_router()
         .layer(axum::middleware::from_fn(rest::only_grpc))
-        .merge(scrape::router(Arc::clone(&service)))
+        .merge(scrape::router(Arc::clone(&service), tls))
         .merge(rest::router(service))
         .layer(axum::middleware::from_fn_with_state(hints, hints::apply))
         .layer(axum::middleware::from_fn_with_state(admission, admission::admit))

@@ -16,24 +16,35 @@ use crate::auth::caller::Caller;
 use crate::calls::Service;
 use crate::reply::problem::Problem;
 use crate::rest::choose;
+use crate::tls::SharedCertificate;
 
 /// The format that Prometheus prefers.
 const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// The media types of both formats; the first is the default.
 const FORMS: [&str; 2] = ["application/openmetrics-text", "text/plain"];
 
+/// Where the metrics come from.
+#[derive(Clone)]
+struct Sources {
+    service: Arc<Service>,
+    tls: Option<SharedCertificate>,
+}
+
 /// The route `GET /metrics`.
-pub(super) fn router(service: Arc<Service>) -> Router {
-    Router::new().route("/metrics", get(scrape)).with_state(service)
+pub(super) fn router(service: Arc<Service>, tls: Option<SharedCertificate>) -> Router {
+    Router::new().route("/metrics", get(scrape)).with_state(Sources { service, tls })
 }
 
 async fn scrape(
-    State(service): State<Arc<Service>>,
+    State(Sources { service, tls }): State<Sources>,
     caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     caller.require_role(Role::Viewer, "read metrics")?;
-    let text = service.handle.metrics().text();
+    let mut cluster = service.handle.cluster_gauges().await;
+    cluster.api_certificate_expires_s = tls.and_then(|tls| tls.expires_s());
+
+    let text = service.handle.metrics().text(cluster);
     let text =
         text.map_err(|error| Refused::failed(format!("cannot write the metrics: {error}")))?;
     Ok(match choose(&headers, &FORMS) {

@@ -76,6 +76,18 @@ impl Certificate {
         }
     }
 
+    /// When it expires, in seconds since 1970; `None` if that cannot be read.
+    pub fn expires_s(&self) -> Option<u64> {
+        // The library reveals this time only in the error about a later one.
+        let read = EndEntityCert::try_from(self.own()).ok()?;
+        let at = UnixTime::since_unix_epoch(Duration::from_secs(u64::MAX));
+        let server = KeyUsage::server_auth();
+        match read.verify_for_usage(&[], &[], &[], at, server, None, None).err() {
+            Some(webpki::Error::CertExpired { not_after, .. }) => Some(not_after.as_secs()),
+            _ => None,
+        }
+    }
+
     /// Reasons why some clients may reject it, although it can be used.
     pub fn warnings(&self) -> Vec<&'static str> {
         let for_clients =
@@ -152,6 +164,7 @@ pub(crate) mod tests {
     #[test]
     fn validity_and_purpose_are_checked() {
         let one = made(&["a"], |_| ());
+        assert_eq!(one.expires_s(), Some(1_798_761_600));
         assert_eq!(one.check(IN_2026_S), Ok(()));
         assert_eq!(one.check(IN_2026_S + 366 * 86_400), Err(CertificateError::Expired));
         assert_eq!(one.check(IN_2026_S - 366 * 86_400), Err(CertificateError::NotYetValid));

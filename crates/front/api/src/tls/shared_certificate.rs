@@ -30,6 +30,11 @@ impl SharedCertificate {
         self.0.borrow().is_for(host)
     }
 
+    /// When the current certificate expires, in seconds since 1970.
+    pub(crate) fn expires_s(&self) -> Option<u64> {
+        self.0.borrow().expires_s()
+    }
+
     /// The server configuration. Versions before 1.2 are insecure; 1.2 is for clients that support
     /// nothing newer.
     pub(super) fn config(&self) -> Result<Arc<ServerConfig>, rustls::Error> {

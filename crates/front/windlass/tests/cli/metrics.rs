@@ -85,6 +85,8 @@ fn work_is_counted() {
         ("windlass_elements{state=\"queued\"}", 0.0),
         ("windlass_nodes{state=\"ready\"}", 1.0),
         ("windlass_sessions", 1.0),
+        ("windlass_is_leader", 1.0),
+        ("windlass_has_leader", 1.0),
         ("windlass_cpus", 4.0),
         ("windlass_requests_refused_total{reason=\"token\"}", 1.0),
         (
@@ -114,6 +116,8 @@ fn work_is_counted() {
         "windlass_supervisor_resident_bytes",
         "windlass_disk_free_bytes",
         "windlass_connections",
+        "windlass_election_term",
+        "windlass_certificate_expiry_timestamp_seconds{certificate=\"node\"}",
     ] {
         assert!(value(&text, metric) > 0.0, "{metric} in\n{text}");
     }

@@ -24,6 +24,7 @@ mod join_settings;
 mod key_rotation;
 mod leader_change;
 mod local_copies;
+mod metrics;
 mod on_etcd;
 mod outages;
 mod permanent_loss;

@@ -10,11 +10,10 @@ use model::NodeId;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
-use query::{View, node_state};
+use query::View;
 use tokio::sync::watch;
 
-use super::work::StateLabel;
+use super::writer::GaugeWriter;
 use crate::clock::since_boot;
 
 /// Number of request shapes that are searched for the oldest waiting run.
@@ -25,7 +24,6 @@ pub struct Gauges {
     pub version: String,
     pub views: watch::Receiver<Arc<View>>,
     pub node: NodeId,
-    pub running: Arc<AtomicU64>,
     /// When the supervisor last sent a message, in milliseconds since boot; 0 for never.
     pub heard: Arc<AtomicU64>,
     /// See [`super::Leases`].
@@ -49,7 +47,6 @@ impl Collector for Gauges {
         self.queue(&view, &mut out)?;
         self.jobs(&view, &mut out)?;
         self.nodes(&view, &mut out)?;
-        forwarding(&view, &mut out)?;
         super::pools::encode(&view.state, out.0)?;
         self.disk(&view, &mut out)?;
         self.memory(&mut out)
@@ -59,16 +56,12 @@ impl Collector for Gauges {
 impl Gauges {
     fn queue(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
         let state = &view.state;
-        let placed: usize = state.nodes().values().map(|node| node.assigned.len()).sum();
-        let running = self.running.load(Ordering::Relaxed);
+        let prefetched: u64 = state.nodes().values().map(|node| node.prefetched).sum();
+        let running: u64 = state.nodes().values().map(|node| node.running()).sum();
         out.by_state(
             "elements",
             "Elements that are queued or on a node, by state",
-            &[
-                ("queued", state.waiting()),
-                ("scheduled", (placed as u64).saturating_sub(running)),
-                ("running", running),
-            ],
+            &[("queued", state.waiting()), ("scheduled", prefetched), ("running", running)],
         )?;
 
         out.gauge("runs", "Runs that have not ended", state.runs().len() as u64)?;
@@ -104,16 +97,8 @@ impl Gauges {
     }
 
     fn nodes(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
-        let mut states = model::NodeState::WITH_LEADER.map(|state| (state.name(), 0));
-        let mut leased = 0;
-        for (id, node) in view.state.nodes() {
-            let state = node_state(node, view.connections.get(id));
-            if let Some((_, count)) = states.iter_mut().find(|(name, _)| *name == state.name()) {
-                *count += 1;
-            }
-            leased += u64::from(node.lease_ms > 0 && !node.is_lost);
-        }
-        out.by_state("nodes", "Nodes, by state", &states)?;
+        let nodes = view.state.nodes().values();
+        let leased = nodes.filter(|node| node.lease_ms > 0 && !node.is_lost).count() as u64;
         out.gauge("nodes_leased", "Nodes whose lease has not expired", leased)?;
 
         self.liveness(view, out)?;
@@ -130,7 +115,8 @@ impl Gauges {
         };
         out.float("oldest_heartbeat_seconds", help, age_ms as f64 / 1e3)?;
         let sessions = view.connections.len() as u64;
-        out.gauge("sessions", "Workers that are connected to this node", sessions)?;
+        let help = "Workers that are connected to this node as the leader; 0 on other nodes";
+        out.gauge("sessions", help, sessions)?;
 
         let help =
             "Epoch of this node; increases when its supervisor is replaced or the node is lost";
@@ -218,57 +204,6 @@ impl Gauges {
         let encoder =
             out.0.encode_descriptor("build", "Version of the binary", None, MetricType::Info)?;
         prometheus_client::metrics::info::Info::new(labels).encode(encoder)
-    }
-}
-
-fn forwarding(view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
-    let help = "Bytes of output that connected nodes have yet to forward";
-    let behind = view.connections.values().map(|one| one.unforwarded_bytes());
-    out.gauge("forwarding_behind_bytes", help, behind.fold(0, u64::saturating_add))?;
-    let places = || view.connections.values().flat_map(|one| &one.forwarding);
-    let help = "Destinations to which forwarding of output fails, summed over connected nodes";
-    let failing = places().filter(|place| !place.failure.is_empty());
-    out.gauge("forwarding_failing", help, failing.count() as u64)?;
-    let help = "Gaps that connected nodes have marked in forwarded output";
-    out.gauge(
-        "forwarding_gaps",
-        help,
-        places().map(|place| place.gaps).fold(0, u64::saturating_add),
-    )
-}
-
-/// Writes gauges.
-struct GaugeWriter<'a, 'b>(&'a mut DescriptorEncoder<'b>);
-
-impl GaugeWriter<'_, '_> {
-    fn gauge(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
-        let gauge = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
-        gauge.encode(self.0.encode_descriptor(
-            name,
-            &format!("{help}."),
-            None,
-            MetricType::Gauge,
-        )?)
-    }
-
-    fn float(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
-        let help = format!("{help}.");
-        ConstGauge::new(value).encode(self.0.encode_descriptor(
-            name,
-            &help,
-            None,
-            MetricType::Gauge,
-        )?)
-    }
-
-    fn by_state(&mut self, name: &str, help: &str, all: &[(&'static str, u64)]) -> fmt::Result {
-        let help = format!("{help}.");
-        let mut encoder = self.0.encode_descriptor(name, &help, None, MetricType::Gauge)?;
-        for (state, value) in all {
-            let gauge = ConstGauge::new(i64::try_from(*value).unwrap_or(i64::MAX));
-            gauge.encode(encoder.encode_family(&StateLabel { state })?)?;
-        }
-        Ok(())
     }
 }
 

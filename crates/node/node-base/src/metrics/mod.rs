@@ -6,11 +6,13 @@
 //! label values are known in advance.
 
 mod buckets;
+mod cluster;
 mod gauges;
 mod pools;
 mod registrar;
 mod schedules;
 mod work;
+mod writer;
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
@@ -18,6 +20,7 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 pub use buckets::SECONDS;
 use buckets::SIZES;
+pub use cluster::ClusterGauges;
 pub use gauges::Gauges;
 use prometheus_client::encoding::text;
 use prometheus_client::metrics::counter::Counter;
@@ -26,6 +29,8 @@ use prometheus_client::registry::Registry;
 pub use registrar::Registrar;
 use schedules::Schedules;
 pub(crate) use work::Work;
+
+const PREFIX: &str = "windlass";
 
 /// Lines of the log that could not be written. The log is older than the node, and belongs to the process.
 pub static DROPPED_LOG_LINES: LazyLock<Counter> = LazyLock::new(Counter::default);
@@ -101,7 +106,7 @@ impl Default for Metrics {
 
 impl Metrics {
     pub fn new() -> Metrics {
-        let mut registry = Registry::with_prefix("windlass");
+        let mut registry = Registry::with_prefix(PREFIX);
         let registrar = &mut Registrar(&mut registry);
         // The metrics appear in the text in the order in which they are registered.
         let journal = Journal::new(registrar);
@@ -132,9 +137,15 @@ impl Metrics {
     }
 
     /// All metrics in the OpenMetrics text format.
-    pub fn text(&self) -> Result<String, fmt::Error> {
+    pub fn text(&self, cluster: ClusterGauges) -> Result<String, fmt::Error> {
+        let mut of_cluster = Registry::with_prefix(PREFIX);
+        of_cluster.register_collector(Box::new(cluster));
+
         let mut all = String::new();
-        text::encode(&mut all, &self.registry.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let registry = self.registry.lock().unwrap_or_else(PoisonError::into_inner);
+        text::encode_registry(&mut all, &registry)?;
+        text::encode_registry(&mut all, &of_cluster)?;
+        text::encode_eof(&mut all)?;
         Ok(all)
     }
 }

@@ -305,7 +305,6 @@ fn register_gauges(
         version: info.version.clone(),
         node: info.node,
         views: parts.views.clone(),
-        running: parts.running.clone(),
         heard: last_contact_ms,
         oldest_heartbeat_ms: parts.metrics.leases.oldest_ms.clone(),
         journal: parts.journal.clone(),
