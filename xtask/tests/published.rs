@@ -1,4 +1,4 @@
-//! Checks what is published beside the packages: the site, and the workflows for GitHub.
+//! Checks what is published beside the program: the site, the alert rules, and the workflows for GitHub.
 
 #![allow(clippy::unwrap_used)]
 
@@ -32,4 +32,21 @@ fn the_workflows_pass_actionlint() {
     command.arg("-shellcheck").arg(actionlint.with_file_name("shellcheck"));
     let checked = command.args(files).output().unwrap();
     assert!(checked.status.success(), "{}{}", text(&checked.stdout), text(&checked.stderr));
+}
+
+#[test]
+fn each_alert_rule_passes_its_test_with_promtool() {
+    let promtool = needs::fetched("prometheus/usr/bin/promtool");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../contrib/prometheus");
+    let rules = dir.join("alerts.yml");
+    let tests = dir.join("alerts.test.yml");
+    for (verb, file) in [("check", &rules), ("test", &tests)] {
+        let checked = Command::new(&promtool).args([verb, "rules"]).arg(file).output().unwrap();
+        assert!(checked.status.success(), "{}{}", text(&checked.stdout), text(&checked.stderr));
+    }
+
+    let [rules, tests] = [rules, tests].map(|file| std::fs::read_to_string(file).unwrap());
+    for name in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
+        assert!(tests.contains(&format!("alertname: {name}\n")), "`{name}` has no test");
+    }
 }

@@ -1,4 +1,5 @@
-//! What the archive and the Debian package have in common: the binary, manual pages, completions and the changelog.
+//! What the archive and the Debian package have in common: the binary, manual pages, completions, the changelog
+//! and the alert rules for Prometheus.
 
 use std::fs;
 use std::path::Path;
@@ -17,6 +18,8 @@ pub(super) fn fill(binary: &Path, prefix: &Path, zsh_directory: &str) -> Result<
     install(binary, &prefix.join("bin/windlass"), 0o755)?;
     let (share, changes) = (prefix.join("share"), workspace::root().join("CHANGELOG.md"));
     install(&changes, &share.join("doc/windlass/CHANGELOG.md"), 0o644)?;
+    let rules = workspace::root().join("contrib/prometheus/alerts.yml");
+    install(&rules, &share.join("windlass/prometheus/alerts.yml"), 0o644)?;
     fs::create_dir_all(share.join("man/man1"))?;
     run_program(Command::new(binary).arg("man").arg(share.join("man/man1")), HINT)?;
     for (shell, path) in [

@@ -32,6 +32,11 @@ pub(super) fn nginx(dir: &Path, _: &str) -> Result<()> {
     debian::unpack(&["nginx"], dir)
 }
 
+/// For its `promtool`. Installing it would start a service.
+pub(super) fn prometheus(dir: &Path, _: &str) -> Result<()> {
+    debian::unpack(&["prometheus"], dir)
+}
+
 /// The tests of Python's standard library, and the library, which has their helpers.
 pub(super) fn cpython(dir: &Path, _: &str) -> Result<()> {
     debian::unpack(&["libpython3.11-testsuite", "libpython3.11-stdlib"], dir)

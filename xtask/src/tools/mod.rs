@@ -83,7 +83,7 @@ const FOR_LONG_TESTS: [&str; 9] = [
 /// Those that no test uses. Each benchmark installs what it needs.
 const FOR_BENCHMARKS: [&str; 3] = ["parallel", "rsync", "target/python/peers"];
 
-const FETCHED: [Fetched; 29] = [
+const FETCHED: [Fetched; 30] = [
     python("python/client", "docs/examples/python/requirements.txt"),
     python("python/etcd3", "xtask/src/tools/etcd3.txt"),
     python("python/lab", "xtask/src/tools/lab.txt"),
@@ -107,6 +107,7 @@ const FETCHED: [Fetched; 29] = [
     Fetched { dir: "rsyslog", list: "", make: fetch::rsyslog },
     Fetched { dir: "ldap", list: "", make: fetch::ldap },
     Fetched { dir: "nginx", list: "", make: fetch::nginx },
+    Fetched { dir: "prometheus", list: "", make: fetch::prometheus },
     Fetched { dir: "minio", list: "", make: fetch::minio },
     Fetched { dir: "mdbook", list: "", make: fetch::mdbook },
     Fetched { dir: "actionlint", list: "", make: fetch::actionlint },

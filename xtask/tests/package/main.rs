@@ -80,6 +80,7 @@ fn the_binary_is_static_and_the_package_can_be_installed_and_removed() {
          cp /usr/share/doc/windlass/join.conf . && \
          systemd-analyze verify /lib/systemd/system/windlass.service",
     );
+    machine.run("test -s /usr/share/windlass/prometheus/alerts.yml");
     machine.run("test -s /usr/share/man/man1/windlass-run.1");
     machine.run("bash -c '. /usr/share/bash-completion/completions/windlass'");
     let output = machine.run("windlass config show; rm /etc/windlass/windlass.yaml; dpkg -i /windlass.deb; ls /etc/windlass");

@@ -9,6 +9,7 @@ use crate::node::{Home, Node};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/metrics.md");
 const DASHBOARD: &str = include_str!("../../../../../contrib/grafana/windlass.json");
+const RULES: &str = include_str!("../../../../../contrib/prometheus/alerts.yml");
 /// Everything after this mark is generated.
 const MARK: &str = "<!-- From here on this page is made from the code. -->\n";
 /// Set to regenerate the page.
@@ -126,6 +127,7 @@ fn work_is_counted() {
     assert!(count("journal_sync_seconds") >= count("commit_seconds"));
     assert!((0.0..600.0).contains(&value(&text, "windlass_supervisor_silent_seconds")));
     the_dashboard_asks_for_what_there_is(&text);
+    the_alert_rules_ask_for_what_there_is(&text);
     the_page_lists_every_metric(&text);
 }
 
@@ -165,6 +167,14 @@ fn the_dashboard_asks_for_what_there_is(text: &str) {
     assert!(count > 30);
     let ids: BTreeSet<_> = panels.iter().map(|panel| panel["id"].as_u64()).collect();
     assert_eq!(ids.len(), panels.len(), "panel ids are unique");
+}
+
+fn the_alert_rules_ask_for_what_there_is(text: &str) {
+    let families = families(text);
+    let words = RULES.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    for word in words.filter(|word| word.starts_with("windlass_")) {
+        assert!(families.contains_key(word), "an alert rule uses the unknown metric `{word}`");
+    }
 }
 
 fn the_page_lists_every_metric(text: &str) {
