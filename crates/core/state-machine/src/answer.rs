@@ -357,7 +357,7 @@ pub enum Refusal {
     },
     /// Ticks of a backfill with other parameters wait.
     #[error(
-        "a backfill of `{schedule}` with other parameters still waits; let it end, or drop it with `--cancel`"
+        "a backfill of `{schedule}` with other parameters still waits; drop it with `--cancel` and repeat it afterwards, or let it end unless it waits for these ticks"
     )]
     OtherBackfill {
         /// The schedule as users write it.

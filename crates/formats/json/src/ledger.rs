@@ -318,7 +318,7 @@ pub struct Backfill {
     pub missed: bool,
     /// Only the ticks that have not succeeded, also those that never ran. `from` may then be `null`.
     pub unfinished: bool,
-    /// Also runs the past ticks of other jobs that wait for these, directly or not.
+    /// Also runs the past ticks, of any job, that wait for these, directly or not.
     pub downstream: bool,
     /// How many ticks of the schedule's backfills run at once from now on; `null` for one.
     #[schema(minimum = 1, maximum = 100)]

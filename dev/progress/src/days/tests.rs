@@ -69,3 +69,28 @@ fn a_day_stays_one_tick_when_its_time_is_edited() {
         assert!(cluster.select("load", days, unfinished, &[]).unwrap().ticks.is_empty());
     }
 }
+
+#[test]
+fn a_backfill_downstream_takes_the_later_ticks_of_jobs_that_wait_for_themselves() {
+    let mut cluster = Cluster::new(march("31T12"), level::HIGHEST, false).unwrap();
+    for (name, wait_for) in [("load", &["load"][..]), ("total", &["load", "total"][..])] {
+        let mut schedule = ScheduleSpec::new(Timing::cron("0 6 * * *"));
+        schedule.wait_for = wait_for.iter().map(|job| job.parse().unwrap()).collect();
+        cluster.apply(&draw::job(name, schedule)).unwrap();
+
+        let days = cluster.select(name, march("10T00")..=march("13T23"), Wanted::default(), &[]);
+        cluster.backfill(name, &days.unwrap().ticks, &[], 1).unwrap();
+        cluster.finish_runs().unwrap();
+    }
+
+    let day =
+        cluster.select("load", march("11T00")..=march("11T23"), Wanted::default(), &[]).unwrap();
+    let own = cluster.ask("load", |of| of.with_successors(day.clone(), cluster.now_ms)).unwrap();
+    let others = cluster.ask("load", |of| of.downstream(&day.ticks, cluster.now_ms)).unwrap();
+    // The days from the 14th on have never run, so they do not build on the 11th.
+    for selection in [&own, &others[0].selection] {
+        let times = Vec::from_iter(selection.ticks.iter().map(|tick| tick.at_ms));
+        assert_eq!(times, ["11T06", "12T06", "13T06"].map(march));
+        assert_eq!(selection.succeeded, 3);
+    }
+}

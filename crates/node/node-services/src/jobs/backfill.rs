@@ -56,13 +56,23 @@ impl Schedules<'_> {
 
         let plan = |history: &History| -> Result<BackfillPlan, Refused> {
             let ticks = Ticks::new(&view, history, found, position)?;
-            let selection = ticks.select(range.clone(), wanted, &pairs, now_ms())?;
+            let mut selection = ticks.select(range.clone(), wanted, &pairs, now_ms())?;
             if wanted.failed || wanted.unfinished {
                 require_earlier_params(&view, history, found, position, &selection.ticks, params)?;
             }
 
             let mut downstream = Vec::new();
             if has_downstream {
+                let selected_count = selection.ticks.len();
+                selection = ticks.with_successors(selection, now_ms())?;
+                // All queued backfill ticks of a schedule share their parameters.
+                if selection.ticks.len() > selected_count && !params.is_empty() {
+                    return Err(Refused::Invalid(Hinted::new(
+                        "the job waits for itself, so its later ticks would get these parameters too",
+                        "if they should, select the ticks with `--from` alone; otherwise leave out `--downstream`, and backfill the rest afterwards",
+                    )));
+                }
+
                 let mut all = [&selection.ticks[..], &selection.left_out[..]].concat();
                 all.sort_by_key(|tick| tick.at_ms);
                 let unfinished = wanted.unfinished.then_some(&range);

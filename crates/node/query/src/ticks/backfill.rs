@@ -118,6 +118,52 @@ impl Ticks<'_> {
         ticks.iter().map(message).collect()
     }
 
+    /// Adds the later ticks that build on the selected ones, if the schedule waits for itself.
+    pub fn with_successors(&self, selection: Selection, now_ms: u64) -> Result<Selection, Refused> {
+        let selected = selection.ticks.iter().chain(&selection.left_out).map(|tick| tick.at_ms);
+        let successors = self.successors(&BTreeSet::from_iter(selected), now_ms);
+        if successors.is_empty() {
+            return Ok(selection);
+        }
+
+        let Selection { mut ticks, mut left_out, .. } = selection;
+        for at_ms in successors {
+            let list =
+                if self.in_progress.contains_key(&at_ms) { &mut left_out } else { &mut ticks };
+            list.push(moment(&self.timetable, at_ms));
+        }
+        require_few(&ticks)?;
+        ticks.sort_by_key(|tick| tick.at_ms);
+        Ok(self.with_successes(Selection { ticks, left_out, succeeded: 0 }))
+    }
+
+    /// Its other past ticks that wait for these, directly or not. Such a chain ends at a tick from before the job
+    /// that has never run, because no tick waits for that one.
+    fn successors(&self, times: &BTreeSet<u64>, now_ms: u64) -> BTreeSet<u64> {
+        let spec = &self.found.definition.schedules[self.position];
+        if !spec.wait_for.iter().any(|one| one.is_own(&self.found.id, &spec.name)) {
+            return BTreeSet::new();
+        }
+
+        let until_ms = now_ms.min(self.schedule.until_ms);
+        let has_result =
+            |ms: u64, result: TickResult| self.states.results.result(ms) == Some(result);
+        let is_in_chain =
+            |ms: u64| self.in_progress.contains_key(&ms) || !has_result(ms, TickResult::BeforeJob);
+
+        let mut successors = BTreeSet::new();
+        for &at_ms in times {
+            let later = self.timetable.ticks(at_ms).map(|tick| self.known_time(tick.at_ms));
+            let chain = later
+                .filter(|ms| *ms > at_ms)
+                .take_while(|ms| *ms <= until_ms && !times.contains(ms) && is_in_chain(*ms))
+                .filter(|ms| !has_result(*ms, TickResult::Skipped));
+            let room = (TOO_MANY + self.in_progress.len()).saturating_sub(successors.len());
+            successors.extend(chain.take(room));
+        }
+        successors
+    }
+
     /// The past ticks of other schedules that wait for these, directly or not. Each schedule comes after those that
     /// it waits for, and has to be queued after them, or it would start on their old results.
     pub fn downstream(&self, ticks: &[Moment], now_ms: u64) -> Result<Vec<Downstream>, Refused> {
@@ -148,6 +194,10 @@ impl Ticks<'_> {
             }
             if own.is_empty() {
                 continue;
+            }
+            if node != start {
+                let successors = ticks.successors(&own, now_ms);
+                own.extend(successors);
             }
 
             for waiter in &waiters[&node] {
@@ -215,11 +265,7 @@ impl Ticks<'_> {
         let (left_out, ticks): (Vec<Moment>, Vec<Moment>) = times
             .map(|at_ms| moment(&self.timetable, at_ms))
             .partition(|tick| self.is_in_progress(*tick, params));
-        if ticks.len() >= TOO_MANY {
-            return Err(Refused::invalid(
-                "the range has more than 10,000 ticks; backfill it in parts",
-            ));
-        }
+        require_few(&ticks)?;
         Ok(Selection { ticks, left_out, succeeded: 0 })
     }
 
@@ -266,6 +312,14 @@ impl Ticks<'_> {
         let spec = definition.schedules[self.position].with_params(params.iter());
         definition.instantiate_tick(&spec, tick).ok()
     }
+}
+
+/// Refuses more ticks than a backfill may have.
+fn require_few(ticks: &[Moment]) -> Result<(), Refused> {
+    if ticks.len() >= TOO_MANY {
+        return Err(Refused::invalid("the range has more than 10,000 ticks; backfill it in parts"));
+    }
+    Ok(())
 }
 
 /// For a schedule and each one downstream of it, the other schedules that wait for it directly.

@@ -47,7 +47,7 @@ pub(super) struct Args {
     /// Only ticks that have not succeeded, also those that never ran
     #[arg(long)]
     unfinished: bool,
-    /// Also run the ticks of other jobs that wait for these
+    /// Also run the ticks, of any job, that wait for these
     #[arg(long)]
     downstream: bool,
     /// Give a parameter another value; it may contain `${schedule.tick}`
