@@ -9,6 +9,7 @@
 mod codec;
 mod convert;
 mod count;
+mod expired_wait;
 mod finding;
 pub mod foreign;
 pub mod frame;

@@ -18,7 +18,7 @@ pub struct Whys {
     /// What is wrong with the cluster's time, and how to repair it. Left out if nothing is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_fault: Option<String>,
-    /// For the name of a job, up to 10 of its ticks that wait for other ticks. Left out if there are none.
+    /// For the name of a job, up to 10 ticks that wait for others, and the latest that has given up. Left out if empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub waiting_ticks: Vec<TickSummary>,

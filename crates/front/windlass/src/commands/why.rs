@@ -2,7 +2,7 @@
 
 use client::{Client, Target};
 use model::job::alerts::AlertState;
-use model::{Actor, Counted, JobId, ReasonCode, Resources, RunSelector, TaskState};
+use model::{Actor, Counted, ReasonCode, Resources, RunSelector, TaskState};
 use proto::api::{
     AttemptStatus, Holder, ListAlertsRequest, ListRunsRequest, Reason, RunFilter, TickSummary,
     Usual, Why, WhyRequest, WhyResponse,
@@ -11,7 +11,7 @@ use proto::released_texts;
 
 use crate::failure::Failure;
 use crate::show::table::{printable, screen_width, truncate};
-use crate::show::{color, expired_wait, fold, out, time, title};
+use crate::show::{color, fold, out, time, title};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,9 +45,6 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             return Err(failure);
         }
     };
-    if !args.json && args.id.parse::<JobId>().is_ok() {
-        expired_wait::note(&client, &args.id).await;
-    }
     let answer = ask(&mut client, &args.id).await?;
     if args.json {
         out::json(&json::Whys::from(&answer))?;
@@ -123,7 +120,7 @@ struct Page {
 }
 
 impl Page {
-    /// A paragraph for a tick that has no run yet, since it waits for other ticks.
+    /// A paragraph for a tick that has no run, since it waits for other ticks or has given up on them.
     fn tick(&self, tick: &TickSummary) -> String {
         let time = title::tick(tick.tick_ms, tick.offset_s);
         let mut text = format!("{} of {time}  {}\n", tick.schedule, tick.state);

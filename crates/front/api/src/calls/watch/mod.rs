@@ -25,6 +25,8 @@ const EVENTS_MAX: usize = 250;
 const ELEMENTS_MAX: u32 = 10_000;
 /// The waiting ticks that `why` explains.
 const TICKS_MAX: usize = 10;
+/// The latest entries of a ledger in which `why` looks for an expired wait.
+const LEDGER_ENTRIES_MAX: u32 = 50;
 /// The default page size.
 const ELEMENTS_DEFAULT: u32 = 100;
 
@@ -37,17 +39,37 @@ impl Service {
         caller.require_role(Role::Viewer, "ask why")?;
         let waiting_ticks = match request.id.parse::<JobId>() {
             Ok(job) if !caller.narrowing.is_only_jobs => {
-                self.handle.schedules().waiting_ticks(&job, None, TICKS_MAX).await?
+                let mut ticks =
+                    self.handle.schedules().waiting_ticks(&job, None, TICKS_MAX).await?;
+                ticks.extend(self.expired_wait(caller, &job).await);
+                ticks
             }
             _ => Vec::new(),
         };
         let groups = match self.why_of_run(caller, &request.id).await {
-            // A job whose first tick waits has no run yet.
+            // A job whose first tick waits, or has given up, has no run yet.
             Err(Refused::NotFound(..)) if !waiting_ticks.is_empty() => Vec::new(),
             groups => groups?,
         };
         let time_fault = self.handle.cluster_time().fault();
         Ok(api::WhyResponse { groups, time_fault, waiting_ticks })
+    }
+
+    /// The latest of a job's recent ticks that has stopped waiting for others, and has not run since.
+    async fn expired_wait(&self, caller: &Caller, id: &JobId) -> Option<api::TickSummary> {
+        let view = self.handle.state().applied_view();
+        if view.state.jobs().get(id)?.current().upstream.is_empty() {
+            return None;
+        }
+
+        let request = api::ListTicksRequest {
+            schedule: id.to_string(),
+            limit: LEDGER_ENTRIES_MAX,
+            cursor: String::new(),
+        };
+        // The rest of the explanation does not need the ledger.
+        let ledger = self.list_ticks(caller, request).await.ok()?;
+        ledger.ticks.iter().find_map(api::TickStatus::expired_wait)
     }
 
     async fn why_of_run(&self, caller: &Caller, id: &str) -> Result<Vec<api::Why>, Refused> {

@@ -193,6 +193,22 @@ fn a_job_waits_for_a_day_until_that_is_repaired_or_marked() {
 }
 
 #[test]
+fn why_explains_a_job_whose_only_tick_has_stopped_waiting() {
+    let node = Home::new().up();
+    apply(&node, &daily(&node));
+    let report = daily(&node)
+        .replace("name: daily", "name: report")
+        .replace("30 23 * 3 *'", "45 23 * 3 *', wait_for: [daily], wait_timeout: 1s");
+    apply(&node, &report);
+    done(line(&node, "schedule backfill report --from 2026-03-02 --to 2026-03-02"));
+
+    let repair = "change: windlass schedule backfill report --missed";
+    until(|| line(&node, "why report").to_string().contains(repair).then_some(()));
+    assert!(done(line(&node, "why report")).contains("it has waited"));
+    assert_eq!(line(&node, "why report --json").json()["waiting_ticks"][0]["state"], "missing");
+}
+
+#[test]
 fn apply_checks_what_a_job_waits_for_and_what_its_alerts_start() {
     let node = Home::new().up();
     let file = |name: &str, schedule: &str, more: &str| {
