@@ -7,7 +7,6 @@ use history::{History, RunFilter};
 use model::instant::rfc3339_local;
 use model::{Moment, Refused, RunId, TaskState, TickState, Trigger};
 use proto::api::{AwaitedTick, TickStatus, TickSummary};
-use timetable::{Timetable, Zones};
 
 use crate::jobs::FoundJob;
 use crate::ticks::{AWAITED_MAX, Awaited, Tick, Ticks, Wait, waits};
@@ -146,12 +145,10 @@ pub fn waiting(
         if found.definition.schedules[position].wait_for.is_empty() {
             continue;
         }
-        let Ok(timetable) = found.timetable(position, &mut Zones::default()) else { continue };
-        let timetable = timetable.with_past();
         let label = found.label(position);
         let queued = waits(view, found, position, WAITS_MAX);
         let blocked = queued.iter().filter(|wait| !wait.awaited.is_empty());
-        all.extend(blocked.map(|wait| explain(&label, &timetable, wait)));
+        all.extend(blocked.map(|wait| explain(&label, wait)));
     }
 
     all.sort_by_key(|tick| (tick.repairs.is_empty(), tick.tick_ms));
@@ -159,17 +156,10 @@ pub fn waiting(
     all
 }
 
-fn explain(schedule: &str, timetable: &Timetable, wait: &Wait) -> TickSummary {
-    // If more ticks may need a repair than are listed, the commands cover all since the previous tick.
-    let mut period = Vec::new();
-    if wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(needs_repair) {
-        let previous_ms = timetable.previous_ms(wait.tick.at_ms);
-        let zone = &timetable.calendar().zone;
-        period.extend(
-            previous_ms.map(|ms| Moment { at_ms: ms + 1_000, offset_s: zone.offset_s(ms) }),
-        );
-        period.push(wait.tick);
-    }
+fn explain(schedule: &str, wait: &Wait) -> TickSummary {
+    // Only the oldest ticks are listed. If more may need a repair, the commands reach up to this tick.
+    let may_have_more = wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(needs_repair);
+    let until = may_have_more.then_some(wait.tick);
 
     // The tick of a backfill does not expire while all that it awaits is in progress.
     let can_expire = wait.trigger != Trigger::Backfill || wait.awaited.iter().any(needs_repair);
@@ -187,7 +177,7 @@ fn explain(schedule: &str, timetable: &Timetable, wait: &Wait) -> TickSummary {
         state: TickState::Waiting.to_string(),
         awaited: wait.awaited.iter().map(awaited).collect(),
         why: sentence(&wait.awaited, wait.tick.offset_s),
-        repairs: repairs(schedule, &wait.awaited, &period),
+        repairs: repairs(schedule, &wait.awaited, until),
         expires_ms: wait.expires_ms.filter(|_| can_expire).unwrap_or(0),
         ..TickSummary::default()
     }
@@ -221,17 +211,17 @@ fn sentence(awaited: &[Awaited], own_offset_s: i32) -> String {
     format!("it waits for `{schedule}` of {}, which {state}{more}", time.replace('T', " "))
 }
 
-/// For each schedule with awaited ticks that need a repair, the command that runs them. Its range also
-/// includes the moments of `period`.
-fn repairs(waiter: &str, awaited: &[Awaited], period: &[Moment]) -> Vec<String> {
+/// For each schedule with awaited ticks that need a repair, the command that runs them. Its range ends
+/// at `until`, or else with the last of them.
+fn repairs(waiter: &str, awaited: &[Awaited], until: Option<Moment>) -> Vec<String> {
     let mut by_schedule = BTreeMap::<&str, Vec<Moment>>::new();
     for one in awaited.iter().filter(|one| needs_repair(one) && one.tick.is_some()) {
         by_schedule.entry(&one.schedule).or_default().extend(one.tick);
     }
 
     let command = |(schedule, ticks): (&str, Vec<Moment>)| {
-        let first = ticks.iter().chain(period).min_by_key(|tick| tick.at_ms)?;
-        let last = ticks.iter().chain(period).max_by_key(|tick| tick.at_ms)?;
+        let first = ticks.iter().min_by_key(|tick| tick.at_ms)?;
+        let last = ticks.iter().chain(&until).max_by_key(|tick| tick.at_ms)?;
         // Without its offset, a time would be ambiguous when the clocks go back.
         let [from, to] = [*first, *last].map(local_time).map(|(time, offset)| time + &offset);
         // A schedule that waits for itself needs all of its earlier ticks.
@@ -276,17 +266,19 @@ mod tests {
         );
         let range = "--from 1970-01-03T01:00+01:00 --to 1970-01-05T01:00+01:00";
         assert_eq!(
-            repairs("report", &days, &[]),
+            repairs("report", &days, None),
             [format!("windlass schedule backfill load --unfinished {range}")]
         );
-        assert!(repairs("report", &days[..1], &[]).is_empty());
-        assert!(repairs("load", &days, &[])[0].contains("--unfinished --to"));
+        assert!(repairs("report", &days[..1], None).is_empty());
+        let longer = repairs("report", &days, awaited(9, TickState::Waiting).tick);
+        assert!(longer[0].ends_with("--from 1970-01-03T01:00+01:00 --to 1970-01-09T01:00+01:00"));
+        assert!(repairs("load", &days, None)[0].contains("--unfinished --to"));
     }
 
     #[test]
     fn a_removed_job_has_no_repair() {
         let gone = [Awaited { tick: None, ..awaited(2, TickState::Missing) }];
         assert!(sentence(&gone, 0).contains("was removed"));
-        assert!(repairs("report", &gone, &[]).is_empty());
+        assert!(repairs("report", &gone, None).is_empty());
     }
 }

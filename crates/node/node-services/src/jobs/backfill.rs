@@ -171,7 +171,7 @@ fn require_earlier_params(
                 format!(
                     "run {run} has failed with `{name}={value:.100}`, which the schedule does not set"
                 ),
-                "give that parameter again, with this value or another",
+                format!("add `--param {name}=VALUE`, with this value or another"),
             )));
         }
     }

@@ -30,8 +30,12 @@ pub(super) struct Format {
 }
 
 pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
-    let all =
-        fetch_all(&Client::connect(target).await?, &args.schedule.unwrap_or_default()).await?;
+    let all = fetch_all(
+        &Client::connect(target).await?,
+        &args.schedule.unwrap_or_default(),
+        "list schedules",
+    )
+    .await?;
     if args.format.json {
         return out::json(&json::Schedules::from(&all)).map(|()| 0);
     }
@@ -49,17 +53,22 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
 
 /// The schedules with this name, or all for an empty one.
 pub(super) async fn fetch(client: &Client, schedule: &str) -> Result<Vec<ScheduleStatus>, Failure> {
-    Ok(fetch_all(client, schedule).await?.schedules)
+    let what = format!("read the schedule of `{schedule}`");
+    Ok(fetch_all(client, schedule, &what).await?.schedules)
 }
 
-/// All pages as one.
-async fn fetch_all(client: &Client, schedule: &str) -> Result<ListSchedulesResponse, Failure> {
+/// All pages as one. An error says that it cannot do `what`.
+async fn fetch_all(
+    client: &Client,
+    schedule: &str,
+    what: &str,
+) -> Result<ListSchedulesResponse, Failure> {
     let mut schedules = Vec::new();
     let mut after = String::new();
     loop {
         let request = ListSchedulesRequest { schedule: schedule.to_owned(), limit: PAGE, after };
         let page = client.jobs().list_schedules(request).await;
-        let page = page.map_err(|status| client.failure("list schedules", &status))?.into_inner();
+        let page = page.map_err(|status| client.failure(what, &status))?.into_inner();
         schedules.extend(page.schedules);
         if page.next_after.is_empty() {
             return Ok(ListSchedulesResponse { schedules, ..page });
