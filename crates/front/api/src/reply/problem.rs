@@ -104,9 +104,17 @@ impl Problem {
         refused
     }
 
-    /// An invalid job or other body, with its faults.
+    /// An invalid job, with its faults.
     pub(crate) fn faults(faults: Vec<Fault>) -> Problem {
         Problem::from(Refused::InvalidJob(faults))
+    }
+
+    /// The same for a body that is no job. Released clients know it by the same type.
+    pub(crate) fn request_faults(faults: Vec<Fault>) -> Problem {
+        let title = "the request is not valid".to_owned();
+        let texts = Vec::from_iter(faults.iter().map(Fault::to_string));
+        let detail = truncated(format!("{title}: {}", texts.join("; ")));
+        Problem { title, detail, ..Problem::faults(faults) }
     }
 
     /// The final event of an event stream.

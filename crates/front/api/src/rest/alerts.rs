@@ -49,7 +49,7 @@ pub(super) async fn test(
     body: Body<TestAlert>,
 ) -> Result<Json<Alert>, Problem> {
     let TestAlert { receiver, actor } = body.validated()?;
-    let receiver = Some((&receiver.into_spec("receiver").map_err(Problem::faults)?).into());
+    let receiver = Some((&receiver.into_spec("receiver").map_err(Problem::request_faults)?).into());
     let request = api::TestAlertRequest { receiver, actor: actor.unwrap_or_default() };
     Ok(Json((&rest.service.test_alert(&caller, request).await?).into()))
 }
@@ -81,7 +81,7 @@ pub(super) async fn set_receiver(
     body: Body<SetReceiver>,
 ) -> Result<Json<AlertSettings>, Problem> {
     let SetReceiver { receiver, for_cluster, reason, actor } = body.validated()?;
-    let receiver = Some((&receiver.into_spec("receiver").map_err(Problem::faults)?).into());
+    let receiver = Some((&receiver.into_spec("receiver").map_err(Problem::request_faults)?).into());
     let (reason, actor) = ChangeRequest { reason, actor }.into_parts();
     let request = api::SetReceiverRequest { name, receiver, for_cluster, reason, actor };
     Ok(Json((&rest.service.set_receiver(&caller, request).await?).into()))

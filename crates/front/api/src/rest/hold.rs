@@ -77,7 +77,7 @@ pub(super) async fn set_priority(
     let SetPriority { priority, reason, actor } = body.validated()?;
     let Some(priority) = priority else {
         let fault = Fault { field: "priority".to_owned(), problem: "is missing".to_owned() };
-        return Err(Problem::faults(vec![fault]));
+        return Err(Problem::request_faults(vec![fault]));
     };
     let request = api::SetPriorityRequest {
         ids: vec![id.0],
@@ -105,7 +105,7 @@ pub(super) async fn set_timeout(
     let SetTimeout { timeout_ms, reason, actor } = body.validated()?;
     let Some(timeout_ms) = timeout_ms else {
         let fault = Fault { field: "timeout_ms".to_owned(), problem: "is missing".to_owned() };
-        return Err(Problem::faults(vec![fault]));
+        return Err(Problem::request_faults(vec![fault]));
     };
     let request = api::SetTimeoutRequest {
         ids: vec![id.0],

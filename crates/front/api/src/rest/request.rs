@@ -105,7 +105,11 @@ pub(crate) struct Body<T> {
 impl<T> Body<T> {
     /// The value if it has no faults, otherwise a problem that lists them.
     pub(crate) fn validated(self) -> Result<T, Problem> {
-        if self.faults.is_empty() { Ok(self.value) } else { Err(Problem::faults(self.faults)) }
+        if self.faults.is_empty() {
+            Ok(self.value)
+        } else {
+            Err(Problem::request_faults(self.faults))
+        }
     }
 }
 
@@ -117,7 +121,11 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Body<T> {
         let Some(bytes) = json_text(&parts.headers, body, BODY_BYTES_MAX).await? else {
             return Ok(Body { value: T::default(), faults: Vec::new() });
         };
-        let Parsed { value, mut faults, duplicates } = json::read(&bytes).map_err(Problem::from)?;
+        let parsed = json::read(&bytes).map_err(|error| match error {
+            ParseError::Faults(faults) => Problem::request_faults(faults),
+            other => Problem::from(other),
+        });
+        let Parsed { value, mut faults, duplicates } = parsed?;
         if T::ALLOWS_DUPLICATES {
             warn_of_duplicates(&parts, duplicates);
         } else {
@@ -137,7 +145,7 @@ pub(super) async fn job(request: Request) -> Result<JobSpec, Problem> {
         _ => while_wanted(move |is_wanted| json::read_job(&bytes, is_wanted)).await?,
     };
     warn_of_duplicates(&parts, duplicates);
-    Body { value, faults }.validated()
+    if faults.is_empty() { Ok(value) } else { Err(Problem::faults(faults)) }
 }
 
 /// `None` if the body is omitted, as one without mandatory fields may be.

@@ -171,7 +171,7 @@ pub(super) async fn purge(
             "is required if no other filter selects runs"
         };
         let fault = model::job::Fault { field: "all".to_owned(), problem: problem.to_owned() };
-        return Err(Problem::faults(vec![fault]));
+        return Err(Problem::request_faults(vec![fault]));
     }
 
     let request = api::PurgeRequest {

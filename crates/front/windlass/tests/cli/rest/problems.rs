@@ -82,7 +82,8 @@ fn errors_have_distinct_types() {
     let post = |path: &'static str, body| Call::post(node, path, &body).answer();
     problem(post("/v1/runs/1/rerun", json!({})), 422, "unfit");
     problem(post("/v1/runs/1/cancel", json!({ "select": "#1" })), 422, "unfit");
-    problem(post("/v1/runs/1/cancel", json!({ "why": "x" })), 422, "invalid-job");
+    let no_job = problem(post("/v1/runs/1/cancel", json!({ "why": "x" })), 422, "invalid-job");
+    assert_eq!(no_job["title"], "the request is not valid");
     problem(post("/v1/runs/1/cancel", json!({ "select": "other" })), 404, "not-found");
     let large = json!({ "tasks": [{ "command": ["x"], "resources": { "cpu_milli": 9_000_000 } }] });
     let large = problem(post("/v1/runs", large), 422, "invalid-job");
