@@ -26,7 +26,7 @@ pub(crate) const TABLE: &[Row] = &[
     ]),
     ("tags tag annotations comment", &[
         (Field, "a job has `labels: {team: data}`"),
-        (Flag, "`--label KEY=VALUE` adds a label"),
+        (Flag, "`--constraint KEY=VALUE` chooses nodes by their labels, and `--label KEY=VALUE` labels the run"),
     ]),
     ("image docker docker_image",
         &[(Field, "a task has a `container: {image: alpine}`")]),

@@ -115,6 +115,7 @@ mod tests {
             ("-N alpha sbatch x", "windlass run -d"),
             ("run --timezone=UTC -- x", "--zone"),
             ("run -d --mem 4G -- x", "--memory"),
+            ("run --tag role=web -- x", "--constraint"),
             ("run -f -- x", "follows by default"),
             ("job delete x", "windlass job rm"),
             ("secret create x", "windlass secret set"),
