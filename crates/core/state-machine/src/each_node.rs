@@ -109,7 +109,9 @@ pub fn absence(
     let Some(node) = node else { return Some("is not a worker of the cluster") };
     let requirements = task.requirements();
     match Room::empty(node).fit(&Demand::new(job, task, requirements.as_deref()), 1) {
-        _ if node.is_lost => Some("is away"),
+        // Ended elements keep this text, so replicas of older versions have to agree on it.
+        _ if node.is_lost && state.level < level::BOUND_ELEMENTS => Some("is away"),
+        _ if node.is_lost => Some("is lost"),
         _ if node.drain.is_some() => Some("is drained"),
         Ok(_) if task.reboots() && state.majority_needs(node.id) => {
             Some("must stay up while another control node is lost")

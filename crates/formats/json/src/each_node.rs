@@ -7,9 +7,9 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct EachNode {
-    /// How long elements wait for a node that is unavailable or drained.
+    /// How long elements wait for an absent node, such as a lost or drained one.
     pub wait_ms: u64,
-    /// Whether an element is skipped if its node is still unavailable after `wait`. Otherwise the run fails.
+    /// Whether an element is skipped if its node is still absent after `wait`. Otherwise the run fails.
     pub allow_absent: bool,
     /// Whether an attempt that is lost with its node is repeated. Otherwise `on_lost: requeue` counts as `fail`.
     pub repeat_lost: bool,

@@ -94,7 +94,7 @@ fn kept(Retention { success, failure }: Retention) -> Vec<String> {
 fn each_node(each: &model::EachNode) -> Vec<String> {
     let end = if each.allow_absent { "is skipped" } else { "fails" };
     let mut parts =
-        vec![format!("one that is away {end} after {}", exact_duration_ms(each.wait_ms))];
+        vec![format!("one that is absent {end} after {}", exact_duration_ms(each.wait_ms))];
     if each.reboots {
         parts.push("the command reboots it".to_owned());
     }
