@@ -23,7 +23,7 @@ from .executor import Executor
 from .future import Future
 from .run import End, Output, Run
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 __all__ = [
     "CannotPickle",

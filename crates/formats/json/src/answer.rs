@@ -96,7 +96,7 @@ impl Purged {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Version {
     /// The version of its binary.
-    #[schema(example = "0.2.0")]
+    #[schema(example = "0.3.0")]
     pub version: String,
 }
 
@@ -105,7 +105,7 @@ pub struct Version {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Versions {
     /// The client's version.
-    #[schema(example = "0.2.0")]
+    #[schema(example = "0.3.0")]
     pub version: String,
     /// The highest level of the record format that the client supports.
     #[schema(example = 2)]
@@ -118,7 +118,7 @@ pub struct Versions {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ServerVersion {
     /// The node's version.
-    #[schema(example = "0.2.0")]
+    #[schema(example = "0.3.0")]
     pub version: String,
     /// The level of the record format that it writes. A binary with a lower level cannot read these
     /// records.
