@@ -23,7 +23,7 @@ use crate::peers::store_survival::{ControlNodes, survives};
 use crate::peers::survival::Voting;
 use crate::peers::voters;
 use crate::read::StateReader;
-use crate::repair::Repair;
+use crate::repair::{Coverage, Gap, Repair};
 use crate::store::StoreStatus;
 
 /// The status of the cluster.
@@ -49,6 +49,8 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
     /// Which control nodes lack copies of what is kept beside the journal, in a sentence each.
     pub missing: Vec<String>,
+    /// The same, with the node and the error apart.
+    pub gaps: Vec<Gap>,
     /// The etcd that stores the journal, if there is one.
     pub store: Option<StoreStatus>,
     /// The voters; empty if no leader has answered.
@@ -212,7 +214,7 @@ impl Cluster<'_> {
 
         let membership = self.leader.journal.membership().borrow().clone();
         let members = self.member_statuses(&view, &membership, &progress);
-        let (voting, missing) = if is_confirmed && leader.is_some() {
+        let (voting, coverage) = if is_confirmed && leader.is_some() {
             self.voting(&view, &membership, &progress).await
         } else {
             Default::default()
@@ -233,7 +235,8 @@ impl Cluster<'_> {
             applied: view.state.applied(),
             changing: membership.changes_to().is_some(),
             members,
-            missing,
+            missing: coverage.missing(),
+            gaps: coverage.gaps(),
             store: OptionFuture::from(self.leader.store.as_ref().map(|store| store.status())).await,
             voting,
         })
@@ -282,14 +285,13 @@ impl Cluster<'_> {
         view: &View,
         membership: &Membership,
         progress: &[Progress],
-    ) -> (Voting, Vec<String>) {
+    ) -> (Voting, Coverage) {
         let is_gone =
             |one: &&Progress| one.lost || one.silent >= Duration::from_millis(REACHABLE_MS);
         let gone = progress.iter().filter(is_gone).map(|one| one.number).collect();
         let silent = voters::silent(&*self.leader.journal, progress);
         let coverage = self.repair.coverage(&view.state, &silent).await;
-        let missing = coverage.missing();
-        let copies = (!missing.is_empty()).then(|| coverage.complete());
-        (Voting { sets: membership.sets.clone(), gone, copies }, missing)
+        let copies = (!coverage.gaps().is_empty()).then(|| coverage.complete());
+        (Voting { sets: membership.sets.clone(), gone, copies }, coverage)
     }
 }

@@ -26,7 +26,18 @@ pub(super) struct Holder {
 }
 
 /// What all control nodes have and lack.
+#[derive(Default)]
 pub struct Coverage(Vec<Holder>);
+
+/// Something that a control node lacks.
+#[derive(Clone, Debug)]
+pub struct Gap {
+    pub node: NodeId,
+    /// A sentence without its subject, made only of fixed words, sizes and names of nodes.
+    pub what: String,
+    /// The error of the last try to copy it; empty if there is none.
+    pub failure: String,
+}
 
 /// Whether another control node has all that a drained one has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +56,7 @@ impl Holder {
     }
 
     /// What it lacks of that which another one has.
-    fn lacks_of(&self, other: &Holder) -> Option<String> {
+    fn lacks_of(&self, other: &Holder) -> Option<Gap> {
         let none = Source::default();
         let source = self.source(other).unwrap_or(&none);
         let name = &other.name;
@@ -60,8 +71,8 @@ impl Holder {
             Collection::Lists => format!("lacks {} of lists", text::size(source.missing_bytes)),
             Collection::Tails => format!("lacks {} of output", text::size(source.missing_bytes)),
         };
-        let why = if source.failure.is_empty() { "" } else { ": " };
-        Some(format!("{what} that `{name}` has{why}{}", source.failure))
+        let what = format!("{what} that `{name}` has");
+        Some(Gap { node: self.node, what, failure: source.failure.clone() })
     }
 
     /// Why it cannot take what another one has.
@@ -87,11 +98,19 @@ impl Coverage {
 
     /// What is missing where, in a sentence each.
     pub(crate) fn missing(&self) -> Vec<String> {
-        let of = |holder: &Holder| {
-            let name = holder.name.clone();
-            self.lacks(holder).into_iter().map(move |what| format!("`{name}` {what}"))
-        };
-        self.0.iter().flat_map(of).collect()
+        let mut sentences = Vec::new();
+        for holder in &self.0 {
+            for Gap { what, failure, .. } in self.lacks(holder) {
+                let colon = if failure.is_empty() { "" } else { ": " };
+                sentences.push(format!("`{}` {what}{colon}{failure}", holder.name));
+            }
+        }
+        sentences
+    }
+
+    /// What is missing where.
+    pub(crate) fn gaps(&self) -> Vec<Gap> {
+        self.0.iter().flat_map(|holder| self.lacks(holder)).collect()
     }
 
     /// How many control nodes have everything. Those of an older version count as they always did.
@@ -104,15 +123,17 @@ impl Coverage {
         self.0.iter().filter(is_complete).count()
     }
 
-    fn lacks(&self, holder: &Holder) -> Vec<String> {
+    fn lacks(&self, holder: &Holder) -> Vec<Gap> {
+        let gap =
+            |what: &str| Gap { node: holder.node, what: what.to_owned(), failure: String::new() };
         match &holder.answer {
             Answer::Down => Vec::new(),
-            Answer::Late => vec!["has not reported in time which copies it has".to_owned()],
+            Answer::Late => vec![gap("has not reported in time which copies it has")],
             Answer::Older => {
-                vec!["runs an older version, which does not restore copies".to_owned()]
+                vec![gap("runs an older version, which does not restore copies")]
             }
             Answer::Report(report) => {
-                let history = report.lacks_history.then(|| "lacks older history".to_owned());
+                let history = report.lacks_history.then(|| gap("lacks older history"));
                 let of_others = self.others(holder).filter_map(|other| holder.lacks_of(other));
                 history.into_iter().chain(of_others).collect()
             }

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use collections::{ALL, Collection};
 use coverage::{Answer, Holder};
-pub use coverage::{Coverage, Handover};
+pub use coverage::{Coverage, Gap, Handover};
 use files::lists::Lists;
 use history::History;
 use model::{NodeId, Refused};

@@ -31,6 +31,12 @@ fn check_leader(evidence: &Evidence, found: &mut Findings) {
         found.add(finding.quoting(&evidence.hook_failure).with_repair(repair, SHOW_LOG));
     }
     if evidence.leader.is_some() {
+        if evidence.survives.is_none() {
+            let summary = "the status of the voters and their copies has not arrived in time";
+            found.add(
+                Finding::new(Kind::NotExamined, summary).with_repair("ask for it", SHOW_CLUSTER),
+            );
+        }
         return;
     }
 
@@ -122,13 +128,13 @@ fn check_time(evidence: &Evidence, found: &mut Findings) {
 }
 
 fn check_copies(evidence: &Evidence, found: &mut Findings) {
-    if evidence.missing_copies.is_empty() {
-        return;
+    for gap in &evidence.missing_copies {
+        let name = evidence.name(gap.node);
+        let finding =
+            Finding::of_node(Kind::CopiesMissing, &name, format!("node {name} {}", gap.what));
+        let repair = "keep all control nodes running with free space, until it has its copies";
+        found.add(finding.quoting(&gap.failure).with_repair(repair, SHOW_CLUSTER));
     }
-    let summary = "control nodes lack copies of files, output or history";
-    let repair = "keep all control nodes running with free space, until they have copied them";
-    let finding = Finding::new(Kind::CopiesMissing, summary).with_repair(repair, SHOW_CLUSTER);
-    found.add(finding.quoting(&evidence.missing_copies.join("; ")));
 }
 
 fn check_names(evidence: &Evidence, found: &mut Findings) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::NodeId;
 use node_cluster::peers::status::{ClusterStatus, MemberStatus};
+use node_cluster::repair::Gap;
 use node_cluster::vitals::Survey;
 use query::{Heard, View};
 use state_machine::TimeFault;
@@ -32,7 +33,7 @@ pub(super) struct Evidence {
     pub(super) members: Vec<MemberStatus>,
     pub(super) survives: Option<String>,
     pub(super) time_fault: Option<TimeFault>,
-    pub(super) missing_copies: Vec<String>,
+    pub(super) missing_copies: Vec<Gap>,
     pub(super) hook_failure: String,
     pub(super) etcd_warnings: Vec<String>,
 }
@@ -44,7 +45,7 @@ impl Evidence {
         }
         self.members = status.members;
         self.time_fault = status.time_fault;
-        self.missing_copies = status.missing;
+        self.missing_copies = status.gaps;
         self.hook_failure = status.hook_failure;
         self.etcd_warnings = status.store.map(|store| store.warnings).unwrap_or_default();
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::job::alerts::Trouble;
 use model::{Controllers, Load, NodeId, Resources, Roles, level};
 use node_cluster::peers::status::{MemberStatus, Vote};
+use node_cluster::repair::Gap;
 use proto::api::Diagnosis;
 use proto::job::Forwarding;
 use proto::peer::{FailedCall, Vitals};
@@ -145,6 +146,23 @@ fn a_healthy_cluster_has_no_finding() {
 }
 
 #[test]
+fn a_missing_status_does_not_pass_for_health() {
+    assert_finds(&Evidence { survives: None, ..healthy() }, &["not_examined"]);
+}
+
+#[test]
+fn a_single_voter_is_named_only_among_several_nodes() {
+    let mut evidence = healthy();
+    for member in &mut evidence.members[1..] {
+        member.vote = Vote::None;
+    }
+    assert_finds(&evidence, &["single_voter a"]);
+
+    evidence.members.truncate(1);
+    assert_finds(&evidence, &[]);
+}
+
+#[test]
 fn each_fault_in_the_vitals_names_its_node() {
     let check = |change: fn(&mut Vitals), expected: &str| {
         assert_finds(&with_vitals_of_b(change), &[expected]);
@@ -207,14 +225,15 @@ fn foreign_text_is_only_in_the_details() {
     });
     evidence.disk_fault = Some(marker());
     evidence.etcd_outage = Some(marker());
-    evidence.missing_copies = vec![marker()];
+    let what = "lacks 3 MiB of files that `a` has".to_owned();
+    evidence.missing_copies = vec![Gap { node: id('c'), what, failure: marker() }];
     evidence.hook_failure = marker();
 
     let expected = [
         "disk_failed a",
         "etcd_failing",
         "node_degraded b",
-        "copies_missing",
+        "copies_missing c",
         "forwarding_behind b",
         "hook_failing",
         "limits_not_enforced",
