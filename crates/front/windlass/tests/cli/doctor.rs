@@ -57,6 +57,25 @@ fn problems_are_named_and_repaired_and_the_json_has_nothing_private() {
 }
 
 #[test]
+fn the_command_for_a_blocked_schedule_repairs_it() {
+    let node = Home::new().up();
+    for (name, more) in [("load", ""), ("report", ", wait_for: [load]")] {
+        let schedule = format!("{{cron: '30 23 2 3 *', zone: UTC{more}}}");
+        let job = format!("name: {name}\nschedule: {schedule}\ntasks: [{{script: 'true'}}]");
+        write(&node, "job.yaml", &job);
+        done(line(&node, "apply job.yaml"));
+    }
+    done(line(&node, "schedule backfill report --from 2026-03-02 --to 2026-03-02"));
+
+    let command = testkit::until("the schedule is blocked", || {
+        let found = line(&node, "doctor --json").json();
+        finding(&found, "schedule_blocked")?["command"].as_str().map(str::to_owned)
+    });
+    done(line(&node, command.strip_prefix("windlass ").unwrap()));
+    node.until(&["doctor", "--json"], |found| finding(found, "schedule_blocked").is_none());
+}
+
+#[test]
 fn a_machine_whose_node_cannot_start_is_examined() {
     let home = Home::new();
     let dir = home.path().join(MARKER);

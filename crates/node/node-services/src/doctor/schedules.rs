@@ -17,11 +17,12 @@ const LATE_MS_MAX: u64 = 45_000;
 const LONG_RUN_MS: u64 = 3_600_000;
 
 /// Why a schedule starts no runs.
+#[derive(Debug, PartialEq, Eq)]
 enum Standstill {
     NoRights,
     Failures,
     Overdue { by_ms: u64 },
-    Blocked,
+    Blocked { command: String },
     LongRun { run: RunId, age_ms: u64 },
 }
 
@@ -30,11 +31,11 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     let now_ms = evidence.now_ms();
     for (id, job) in view.state.jobs().iter() {
         for (position, schedule) in job.schedules.iter().enumerate() {
-            let needs_repair = || {
+            let find_repair = || {
                 let ticks = tick_summary::waiting(view, &FoundJob::current(id, job), [position], 1);
-                ticks.iter().any(|tick| !tick.repairs.is_empty())
+                ticks.into_iter().flat_map(|tick| tick.repairs).next()
             };
-            let Some(why) = standstill(view, schedule, now_ms, needs_repair) else { continue };
+            let Some(why) = standstill(view, schedule, now_ms, find_repair) else { continue };
 
             let schedule = ScheduleId { job: id.clone(), name: schedule.name.clone() };
             found.add(describe(&job.schedule_label(&schedule), &why));
@@ -42,12 +43,12 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     }
 }
 
-/// `needs_repair` says whether its first blocked tick waits for one that will not succeed by itself.
+/// `find_repair` returns the command for an awaited tick that will not succeed by itself.
 fn standstill(
     view: &View,
     schedule: &Schedule,
     now_ms: u64,
-    needs_repair: impl FnOnce() -> bool,
+    find_repair: impl FnOnce() -> Option<String>,
 ) -> Option<Standstill> {
     match &schedule.paused {
         Some(pause) if pause.is_for_token() => return Some(Standstill::NoRights),
@@ -62,8 +63,10 @@ fn standstill(
     if by_ms > LATE_MS_MAX {
         return Some(Standstill::Overdue { by_ms });
     }
-    if !schedule.blocked.is_empty() && needs_repair() {
-        return Some(Standstill::Blocked);
+    if schedule.queued().next().is_some()
+        && let Some(command) = find_repair()
+    {
+        return Some(Standstill::Blocked { command });
     }
 
     let run = schedule.active.iter().map(|(run, _)| *run).min()?;
@@ -96,15 +99,72 @@ fn describe(label: &str, why: &Standstill) -> Finding {
             finding(Kind::ScheduleStopped, &what)
                 .with_repair("check the leader's clock and disk", SHOW_CLUSTER)
         }
-        Standstill::Blocked => {
-            let command = shell_line(["windlass", "schedule", "ticks", label]);
+        Standstill::Blocked { command } => {
             finding(Kind::ScheduleBlocked, "waits for a tick that has failed or has not run")
-                .with_repair("rerun, backfill or mark that tick", &command)
+                .with_repair("repair the job of that tick, and run the tick", command)
         }
         Standstill::LongRun { run, age_ms } => {
             let what = format!("waits for run {run}, which is {} old", duration_ms(*age_ms));
             finding(Kind::ScheduleDelayed, &what)
                 .with_repair("if that run hangs, cancel it", &format!("windlass cancel {run}"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::definition::Timing;
+    use model::{Actor, Cause, JobDefinition, JobSpec, ScheduleSpec, TaskSpec, level};
+    use proto::record::{ApplyJobs, Batch, Command, CreateCluster, Header, JobToApply, command};
+    use state_machine::{Pause, State};
+
+    use super::*;
+
+    fn new_schedule() -> Schedule {
+        let mut definition = JobDefinition::new(JobSpec {
+            name: "nightly".into(),
+            namespace: "default".into(),
+            owner: "ann".into(),
+            tasks: vec![TaskSpec::new(vec!["true".into()])],
+            ..JobSpec::default()
+        });
+        definition.schedules = vec![ScheduleSpec::new(Timing::Every(1_000))];
+        let definition = proto::encode_definition(&definition);
+        let jobs = vec![JobToApply { definition, digest: vec![0; 16], if_version: None }];
+
+        let mut state = State::new();
+        let create = CreateCluster { cluster_id: vec![7; 16], incarnation: 1 };
+        for (incarnation, kind) in [
+            (0, command::Kind::CreateCluster(create)),
+            (1, command::Kind::ApplyJobs(ApplyJobs { jobs, ..ApplyJobs::default() })),
+        ] {
+            let header = Some(Header { level: level::HIGHEST, incarnation, ..Header::default() });
+            let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
+            state.apply(state.applied() + 1, (0, 0), &batch);
+        }
+        let (_, job) = state.jobs().iter().next().unwrap();
+        Schedule::clone(&job.schedules[0])
+    }
+
+    #[test]
+    fn a_schedule_may_stand_still_only_if_a_person_has_paused_it() {
+        let why = |schedule: &Schedule| standstill(&View::default(), schedule, 100_000, || None);
+        let mut schedule = new_schedule();
+        assert_eq!(why(&schedule), None);
+        schedule.next_ms = Some(80_000);
+        assert_eq!(why(&schedule), None);
+        schedule.next_ms = Some(40_000);
+        assert_eq!(why(&schedule), Some(Standstill::Overdue { by_ms: 60_000 }));
+
+        for (actor, expected) in [
+            (Actor::parse("user:ann"), None),
+            (Actor::Failures, Some(Standstill::Failures)),
+            (Actor::TokenRevoked, Some(Standstill::NoRights)),
+            (Actor::NoRights, Some(Standstill::NoRights)),
+        ] {
+            let because = Cause::new(actor, "why");
+            schedule.paused = Some(Box::new(Pause { because, since_ms: 0, ticks: None }));
+            assert_eq!(why(&schedule), expected);
         }
     }
 }
