@@ -11,6 +11,7 @@ use peer::{Clock, Credentials, Lane, Trust};
 use proto::peer::{FailedCall, Vitals, request};
 use rustix::fs::StatVfsMountFlags;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::reports::Reports;
 use crate::contacts;
@@ -22,6 +23,10 @@ const INTERVAL_MS_MIN: u64 = 10_000;
 const INTERVAL_MS_PER_MEMBER: u64 = 100;
 /// A report is out of date after this many intervals.
 const VALID_INTERVALS: u64 = 3;
+/// How often in an interval a node looks whether its report still holds.
+const LOOKS_PER_INTERVAL: u32 = 5;
+/// A clock that has moved by more than this against the monotonic one has been set.
+const CLOCK_STEP_MS_MIN: u64 = 2_000;
 /// The most control nodes that are called.
 const CALLS_MAX: usize = 16;
 
@@ -45,7 +50,8 @@ pub async fn report(this_node: Arc<NodeIdentity>, data_dir: PathBuf, destination
         add_certificate(&mut vitals, &this_node.credentials);
         vitals.lacks_authority = this_node.roles.control && this_node.authority.is_none();
         vitals.age_ms_max = VALID_INTERVALS * interval_ms;
-        vitals.failed_calls = failed_calls;
+        vitals.failed_calls.clone_from(&failed_calls);
+        let clock = ClockReading { unix_ms: vitals.unix_ms, at: Instant::now() };
 
         match &destination {
             Destination::Local(reports) => reports.keep(this_node.node(), vitals),
@@ -59,8 +65,39 @@ pub async fn report(this_node: Arc<NodeIdentity>, data_dir: PathBuf, destination
             }
         }
 
-        tokio::time::sleep(Duration::from_millis(interval_ms)).await;
+        let interval = Duration::from_millis(interval_ms);
+        let outdated =
+            until_outdated(&this_node, &clock, &failed_calls, interval / LOOKS_PER_INTERVAL);
+        let _ = tokio::time::timeout(interval, outdated).await;
         failed_calls = call_all(this_node.contacts.all(), &this_node.credentials).await;
+    }
+}
+
+/// What the wall clock has shown at a moment of the monotonic one.
+struct ClockReading {
+    unix_ms: u64,
+    at: Instant,
+}
+
+/// Returns once the clock has been set or a failed call succeeds, so that a finding ends with its repair.
+async fn until_outdated(
+    this_node: &NodeIdentity,
+    clock: &ClockReading,
+    failed_calls: &[FailedCall],
+    pause: Duration,
+) {
+    loop {
+        tokio::time::sleep(pause).await;
+        let expected_ms = clock.unix_ms + clock.at.elapsed().as_millis() as u64;
+        if system::now_ms().abs_diff(expected_ms) > CLOCK_STEP_MS_MIN {
+            return;
+        }
+
+        let mut nodes = this_node.contacts.all();
+        nodes.retain(|(node, _)| failed_calls.iter().any(|call| call.node_id == node.to_bytes()));
+        if call_all(nodes, &this_node.credentials).await.len() < failed_calls.len() {
+            return;
+        }
     }
 }
 
