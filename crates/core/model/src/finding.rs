@@ -14,6 +14,8 @@ named_enum! {
         ClockWrong = "clock_wrong",
         /// A certificate has expired, is not valid yet, or cannot be read.
         CertificateInvalid = "certificate_invalid",
+        /// The certificate of `--api-cert` has expired.
+        ApiCertificateExpired = "api_certificate_expired",
         /// The etcd with the journal takes no changes, or needs attention.
         EtcdFailing = "etcd_failing",
         /// A control node cannot be called from some nodes.
@@ -54,6 +56,8 @@ named_enum! {
         ProcessFailed = "process_failed",
         /// A part of the examination was not possible.
         NotExamined = "not_examined",
+        /// The certificate of `--api-cert` expires soon, as a short-lived one always does.
+        ApiCertificateExpiring = "api_certificate_expiring",
         /// A task keeps failing on one node, and works on others.
         NodeAvoided = "node_avoided",
         /// A long run keeps later ticks from starting.
@@ -72,7 +76,8 @@ impl FindingKind {
     pub fn is_problem(self) -> bool {
         !matches!(
             self,
-            FindingKind::NodeAvoided
+            FindingKind::ApiCertificateExpiring
+                | FindingKind::NodeAvoided
                 | FindingKind::ScheduleDelayed
                 | FindingKind::VersionsDiffer
                 | FindingKind::LimitsNotEnforced

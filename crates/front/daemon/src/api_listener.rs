@@ -115,7 +115,7 @@ impl ApiServer {
 
         let ApiListener { listener, addr, mode, sockets, mut published_tokens } = api_listener;
         let local = local(addr);
-        let tls = Tls::begin(mode, addr.ip(), advertised, node.authority(), &local)?;
+        let tls = Tls::begin(mode, addr.ip(), advertised, node, &local)?;
         let certificate = tls.as_ref().map(|tls| tls.certificate.clone());
         let (prepared_tx, prepared) = oneshot::channel();
         let config = api::ServerConfig {

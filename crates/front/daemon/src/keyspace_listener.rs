@@ -63,7 +63,7 @@ impl KeyspaceListener {
         let KeyspaceListener { listener, addr, mode, keyspace } = self;
         let NodeHandle::Control(handle) = node.part() else { return Err(needs_control_node()) };
         let token = api::TokenCheck::new(&load_or_create(&node.info().data_dir)?);
-        let tls = Tls::begin(mode, addr.ip(), advertised, node.authority(), &[])?;
+        let tls = Tls::begin(mode, addr.ip(), advertised, node, &[])?;
         let certificate = tls.as_ref().map(|tls| tls.certificate.clone());
         let speaks_tls = tls.is_some();
         let own_handle = handle.clone();

@@ -15,6 +15,7 @@
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use model::{ClusterId, NodeId, Roles};
@@ -44,6 +45,8 @@ pub struct NodeIdentity {
     pub dialer: Arc<Dialer>,
     pub contacts: Arc<Contacts>,
     pub gossip: Gossip,
+    /// When the certificate that the API has from files expires, in Unix seconds; 0 without one.
+    pub api_certificate_until_s: Arc<AtomicU64>,
 }
 
 /// The file for the settings that the node joined with. The node itself does not read it.
@@ -269,7 +272,17 @@ fn load(
     let authority = authority.map(Arc::new);
     let contacts = Arc::new(contacts);
     let gossip = Gossip::new(credentials.clone());
-    Ok(NodeIdentity { identity, roles, files, credentials, authority, dialer, contacts, gossip })
+    Ok(NodeIdentity {
+        identity,
+        roles,
+        files,
+        credentials,
+        authority,
+        dialer,
+        contacts,
+        gossip,
+        api_certificate_until_s: Arc::default(),
+    })
 }
 
 /// The addresses that the operator has given: in the settings, and to the last `join`.

@@ -12,12 +12,14 @@ mod pins;
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use api::tls::{Certificate, SharedCertificate};
-use peer::{Authority, Clock};
+use node::Node;
+use peer::Clock;
 use rustls::pki_types::ServerName;
 
 use certificate_files::CertificateFiles;
@@ -45,6 +47,13 @@ impl Source {
         }
     }
 
+    /// Tells `doctor` when a certificate expires, unless the node renews it by itself.
+    fn note_expiry(&self, certificate: &Certificate, until_s: &AtomicU64) {
+        if let Source::CertificateFiles(_) = self {
+            until_s.store(certificate.expires_s().unwrap_or(0), Ordering::Relaxed);
+        }
+    }
+
     fn refresh_interval(&self) -> Duration {
         match self {
             Source::CertificateFiles(_) => certificate_files::REFRESH_INTERVAL,
@@ -69,7 +78,7 @@ impl Tls {
         mode: TlsMode,
         listen_ip: IpAddr,
         advertised: Option<String>,
-        authority: Option<Arc<Authority>>,
+        node: &Node,
         local: &[String],
     ) -> Result<Option<Tls>, Failure> {
         let clock = Clock::wall();
@@ -84,7 +93,7 @@ impl Tls {
                 (Source::CertificateFiles(certificate_files), first)
             }
             TlsMode::IssuedCertificate { mut extra_names, life } => {
-                let authority = authority.ok_or_else(no_authority)?;
+                let authority = node.authority().ok_or_else(no_authority)?;
                 extra_names.extend(advertised.and_then(|host| ServerName::try_from(host).ok()));
                 let (issued, first) =
                     IssuedCertificate::issue(authority, listen_ip, extra_names, life, clock)?;
@@ -92,6 +101,8 @@ impl Tls {
             }
         };
 
+        let until_s = node.api_certificate_until_s();
+        source.note_expiry(&first, &until_s);
         let mut pins = Pins::at(local);
         pin(&mut pins, &first);
         let certificate = SharedCertificate::new(first);
@@ -101,6 +112,7 @@ impl Tls {
             source,
             certificate: certificate.clone(),
             pins,
+            until_s,
             last_warning: String::new(),
         };
         let thread = background::Essential
@@ -121,6 +133,7 @@ struct CertificateRenewer {
     source: Source,
     certificate: SharedCertificate,
     pins: Pins,
+    until_s: Arc<AtomicU64>,
     /// The last error that was logged, to avoid repeating it.
     last_warning: String,
 }
@@ -133,6 +146,7 @@ impl CertificateRenewer {
                 Ok(Some(certificate)) => {
                     // Publish it before use, so that local clients always know the current certificate.
                     pin(&mut self.pins, &certificate);
+                    self.source.note_expiry(&certificate, &self.until_s);
                     self.certificate.replace(certificate);
                     self.last_warning.clear();
                     tracing::info!(target: LOG_TARGET, "the API shows a new certificate");

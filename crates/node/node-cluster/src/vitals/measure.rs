@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -48,6 +49,7 @@ pub async fn report(this_node: Arc<NodeIdentity>, data_dir: PathBuf, destination
 
         let mut vitals = measure(&data_dir).await;
         add_certificate(&mut vitals, &this_node.credentials);
+        vitals.api_certificate_until_s = this_node.api_certificate_until_s.load(Ordering::Relaxed);
         vitals.lacks_authority = this_node.roles.control && this_node.authority.is_none();
         vitals.age_ms_max = VALID_INTERVALS * interval_ms;
         vitals.failed_calls.clone_from(&failed_calls);

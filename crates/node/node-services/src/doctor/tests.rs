@@ -92,6 +92,7 @@ fn healthy_vitals() -> Vitals {
         unix_ms: NOW_S * 1000,
         certificate_renew_at_s: NOW_S + 1_000,
         certificate_until_s: NOW_S + 2_000,
+        api_certificate_until_s: NOW_S + 8 * 86_400,
         inodes: 1_000,
         free_inodes: 500,
         ..Vitals::default()
@@ -174,6 +175,8 @@ fn each_fault_in_the_vitals_names_its_node() {
     check(|b| b.certificate_renew_at_s = NOW_S - 60, "certificate_expiring b");
     check(|b| b.certificate_until_s = NOW_S - 1, "certificate_invalid b");
     check(|b| b.certificate_from_s = NOW_S + 1, "certificate_invalid b");
+    check(|b| b.api_certificate_until_s = NOW_S - 1, "api_certificate_expired b");
+    check(|b| b.api_certificate_until_s = NOW_S + 86_400, "api_certificate_expiring b");
     check(|b| b.failed_calls = vec![failed_call('c', false)], "unreachable c");
     check(|b| b.failed_calls = vec![failed_call('c', true)], "certificate_invalid c");
     check(

@@ -15,6 +15,7 @@ use super::findings::{Findings, REBOOT, RESTART, SET_CLOCK, SHOW_INODES, SHOW_LO
 const LOW_INODES_PERCENT: u64 = 5;
 /// A node tries to renew its certificate within seconds after that is due.
 const RENEWAL_DELAY_S_MAX: u64 = 30;
+const API_WARNING_MS: u64 = 7 * 86_400_000;
 const REPAIR_DISK: &str =
     "look for errors with `dmesg`; mount the disk writable, or reboot to have it checked";
 
@@ -26,11 +27,13 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
         found.add(finding.quoting(fault).with_repair(REPAIR_DISK, REBOOT));
     }
 
+    let now_ms = evidence.now_ms();
     for (node, vitals) in &evidence.survey.vitals {
         let Some(name) = evidence.names.get(node) else { continue };
         let who = format!("node {name}");
         let of_certificate = of_dates(&who, vitals).or_else(|| of_renewal(&who, vitals));
-        for finding in of_disk(&who, vitals).into_iter().chain(of_certificate) {
+        let findings = [of_disk(&who, vitals), of_certificate, of_api(&who, vitals, now_ms)];
+        for finding in findings.into_iter().flatten() {
             found.add(Finding { node: Some(name.clone()), ..finding });
         }
     }
@@ -81,6 +84,24 @@ fn of_renewal(who: &str, vitals: &Vitals) -> Option<Finding> {
     let summary = format!("the certificate of {who} was not renewed, and expires in {left}");
     let repair = "repair what its log gives as the reason";
     Some(Finding::new(Kind::CertificateExpiring, summary).with_repair(repair, SHOW_LOG))
+}
+
+/// Clients judge the API's certificate, so the clock of its node does not count.
+fn of_api(who: &str, vitals: &Vitals, now_ms: u64) -> Option<Finding> {
+    let left_ms = vitals.api_certificate_until_s.saturating_mul(1000).saturating_sub(now_ms);
+    if vitals.api_certificate_until_s == 0 || left_ms > API_WARNING_MS {
+        return None;
+    }
+
+    let (kind, what) = if left_ms == 0 {
+        (Kind::ApiCertificateExpired, "has expired".to_owned())
+    } else {
+        (Kind::ApiCertificateExpiring, format!("expires in {}", duration_ms(left_ms)))
+    };
+    let finding = Finding::new(kind, format!("the certificate for the API of {who} {what}"));
+    let repair =
+        "replace the files of `--api-cert` and `--api-key`; the node loads them, or logs why not";
+    Some(finding.with_repair(repair, "cp NEW_CERT API_CERT && cp NEW_KEY API_KEY"))
 }
 
 /// The certificate may have been renewed since, so it is not judged by the present time.

@@ -24,6 +24,7 @@ mod worker_part;
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use futures::future::{FutureExt, LocalBoxFuture};
 use node_services::WorkerHandle;
@@ -46,6 +47,7 @@ use node_services::Handle;
 pub struct Node {
     part: Inner,
     supervisor_pid: watch::Receiver<u32>,
+    api_certificate_until_s: Arc<AtomicU64>,
     /// Released after all files in it are closed.
     _data_dir: DataDir,
 }
@@ -104,6 +106,7 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
 
     open_journal::remember(&config, &data_dir, &this_node)?;
     recovery::rejoin(&data_dir.path, this_node.incarnation()).await?;
+    let api_certificate_until_s = this_node.api_certificate_until_s.clone();
     let (part, supervisor_pid) = if this_node.roles.control {
         let (part, pid) = control::start(config, &data_dir, this_node, socket).await?;
         (Inner::Control(Box::new(part)), pid)
@@ -118,7 +121,7 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
         let (part, pid) = worker::start(config, &data_dir, this_node, socket).await?;
         (Inner::Worker(Box::new(part)), pid)
     };
-    Ok(Node { part, supervisor_pid, _data_dir: data_dir })
+    Ok(Node { part, supervisor_pid, api_certificate_until_s, _data_dir: data_dir })
 }
 
 /// Finds out who this node is, and gives it its name and a valid certificate.
@@ -194,6 +197,11 @@ impl Node {
             Inner::Control(control) => control.parts.this_node.authority.clone(),
             Inner::Worker(_) => None,
         }
+    }
+
+    /// Where the API notes for `doctor` when the certificate from its files expires, in Unix seconds.
+    pub fn api_certificate_until_s(&self) -> Arc<AtomicU64> {
+        self.api_certificate_until_s.clone()
     }
 
     /// The number of attempts that run on this node.

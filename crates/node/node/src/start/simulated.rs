@@ -107,6 +107,7 @@ impl Prepared {
             authority: None,
             dialer,
             contacts: Arc::new(contacts),
+            api_certificate_until_s: Arc::default(),
         };
         Ok(Prepared { setup, this_node: Arc::new(this_node) })
     }
