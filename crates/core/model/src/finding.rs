@@ -6,7 +6,9 @@ use crate::named_enum;
 named_enum! {
     /// The kind of a finding. Likely causes come before their effects, and advice comes last.
     FindingKind {
-        /// The service on this machine has ended with an error.
+        /// The settings on this machine have errors.
+        ConfigInvalid = "config_invalid",
+        /// The node on this machine has ended with an error.
         StartFailed = "start_failed",
         /// A data disk takes no writes.
         DiskFailed = "disk_failed",
@@ -88,6 +90,30 @@ impl FindingKind {
     /// The alert that it raises, which has the same name.
     pub fn trouble(self) -> Option<Trouble> {
         self.name().parse().ok()
+    }
+}
+
+named_enum! {
+    /// Why a node has not started. Unlike its error, this may be published.
+    StartFault {
+        /// It cannot listen.
+        Address = "address",
+        /// The certificate or the token of its API cannot be used.
+        Api = "api",
+        /// Its data directory is full, or cannot be written.
+        Disk = "disk",
+        /// Synced data of its journal is bad or missing.
+        DamagedJournal = "damaged_journal",
+        /// Its journal or history cannot be opened for another reason.
+        Storage = "storage",
+        /// Its identity or its certificate cannot be used.
+        Identity = "identity",
+        /// The cluster cannot be reached, or does not admit it.
+        Join = "join",
+        /// A restore or a recovery is not finished.
+        Recovery = "recovery",
+        /// Only the error says why.
+        Other = "other",
     }
 }
 

@@ -57,7 +57,7 @@ pub use controllers::Controllers;
 pub use counted::Counted;
 pub use definition::{JobDefinition, JobId, Moment, ScheduleId, ScheduleSpec};
 pub use extension::Extension;
-pub use finding::FindingKind;
+pub use finding::{FindingKind, StartFault};
 pub use gpu_use::GpuUse;
 pub use gpus::{GpuSet, NodeGpus};
 pub use hint::{Hint, Hinted};

@@ -8,6 +8,7 @@ use std::os::unix::net::UnixListener;
 use std::path::Path;
 
 use client::failure::{Failure, chain};
+use model::StartFault;
 use node::{ApiCertificate, ClusterConfig, LocalApi, Node, NodeHandle};
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinHandle};
@@ -199,14 +200,16 @@ fn bind_port(api: SocketAddr, data_dir: &Path) -> Result<TcpListener, Failure> {
     }
 
     bound.map_err(|error| {
-        if is_in_use(&error) {
+        let failure = if is_in_use(&error) {
             let hint = "`ss -ltnp` shows which program; to start beside it, use any free port: `--api 127.0.0.1:0`";
             Failure::new(format!("cannot listen at {api}: another program uses this address"))
                 .hint(hint)
         } else {
             Failure::new(format!("cannot listen at {api}: {error}"))
                 .hint("choose another address with `--api ADDR`")
-        }
+        };
+        node::failed_start::note(data_dir, StartFault::Address, &failure.text());
+        failure
     })
 }
 

@@ -9,11 +9,12 @@
 
 use std::net::SocketAddr;
 use std::num::NonZero;
+use std::path::Path;
 use std::time::Duration;
 
 use client::failure::Failure;
-use model::{Actor, Cause, Hinted};
-use node::{Node, NodeHandle, StopReason};
+use model::{Actor, Cause, Hinted, StartFault};
+use node::{Node, NodeHandle, StartError, StopReason, failed_start};
 use sd_notify::NotifyState;
 use system::process::Process;
 use tokio::runtime::{Builder, Handle};
@@ -101,8 +102,9 @@ async fn run_node(
     config.node.local_api = api_listener.local_api();
     let keyspace = config.keyspace.map(|keyspace| KeyspaceListener::at(keyspace, &mut config.node));
     let keyspace = keyspace.transpose()?;
+    let data_dir = config.node.data_dir.clone();
     let mut node = tokio::select! {
-        node = node::start(config.node) => node.map_err(|error| Failure::from_error(&error))?,
+        node = node::start(config.node) => node.map_err(|error| start_failure(&data_dir, &error))?,
         failure = background::failure() => return Err(Failure::new(format!("cannot start: {failure}"))),
         // A start may take long, for example with a slow disk or leftovers of an earlier supervisor.
         _ = signals.next() => return Ok(Ended::Stopped),
@@ -111,9 +113,12 @@ async fn run_node(
     let keyspace = keyspace.map(|listener| listener.open(&node, advertised.clone())).transpose()?;
     let mut api = {
         let _on_its_threads = api_runtime.enter();
-        ApiServer::open(&node, api_listener, advertised, config.redirect, public_url)?
+        ApiServer::open(&node, api_listener, advertised, config.redirect, public_url).inspect_err(
+            |failure| failed_start::note(&data_dir, StartFault::Api, &failure.text()),
+        )?
     };
     api.until_prepared().await;
+    failed_start::clear(&data_dir);
     let keyspace_url = keyspace.as_ref().map(|keyspace| keyspace.url.clone());
     let ready = describe(&node, addr, api.speaks_tls(), keyspace_url);
     let ready_file = config.ready_file.as_deref().map(|path| ready.write(path)).transpose()?;
@@ -138,6 +143,15 @@ async fn run_node(
     let result = shut_down(node, api, cause, program, &mut signals).await;
     traces.end().await;
     result
+}
+
+/// Converts the error, and notes it for `doctor`.
+fn start_failure(data_dir: &Path, error: &StartError) -> Failure {
+    let failure = Failure::from_error(error);
+    if let Some(fault) = failed_start::fault_of(error) {
+        failed_start::note(data_dir, fault, &failure.text());
+    }
+    failure
 }
 
 /// Waits until the node has to shut down.

@@ -25,8 +25,8 @@ use std::ffi::OsString;
 use std::future::Future;
 use std::process::ExitCode;
 
-use clap::CommandFactory;
 use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches};
 
 use cli::{Cli, Command};
 use commands::{
@@ -60,7 +60,11 @@ fn main() -> ExitCode {
             |error| not_parsed(&words, &error),
         ),
     };
-    match line.and_then(execute) {
+    let result = match line {
+        Ok(line) => execute(line),
+        Err(failure) => without_settings(&words, failure),
+    };
+    match result {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
             show::out::failure(&failure);
@@ -100,6 +104,15 @@ fn not_parsed(words: &[OsString], error: &clap::Error) -> Failure {
         help.exit();
     }
     cli::unknown::by_meaning(&Cli::command(), words, error).unwrap_or_else(|| error.exit())
+}
+
+/// If the words alone are a valid `doctor`, the settings have caused the failure, which is then a finding.
+fn without_settings(words: &[OsString], failure: Failure) -> Result<u8, Failure> {
+    let matches = Cli::with(Cli::root(), &["doctor"]).try_get_matches_from(words);
+    match matches.and_then(|matches| Cli::from_arg_matches(&matches)).map(|line| line.command) {
+        Ok(Command::Doctor(args)) => doctor::report_settings(&args, &failure),
+        _ => Err(failure),
+    }
 }
 
 /// Runs a command and returns the exit code of the process.

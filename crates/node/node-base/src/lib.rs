@@ -12,6 +12,7 @@ pub mod clock;
 pub mod data_dir;
 pub mod disk;
 pub mod error;
+pub mod failed_start;
 pub mod history_writer;
 pub mod info;
 pub mod lock;

@@ -32,6 +32,7 @@ pub use etcd::EtcdSettings;
 pub use http_client::Proxy;
 pub use node_base::data_dir::holds_node;
 pub use node_base::error::StartError;
+pub use node_base::failed_start;
 pub use node_base::info::Info;
 pub use node_base::lock::lock_holder;
 pub use node_base::metrics::DROPPED_LOG_LINES;

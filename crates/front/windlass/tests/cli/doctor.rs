@@ -90,4 +90,26 @@ fn a_machine_whose_node_cannot_start_is_examined() {
     }
     assert!(!printed.stdout().contains(MARKER), "{printed}");
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 1, "it has written something");
+
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = taken.local_addr().unwrap().to_string();
+    for (api, cause) in [(address.as_str(), "address"), ("127.0.0.1:0", "identity")] {
+        home.windlass(&["up", "--data-dir", MARKER, "--api", api]);
+        let printed = home.windlass(&["doctor", "--json", "--node", &closed, "--data-dir", MARKER]);
+        let summary = finding(&printed.json(), "start_failed").unwrap()["summary"].to_string();
+        assert!(summary.contains(cause), "{printed}");
+        assert!(!printed.stdout().contains(MARKER) && !printed.stdout().contains(api), "{printed}");
+    }
+}
+
+#[test]
+fn faulty_settings_are_a_finding() {
+    let home = Home::new();
+    std::fs::write(home.path().join("faulty.yaml"), format!("{MARKER}: 1")).unwrap();
+    assert!(home.windlass(&["doctor", "--config", "faulty.yaml"]).stdout().contains(MARKER));
+
+    let printed = home.windlass(&["doctor", "--json", "--config", "faulty.yaml"]);
+    assert_eq!(printed.0.status.code(), Some(1), "{printed}");
+    assert!(finding(&printed.json(), "config_invalid").is_some(), "{printed}");
+    assert!(!printed.to_string().contains(MARKER), "{printed}");
 }

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use model::FindingKind as Kind;
+use model::{FindingKind as Kind, StartFault};
 use node_base::data_dir::{holds_node, read_identity};
 use node_base::disk::Disk;
+use node_base::failed_start;
 use node_base::lock::lock_holder;
 use node_cluster::vitals::of_data_dir;
 use proto::api::Finding;
@@ -46,11 +47,31 @@ pub async fn examine_machine(data_dir: &Path) -> Vec<Finding> {
         let finding = Finding::new(Kind::CertificateInvalid, summary);
         found.add(finding.quoting(&why).with_repair(repair, RESTART));
     }
+    if let Some((fault, error)) = failed_start::read(data_dir) {
+        found.add(of_start(fault).quoting(&error));
+    }
     if lock_holder(data_dir).is_none() {
         let finding = Finding::new(Kind::NodeStopped, "the node of this machine is not running");
         found.add(finding.with_repair("start it with `windlass up`, or as a service", START));
     }
     found.into_list()
+}
+
+fn of_start(fault: StartFault) -> Finding {
+    let cause = match fault {
+        StartFault::Address => "at an address that is taken or wrong",
+        StartFault::Api => "at the certificate or the token of its API",
+        StartFault::Disk => "at a full or unwritable data directory",
+        StartFault::DamagedJournal => "at a damaged journal",
+        StartFault::Storage => "to open its journal or history",
+        StartFault::Identity => "at its identity or certificate",
+        StartFault::Join => "to join its cluster",
+        StartFault::Recovery => "at an unfinished restore or recovery",
+        StartFault::Other => "with an error",
+    };
+    let summary = format!("the last start of this machine's node has failed {cause}");
+    Finding::new(Kind::StartFailed, summary)
+        .with_repair("repair what the error names, and start the node again", RESTART)
 }
 
 fn of_calls(vitals: &Vitals) -> Option<Finding> {

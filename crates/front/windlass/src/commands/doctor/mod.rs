@@ -59,7 +59,7 @@ pub(crate) async fn execute(
     let target = Target { stale: false, ..flags.target() };
     let is_local = Address::parse(&target.node)?.is_loopback();
 
-    let mut diagnosis = match ask(&target).await {
+    let diagnosis = match ask(&target).await {
         Ok((mut client, mut diagnosis)) => {
             if args.run && diagnosis.leader.is_some() {
                 diagnosis.findings.extend(processes::run_on_each_node(&mut client).await);
@@ -71,13 +71,33 @@ pub(crate) async fn execute(
             if is_local || args.data_dir.is_some() {
                 findings = examine_machine(&args, flags, line).await;
             }
-            if !findings.iter().any(|finding| finding.kind == Kind::NodeStopped) {
+            let explains_silence = |finding: &Finding| {
+                finding.kind == Kind::NodeStopped || finding.kind == Kind::StartFailed
+            };
+            if !findings.iter().any(explains_silence) {
                 findings.push(not_examined(&failure));
             }
-            let version = env!("CARGO_PKG_VERSION").to_owned();
-            Diagnosis { version, findings, ..Diagnosis::default() }
+            without_cluster(findings)
         }
     };
+    report(&args, diagnosis)
+}
+
+/// Reports settings that cannot be used. Without them, it is not known which node is meant.
+pub(crate) fn report_settings(args: &Args, failure: &Failure) -> Result<u8, Failure> {
+    let summary = "no node or command can start with the settings on this machine";
+    let finding = Finding::new(Kind::ConfigInvalid, summary)
+        .quoting(&failure.message)
+        .with_repair("correct them, until this finds no error", "windlass config check");
+    report(args, without_cluster(vec![finding]))
+}
+
+fn without_cluster(findings: Vec<Finding>) -> Diagnosis {
+    Diagnosis { version: env!("CARGO_PKG_VERSION").to_owned(), findings, ..Diagnosis::default() }
+}
+
+/// Prints the findings, and returns the exit code.
+fn report(args: &Args, mut diagnosis: Diagnosis) -> Result<u8, Failure> {
     diagnosis.findings.sort_by_key(|finding| !finding.is_problem);
 
     if args.json {
@@ -105,17 +125,18 @@ async fn ask(target: &Target) -> Result<(Client, Diagnosis), Failure> {
 }
 
 async fn examine_machine(args: &Args, flags: &GlobalFlags, line: &clap::Command) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let mut named = args.data_dir.clone();
-    // A directory that is named here need not be that of the service.
-    if named.is_none() {
-        findings.extend(service_log::last_failure());
-        let file = flags.config.as_deref().and_then(|path| path.to_str());
-        named = settings::data_dir_of_up(line, file);
-    }
+    let file = flags.config.as_deref().and_then(|path| path.to_str());
+    let named = args.data_dir.clone().or_else(|| settings::data_dir_of_up(line, file));
+    let mut findings = match dirs::data_dir(named) {
+        Ok(dir) => node::examine_machine(&dir).await,
+        Err(_) => Vec::new(),
+    };
 
-    if let Ok(dir) = dirs::data_dir(named) {
-        findings.extend(node::examine_machine(&dir).await);
+    // A directory that is named here need not be that of the service.
+    if args.data_dir.is_none()
+        && let Some(finding) = service_log::last_failure(&findings)
+    {
+        findings.insert(0, finding);
     }
     findings
 }

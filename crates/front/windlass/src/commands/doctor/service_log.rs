@@ -1,6 +1,6 @@
 //! Finds in the log of systemd why the service on this machine has ended.
 //!
-//! A file in the data directory would not do: a node that cannot start often cannot write there.
+//! The note in the data directory is not enough: a node that cannot start often cannot write there.
 
 use std::process::Command;
 
@@ -10,11 +10,15 @@ use proto::api::Finding;
 /// Begins the line that systemd logs once the node is ready.
 const STARTED: &str = "Started ";
 
-/// Returns `None` also without systemd, or without the right to read its log.
-pub(super) fn last_failure() -> Option<Finding> {
+/// Returns `None` also if that log cannot be read, or a known finding quotes the same error.
+pub(super) fn last_failure(known: &[Finding]) -> Option<Finding> {
     let args = ["--boot", "--unit", "windlass", "--lines", "200", "--output", "cat"];
     let output = Command::new("journalctl").args(args).output().ok()?;
     let error = last_error(&String::from_utf8_lossy(&output.stdout))?;
+    let first_line = error.lines().next()?;
+    if known.iter().any(|finding| finding.text().contains(first_line)) {
+        return None;
+    }
 
     let summary = "the service on this machine has ended with an error";
     Some(Finding::new(FindingKind::StartFailed, summary).quoting(&error).with_repair(
