@@ -8,8 +8,11 @@ use axum::{Json, Router};
 use http::{Method, StatusCode, Uri};
 use json::{Down, GoingDown};
 use model::Hinted;
+use node_services::doctor::examine_worker;
 use node_services::{Refused, WorkerHandle};
-use proto::api::{DownEvent, DownRequest, GetServerRequest, GetServerResponse};
+use proto::api::{
+    DiagnoseRequest, Diagnosis, DownEvent, DownRequest, GetServerRequest, GetServerResponse,
+};
 use tonic::server::Grpc;
 use tonic_prost::ProstCodec;
 
@@ -23,6 +26,7 @@ use crate::reply::streams::stream_response;
 use crate::rest::{self, RestBody};
 
 const GET_SERVER: &str = "/windlass.v1.Windlass/GetServer";
+const DIAGNOSE: &str = "/windlass.v1.Windlass/Diagnose";
 const DOWN: &str = "/windlass.v1.Windlass/Down";
 
 /// Why a request with another token must not be forwarded; `None` if it may be.
@@ -49,6 +53,7 @@ pub(super) fn refuse_forwarding(method: &Method, uri: &Uri) -> Option<Refused> {
 pub(super) fn router(handle: WorkerHandle) -> Router {
     Router::new()
         .route(GET_SERVER, post(get_server))
+        .route(DIAGNOSE, post(diagnose))
         .route(DOWN, post(down))
         .route(rest::DOWN, post(rest_down))
         .route("/v1/version", get(rest::version))
@@ -85,6 +90,19 @@ fn server(handle: &WorkerHandle) -> GetServerResponse {
         level: info.level,
         ..GetServerResponse::default()
     }
+}
+
+async fn diagnose(State(handle): State<WorkerHandle>, request: Request) -> Response {
+    let diagnosis = examine_worker(handle.info(), handle.is_registered()).await;
+    let codec = ProstCodec::<Diagnosis, DiagnoseRequest>::default();
+    let service = tower::service_fn(move |request: tonic::Request<DiagnoseRequest>| {
+        let mut diagnosis = diagnosis.clone();
+        if !request.get_ref().details {
+            diagnosis.remove_details();
+        }
+        std::future::ready(Ok::<_, tonic::Status>(tonic::Response::new(diagnosis)))
+    });
+    Grpc::new(codec).unary(service, request).await.map(axum::body::Body::new)
 }
 
 async fn down(State(handle): State<WorkerHandle>, request: Request) -> Response {

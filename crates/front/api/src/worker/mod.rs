@@ -2,7 +2,7 @@
 //! itself.
 //!
 //! ```text
-//!  the node's own token ──> handled here: version, health and `down`
+//!  the node's own token ──> handled here: version, health, `doctor` and `down`
 //!  any other token ───────> forwarded to a control node, which verifies the token
 //!  none, at the socket ───> forwarded with the name of the user
 //! ```

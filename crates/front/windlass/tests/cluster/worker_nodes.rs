@@ -131,6 +131,9 @@ pub(crate) fn node_tokens_are_local_and_web_pages_are_rejected() {
     }
     let own = harness.ask(&w, &["version", "--json"]);
     assert!(text(&own.stdout).contains("\"node\": \"w\""), "{own:?}");
+    let examined = harness.ask(&w, &["doctor"]);
+    assert!(text(&examined.stdout).contains("shows only this machine"), "{examined:?}");
+    assert_eq!(examined.status.code(), Some(1));
     let admin = create_token(&harness, &a, "root", "admin");
     for (head, status) in [
         ("GET /v1/runs HTTP/1.1\r\nhost: HOST\r\n", 200),

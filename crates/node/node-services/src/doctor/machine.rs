@@ -1,4 +1,4 @@
-//! Examines a machine by its data directory, for when its node gives no answer.
+//! Examines a machine by its data directory, for when its node gives no answer about the cluster.
 
 use std::path::Path;
 
@@ -6,25 +6,59 @@ use model::{FindingKind as Kind, StartFault};
 use node_base::data_dir::{holds_node, read_identity};
 use node_base::disk::Disk;
 use node_base::failed_start;
+use node_base::info::Info;
 use node_base::lock::lock_holder;
 use node_cluster::vitals::of_data_dir;
-use proto::api::Finding;
+use proto::api::{Diagnosis, Finding};
 use proto::peer::Vitals;
 
-use super::findings::{Findings, RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_SPACE, START};
+use super::findings::{Findings, RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_LOG, SHOW_SPACE, START};
 use super::vitals::{of_dates, of_disk};
 
 const WHO: &str = "this machine";
 
 /// The findings about this machine, with their details. It writes nothing, and may block.
 pub async fn examine_machine(data_dir: &Path) -> Vec<Finding> {
+    let mut found = check_data_dir(data_dir).await;
+    if let Some((fault, error)) = failed_start::read(data_dir) {
+        found.add(of_start(fault).quoting(&error));
+    }
+    if holds_node(data_dir) && lock_holder(data_dir).is_none() {
+        let finding = Finding::new(Kind::NodeStopped, "the node of this machine is not running");
+        found.add(finding.with_repair("start it with `windlass up`, or as a service", START));
+    }
+    found.into_list()
+}
+
+/// What a worker-only node tells a caller who has only the token of its data directory.
+pub async fn examine_worker(info: &Info, is_registered: bool) -> Diagnosis {
+    let name = &info.name;
+    let mut found = check_data_dir(&info.data_dir).await;
+    if !is_registered {
+        let summary = format!("no leader has registered node {name}");
+        let finding = Finding::of_node(Kind::NodeDisconnected, name, summary);
+        found.add(finding.with_repair("repair what its log gives as the reason", SHOW_LOG));
+    }
+
+    let summary =
+        format!("node {name} is only a worker, and its own token shows only this machine");
+    let repair = "to examine the cluster, ask at a control node, or with a token of the cluster";
+    found.add(
+        Finding::new(Kind::NotExamined, summary)
+            .with_repair(repair, "windlass doctor --token-file FILE"),
+    );
+    Diagnosis { version: info.version.clone(), findings: found.into_list(), ..Diagnosis::default() }
+}
+
+/// Checks what does not depend on whether the node runs.
+async fn check_data_dir(data_dir: &Path) -> Findings {
     let mut found = Findings::default();
     if system::now_ms() < system::CLOCK_MS_MIN {
         let summary = "the clock of this machine shows a time before this version was made";
         found.add(Finding::new(Kind::ClockWrong, summary).with_repair("set it", SET_CLOCK));
     }
     if !data_dir.is_dir() {
-        return found.into_list();
+        return found;
     }
 
     let (vitals, unreadable) = of_data_dir(data_dir).await;
@@ -37,7 +71,7 @@ pub async fn examine_machine(data_dir: &Path) -> Vec<Finding> {
         found.add(finding.with_repair("free space on that disk", SHOW_SPACE));
     }
     if !holds_node(data_dir) {
-        return found.into_list();
+        return found;
     }
 
     let unreadable = read_identity(data_dir).err().map(|error| error.to_string()).or(unreadable);
@@ -47,14 +81,7 @@ pub async fn examine_machine(data_dir: &Path) -> Vec<Finding> {
         let finding = Finding::new(Kind::CertificateInvalid, summary);
         found.add(finding.quoting(&why).with_repair(repair, RESTART));
     }
-    if let Some((fault, error)) = failed_start::read(data_dir) {
-        found.add(of_start(fault).quoting(&error));
-    }
-    if lock_holder(data_dir).is_none() {
-        let finding = Finding::new(Kind::NodeStopped, "the node of this machine is not running");
-        found.add(finding.with_repair("start it with `windlass up`, or as a service", START));
-    }
-    found.into_list()
+    found
 }
 
 fn of_start(fault: StartFault) -> Finding {

@@ -34,7 +34,7 @@ use crate::parts::Parts;
 use evidence::Evidence;
 use findings::Findings;
 pub use findings::Troubles;
-pub use machine::examine_machine;
+pub use machine::{examine_machine, examine_worker};
 
 /// How long the leader and etcd may take. After that, this node says what it knows by itself.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);

@@ -1,13 +1,24 @@
 //! The findings as text for people.
 
+use model::FindingKind;
 use proto::api::Diagnosis;
 
 use crate::show::table::printable;
 
 pub(super) fn render(diagnosis: &Diagnosis) -> String {
     let mut page = String::new();
+    let mut problems = 0;
+    let mut is_complete = true;
     for finding in &diagnosis.findings {
-        let label = if finding.is_problem { "problem" } else { "advice" };
+        let label = if finding.kind == FindingKind::NotExamined {
+            is_complete = false;
+            "unknown"
+        } else if finding.is_problem {
+            problems += 1;
+            "problem"
+        } else {
+            "advice"
+        };
         add(&mut page, label, finding.text());
         add(&mut page, "  repair", &finding.repair);
         add(&mut page, "", &format!("$ {}", finding.command));
@@ -23,11 +34,14 @@ pub(super) fn render(diagnosis: &Diagnosis) -> String {
     if let Some(survives) = &diagnosis.survives {
         add(&mut page, "survives", survives);
     }
-    let verdict = match diagnosis.findings.iter().filter(|finding| finding.is_problem).count() {
+    let mut verdict = match problems {
         0 => "no problem".to_owned(),
         1 => "1 problem".to_owned(),
         count => format!("{count} problems"),
     };
+    if !is_complete {
+        verdict.push_str(" so far, but the examination is incomplete");
+    }
     add(&mut page, "found", &verdict);
     page
 }
@@ -42,10 +56,16 @@ fn add(page: &mut String, mut label: &str, text: &str) {
 
 #[cfg(test)]
 mod tests {
-    use model::FindingKind;
     use proto::api::Finding;
 
     use super::*;
+
+    #[test]
+    fn an_incomplete_examination_says_so() {
+        let findings = vec![Finding::new(FindingKind::NotExamined, "it was refused")];
+        let page = render(&Diagnosis { findings, ..Diagnosis::default() });
+        assert!(page.starts_with("unknown ") && page.ends_with("is incomplete\n"), "{page}");
+    }
 
     #[test]
     fn advice_is_shown_and_not_counted() {
