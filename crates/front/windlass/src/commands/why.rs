@@ -9,6 +9,7 @@ use proto::api::{
 };
 use proto::released_texts;
 
+use super::schedule;
 use crate::failure::Failure;
 use crate::show::table::{printable, screen_width, truncate};
 use crate::show::{color, fold, out, time, title};
@@ -45,7 +46,16 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             return Err(failure);
         }
     };
-    let answer = ask(&mut client, &args.id).await?;
+    let answer = match ask(&mut client, &args.id).await {
+        Ok(answer) => answer,
+        Err(failure) => {
+            // The schedule of a job may explain why it has no run.
+            if failure.missing.is_some() && !args.json {
+                schedule::notes::print(&client, &args.id, &WhyResponse::default()).await;
+            }
+            return Err(failure);
+        }
+    };
     if args.json {
         out::json(&json::Whys::from(&answer))?;
         return Ok(0);
@@ -58,6 +68,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if !answer.time_fault.is_empty() {
         out::data(format!("\n{}\n", crate::show::table::printable(&answer.time_fault)))?;
     }
+    schedule::notes::print(&client, &args.id, &answer).await;
     note_alerts(&client, &answer.groups).await;
     Ok(0)
 }

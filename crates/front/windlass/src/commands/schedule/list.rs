@@ -145,9 +145,7 @@ fn row(status: &ScheduleStatus, now_ms: u64) -> Vec<String> {
 /// The lines about one schedule that are printed below the table.
 fn notes_of(status: &ScheduleStatus, now_ms: u64) -> String {
     let mut notes = String::new();
-    if let Some(because) = &status.paused {
-        let colon = if because.reason.is_empty() { "" } else { ": " };
-        let note = format!("{} is paused ({}){colon}{}", status.id, because.actor, because.reason);
+    if let Some(note) = pause_note(status) {
         notes.push_str(&format!("{}\n", printable(&note)));
     }
 
@@ -173,6 +171,13 @@ fn notes_of(status: &ScheduleStatus, now_ms: u64) -> String {
     }
     notes.extend(status.undelivered.iter().map(|one| undelivered::line(one, now_ms) + "\n"));
     notes
+}
+
+/// Who has paused a schedule, and why.
+pub(super) fn pause_note(status: &ScheduleStatus) -> Option<String> {
+    let because = status.paused.as_ref()?;
+    let colon = if because.reason.is_empty() { "" } else { ": " };
+    Some(format!("{} is paused ({}){colon}{}", status.id, because.actor, because.reason))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ mod backfill;
 mod history;
 mod list;
 mod mark;
+pub(crate) mod notes;
 mod pause;
 mod preview;
 mod range;
