@@ -3,7 +3,7 @@
 
 use model::{
     Actor, Ending, JobId, NotStarted, OnLost, Outcome, RangeSet, RunId, TaskPosition, TaskState,
-    text,
+    TickResult, text,
 };
 
 use super::super::live::ended_of;
@@ -126,10 +126,29 @@ fn unexplained(context: &Context<'_>, task: TaskPosition, ended: &mut RangeSet) 
     failures.iter().filter(|(_, ordinals)| !ordinals.is_empty()).map(group).collect()
 }
 
+/// Says why an unsuccessful run need not be repeated, if that is so.
+pub(super) fn settled(context: &Context<'_>) -> Option<String> {
+    context.resolved.ended.as_ref().filter(|head| head.profile.state.is_unsuccessful())?;
+    if let Some(repair) = repair(context) {
+        return Some(format!("none needed: run {repair} repeated it and succeeded"));
+    }
+
+    let is_marked = tick_result(context) == Some(TickResult::Marked);
+    is_marked.then(|| "none needed: its tick is marked as done".to_owned())
+}
+
+/// The current result of the tick that this run was for.
+fn tick_result(context: &Context<'_>) -> Option<TickResult> {
+    let spec = &context.resolved.spec;
+    let source = spec.source.as_ref()?;
+    let job = context.view.state.jobs().get(&JobId::new(&spec.namespace, &spec.name))?;
+    let states = job.schedules[job.position(&source.schedule)?].tick_states();
+    states.manual_results.result(source.tick_ms).or(states.results.result(source.tick_ms))
+}
+
 /// The later run that has succeeded in the place of this one.
-pub(super) fn repair(context: &Context<'_>) -> Option<RunId> {
+fn repair(context: &Context<'_>) -> Option<RunId> {
     let Context { view, history, resolved, .. } = context;
-    resolved.ended.as_ref().filter(|head| head.profile.state.is_unsuccessful())?;
     let job = JobId::new(&resolved.spec.namespace, &resolved.spec.name);
     let source = resolved.spec.source.as_ref();
     source

@@ -92,12 +92,12 @@ pub fn why(
     answers
 }
 
-/// Replaces the suggested changes that a later run or an outage of the journal makes wrong.
+/// Replaces the suggested changes that a later run, a mark or an outage of the journal makes wrong.
 fn override_changes(context: &Context<'_>, answers: &mut [Why]) {
-    if let Some(repair) = ended::repair(context) {
+    if let Some(change) = ended::settled(context) {
         let reasons = answers.iter_mut().flat_map(|group| &mut group.reasons);
         for reason in reasons.filter(|reason| reason.code == ReasonCode::Ended) {
-            reason.change = format!("none needed: run {repair} repeated it and succeeded");
+            reason.change.clone_from(&change);
         }
     }
 

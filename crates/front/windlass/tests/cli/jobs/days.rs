@@ -198,6 +198,7 @@ fn a_job_waits_for_a_day_until_that_is_repaired_or_marked() {
     until(|| (states(&node, "report") == "succeeded succeeded waiting succeeded").then_some(()));
     refused(line(&node, "schedule mark daily 2026-03-03 --reason="), "must say why");
     done(line(&node, "schedule mark daily 2026-03-03 --reason holiday"));
+    assert!(done(line(&node, "why 3")).contains("its tick is marked as done"));
     until(|| (read(&node, "reports").ends_with("2026-03-02 eu\n2026-03-03 eu\n")).then_some(()));
     until(|| done(line(&node, "audit --json")).contains("holiday").then_some(()));
     assert_eq!(read(&node, "days"), "2026-03-02 eu\n");
