@@ -69,6 +69,14 @@ impl Service {
                     "receiver: must be a mail address, a URL or a form such as `slack:URL`, not the name of another receiver",
                 ));
             }
+            Some(proto::job::Receiver {
+                target: Some(proto::job::receiver::Target::Job(_)),
+                ..
+            }) => {
+                return Err(invalid(
+                    "receiver: a named receiver cannot start a job; use `on` in a job file, or `run --on-failure job:NAME`",
+                ));
+            }
             Some(receiver) => Some(self.accept_receiver(caller, receiver).await?),
             None => None,
         };

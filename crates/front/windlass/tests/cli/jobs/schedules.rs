@@ -98,6 +98,7 @@ fn ticks_since_a_snapshot_are_not_repeated_after_its_restore() {
     done(node.windlass(&[&EACH_SECOND[..], &job].concat()));
     done(node.windlass(&["lock", "set", "db", "3"]));
     done(line(&node, "alert mail-server 127.0.0.1:1 --from a@example.org --domain example.org"));
+    refused(line(&node, "alert set ops job:tell"), "a named receiver cannot start a job");
     done(line(&node, "alert set ops ann@example.org"));
     let receivers = done(line(&node, "alert receivers"));
     done(node.windlass(&["cluster", "snapshot", "save", "c.snap"]));
