@@ -183,7 +183,9 @@ impl Context<'_> {
                 format!(
                     "node {name} takes no work: it does not answer, or its supervisor is not ready"
                 ),
-                format!("start `windlass up` on {name} again; `windlass node ls` shows its state"),
+                format!(
+                    "start `windlass up` or the service on {name} again; `windlass node ls` shows its state"
+                ),
             ));
         }
         node.degraded.as_ref().map(|why| degraded(name, why))

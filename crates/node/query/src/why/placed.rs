@@ -323,7 +323,7 @@ fn unready(name: &str) -> Reason {
     Reason::new(
         ReasonCode::NodeNotReady,
         format!("it is placed on node {name}, which does not answer"),
-        format!("start `windlass up` on {name} again"),
+        format!("start `windlass up` or the service on {name} again"),
     )
 }
 
@@ -483,7 +483,7 @@ fn silent(name: &str, on_lost: model::OnLost) -> Reason {
         ReasonCode::NodeSilent,
         format!("node {name} does not respond, so it is unknown whether it is still running"),
         format!(
-            "start `windlass up` on {name} again: it reports what happened to its tasks{otherwise}"
+            "start `windlass up` or the service on {name} again: it reports what happened to its tasks{otherwise}"
         ),
     )
 }

@@ -185,7 +185,7 @@ fn no_node_is_blamed_while_the_journal_is_away() {
     let mut world = World::new(&[1]);
     world.submit(task(1000));
     world.ready(0, false);
-    assert!(world.why("1")[0].reasons[0].change.starts_with("start `windlass up`"));
+    assert!(world.why("1")[0].reasons[0].change.starts_with("start `windlass up` or the service"));
     world.conditions.journal_outage = Some("etcd does not answer".into());
     assert!(world.why("1")[0].reasons[0].change.ends_with("etcd does not answer"));
 }
