@@ -63,7 +63,7 @@ fn without_room(state: &State, node: NodeId) -> BTreeSet<u64> {
         }
 
         let quota = state.sharing.quota(&run.spec.owner);
-        let held = state.sharing.held(&run.spec.owner);
+        let held = state.sharing.held_with_extra_gpus(&run.spec.owner);
         let placed = state.sharing.placed(&run.spec.owner).get(run.generation());
         let is_over_quota = quota.is_some_and(|quota| {
             quota.fit_count(&Amounts::default(), &held).is_err()

@@ -1,14 +1,18 @@
 //! Gives the attempts of an exclusive task the idle GPUs of their nodes.
 //!
-//! This happens after the placement, and the planner knows nothing of it. If the GPUs were part of
-//! the request, the task could not run on nodes with fewer of them, or under a smaller quota.
+//! This happens after the placement. If the GPUs were part of the request, the task could not run on
+//! nodes with fewer of them, or under a smaller quota.
 //!
-//! These extra GPUs are granted only while all the owner's GPUs stay within the quota. But they never
-//! count against a later request: the exclusive task may be waiting for the job that makes it.
+//! These *extra* GPUs come from the part of the quota that no placed or queued task requests. They then
+//! count against later jobs, except those that a task submits: the exclusive task may be waiting for
+//! such a job, and a running process cannot give a GPU back.
 
-use model::{Amounts, Counted, GpuSet, NodeId, RunId, TaskPosition, TaskSpec, gpus, level};
+use model::{
+    Amounts, Counted, GpuSet, JobSpec, NodeId, Quota, RunId, TaskPosition, TaskSpec, gpus, level,
+};
 
 use crate::context::Context;
+use crate::fit::Demand;
 use crate::node::Node;
 use crate::run::ActiveAttempt;
 use crate::state::State;
@@ -45,21 +49,67 @@ pub(crate) fn grant(
         .map(|live| (live.node, live.seq))
         .collect();
 
+    let mut spare_milli = spare_quota_milli(state, &owner);
+
     // Each round gives every attempt one more GPU, and drops the attempts that find none.
     while !attempts.is_empty() {
         attempts.retain(|&(node, seq)| {
-            let counted = Counted::of_gpus(state.sharing.extra_gpu_milli(&owner) + gpus::WHOLE);
-            let extra = Amounts { counted, ..Amounts::default() };
-            if state.sharing.check_quota(&owner, &extra).is_err() {
+            if spare_milli < gpus::WHOLE {
                 return false;
             }
             let Some(gpu) = next_idle(state, node, seq) else { return false };
             let Some(node) = state.node_mut(node) else { return false };
             node.add_gpu(seq, gpu);
             state.sharing.holdings.add_extra_gpus(&owner, gpus::WHOLE);
+            spare_milli -= gpus::WHOLE;
             true
         });
     }
+}
+
+/// The thousandths of GPUs in an owner's quota that are neither held nor requested by a queued task.
+///
+/// Without the queue, a series of exclusive tasks could keep a request waiting forever, and take the
+/// quota of elements that come later in the same plan.
+fn spare_quota_milli(state: &State, owner: &str) -> u64 {
+    let quota = state.sharing.quota(owner);
+    let limit_milli = quota.and_then(|quota| quota.counted.get(gpus::NAME).copied());
+    let Some(limit_milli) = limit_milli.filter(|milli| *milli != Quota::NO_LIMIT) else {
+        return u64::MAX;
+    };
+    let held_milli = state.sharing.held_with_extra_gpus(owner).counted.get(gpus::NAME);
+    let mut spare_milli = limit_milli.saturating_sub(held_milli);
+
+    for (shape, tasks) in state.queue.shapes().filter(|(shape, _)| &*shape.owner == owner) {
+        let each_milli = Demand::of(shape).counted().get(gpus::NAME);
+        if each_milli == 0 || each_milli.saturating_mul(shape.at_once()) > limit_milli {
+            continue;
+        }
+        for &(id, position) in tasks.by_age().keys() {
+            let Some(run) = state.run(id) else { continue };
+            let task = &run.tasks[position as usize];
+            let parallel_max = run.spec.tasks[position as usize].indices().parallel_max();
+            let count = task.queued.len().min(task.parallel_left(parallel_max));
+            spare_milli = spare_milli.saturating_sub(each_milli.saturating_mul(count));
+            if spare_milli < gpus::WHOLE {
+                return 0;
+            }
+        }
+    }
+    spare_milli
+}
+
+/// Whether the quota allows `more` for this job, also beside the extra GPUs that count against it.
+///
+/// For a plan, only the planner checks this. A plan is committed node by node, so an exempt job may
+/// come before another that was within the quota when it was planned.
+pub(crate) fn is_within_quota(state: &State, job: &JobSpec, more: &Amounts) -> bool {
+    let Some(quota) = state.sharing.quota(&job.owner) else { return true };
+    let held = match job.submitting_run() {
+        Some(_) => state.sharing.held(&job.owner),
+        None => state.sharing.held_with_extra_gpus(&job.owner),
+    };
+    quota.fit_count(&held, more).is_ok()
 }
 
 /// The counted resources that an attempt of a task holds if it has these GPUs.

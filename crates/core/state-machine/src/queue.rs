@@ -42,6 +42,8 @@ pub struct Shape {
     pub capabilities: Capabilities,
     /// The nodes on which it keeps failing.
     pub suspects: Option<Arc<Suspects>>,
+    /// Whether a task has submitted it. The extra GPUs of exclusive tasks then do not count against it.
+    pub is_from_task: bool,
 }
 
 impl Shape {
@@ -66,6 +68,7 @@ impl Shape {
             requirements: spec.requirements(),
             capabilities: foreign::needs(job, spec),
             suspects: None,
+            is_from_task: job.submitting_run().is_some(),
         }
     }
 

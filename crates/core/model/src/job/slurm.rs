@@ -83,6 +83,14 @@ impl TaskSpec {
 }
 
 impl JobSpec {
+    /// The run whose task has submitted this job: its parent, or a job of `sbatch`, which has no children.
+    pub fn submitting_run(&self) -> Option<RunId> {
+        match self.graph.parent {
+            Some(parent) => Some(parent.attempt.element.run),
+            None => self.actor.strip_prefix("run:")?.parse().ok().map(RunId),
+        }
+    }
+
     /// Limits each task to the GPUs that it requests.
     pub fn forgo_idle_gpus(&mut self) {
         for task in self.tasks.iter_mut().filter(|task| task.takes_idle_gpus()) {

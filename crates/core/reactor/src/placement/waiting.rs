@@ -187,7 +187,16 @@ impl<'a> WaitingTasks<'a> {
             return;
         }
 
+        // Keep nothing for a task that waits for an exclusive task's extra GPUs. The exclusive task may
+        // be waiting for a job that needs what would be kept.
         let allowance_wait = AllowanceWait::of(draft, task);
+        if allowance_wait
+            .as_ref()
+            .is_some_and(|wait| wait.is_for_extra_gpus && !wait.needs_only_preemption)
+        {
+            return;
+        }
+
         let needs_loan = task.needs_loan(draft);
         if allowance_wait.is_none() && !needs_loan && will_be_placed_soon(draft, &task.request) {
             if has_quota_or_locks {

@@ -187,7 +187,7 @@ struct CheckedPick {
     count: u64,
     /// The CPUs that its first elements borrow from other attempts.
     loans: Vec<Loan>,
-    /// Whether it needs none of the quota that waiting parents hold.
+    /// Whether it needs none of the quota that waiting parents or extra GPUs hold.
     is_within_quota: bool,
     is_gang: bool,
 }
@@ -285,7 +285,7 @@ fn check(
     let memory_bytes = extra_memory(&run, pick).fold(0, u64::saturating_add);
     amounts.resources.add(Resources { cpu_milli: 0, memory_bytes });
     check_limits(state, &run, pick.task, count, &amounts)?;
-    let is_within_quota = state.sharing.check_quota(&run.spec.owner, &amounts).is_ok();
+    let is_within_quota = idle_gpus::is_within_quota(state, &run.spec, &amounts);
     Ok(CheckedPick { count, loans, is_within_quota, is_gang: spec.gang.is_some() })
 }
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use model::quota::Shortage;
-use model::{Amounts, Quota};
+use model::{Amounts, Counted, Quota};
 
 pub use account::{Account, Dominant, dominant};
 pub use placed_counts::PlacedCounts;
@@ -131,17 +131,26 @@ impl Sharing {
         self.quota(owner).and_then(|quota| quota.may_preempt).unwrap_or(true)
     }
 
-    /// Returns the resources of the owner's placed elements, which count against its quota.
+    /// Returns the resources that the owner's placed elements have requested.
     pub fn held(&self, owner: &str) -> Amounts {
         self.holdings.by_owner.get(owner).map(|holding| holding.amounts.clone()).unwrap_or_default()
     }
 
+    /// Returns the same, and the GPUs that exclusive tasks hold beyond their requests.
+    pub fn held_with_extra_gpus(&self, owner: &str) -> Amounts {
+        let mut held = self.held(owner);
+        if let extra_milli @ 1.. = self.extra_gpu_milli(owner) {
+            held.counted.add(&Counted::of_gpus(extra_milli));
+        }
+        held
+    }
+
     /// Returns the thousandths of GPUs that the owner's exclusive tasks hold beyond their requests.
-    pub(crate) fn extra_gpu_milli(&self, owner: &str) -> u64 {
+    pub fn extra_gpu_milli(&self, owner: &str) -> u64 {
         self.holdings.by_owner.get(owner).map_or(0, |holding| holding.extra_gpu_milli)
     }
 
-    /// Checks that the owner's quota allows `more` in addition to the resources that the owner holds.
+    /// Checks that the owner's quota allows `more` in addition to the requests of its placed elements.
     pub fn check_quota(&self, owner: &str, more: &Amounts) -> Result<(), Shortage> {
         self.quota(owner).map_or(Ok(()), |quota| quota.fit_count(&self.held(owner), more).map(drop))
     }

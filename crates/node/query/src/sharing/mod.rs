@@ -82,7 +82,7 @@ pub fn quotas(state: &State) -> api::Quotas {
     let quota =
         |owner: &str| Some(sharing.quota(owner).as_deref().cloned().unwrap_or_default().into());
     let one = |(owner, is_own): (&str, bool)| {
-        let held = sharing.held(owner);
+        let held = sharing.held_with_extra_gpus(owner);
         api::OwnerQuota {
             owner: owner.to_owned(),
             quota: quota(owner),

@@ -1,4 +1,4 @@
-//! Points out that a child waits for what its own parent holds, which may be for ever.
+//! Points out that a run waits for what its parent or its submitting batch job holds, which may be for ever.
 
 use model::RunId;
 use state_machine::{Run, State};
@@ -32,6 +32,12 @@ pub(super) fn note(state: &State, run: &Run, reasons: &mut [Reason]) {
             reason.change.push_str(
                 "; a parent lends only CPUs, and each element borrows from only one parent",
             );
+        } else if let Some(id) = run.spec.submitting_run()
+            && reason.holders.iter().any(|holder| holder.run == id)
+        {
+            reason
+                .text
+                .push_str(&format!("; run {id} has submitted it, and may be waiting for it"));
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use model::quota::{Limited, Shortage};
-use model::{NodeId, RunId, TaskSpec, TimeBasis, text};
+use model::{NodeId, RunId, TaskSpec, TimeBasis, gpus, text};
 use reactor::placement::{Expected, Obstacle, Plan, quota_and_lock_obstacles};
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Run};
@@ -88,7 +88,8 @@ impl<'a> Turn<'a> {
         let in_use = if shortage.resource == Limited::Tasks {
             format!("it has {} placed, and this one needs {}", shortage.held, shortage.wanted)
         } else {
-            format!("its tasks use {held}, and this one needs {wanted}")
+            let extra = self.extra_gpus(&shortage.resource).unwrap_or_default();
+            format!("its tasks use {held}, and this one needs {wanted}{extra}")
         };
         let (rest, change) = match claimed_by {
             Some(run) => (
@@ -106,6 +107,29 @@ impl<'a> Turn<'a> {
             format!("the quota of `{}` allows {limit}; {rest}", self.run.spec.owner),
             format!("{change}an operator raises it with `windlass quota set`"),
         )
+    }
+
+    /// Names the runs that use the quota of `resource` for GPUs which they have not requested.
+    fn extra_gpus(&self, resource: &Limited) -> Option<String> {
+        let state = &self.view.state;
+        let job = &self.run.spec;
+        let extra_milli = state.sharing().extra_gpu_milli(&job.owner);
+        let is_gpus = matches!(resource, Limited::Counted(name) if name == gpus::NAME);
+        if !is_gpus || extra_milli == 0 || job.submitting_run().is_some() {
+            return None;
+        }
+
+        let mut holders = BTreeSet::new();
+        for assigned in state.nodes().values().flat_map(|node| node.assigned.values()) {
+            if let Some(run) = state.run(assigned.run)
+                && run.spec.owner == job.owner
+                && assigned.counted != run.spec.tasks[assigned.task as usize].counted
+            {
+                holders.insert(assigned.run);
+            }
+        }
+        let runs = some_of(holders.iter().map(|id| format!("run {id}")));
+        Some(format!("; `--exclusive` has added {} to {runs}", resource.describe(extra_milli)))
     }
 
     fn kept_free(&self, other: QueuedTask, nodes: &[NodeId]) -> Reason {

@@ -30,7 +30,7 @@ pub(crate) struct Allocation<'a> {
     /// The resources that the attempt will release when it ends. CPUs that it has lent to a child
     /// are part of the child's allocation instead.
     pub(crate) amounts: Amounts,
-    /// The counted resources that count against the quota. An exclusive task may hold more GPUs.
+    /// The counted resources that its task requests. An exclusive task may hold more GPUs.
     pub(crate) requested: &'a Counted,
     pub(crate) gpus: GpuSet,
     pub(crate) locks: &'a Counted,

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use model::quota::Shortage;
-use model::{Amounts, Quota};
+use model::{Amounts, Counted, Quota, gpus};
 use state_machine::queue::QueuedTask;
 use state_machine::sharing::PlacedCounts;
 use state_machine::{Locks, State};
@@ -62,9 +62,17 @@ struct QuotaUse {
     /// The CPUs of waiting parents that are left out of `used`. Zero except in the working copy for
     /// a distributed child.
     waived_milli: u64,
+    /// The GPUs in `used` that exclusive tasks hold beyond their requests. Zero in the working copy
+    /// for a job that a task has submitted.
+    extra_gpu_milli: u64,
 }
 
 impl QuotaUse {
+    /// Returns the counted resources of an allocation that are part of `used`.
+    fn counted_of<'h>(&self, allocation: &'h Allocation<'_>) -> &'h Counted {
+        if self.extra_gpu_milli > 0 { &allocation.amounts.counted } else { allocation.requested }
+    }
+
     /// Returns how many single elements, or whole gangs, the quota of tasks still allows.
     fn task_fit_count(&self, generation: u32, request: &Request<'_>) -> Result<u64, Shortage> {
         self.limit.task_fit_count(self.placed.get(generation), request.shape.at_once())
@@ -74,6 +82,10 @@ impl QuotaUse {
     /// parents, as far as they do not lend the CPUs themselves.
     fn copy_for(&mut self, state: &State, request: &Request<'_>) -> QuotaUse {
         let mut copy = self.clone();
+        if request.shape.is_from_task && self.extra_gpu_milli > 0 {
+            copy.used.counted.sub(&Counted::of_gpus(self.extra_gpu_milli));
+            copy.extra_gpu_milli = 0;
+        }
         if !request.shape.is_distributed_child() {
             return copy;
         }
@@ -196,11 +208,12 @@ impl<'a> Allowances<'a> {
         let load = || {
             Some(QuotaUse {
                 limit: sharing.quota(owner)?,
-                used: sharing.held(owner),
+                used: sharing.held_with_extra_gpus(owner),
                 placed: sharing.placed(owner),
                 lendable_milli: None,
                 lent_milli: 0,
                 waived_milli: 0,
+                extra_gpu_milli: sharing.extra_gpu_milli(owner),
             })
         };
         self.quotas.entry(owner).or_insert_with(load).as_mut()
@@ -233,6 +246,16 @@ impl Allowance<'_> {
         self.starts_within_quota(request).err()
     }
 
+    /// Whether the request lacks quota of GPUs, of which exclusive tasks hold more than they request.
+    pub(crate) fn is_blocked_by_extra_gpus(&self, request: &Request<'_>) -> bool {
+        let Some(quota) = self.quota.as_ref().filter(|quota| quota.extra_gpu_milli > 0) else {
+            return false;
+        };
+        let each = Counted::of_gpus(request.demand.counted().get(gpus::NAME));
+        let wanted = Amounts { counted: each.times(request.shape.at_once()), ..Amounts::default() };
+        quota.limit.fit_count(&quota.used, &wanted).is_err()
+    }
+
     /// Returns the names of the request's locks that have too few free units.
     pub(crate) fn unavailable_locks<'r>(
         &self,
@@ -251,7 +274,7 @@ impl Allowance<'_> {
             && allocation.owner == self.owner
         {
             let wanted = request.demand.amounts().times(request.shape.at_once());
-            let counted = allocation.requested.clone();
+            let counted = quota.counted_of(allocation).clone();
             let held = Amounts { resources: allocation.amounts.resources, counted };
             let contested = wanted.only_those_in(&held);
             let lacks_tasks = allocation.generation == self.generation
@@ -270,7 +293,8 @@ impl Allowance<'_> {
             && allocation.owner == self.owner
         {
             quota.used.resources = quota.used.resources.beyond(allocation.amounts.resources);
-            quota.used.counted.sub(allocation.requested);
+            let counted = quota.counted_of(allocation);
+            quota.used.counted.sub(counted);
             quota.placed.remove_one(allocation.generation);
         }
     }

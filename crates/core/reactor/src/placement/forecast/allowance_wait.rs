@@ -18,6 +18,8 @@ pub(crate) struct AllowanceWait {
     pub(crate) window: Rc<BackfillWindow>,
     /// Whether the task could get its quota and locks by preempting attempts that hold them.
     pub(crate) needs_only_preemption: bool,
+    /// Whether the task lacks quota that exclusive tasks use for GPUs beyond their requests.
+    pub(crate) is_for_extra_gpus: bool,
     /// The last run that must release quota or locks before the waiting task can start. The
     /// `TimeBasis` says how the time of that release was predicted. Used only by `windlass why`.
     pub(crate) last_blocker: Option<(TimeBasis, RunId)>,
@@ -32,6 +34,7 @@ impl AllowanceWait {
         if allowance.fit_count(&request) > 0 {
             return None;
         }
+        let is_for_extra_gpus = allowance.is_blocked_by_extra_gpus(&request);
 
         // Compute the worst-case wait. Assume that each attempt holds its quota and locks until its
         // timeout stops it.
@@ -57,7 +60,12 @@ impl AllowanceWait {
         let blockers = find_blockers(&allowance, &request, &holders);
         let Some((last, deadline_ms)) = blockers.last().zip(deadline_ms) else {
             let window = window_behind_claims(draft, &request);
-            return Some(AllowanceWait { window, needs_only_preemption, last_blocker: None });
+            return Some(AllowanceWait {
+                window,
+                needs_only_preemption,
+                is_for_extra_gpus,
+                last_blocker: None,
+            });
         };
 
         let expected_ms = last.expected_end.ms;
@@ -83,7 +91,7 @@ impl AllowanceWait {
         });
 
         let last_blocker = Some((last.end_basis(is_guaranteed), last.run));
-        Some(AllowanceWait { window, needs_only_preemption, last_blocker })
+        Some(AllowanceWait { window, needs_only_preemption, is_for_extra_gpus, last_blocker })
     }
 
     /// Whether the task is expected to wait for its quota or locks at least until `time_ms`.

@@ -34,7 +34,7 @@ impl Standing {
     pub fn new(state: &State, owner: &str, capacity: Dominant, now_ms: u64) -> Standing {
         let sharing = state.sharing();
         let account = sharing.account(owner, now_ms);
-        let held = sharing.held(owner);
+        let held = sharing.held_with_extra_gpus(owner);
         Standing {
             used: account.used,
             weight: sharing.weight(owner),

@@ -3,6 +3,7 @@
 use super::Site;
 use crate::jobs::smtp::Smtp;
 use crate::jobs::{done, line, read, refused, set_secret, write};
+use crate::node::until;
 
 #[test]
 fn flags_beat_variables_which_beat_the_script_and_the_script_is_copied() {
@@ -213,4 +214,28 @@ fn a_job_without_a_tmpdir_gets_the_shared_one() {
 fn an_unknown_excluded_node_and_two_kinds_of_memory_are_accepted() {
     let submit = "sbatch -H -x retired --mem=100 --mem-per-cpu=200 --wrap true; squeue -h -o %m";
     assert_eq!(Site::new().out(submit), "Submitted batch job 1\n200M\n");
+}
+
+#[test]
+fn the_gpus_of_an_exclusive_job_count_against_all_but_its_own_jobs() {
+    let site = Site::with(&["--resource", "gpu=3"]);
+    done(line(&site, "quota set --default --resource gpu=2"));
+    let run = format!("{} run --cpus 0 --gpus", env!("CARGO_BIN_EXE_windlass"));
+    site.out(&format!("sbatch -Q --exclusive -o out --wrap '{run} 1 -- touch ran; {run} 2 -d -- true; touch queued; sleep 600'"));
+    site.until("ls queued ran", "queued\nran\n");
+    let until_why = |id: u32, text: &str| {
+        until(|| {
+            let why = done(line(&site, &format!("why {id} --json")));
+            if why.contains(text) { Ok(()) } else { Err(why) }
+        });
+    };
+    until_why(3, "run 1 has submitted it");
+    done(line(&site, "cancel 3"));
+
+    done(line(&site, "run -d --cpus 0 --gpus 1 -- true"));
+    until_why(4, "`--exclusive` has added");
+    let quotas = done(line(&site, "quota ls"));
+    assert!(quotas.contains("gpu 2 of 2"), "{quotas}");
+    done(line(&site, "cancel 1"));
+    done(line(&site, "wait 4"));
 }

@@ -66,15 +66,85 @@ fn a_quota_limits_the_gpus_of_a_gang_but_does_not_delay_it() {
     }
 }
 
-#[test]
-fn extra_gpus_leave_the_whole_quota_to_requests() {
+/// Ann has a quota of three GPUs. Her run 1 holds them all, and has requested this many.
+fn with_full_quota(requested: u64) -> World {
     let mut world = nodes(&[4, 4]);
+    world.set_quota("ann", Quota { cpu_milli: Some(8_000), ..gpu_quota(3) });
+    world.submit("ann", with_gpus(requested, exclusive(4)));
+    world.place();
+    assert_eq!(held(&world, 1), [3]);
+    world
+}
+
+/// Submits a task as the script of Ann's run `script` would.
+fn submit_from(world: &mut World, script: u64, mut task: TaskSpec) {
+    task.fill_gang();
+    let job = JobSpec { owner: "ann".into(), tasks: vec![task], ..JobSpec::default() };
+    world.submit_job(JobSpec { actor: format!("run:{script}"), ..job }).unwrap();
+}
+
+#[test]
+fn extra_gpus_count_against_later_jobs() {
+    let mut world = with_full_quota(0);
+    world.submit("ann", with_gpus(1, task(1)));
+    world.restart();
+    assert_eq!([world.place(), world.end(1)], [vec![], vec![2]]);
+}
+
+#[test]
+fn only_requests_count_against_the_jobs_of_a_script() {
+    let mut world = with_full_quota(1);
+    submit_from(&mut world, 1, array(4, with_gpus(1, task(1))));
+    world.restart();
+    world.place();
+    assert_eq!(held(&world, 2), [1, 1]);
+}
+
+#[test]
+fn a_job_that_waits_for_extra_gpus_keeps_no_quota_from_the_script() {
+    for gpus in [0, 2] {
+        let mut world = with_full_quota(1);
+        world.submit("ann", with_gpus(2, task(4)));
+        submit_from(&mut world, 1, with_gpus(gpus, task(4)));
+        assert_eq!([world.place(), world.end(3), world.end(1)], [vec![3], vec![], vec![2]]);
+    }
+}
+
+#[test]
+fn two_scripts_do_not_block_each_others_jobs() {
+    let mut world = nodes(&[2, 2, 2, 2]);
+    world.set_quota("ann", gpu_quota(4));
+    for _ in 0..2 {
+        world.submit("ann", exclusive(4));
+        world.place();
+    }
+    for script in [1, 2] {
+        let gang = Some(Gang { size: 2, ..Gang::default() });
+        submit_from(&mut world, script, TaskSpec { gang, ..with_gpus(2, task(1)) });
+    }
+    world.place();
+    assert_eq!([1, 2, 3].map(|run| held(&world, run)), [vec![2], vec![2], vec![2, 2]]);
+}
+
+#[test]
+fn extra_gpus_leave_the_quota_that_queued_elements_request() {
+    let mut world = nodes(&[4, 4, 4]);
+    world.set_quota("ann", gpu_quota(4));
+    world.submit("ann", array(3, with_gpus(1, exclusive(4))));
+    world.place();
+    assert_eq!(held(&world, 1), [1, 1, 2]);
+}
+
+#[test]
+fn a_series_of_exclusive_tasks_does_not_starve_a_request() {
+    let mut world = nodes(&[2, 2, 2]);
     world.set_quota("ann", gpu_quota(3));
-    for task in [exclusive(4), array(4, with_gpus(1, task(1)))] {
+    for task in [exclusive(4), with_gpus(2, task(1)), exclusive(4)] {
         world.submit("ann", task);
         world.place();
     }
-    assert_eq!([held(&world, 1), held(&world, 2)], [vec![3], vec![1, 1, 1]]);
+    assert_eq!(held(&world, 3), [0]);
+    assert_eq!(world.end(1), [2]);
 }
 
 #[test]
