@@ -75,6 +75,9 @@ impl<'a> Clients<'a> {
                 job.graph.parent =
                     Some(Parent { attempt: placed.attempt, fence: placed.live.fence });
             }
+            if placed.spec().process.slurm.is_some() {
+                job.actor = format!("run:{}", placed.at.run);
+            }
             let run = self.submit(cluster, job, false);
             self.awaited.insert(placed.attempt.element, run);
         }

@@ -168,6 +168,7 @@ impl<'a> World<'a> {
         for _ in 0..PLANS_MAX {
             let Some(plan) = cluster.next_plan() else { return Ok(()) };
             checks::plans::check(cluster, &plan)?;
+            let first_event = cluster.events.len();
             for command in plan.commands() {
                 if let Kind::Preempt(preempt) = &command {
                     checks::plans::check_preemption(cluster, preempt)?;
@@ -175,10 +176,13 @@ impl<'a> World<'a> {
                 let before = cluster.events.len();
                 cluster.commit(command);
                 let is_refusal = |event: &&Event| matches!(event, Event::PickRefused { .. });
-                if let Some(refusal) = cluster.events[before..].iter().find(is_refusal) {
+                if let Some(refusal) = cluster.events[before..].iter().find(is_refusal)
+                    && !checks::plans::adds_gpus(cluster, &cluster.events[first_event..])
+                {
                     return Err(format!("refused plan: {refusal:?}"));
                 }
             }
+            checks::plans::check_gpu_quotas(cluster, &cluster.events[first_event..])?;
         }
         Err("endless planning: each plan leads to another".to_owned())
     }

@@ -3,6 +3,7 @@
 use model::{Attempt, NodeId, RunId};
 use proto::record::{Preempt, Reserve};
 use reactor::placement::Plan;
+use state_machine::Event;
 
 use super::room::{self, Held, LOCKS, Need};
 use crate::Fault;
@@ -34,6 +35,42 @@ fn check_reservation(cluster: &Cluster, reserve: &Reserve) -> Result<(), Fault> 
         }
     }
     Ok(())
+}
+
+/// Checks the `events` of a committed plan: only a job that a task has submitted takes its owner
+/// beyond the quota of GPUs.
+pub(crate) fn check_gpu_quotas(cluster: &Cluster, events: &[Event]) -> Result<(), Fault> {
+    let gpu_milli = |placed: &Placed| placed.at.counted.get(model::gpus::NAME);
+    let new = events.iter().filter_map(|event| match event {
+        Event::Assigned { node, first_seq, .. } => cluster.find(*node, *first_seq),
+        _ => None,
+    });
+    let new = Vec::from_iter(new.filter(|placed| gpu_milli(placed) > 0));
+    if new.iter().any(|placed| placed.run.spec.submitting_run().is_some()) {
+        return Ok(());
+    }
+
+    for placed in new {
+        let owner = &placed.run.spec.owner;
+        let Some(limit_milli) = room::quota(cluster.state(), owner)[room::GPUS] else { continue };
+        let all = cluster.placed();
+        let own = all.iter().filter(|other| other.run.spec.owner == *owner);
+        if own.map(gpu_milli).sum::<u64>() > limit_milli {
+            return Err(format!("exceeded quota of GPUs: by {}", placed.attempt));
+        }
+    }
+    Ok(())
+}
+
+/// Whether these events of a plan have given an exclusive task more GPUs than it requests. If it does
+/// not fill its node, a later pick may be refused for that, and is planned again.
+pub(crate) fn adds_gpus(cluster: &Cluster, events: &[Event]) -> bool {
+    events.iter().any(|event| {
+        let Event::Assigned { node, first_seq, .. } = event else { return false };
+        cluster
+            .find(*node, *first_seq)
+            .is_some_and(|placed| placed.at.counted != placed.spec().counted)
+    })
 }
 
 /// Checks a preemption just before it is committed, and so after the placements of its plan.

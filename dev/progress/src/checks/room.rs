@@ -38,7 +38,7 @@ fn amounts(resources: model::Resources, spec: &TaskSpec) -> Amounts {
 }
 
 /// What the quota of an owner allows.
-fn quota(state: &State, owner: &str) -> [Option<u64>; 3] {
+pub(super) fn quota(state: &State, owner: &str) -> [Option<u64>; 3] {
     let Some(quota) = state.sharing().quota(owner) else { return [None; 3] };
     [quota.cpu_milli, quota.memory_bytes, quota.counted.get(gpus::NAME).copied()]
 }
@@ -184,6 +184,8 @@ pub(super) struct Held<'a> {
     /// The thousandths of each GPU of each node.
     devices: BTreeMap<(NodeId, usize), u64>,
     owners: BTreeMap<String, Amounts>,
+    /// The thousandths of GPUs in `owners` that were not requested.
+    extra_gpus: BTreeMap<String, u64>,
     /// The number of attempts of each owner and generation.
     tasks: BTreeMap<(String, u32), u64>,
 }
@@ -195,6 +197,7 @@ impl<'a> Held<'a> {
             nodes: BTreeMap::new(),
             devices: BTreeMap::new(),
             owners: BTreeMap::new(),
+            extra_gpus: BTreeMap::new(),
             tasks: BTreeMap::new(),
         }
     }
@@ -202,7 +205,12 @@ impl<'a> Held<'a> {
     pub(super) fn by(cluster: &'a Cluster, counts: impl Fn(&Placed) -> bool) -> Held<'a> {
         let mut held = Held::nothing(cluster);
         for placed in cluster.placed().iter().filter(|placed| counts(placed)) {
-            let own = amounts(placed.at.own(), placed.spec());
+            let mut own = amounts(placed.at.own(), placed.spec());
+            let extra_milli = placed.at.counted.get(gpus::NAME) - own[GPUS];
+            if extra_milli > 0 {
+                own[GPUS] += extra_milli;
+                *held.extra_gpus.entry(placed.run.spec.owner.clone()).or_default() += extra_milli;
+            }
             held.add(placed.live.node, &placed.run, own);
             for device in placed.at.gpus.iter() {
                 *held.devices.entry((placed.live.node, device)).or_default() +=
@@ -328,7 +336,10 @@ impl<'a> Held<'a> {
     pub(super) fn allowed_count(&self, need: &Need) -> u64 {
         let state = self.cluster.state();
         let owner = &need.run.spec.owner;
-        let held = self.owners.get(owner).copied().unwrap_or_default();
+        let mut held = self.owners.get(owner).copied().unwrap_or_default();
+        if need.run.spec.submitting_run().is_some() {
+            held[GPUS] -= self.extra_gpus.get(owner).unwrap_or(&0);
+        }
         let limits = quota(state, owner).into_iter().enumerate();
         let by_quota = limits
             .filter_map(|(at, limit)| limit?.saturating_sub(held[at]).checked_div(need.each[at]));

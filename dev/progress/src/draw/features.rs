@@ -129,6 +129,8 @@ features! {
         NoPreemption 12,
         TaskQuota 15 fork,
         BoundMemory 12 fork,
+        /// Each owner gets the jobs of `Jobs::exclusive_series`, and each quota limits GPUs.
+        Exclusive 12 fork,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Draws jobs: a main task, the tasks around it, and what starts them.
 
 use model::definition::{CatchUp, Overlap, ParamSpec, ParamType, Timing, Watch};
+use model::job::slurm::SlurmJob;
 use model::{After, JobDefinition, JobGraph, JobSpec, Rare, Rule, RunId, ScheduleSpec, TaskSpec};
 
 use super::features::JobFeature as F;
@@ -57,6 +58,33 @@ impl Jobs<'_> {
             // A guarantee holds only while no higher priority waits.
             task.priority = 90;
             series.push(Arrival { second, features, definition });
+        }
+        series
+    }
+
+    /// Two exclusive batch scripts, of which the first waits for a GPU job. Each is followed by a GPU
+    /// job from outside.
+    pub(super) fn exclusive_series(&mut self, owner: &str) -> Vec<Arrival> {
+        let random = self.random;
+        let plain = Draw { random, features: &[F::Timeout] };
+        let with_gpus = Draw { random, features: &[F::Gpus] };
+        let awaited = Lasts::UntilEnded(Box::new(self.job(with_gpus, owner)));
+
+        let mut series = Vec::new();
+        for lasts in [awaited, Lasts::Between(8, LONGEST_S)] {
+            let mut script = self.job_that(lasts, plain, owner);
+            script.tasks[0].resources.cpu_milli = random.pick(&[2_000, 4_000]);
+            script.tasks[0].process.slurm =
+                Some(SlurmJob { exclusive: true, ..SlurmJob::default() });
+
+            let first_second = random.within(0, 30);
+            for (job, second) in
+                [script, self.job(with_gpus, owner)].into_iter().zip(first_second..)
+            {
+                let mut definition = self.definition(&[]).expect("a plain job is valid");
+                definition.job = job;
+                series.push(Arrival { second, features: Vec::new(), definition });
+            }
         }
         series
     }
@@ -124,8 +152,9 @@ impl Jobs<'_> {
             run_as: String::new(),
             // Exempt: the API checks it before it commits anything.
             narrowing: Rare::default(),
-            // Exempt: these are for people and for the history.
+            // A batch script sets it when it submits the job.
             actor: String::new(),
+            // Exempt: these are for people and for the history.
             origin: String::new(),
             description: String::new(),
             labels: Vec::new(),

@@ -96,6 +96,9 @@ impl Scenario {
         if theme.has_gpu_series {
             arrivals.extend(["n1", "n2", "n3"].into_iter().flat_map(|node| jobs.gpu_series(node)));
         }
+        if settings.contains(&Setting::Exclusive) {
+            arrivals.extend(OWNERS.into_iter().flat_map(|owner| jobs.exclusive_series(owner)));
+        }
         Scenario { settings, arrivals, incidents, stream, priorities, programs }
     }
 

@@ -228,7 +228,9 @@ pub(crate) fn set_pool(pool: job::Pool) -> Kind {
 /// Replaces the quota of an owner, or the default quota.
 pub(crate) fn set_quota(random: &Random, scenario: &Scenario) -> Kind {
     let limit = |setting, low, high| scenario.has(setting).then(|| random.within(low, high));
-    let gpu_milli = limit(Setting::GpuQuota, 1, 2).map(|count| count * gpus::WHOLE);
+    let gpu_milli = limit(Setting::GpuQuota, 1, 2)
+        .or(limit(Setting::Exclusive, 2, 3))
+        .map(|count| count * gpus::WHOLE);
     let mut quota = Quota {
         cpu_milli: limit(Setting::CpuQuota, 2, 8).map(|cpus| cpus * 1_000),
         memory_bytes: limit(Setting::MemoryQuota, 2, 4).map(|size| size * GIB),

@@ -242,7 +242,7 @@ impl Draw<'_> {
             replace: String::new(),
             raw_words: Vec::new(),
             output: Default::default(),
-            // Exempt: idle GPUs are added after the plan. The state machine's properties draw them.
+            // `Jobs::exclusive_series` sets it.
             slurm: None,
         }
     }

@@ -25,11 +25,14 @@ impl World {
         let Ok(spec) = TaskSpec::try_from(task.clone()) else { return };
         let ids = start.env.iter().filter(|variable| variable.name == "WINDLASS_GPU");
         let from = task.checkpoint.clone().and_then(|checkpoint| checkpoint.from);
-        let told = Told {
+        let mut told = Told {
             devices: ids.flat_map(|ids| ids.value.split(',')).flat_map(str::parse::<u64>).collect(),
             gpu_milli: spec.counted.get(gpus::NAME),
             checkpoint: from.and_then(|from| from.try_into().ok()),
         };
+        if spec.takes_idle_gpus() && told.gpu_milli.is_multiple_of(gpus::WHOLE) {
+            told.gpu_milli = told.gpu_milli.max(told.devices.len() as u64 * gpus::WHOLE);
+        }
 
         for item in &start.items {
             let element = Element { run: RunId(start.run), task: start.task, index: item.index };

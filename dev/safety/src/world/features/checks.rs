@@ -87,7 +87,9 @@ impl World {
         let owner = &run.spec.owner;
         let assigned = state.nodes().values().flat_map(|node| node.assigned.values());
         let own = assigned.filter(|at| self.oracle.runs[&at.run].spec.owner == *owner);
-        let milli: u64 = own.map(|at| at.counted.get(gpus::NAME)).sum();
+        // Only the planner counts the extra GPUs of exclusive tasks, which `progress` checks.
+        let tasks = own.map(|at| &self.oracle.runs[&at.run].spec.tasks[at.task as usize]);
+        let milli: u64 = tasks.map(|task| task.counted.get(gpus::NAME)).sum();
         (milli > self.gpu_quota(owner)).then(|| format!("`{owner}` exceeds its quota of GPUs"))
     }
 

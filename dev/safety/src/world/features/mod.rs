@@ -9,7 +9,8 @@ mod verbs;
 
 use std::collections::BTreeMap;
 
-use model::{Attempt, Checkpoint, Counted, Fence, JobSpec, Rare, gpus};
+use model::job::slurm::SlurmJob;
+use model::{Attempt, Checkpoint, Counted, Fence, JobSpec, Rare, gpus, level};
 
 pub(super) use checks::Committed;
 
@@ -79,6 +80,16 @@ impl World {
                 task.total_timeout_ms = task.poll_ms * rng.within(2, 12);
                 task.retries = Rare::default();
             }
+        }
+
+        if has.gpus
+            && !self.profile.processors
+            && self.oracle.state.level() >= level::EXCLUSIVE_GPUS
+            && let [task] = &mut job.tasks[..]
+            && !task.graph.children
+            && self.rng.fork().chance(200)
+        {
+            task.process.slurm = Some(SlurmJob { exclusive: true, ..SlurmJob::default() });
         }
     }
 }
