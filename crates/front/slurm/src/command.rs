@@ -1,7 +1,7 @@
 //! What all commands share: how flags are read, the node, and how results and errors are printed.
 
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 use calendar::Zone;
 use clap::error::{ContextKind, ErrorKind};
@@ -10,6 +10,7 @@ use client::failure::Failure;
 use client::retry::Retry;
 use client::{Client, Target};
 use model::Hint;
+use proto::api::RunOwner;
 use task_variables::slurm::ALLOCATION;
 use tonic::Status;
 
@@ -67,6 +68,20 @@ pub(crate) async fn call<T>(
             Ok(answer) => return Ok(answer),
             Err(status) => backoff.wait(client, what, &status).await?,
         }
+    }
+}
+
+/// Warns only at a terminal. A program may read both streams as one, and expect only the job's number.
+pub(crate) fn warn(command: &str, warning: &str) {
+    if io::stderr().is_terminal() {
+        eprintln!("{command}: warning: {}", warning.replace(char::is_control, "?"));
+    }
+}
+
+/// Says that a command has changed the jobs of other owners.
+pub(crate) fn warn_of_owners(command: &str, runs: &[RunOwner]) {
+    for RunOwner { run, owner } in runs {
+        warn(command, &format!("job {run} belongs to `{owner}`"));
     }
 }
 

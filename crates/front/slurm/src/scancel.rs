@@ -9,7 +9,7 @@ use model::{RunSelector, Selector};
 use proto::api::{CancelRequest, ListSlurmJobsRequest, SignalElementsRequest};
 use proto::job::SignalTarget;
 
-use crate::command::{GetContext, call, parse, report};
+use crate::command::{GetContext, call, parse, report, warn_of_owners};
 use crate::forms::ids;
 use crate::rows::{self, Filter, PENDING, Row};
 use crate::squeue;
@@ -118,8 +118,11 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
             ..Default::default()
         };
         // A failed request is not repeated, since the signal may have arrived.
-        if let Err(status) = client.rpc.signal_elements(request).await {
-            exit = report("scancel", &client.failure(&format!("signal {id}"), &status));
+        match client.rpc.signal_elements(request).await {
+            Ok(answer) => warn_of_owners("scancel", &answer.get_ref().other_owners),
+            Err(status) => {
+                exit = report("scancel", &client.failure(&format!("signal {id}"), &status))
+            }
         }
     }
     Ok(exit)
@@ -161,12 +164,13 @@ pub(crate) async fn cancel(
             client.rpc.cancel(request.clone()).await
         })
         .await
+        .map(|answer| warn_of_owners("scancel", &answer.get_ref().other_owners))
     };
 
     let mut exit = 0;
     for some in ids.chunks(IDS_MAX) {
         match send(some).await {
-            Ok(_) => continue,
+            Ok(()) => continue,
             Err(failure) if failure.exit == client::failure::exit::UNREACHABLE => {
                 return Err(failure);
             }

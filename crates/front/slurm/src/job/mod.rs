@@ -10,7 +10,6 @@ pub(crate) mod trial;
 mod variables;
 
 use std::ffi::OsString;
-use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -24,7 +23,7 @@ use proto::api::SubmitRequest;
 use rustix::fs::Mode;
 use shape::Shape;
 
-use crate::command::{Context, call};
+use crate::command::{Context, call, warn};
 use crate::forms::time;
 use crate::partitions;
 
@@ -261,13 +260,6 @@ pub(crate) async fn submit(client: &mut Client, job: &JobSpec) -> Result<u64, Fa
         warn(&job.origin, warning);
     }
     Ok(answer.run)
-}
-
-/// Warns only at a terminal. A program may read both streams as one, and expect only the job's number.
-pub(crate) fn warn(command: &str, warning: &str) {
-    if std::io::stderr().is_terminal() {
-        eprintln!("{command}: warning: {}", warning.replace(char::is_control, "?"));
-    }
 }
 
 fn by_flags(faults: &[Fault]) -> Failure {

@@ -13,7 +13,7 @@ use model::job::output::OutputFiles;
 use model::job::slurm::{INDICES_MAX, SCRIPT_BYTES_MAX};
 use model::{Indices, OnLost};
 
-use crate::command::{GetContext, parse, parse_with_matches, print};
+use crate::command::{GetContext, parse, parse_with_matches, print, warn};
 use crate::job::{self, JobFlags, Work};
 
 #[derive(clap::Args, Debug)]
@@ -74,7 +74,7 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     if mixes_kinds_of_memory(given_flags) || mixes_kinds_of_memory(&directives) {
         let warning =
             "--mem, --mem-per-cpu, and --mem-per-gpu are mutually exclusive; the last one counts";
-        job::warn("sbatch", warning);
+        warn("sbatch", warning);
     }
     let all = all_words(words, directives, &script)?;
     let (flags, matches) = parse_with_matches::<Flags>("sbatch", &all)?;

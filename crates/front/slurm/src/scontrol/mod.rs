@@ -12,7 +12,7 @@ use proto::api::{
     HoldRunsRequest, ListSlurmJobsRequest, ReleaseRunsRequest, RequeueElementsRequest,
 };
 
-use crate::command::{CLUSTER, Context, GetContext, VERSION, parse, print};
+use crate::command::{CLUSTER, Context, GetContext, VERSION, parse, print, warn_of_owners};
 use crate::forms::{hosts, ids};
 use crate::squeue::{ENDED_SECONDS, UNKNOWN_JOB};
 use crate::{partitions, rows};
@@ -86,19 +86,20 @@ async fn change(context: &Context, verb: &str, ids: &[&str]) -> Result<u8, Failu
                 .rpc
                 .hold_runs(HoldRunsRequest { ids: vec![id], reason, actor })
                 .await
-                .map(drop),
+                .map(|answer| answer.into_inner().other_owners),
             "release" => client
                 .rpc
                 .release_runs(ReleaseRunsRequest { ids: vec![id], reason, actor })
                 .await
-                .map(drop),
+                .map(|answer| answer.into_inner().other_owners),
             _ => client
                 .rpc
                 .requeue_elements(RequeueElementsRequest { id, reason, actor })
                 .await
-                .map(drop),
+                .map(|answer| answer.into_inner().other_owners),
         };
-        done.map_err(|status| client.failure(&format!("{verb} {given}"), &status))?;
+        let others = done.map_err(|status| client.failure(&format!("{verb} {given}"), &status))?;
+        warn_of_owners("scontrol", &others);
     }
     Ok(0)
 }

@@ -3,7 +3,7 @@
 use client::failure::Failure;
 use proto::api::{ListSlurmJobsRequest, SetTimeoutRequest};
 
-use crate::command::Context;
+use crate::command::{Context, warn_of_owners};
 use crate::forms::time;
 use crate::rows;
 
@@ -32,6 +32,7 @@ pub(super) async fn execute(context: &Context, words: &[String]) -> Result<u8, F
     };
     let answer = client.rpc.set_timeout(request).await;
     let answer = answer.map_err(|status| client.failure(&format!("update {id}"), &status))?;
+    warn_of_owners("scontrol", &answer.get_ref().other_owners);
     for warning in answer.into_inner().warnings {
         eprintln!("scontrol: warning: {warning}");
     }

@@ -66,3 +66,15 @@ fn a_job_of_another_user_reads_its_script_and_starts_steps() {
         "nobody\nnobody\n#!nobody\n"
     );
 }
+
+#[test]
+fn a_change_of_another_owners_job_is_pointed_out_only_at_a_terminal() {
+    let site = Site::new();
+    let token = done(line(&site, "token create bob --role submitter"));
+    site.out(&format!("WINDLASS_TOKEN={} sbatch -Q -H --wrap true", token.trim()));
+    assert_eq!(site.out("scontrol hold 1"), "");
+    for command in ["scontrol hold 1", "scontrol update job 1 TimeLimit=5", "scancel 1"] {
+        let shown = site.out(&format!("script -qec '{command}' /dev/null"));
+        assert!(shown.contains("job 1 belongs to `bob`"), "{command}: {shown}");
+    }
+}
