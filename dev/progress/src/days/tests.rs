@@ -1,6 +1,7 @@
-//! Examples, for what the oracle does not judge: which ticks a backfill takes downstream, and after an edit.
+//! Examples of what few worlds reach, and of what the oracle does not judge: which ticks a backfill takes
+//! downstream, and after an edit.
 
-use model::definition::Timing;
+use model::definition::{Overlap, Timing};
 use model::{ScheduleSpec, instant, level};
 use query::ticks::Wanted;
 
@@ -93,4 +94,19 @@ fn a_backfill_downstream_takes_the_later_ticks_of_jobs_that_wait_for_themselves(
         assert_eq!(times, ["11T06", "12T06", "13T06"].map(march));
         assert_eq!(selection.succeeded, 3);
     }
+}
+
+#[test]
+fn a_list_from_history_has_no_gap_after_a_tick_that_started_late() {
+    let mut schedule = ScheduleSpec::new(Timing::cron("0 * * * *"));
+    schedule.overlap = Overlap::QueueOne;
+    let mut cluster = Cluster::new(march("10T00"), level::TICK_STATES - 1, false).unwrap();
+    cluster.apply(&draw::job("load", schedule)).unwrap();
+    // The tick of 02:00 starts after those up to 06:00 were skipped.
+    cluster.pass(6 * super::HOUR_MS).unwrap();
+    cluster.finish_runs().unwrap();
+
+    let listed = cluster.ask("load", |ticks| ticks.list(0..=cluster.now_ms, 3));
+    let times = Vec::from_iter(listed.iter().map(|one| one.tick.at_ms));
+    assert_eq!(times, ["10T06", "10T05", "10T04"].map(march));
 }

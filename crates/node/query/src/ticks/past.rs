@@ -1,7 +1,7 @@
 //! Works out the results of past ticks from the ledger and the runs in history.
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use history::{Lookup, RunFilter, RunHead, TickFilter};
@@ -82,7 +82,8 @@ impl Ticks<'_> {
         let mut not_run = Vec::new();
         let mut dropped = Vec::new();
         let mut before_ledger_ms = self.schedule.until_ms;
-        let mut count = 0;
+        // The latest ticks that count. One that has waited for its turn got its entry after later ones.
+        let mut latest = BTreeSet::new();
 
         for entry in self.ledger().filter(|entry| names.has_entry(entry)) {
             let at_ms = entry.tick.at_ms;
@@ -119,9 +120,9 @@ impl Ticks<'_> {
 
             let result = results.result(at_ms).or(entry.outcome.result());
             if was_due && entry.count == 1 && result.is_some_and(|result| counts(at_ms, result)) {
-                count += 1;
-                if count == limit {
-                    past.cut_off_ms = at_ms;
+                latest.insert(at_ms);
+                if latest.len() == limit {
+                    past.cut_off_ms = latest.pop_first().unwrap_or(0).max(past.cut_off_ms);
                 }
             }
         }
