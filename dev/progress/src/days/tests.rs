@@ -110,3 +110,21 @@ fn a_list_from_history_has_no_gap_after_a_tick_that_started_late() {
     let times = Vec::from_iter(listed.iter().map(|one| one.tick.at_ms));
     assert_eq!(times, ["10T06", "10T05", "10T04"].map(march));
 }
+
+#[test]
+fn of_the_ticks_before_a_job_only_the_one_that_releases_a_due_tick_is_named() {
+    let mut cluster = Cluster::new(march("10T04"), level::HIGHEST, false).unwrap();
+    cluster.apply(&draw::job("load", ScheduleSpec::new(Timing::cron("0 1,2,3 * * *")))).unwrap();
+    let mut schedule = ScheduleSpec::new(Timing::cron("0 7 * * *"));
+    schedule.wait_for = vec!["load".parse().unwrap()];
+    cluster.apply(&draw::job("report", schedule)).unwrap();
+    cluster.pass(4 * super::HOUR_MS).unwrap();
+
+    let waits = query::ticks::waits(&cluster.view, &cluster.found("report"), 0, 1);
+    let named = Vec::from_iter(waits[0].awaited.iter().filter_map(|one| one.tick));
+    assert_eq!(Vec::from_iter(named.iter().map(|tick| tick.at_ms)), [march("10T03")]);
+
+    cluster.backfill("load", &named, &[], 1).unwrap();
+    cluster.finish_runs().unwrap();
+    assert!(cluster.ended.values().any(|job| job.name == "report"));
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{JobId, Moment, RunId, ScheduleId, TickResult, TickState, Trigger};
-use state_machine::jobs::{Gate, Lack, Obstacle, TickSpans};
+use state_machine::jobs::{Gate, Lack, Obstacle, TickSpan, TickSpans};
 use timetable::{Timetable, Zones};
 
 use super::{in_progress, moment, state_of, ticks_of};
@@ -77,8 +77,8 @@ pub fn waits(view: &View, found: &FoundJob, position: usize, limit: usize) -> Ve
             let find = || AwaitedSchedule::find(view, &upstream.job, position);
             if let Some(schedule) = schedules.entry((&upstream.job, position)).or_insert_with(find)
             {
-                awaited
-                    .extend(schedule.ticks(lack).into_iter().map(|at_ms| schedule.describe(at_ms)));
+                let ticks = schedule.ticks(lack, pending.trigger);
+                awaited.extend(ticks.into_iter().map(|at_ms| schedule.describe(at_ms)));
             }
         }
 
@@ -111,24 +111,33 @@ impl AwaitedSchedule {
         })
     }
 
-    /// The first of the ticks that are lacking.
-    fn ticks(&self, lack: Lack) -> Vec<u64> {
+    /// The first of the ticks that are lacking for a tick with this trigger.
+    fn ticks(&self, lack: Lack, trigger: Trigger) -> Vec<u64> {
         match lack {
             Lack::Removed | Lack::Unrecorded => Vec::new(),
             Lack::InProgress(at_ms) => vec![at_ms],
+            // Of the ticks from before the job, a due tick needs only the latest.
+            Lack::Unsuccessful(part)
+                if part.result == TickResult::BeforeJob && trigger != Trigger::Backfill =>
+            {
+                ticks_of(&self.timetable, self.span_of(part), 0..=part.last_ms).take(1).collect()
+            }
             Lack::Unsuccessful(part) if part.is_exact() => part.ticks().take(AWAITED_MAX).collect(),
             Lack::Unsuccessful(part) => {
-                // The latest tick is awaited even if it is before this part of its span.
-                let span = self.results.iter().find(|span| span.last_ms >= part.last_ms);
                 let last_named =
                     self.timetable.ticks(part.first_ms.saturating_sub(1)).nth(AWAITED_MAX - 1);
                 let until_ms = last_named.map_or(part.last_ms, |tick| tick.at_ms.min(part.last_ms));
-                let mut ticks = ticks_of(&self.timetable, *span.unwrap_or(&part), 0..=until_ms);
+                let mut ticks = ticks_of(&self.timetable, self.span_of(part), 0..=until_ms);
                 let latest = ticks.next();
                 let others = ticks.take_while(|at_ms| *at_ms >= part.first_ms);
                 latest.into_iter().chain(others).collect()
             }
         }
+    }
+
+    /// The whole span of a part. Its latest tick is awaited even if that is before the part.
+    fn span_of(&self, part: TickSpan) -> TickSpan {
+        self.results.iter().copied().find(|span| span.last_ms >= part.last_ms).unwrap_or(part)
     }
 
     fn describe(&self, at_ms: u64) -> Awaited {
