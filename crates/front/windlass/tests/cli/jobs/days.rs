@@ -279,3 +279,16 @@ fn a_backfill_is_canceled_and_resumed_downstream_too() {
     done(line(&node, "schedule resume report"));
     assert!(done(line(&node, resume)).contains("report: 2 ticks queued"));
 }
+
+#[test]
+fn later_days_of_a_job_that_waits_for_itself_get_no_parameter_unasked() {
+    let node = Home::new().up();
+    write(&node, "bad", "");
+    apply(&node, &daily(&node).replace("zone:", "wait_for: [daily], zone:"));
+    done(line(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-02"));
+    until(|| (states(&node, "daily") == "succeeded succeeded").then_some(()));
+
+    let first = "schedule backfill daily --from 2026-03-01 --to 2026-03-01 --downstream";
+    refused(line(&node, &format!("{first} --param region=us")), "waits for itself");
+    assert!(done(line(&node, first)).contains("2 ticks queued"));
+}
