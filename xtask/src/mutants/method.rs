@@ -4,6 +4,8 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -21,8 +23,6 @@ pub(super) enum Method {
     Worlds {
         /// The most seeds tried per mutant.
         seeds: u64,
-        /// Seeds per process.
-        chunk: u64,
         /// Additional arguments of the program.
         more: &'static [&'static str],
         /// Optimizing pays only if the program has few crates, and many seeds to run.
@@ -60,12 +60,12 @@ impl Method {
         seeds: Option<u64>,
     ) -> Result<Verdict> {
         Ok(match self {
-            Method::Worlds { seeds: most, chunk, more, is_optimized } => {
+            Method::Worlds { seeds: most, more, is_optimized } => {
                 let seeds = seeds.unwrap_or(most);
                 let binary = build(copy, package, is_optimized)?;
-                let mutant = |first, last| simulate(&binary, first, last, more);
-                let baseline = |first, last| simulate(&copy.join(BASELINE), first, last, more);
-                match find_failing_seed(seeds, chunk, mutant, baseline)? {
+                let mutant = |seed| simulate(&binary, seed, more);
+                let baseline = |seed| simulate(&copy.join(BASELINE), seed, more);
+                match find_failing_seed(seeds, mutant, baseline)? {
                     Some((seed, what)) => Verdict::SeedFailed(seed, what),
                     None => Verdict::Survived { tried: format!("{seeds} seeds") },
                 }
@@ -88,8 +88,11 @@ fn cargo(copy: &Path) -> Command {
 
 fn build(copy: &Path, package: &str, is_optimized: bool) -> Result<PathBuf> {
     let (profile, dir) = if is_optimized { ("simulation", "simulation") } else { ("dev", "debug") };
+    // Selected together, the two get the same features of `tokio`, and share the build of the core.
+    let selected = if is_optimized { vec!["safety", "progress"] } else { vec![package] };
     let status = cargo(copy)
-        .args(["build", "--quiet", "--locked", "--package", package, "--profile", profile])
+        .args(["build", "--quiet", "--locked", "--bin", package, "--profile", profile])
+        .args(selected.into_iter().flat_map(|name| ["--package", name]))
         .status()
         .context("run cargo")?;
     ensure!(status.success(), "`{package}` does not build: see cargo's error above");
@@ -97,43 +100,56 @@ fn build(copy: &Path, package: &str, is_optimized: bool) -> Result<PathBuf> {
 }
 
 /// The first seed that fails with `mutant`, and its error. That seed has to pass with `baseline`.
+///
+/// Seeds run on all CPUs, and none is begun after a failure: a world that is stuck takes very long.
 fn find_failing_seed(
     seeds: u64,
-    chunk: u64,
-    mutant: impl Fn(u64, u64) -> Result<Option<Failure>>,
-    baseline: impl Fn(u64, u64) -> Result<Option<Failure>>,
+    mutant: impl Fn(u64) -> Result<Option<String>> + Sync,
+    baseline: impl Fn(u64) -> Result<Option<String>>,
 ) -> Result<Option<Failure>> {
-    for first in (1..=seeds).step_by(chunk as usize) {
-        if let Some((seed, what)) = mutant(first, (first + chunk - 1).min(seeds))? {
-            if let Some((_, what)) = baseline(seed, seed)? {
-                bail!("seed {seed} also fails without a mutant, so fix that first: {what}");
+    let next = AtomicU64::new(1);
+    let search = || -> Result<Option<Failure>> {
+        loop {
+            let seed = next.fetch_add(1, Ordering::SeqCst);
+            if seed > seeds {
+                return Ok(None);
             }
-            return Ok(Some((seed, what)));
+            if let Some(what) = mutant(seed).transpose() {
+                next.store(seeds + 1, Ordering::SeqCst);
+                return Ok(Some((seed, what?)));
+            }
         }
+    };
+
+    let cpus = thread::available_parallelism().map_or(1, |count| count.get());
+    let failures: Result<Vec<Option<Failure>>> = thread::scope(|scope| {
+        let threads = Vec::from_iter((0..cpus).map(|_| scope.spawn(search)));
+        threads.into_iter().map(|thread| thread.join().expect("a search does not panic")).collect()
+    });
+    let Some((seed, what)) = failures?.into_iter().flatten().min() else { return Ok(None) };
+
+    if let Some(what) = baseline(seed)? {
+        bail!("seed {seed} also fails without a mutant, so fix that first: {what}");
     }
-    Ok(None)
+    Ok(Some((seed, what)))
 }
 
-/// Runs the seeds from `first` to `last`, and returns the lowest that fails.
-fn simulate(binary: &Path, first: u64, last: u64, more: &[&str]) -> Result<Option<Failure>> {
+/// Runs one seed, and returns its error if it fails.
+fn simulate(binary: &Path, seed: u64, more: &[&str]) -> Result<Option<String>> {
     let output = Command::new(binary)
-        .args(["--seeds", &format!("{first}-{last}")])
+        .args(["--seed", &seed.to_string()])
         .args(more)
         .stdin(Stdio::null())
         .output()
         .with_context(|| format!("run {}", binary.display()))?;
     let text = String::from_utf8_lossy(&output.stderr);
-    let failures = text.lines().filter_map(|line| {
-        let (seed, what) = line.strip_prefix("seed ")?.split_once(": ")?;
-        Some((seed.parse().ok()?, what.chars().take(90).collect()))
-    });
-    // With several workers the first reported failure may not have the lowest seed.
-    let failure = failures.min();
+    let prefix = format!("seed {seed}: ");
+    let failure = text.lines().find_map(|line| line.strip_prefix(&prefix));
     ensure!(
         failure.is_some() || output.status.success(),
         "the simulation failed and did not say why: {text}"
     );
-    Ok(failure)
+    Ok(failure.map(|what| what.chars().take(90).collect()))
 }
 
 /// The first failing test.
@@ -164,14 +180,14 @@ fn test(copy: &Path, package: &str, tests: &[&str]) -> Result<Option<String>> {
 mod tests {
     use super::*;
 
-    fn failing_at(seed: u64) -> impl Fn(u64, u64) -> Result<Option<Failure>> {
-        move |first, last| Ok((first..=last).contains(&seed).then(|| (seed, "stuck".to_owned())))
+    fn failing_from(first: u64) -> impl Fn(u64) -> Result<Option<String>> {
+        move |seed| Ok((seed >= first).then(|| "stuck".to_owned()))
     }
 
     #[test]
     fn a_seed_counts_only_if_it_passes_without_the_mutant() {
         let find =
-            |mutant, baseline| find_failing_seed(10, 4, failing_at(mutant), failing_at(baseline));
+            |mutant, baseline| find_failing_seed(10, failing_from(mutant), failing_from(baseline));
         assert_eq!(find(7, 8).unwrap(), Some((7, "stuck".to_owned())));
         assert_eq!(find(11, 12).unwrap(), None);
         let error = find(7, 7).unwrap_err().to_string();

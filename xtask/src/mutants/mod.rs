@@ -37,7 +37,7 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "safety",
         rules: RULES,
-        method: Method::Worlds { seeds: 2_000, chunk: 25, more: &["--once"], is_optimized: true },
+        method: Method::Worlds { seeds: 2_000, more: &["--once"], is_optimized: true },
     },
     Checker {
         package: "reactor",
@@ -47,7 +47,7 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "progress",
         rules: progress::IN_WORLDS,
-        method: Method::Worlds { seeds: 500, chunk: 5, more: &[], is_optimized: true },
+        method: Method::Worlds { seeds: 500, more: &[], is_optimized: true },
     },
     Checker {
         package: "reactor",
@@ -57,12 +57,12 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "progress",
         rules: progress::IN_DAYS,
-        method: Method::Worlds { seeds: 200, chunk: 5, more: &["--days"], is_optimized: true },
+        method: Method::Worlds { seeds: 200, more: &["--days"], is_optimized: true },
     },
     Checker {
         package: "storm",
         rules: storm::RULES,
-        method: Method::Worlds { seeds: 120, chunk: 4, more: &[], is_optimized: false },
+        method: Method::Worlds { seeds: 120, more: &[], is_optimized: false },
     },
 ];
 
@@ -97,7 +97,11 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     {
         copy_sources(&root, &copy)?;
         checker.method.take_baseline(&copy, checker.package)?;
-        for rule in checker.rules.iter().filter(wanted) {
+
+        // Each build also undoes the previous mutant, which costs least if that was in the same file.
+        let mut rules = Vec::from_iter(checker.rules.iter().filter(wanted));
+        rules.sort_by_key(|rule| rule.file);
+        for rule in rules {
             let began = Instant::now();
             copy_sources(&root, &copy)?;
             rule.apply(&copy)?;
