@@ -208,7 +208,11 @@ fn next_schedules(
         active.shrink();
         let pause = succession.pause_source(position).and_then(|at| old[at].paused.as_deref());
         let paused = pause.map(|pause| Box::new(Pause { ticks: None, ..pause.clone() }));
-        schedules.push(Arc::new(Schedule { active, paused, ..Schedule::new(&spec.name, now_ms) }));
+        let mut schedule = Schedule { active, paused, ..Schedule::new(&spec.name, now_ms) };
+        if level >= model::level::TICK_STATES {
+            spend_running_ticks(&mut schedule);
+        }
+        schedules.push(Arc::new(schedule));
     }
     schedules
 }
@@ -272,6 +276,19 @@ fn surviving_runs(
             .then_some((*id, PendingTick::new(tick, Trigger::Schedule)))
     });
     surviving.collect()
+}
+
+/// Keeps a new schedule from repeating the ticks of its surviving runs. Such a tick can lie after the
+/// time of the request, because ticks overtake the requests that wait for a commit.
+fn spend_running_ticks(schedule: &mut Schedule) {
+    let mut spent = schedule.spent();
+    for (_, pending) in schedule.active.iter() {
+        let at_ms = pending.tick.at_ms;
+        if at_ms > schedule.until_ms {
+            spent.insert(at_ms - 1, at_ms);
+        }
+    }
+    schedule.set_progress(schedule.until_ms, spent);
 }
 
 pub(crate) fn remove(

@@ -226,6 +226,16 @@ impl Due {
         self.owed.values_mut().for_each(|owed| owed.retain(|owed| !owed.may_be_spent));
     }
 
+    /// A schedule that was removed and applied again leaves out a tick whose run is still live.
+    pub(super) fn note_running(&mut self, of: &(ScheduleId, u64), tick_ms: u64) {
+        let (id, first_applied_ms) = of;
+        if let Some(schedule) = self.schedules.get_mut(id)
+            && schedule.first_applied_ms != *first_applied_ms
+        {
+            schedule.rewound_from_ms = schedule.rewound_from_ms.max(tick_ms);
+        }
+    }
+
     /// A schedule whose next tick is not after this instant.
     pub(super) fn overdue(&self, now_ms: u64) -> Option<&ScheduleId> {
         self.schedules.iter().find(|(_, of)| of.next_ms() <= now_ms).map(|(id, _)| id)

@@ -99,6 +99,9 @@ impl Ledger {
                 let orphans = self.running.values_mut();
                 let orphans = orphans.filter(|run| !self.overlap.contains_key(&run.of.0));
                 orphans.for_each(|run| run.trigger = Trigger::Schedule);
+                for run in self.running.values() {
+                    self.due.note_running(&run.of, run.tick_ms);
+                }
             }
             JobChange::AlertUndelivered | JobChange::WebhookFailed => {}
         }

@@ -60,6 +60,18 @@ fn a_job_that_is_removed_and_applied_again_does_not_overlap_its_runs() {
 }
 
 #[test]
+fn a_tick_that_overtakes_the_removal_and_return_of_its_job_runs_once() {
+    let definition = overlapping(Overlap::Allow);
+    let mut world = World::with_job(&definition);
+    world.tick([1]);
+    world.accept(remove_job("ann"));
+    world.accept(apply(&definition));
+    world.tick([1, 2]);
+    world.finish();
+    assert_eq!(world.decided(), [(1, Ran), (2, Ran)]);
+}
+
+#[test]
 fn queue_one_keeps_the_first_tick_that_has_to_wait() {
     let mut world = World::with_job(&overlapping(Overlap::QueueOne));
     world.tick(1..=3);
