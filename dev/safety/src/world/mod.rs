@@ -201,6 +201,7 @@ impl World {
         }
         self.add_processors();
         self.begin_pool();
+        self.begin_sharing();
         self.after(10 * MS, Event::Client(ClientEvent::Act));
         self.after(self.profile.chaos_every_us, Event::Chaos);
     }

@@ -9,16 +9,25 @@ use model::{StopCause, TaskState, gpus, level};
 use proto::record::{self, Batch, command::Kind};
 use state_machine::{AttemptEnded, Event};
 
-use super::World;
 use super::clock::Moment;
 use super::oracle::Oracle;
 use super::request::ClientRequest;
 use super::retry_counts::may_be_tried_again;
-use super::task::limit;
+use super::task::{Behaviour, limit};
+use super::{SECOND, World};
 
 const OWNERS: [&str; 3] = ["ann", "bob", "cy"];
 
 impl World {
+    /// Shortens the minimum run time. Hardly a task lasts for the default, so few could be preempted.
+    pub(super) fn begin_sharing(&mut self) {
+        if self.profile.sharing {
+            let min_run_time_ms = Some(self.rng.skewed(0, 1_000));
+            let set = record::SetShares { min_run_time_ms, ..Default::default() };
+            self.request(ClientRequest::Jobs(Kind::SetShares(set)));
+        }
+    }
+
     /// Sometimes changes a quota or the shares, and returns whether it has.
     pub(super) fn act_on_sharing(&mut self) -> bool {
         if !self.profile.sharing || !self.rng.chance(150) {
@@ -90,6 +99,13 @@ impl World {
         job.owner = OWNERS[rng.below(3) as usize].to_owned();
         for task in &mut job.tasks {
             task.preemptible = !task.at_most_once && rng.chance(600);
+            if task.preemptible && rng.chance(400) {
+                // A likely victim: most tasks outrank it, and it runs until some of them arrive.
+                let mut behaviour = Behaviour::of(task);
+                behaviour.runs_us = Some((2 * SECOND, 10 * SECOND));
+                task.command = behaviour.command();
+                task.priority = 10;
+            }
             if rng.chance(300) {
                 let (size, share_nodes) = (rng.within(1, 4) as u32, rng.chance(500));
                 task.gang = Some(Gang { size, share_nodes, first_only: rng.chance(200) });
