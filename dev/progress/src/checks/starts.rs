@@ -1,5 +1,7 @@
 //! What fits starts within a bound, and nothing is passed for ever.
 
+use std::cmp::Reverse;
+
 use model::{By, NodeId, WhenFull};
 use state_machine::{Event, Node, State};
 
@@ -71,7 +73,8 @@ impl Starts {
         // What blocks has to be as old as a guess is long, and a wrong guess may come in between.
         // Without guesses, a task that has no timeout may never pass a reservation.
         let bound_ms = 4 * self.longest_ms.max(LONGEST_S * SECOND) + BUSY_S * SECOND;
-        let may_pass = fitting.iter().filter(|need| has_guess(state, need));
+        let may_pass =
+            fitting.iter().filter(|need| has_guess(state, need) && !has_queue_moved(cluster, need));
         if let Some(key) = self.fitting.update(may_pass.map(|need| need.key()), now_ms, bound_ms) {
             return Err(room::fault("long wait beside room", cluster, key));
         }
@@ -180,6 +183,19 @@ fn has_strict_claim(
         !Held::by(cluster, |placed| !ends(placed) && is_old(placed)).is_within_limits(ahead)
     };
     is_blocked_for(0) && !is_blocked_for(ahead.waited_ms(cluster.now_ms) * 5 / 8)
+}
+
+/// Whether a task with a higher priority, or an older one with the same, was placed in this second.
+///
+/// The wait of `need` then counts anew: the new attempt can block a task that keeps room or quota, and
+/// is too young for a guess to pass. An array does that once for each element.
+fn has_queue_moved(cluster: &Cluster, need: &Need) -> bool {
+    let own_rank = (need.spec().priority, Reverse((need.id, need.task)));
+    cluster.events.iter().any(|event| {
+        let Event::Assigned { run: id, task, .. } = event else { return false };
+        let Some(run) = cluster.state().run(*id) else { return false };
+        (run.spec.tasks[*task as usize].priority, Reverse((*id, *task))) > own_rank
+    })
 }
 
 /// Whether the run time of a task is guessed. If not, it may wait behind another task for as long
