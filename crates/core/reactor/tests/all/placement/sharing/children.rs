@@ -102,6 +102,21 @@ fn the_reservation_of_a_gang_does_not_wait_for_its_parent() {
 }
 
 #[test]
+fn a_gang_that_needs_a_loan_and_a_preemption_leaves_its_node_open_to_backfill() {
+    let mut world = World::new(&[4]);
+    let parent = world.submit("ann", with_children(task(1)));
+    let blocker = world.submit("bob", TaskSpec { priority: 10, preemptible: true, ..task(1) });
+    world.place();
+    world.pass(3600);
+    let child = world.submit_child(parent, gang(2, true, task(2)));
+    world.place();
+
+    let short = world.submit("cy", limited(1, 60));
+    assert_eq!(world.place(), [short]);
+    assert_eq!([world.end(short), world.end(blocker)], [vec![], vec![child; 2]]);
+}
+
+#[test]
 fn a_gang_reserves_no_more_members_beside_its_parent_than_fit_there() {
     let mut world = World::new(&[2, 1]);
     let parent = world.submit("ann", on_nodes(&[0], with_children(task(1))));
