@@ -299,7 +299,7 @@ impl<'a> PlanBuilder<'a> {
             return self.next_task_or_run(entry);
         }
 
-        if self.waiting.try_make_room(&mut self.draft, &self.loans, entry) {
+        if self.waiting.try_make_room(&mut self.draft, &mut self.loans, entry) {
             return NextTurn::SameTask;
         }
 

@@ -251,7 +251,7 @@ impl<'a> WaitingTasks<'a> {
     pub(super) fn try_make_room(
         &mut self,
         draft: &mut Draft<'a>,
-        loans: &Loans<'a>,
+        loans: &mut Loans<'a>,
         entry: QueueEntry<'a>,
     ) -> bool {
         let may_preempt = self.preemption.is_possible_for(draft.state, entry.shape);
@@ -308,8 +308,15 @@ impl<'a> WaitingTasks<'a> {
             return false;
         }
 
+        // The members of a gang that can borrow CPUs need no machine.
+        let with_loans = loans.unplaceable_members(draft, entry);
+        let unplaced = with_loans.map_or(unplaced, |members| members.min(unplaced));
+
         let gangs_ahead = &self.reservations.gangs_awaiting_machines;
         let has_added = scale_up.try_add_machines(draft, &request, unplaced, gangs_ahead);
+        if has_added && with_loans.is_some() {
+            loans.try_place(draft, entry);
+        }
         has_added && is_allowed
     }
 

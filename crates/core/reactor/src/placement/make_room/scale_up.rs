@@ -74,20 +74,20 @@ impl ScaleUp {
     }
 
     /// Adds a machine for one element, or enough machines to complete a gang. Returns false if the
-    /// pools cannot help. `unplaced_after_preemption` is the number of elements that would still lack
-    /// capacity if the task preempted all attempts that it may.
+    /// pools cannot help. `unplaced_max` is the number of elements that would still lack
+    /// capacity if the task preempted all attempts that it may, or borrowed all CPUs that it may.
     pub(crate) fn try_add_machines(
         &mut self,
         draft: &mut Draft<'_>,
         request: &Request<'_>,
-        unplaced_after_preemption: u64,
+        unplaced_max: u64,
         gangs_ahead: &[GangAwaitingMachines<'_>],
     ) -> bool {
         let unplaced = match request.shape.gang {
             Some(gang) => gang::unplaceable_members(&draft.candidates, request, gang),
             None => 1,
         };
-        let mut missing = unplaced.min(unplaced_after_preemption);
+        let mut missing = unplaced.min(unplaced_max);
 
         // A waiting gang in `gangs_ahead` will reserve any new machine that suits it. Count such a
         // machine as usable only if `request` qualifies as backfill ahead of that gang.

@@ -44,6 +44,14 @@ impl DistributedChild<'_, '_> {
         }
     }
 
+    /// Returns the number of the gang's members that fit on no node, even with loans.
+    pub(super) fn unplaceable_members(&self, gang: Gang) -> u64 {
+        let size = u64::from(gang.size);
+        let first = self.choose_with_loans(size, self.lender_nodes.iter().copied());
+        let choices = gang::choose_nodes(&self.draft.candidates, &self.request, gang, first);
+        size - gang::member_count(&choices)
+    }
+
     fn place_pinned(&mut self) {
         for element in self.draft.pinned_elements(&self.request) {
             let slot = element.slot;

@@ -60,7 +60,9 @@ impl<'a> Loans<'a> {
     /// Places the first element of a child task on its parent's CPUs, if the element can start there.
     pub(crate) fn try_place(&mut self, draft: &mut Draft<'a>, entry: QueueEntry<'a>) {
         if entry.shape.is_distributed_child() {
-            self.try_place_distributed(draft, entry);
+            if let Some(mut child) = self.distributed_child(draft, entry) {
+                child.try_place();
+            }
             return;
         }
 
@@ -89,10 +91,25 @@ impl<'a> Loans<'a> {
         draft.advance_cursor(entry.task, ordinal.saturating_add(1));
     }
 
-    fn try_place_distributed(&mut self, draft: &mut Draft<'a>, entry: QueueEntry<'a>) {
+    /// If the task is a gang that may borrow, returns how many of its members fit on no node even so.
+    pub(crate) fn unplaceable_members(
+        &mut self,
+        draft: &mut Draft<'a>,
+        entry: QueueEntry<'a>,
+    ) -> Option<u64> {
+        let gang = entry.shape.gang.filter(|_| entry.shape.is_distributed_child())?;
+        Some(self.distributed_child(draft, entry)?.unplaceable_members(gang))
+    }
+
+    /// Prepares a try to start a distributed child, unless it has no lender or nothing to place.
+    fn distributed_child<'p>(
+        &'p mut self,
+        draft: &'p mut Draft<'a>,
+        entry: QueueEntry<'a>,
+    ) -> Option<DistributedChild<'p, 'a>> {
         let state = draft.state;
         let (run_id, _) = entry.task;
-        let Some(run) = state.runs().get_if_decoded(run_id) else { return };
+        let run = state.runs().get_if_decoded(run_id)?;
         let owner = run.spec.owner.as_str();
         let lender_nodes = &*self.lender_nodes.entry(owner).or_insert_with(|| {
             let parents = state.waiting_parents(owner).into_iter();
@@ -100,12 +117,12 @@ impl<'a> Loans<'a> {
             lenders.map(|(node, _)| node.id).collect()
         });
         if lender_nodes.is_empty() || draft.has_nothing_to_place(entry) {
-            return;
+            return None;
         }
 
         let request = draft.next_request(entry);
         let used_lenders = &mut self.used_lenders;
-        DistributedChild { draft, run, request, lender_nodes, used_lenders }.try_place();
+        Some(DistributedChild { draft, run, request, lender_nodes, used_lenders })
     }
 
     /// Returns the CPUs that the task could borrow from its parent. This does not check whether the

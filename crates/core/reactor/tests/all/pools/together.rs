@@ -111,3 +111,26 @@ fn a_gang_gets_the_machine_that_it_lacks_after_preemption() {
     world.run(1);
     assert_eq!((placed(&world, 1), placed(&world, 2)), (0, 2));
 }
+
+#[test]
+fn a_gang_gets_machines_only_for_the_members_that_cannot_borrow() {
+    for machines_max in [1, 2] {
+        let mut world = World::new(&[pool("p", machines_max, 2)]);
+        world.add_own_node(2);
+        world.submit(1, |task| task.graph.children = true);
+        world.run(1);
+
+        let parent = world.state.run(RunId(1)).unwrap();
+        let live = &parent.tasks[0].live[&0];
+        let attempt = parent.attempt(RunId(1), 0, 0, live.number);
+        let mut task = TaskSpec::new(vec!["true".into()]);
+        gang_of_two_whole_machines(&mut task);
+        let mut child = model::JobSpec { tasks: vec![task], ..Default::default() };
+        child.graph.parent = Some(model::Parent { attempt, fence: live.fence });
+        let job = proto::encode_job(&child);
+        world.commit(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
+
+        world.run(10);
+        assert_eq!((placed(&world, 2), world.sizes()), (2, vec![1]));
+    }
+}
