@@ -133,7 +133,7 @@ impl Starts {
         let could_run = |need: &Need| {
             let is_open =
                 |node: &&Node| has_guess(state, need) || !is_kept_for_other(state, node, need);
-            let nodes = cluster.ready().filter(is_open).chain(room::future_machines(state, need));
+            let nodes = cluster.ready().chain(room::future_machines(state, need)).filter(is_open);
             let has_room = lasting.is_within_limits(need) && lasting.has_room(nodes, need);
 
             let mut lenders = need.lenders(cluster);
