@@ -35,6 +35,7 @@ impl Oracle {
             TickOutcome::Paused if tick.has_waited => {
                 return Err(format!("lost to a pause: {entry:?}"));
             }
+            TickOutcome::Window if tick.must_give_up && has_alert => self.note("expiries in turn"),
             TickOutcome::Window if !entry.detail.is_empty() => {
                 let is_early = self.now_ms < tick.queued_ms + job.spec.wait_limit_ms();
                 if is_early || !has_alert || self.lacking(name, tick).is_empty() {
@@ -52,6 +53,9 @@ impl Oracle {
         let lacking = self.lacking(name, tick);
         if !lacking.is_empty() {
             return Err(format!("starts too early: {tick:?} of {name} lacks {lacking:?}"));
+        }
+        if tick.must_give_up {
+            return Err(format!("starts on an old result: {tick:?} of {name}"));
         }
         if job.has_run_before(RunId::MAX, tick.at_ms, tick.has_other_params) {
             return Err(format!("runs twice at once: {tick:?} of {name}"));
@@ -99,6 +103,9 @@ impl Oracle {
     fn check_queued(&mut self, name: &str, position: usize) -> Result<(), Fault> {
         let job = &self.jobs[name];
         let mut tick = job.queued[position];
+        if tick.must_give_up {
+            return Err(format!("outlasts what it waited for: {tick:?} of {name}"));
+        }
         if self.lacking(name, tick).is_empty() {
             tick.lacks_since_ms = u64::MAX;
             // With `allow`, ticks that are caught up still wait for each other.

@@ -56,6 +56,8 @@ pub(super) struct Queued {
     /// Since when it has lacked a tick without a break; the maximum while it lacks none.
     pub(super) lacks_since_ms: u64,
     pub(super) has_waited: bool,
+    /// It is of a backfill, and has waited for the repeat of a succeeded tick that has given up.
+    pub(super) must_give_up: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -202,6 +204,13 @@ impl Oracle {
             if has_rules {
                 self.check_entry(entry, tick, has_alert)?;
             }
+            let is_settled = matches!(
+                self.jobs[name].ends[&tick.at_ms],
+                End::Marked | End::Skipped | End::Ran { has_succeeded: true, .. }
+            );
+            if tick.is_backfill && entry.outcome == TickOutcome::Window && is_settled {
+                self.note_waiters_of_expired(name, tick.at_ms);
+            }
 
             let job = self.job(name);
             job.queued.remove(position);
@@ -218,6 +227,17 @@ impl Oracle {
             }
         }
         Ok(())
+    }
+
+    fn note_waiters_of_expired(&mut self, expired_job: &str, expired_ms: u64) {
+        for name in Vec::from_iter(self.jobs.keys().cloned()) {
+            let mut queued = self.jobs[&name].queued.clone();
+            for tick in queued.iter_mut().filter(|tick| tick.is_backfill) {
+                tick.must_give_up |=
+                    self.lacking(&name, *tick).contains(&(expired_job, expired_ms));
+            }
+            self.job(&name).queued = queued;
+        }
     }
 
     /// The jobs and times of the ticks that a tick waits for, and that have not succeeded.
@@ -292,6 +312,7 @@ impl Job {
             queued_ms: now_ms,
             lacks_since_ms: now_ms,
             has_waited: false,
+            must_give_up: false,
         }
     }
 

@@ -128,3 +128,30 @@ fn of_the_ticks_before_a_job_only_the_one_that_releases_a_due_tick_is_named() {
     cluster.finish_runs().unwrap();
     assert!(cluster.ended.values().any(|job| job.name == "report"));
 }
+
+#[test]
+fn a_repeat_that_gives_up_starts_nothing_on_its_old_result() {
+    let mut cluster = Cluster::new(march("31T12"), level::HIGHEST, false).unwrap();
+    for (name, wait_for) in
+        [("load", &[][..]), ("total", &["load", "total"][..]), ("invoice", &["total"][..])]
+    {
+        let mut schedule = ScheduleSpec::new(Timing::cron("0 6 * 3 *"));
+        schedule.wait_for = wait_for.iter().map(|job| job.parse().unwrap()).collect();
+        cluster.apply(&draw::job(name, schedule)).unwrap();
+
+        let days = cluster.select(name, march("10T00")..=march("12T23"), Wanted::default(), &[]);
+        cluster.backfill(name, &days.unwrap().ticks, &[], 1).unwrap();
+        cluster.finish_runs().unwrap();
+    }
+
+    let day = cluster.select("load", march("11T00")..=march("11T23"), Wanted::default(), &[]);
+    let day = day.unwrap().ticks;
+    cluster.backfill("load", &day, &[], 1).unwrap();
+    cluster.backfill_downstream("load", &day).unwrap();
+    cluster.end(cluster.startable_runs()[0], false).unwrap();
+
+    cluster.pass(25 * super::HOUR_MS).unwrap();
+    assert_eq!(cluster.startable_runs(), []);
+    assert_eq!(cluster.oracle.seen["expiries"], 1);
+    assert_eq!(cluster.oracle.seen["expiries in turn"], 3);
+}

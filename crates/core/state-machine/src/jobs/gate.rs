@@ -1,6 +1,6 @@
 //! Which ticks a tick still waits for, because of `wait_for`. Decisions and explanations both ask here.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use model::definition::Upstream;
@@ -37,6 +37,9 @@ pub enum Lack {
     /// These ticks have not succeeded.
     Unsuccessful(TickSpan),
 }
+
+/// Ticks that have stopped waiting: by job, the position of the schedule and the time of the tick.
+pub(crate) type ExpiredTicks = BTreeMap<JobId, BTreeSet<(usize, u64)>>;
 
 /// An entry of `wait_for`, with the schedules that it names.
 #[derive(Debug)]
@@ -100,6 +103,17 @@ impl Gate {
                 Lack::Removed | Lack::Unrecorded => false,
             })
         })
+    }
+
+    /// Counts ticks that have just given up as queued, in order to find what has waited for them.
+    pub(crate) fn assume_queued(&mut self, expired: &ExpiredTicks) {
+        for entry in &mut self.entries {
+            let Some(ticks) = expired.get(&entry.upstream.job) else { continue };
+            for schedule in &mut entry.schedules {
+                let own = ticks.iter().filter(|(position, _)| *position == schedule.position);
+                schedule.in_progress.extend(own.map(|(_, at_ms)| at_ms));
+            }
+        }
     }
 
     /// Notes that a tick of the waiting schedule has given up, so that the next one does not count on it.

@@ -87,6 +87,7 @@ impl Scheduler<'_> {
         if self.schedule.queued().next().is_none() {
             return;
         }
+        self.follow_expired();
         let gate = self.gate();
         self.start_released(&gate);
 

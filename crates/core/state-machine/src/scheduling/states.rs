@@ -153,7 +153,7 @@ impl Scheduler<'_> {
     }
 
     /// Whether `schedule run` has made this tick. A backfill can repeat such a tick.
-    fn is_manual(&self, pending: PendingTick) -> bool {
+    pub(super) fn is_manual(&self, pending: PendingTick) -> bool {
         match (pending.trigger, &self.schedule.states) {
             (Trigger::Backfill, Some(states)) => states.is_manual(pending.tick.at_ms),
             (trigger, _) => trigger == Trigger::Manual,

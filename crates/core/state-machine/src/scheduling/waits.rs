@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use model::definition::{AlertKind, Overlap};
+use model::definition::{AlertKind, Overlap, Upstream};
 use model::{TickOutcome, Trigger, instant, text};
 
 use super::Scheduler;
@@ -28,6 +28,7 @@ pub(super) fn wake_downstream(state: &mut State, context: &mut Context) {
             }
         }
     }
+    context.expired_ticks.clear();
 }
 
 impl Scheduler<'_> {
@@ -147,7 +148,7 @@ impl Scheduler<'_> {
                     if *count == 0 {
                         gate.note_expired(pending.tick.at_ms);
                     }
-                    self.record_quietly(pending, TickOutcome::Window, &why);
+                    self.give_up(pending, &why);
                     expired.push((pending.tick.at_ms, why));
                     continue;
                 }
@@ -158,7 +159,53 @@ impl Scheduler<'_> {
                 _ => self.schedule.blocked.push_back(pending),
             }
         }
+        self.alert_expired(&expired);
+    }
 
+    /// Gives up the ticks of a backfill that wait for a repeat that has given up. That keeps its earlier success, so
+    /// they would start, and look as if they had been repeated with new data.
+    pub(super) fn follow_expired(&mut self) {
+        if self.context.expired_ticks.is_empty() || self.schedule.backfill.is_empty() {
+            return;
+        }
+
+        let mut gate = self.gate();
+        gate.assume_queued(&self.context.expired_ticks);
+        let mut expired = Vec::new();
+        for pending in self.schedule.backfill.take() {
+            let Some(awaited) = self.awaited_expired_tick(&gate, pending) else {
+                self.schedule.backfill.push_back(pending);
+                continue;
+            };
+            let why = format!("it has waited for {awaited}, which has given up");
+            self.give_up(pending, &why);
+            expired.push((pending.tick.at_ms, why));
+        }
+        self.alert_expired(&expired);
+    }
+
+    /// Names a tick that this one waits for, and that has just given up.
+    fn awaited_expired_tick(&self, gate: &Gate, pending: PendingTick) -> Option<String> {
+        gate.obstacles(pending).find_map(|Obstacle { upstream, position, lack }| {
+            let Lack::InProgress(at_ms) = lack else { return None };
+            let expired = self.context.expired_ticks.get(&upstream.job)?;
+            expired.contains(&(position, at_ms)).then(|| name_tick(upstream, at_ms))
+        })
+    }
+
+    fn give_up(&mut self, pending: PendingTick, why: &str) {
+        let earlier = self.schedule.tick_states().results.result(pending.tick.at_ms);
+        let would_release_waiters = earlier.is_some_and(|result| !result.is_awaited());
+        if pending.trigger == Trigger::Backfill && would_release_waiters && !self.is_manual(pending)
+        {
+            let of_job = self.context.expired_ticks.entry(self.id.job.clone()).or_default();
+            of_job.insert((self.position, pending.tick.at_ms));
+        }
+        self.record_quietly(pending, TickOutcome::Window, why);
+    }
+
+    /// Raises one alert for these ticks, each with its reason.
+    fn alert_expired(&mut self, expired: &[(u64, String)]) {
         let Some((tick_ms, why)) = expired.first() else { return };
         let tick = instant::rfc3339_seconds(*tick_ms);
         let others = match expired.len() {
@@ -188,12 +235,10 @@ impl Scheduler<'_> {
         }
 
         let Obstacle { upstream, lack, .. } = gate.obstacles(pending).next()?;
-        let tick =
-            |at_ms| format!("the tick of {} of `{upstream}`", instant::rfc3339_seconds(at_ms));
         let awaited = match lack {
             Lack::Removed => format!("`{upstream}`, which was removed"),
-            Lack::InProgress(at_ms) => tick(at_ms),
-            Lack::Unsuccessful(span) if span.is_exact() => tick(span.first_ms),
+            Lack::InProgress(at_ms) => name_tick(upstream, at_ms),
+            Lack::Unsuccessful(span) if span.is_exact() => name_tick(upstream, span.first_ms),
             Lack::Unsuccessful(_) | Lack::Unrecorded => format!("a missing tick of `{upstream}`"),
         };
         let limit = text::exact_duration_ms(self.spec().wait_limit_ms());
@@ -206,4 +251,8 @@ impl Scheduler<'_> {
         let time = self.state.cluster_time;
         time.to_wall_ms(self.context.now_ms).max(time.ticked_until_ms).max(1)
     }
+}
+
+fn name_tick(upstream: &Upstream, at_ms: u64) -> String {
+    format!("the tick of {} of `{upstream}`", instant::rfc3339_seconds(at_ms))
 }
