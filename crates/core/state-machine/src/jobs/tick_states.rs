@@ -23,7 +23,7 @@ pub struct TickStates {
 
 impl TickStates {
     /// Whether only `schedule run` has had a tick at this instant.
-    pub(crate) fn is_manual(&self, at_ms: u64) -> bool {
+    pub fn is_manual(&self, at_ms: u64) -> bool {
         self.manual_results.find(at_ms).is_some()
             && !self.results.find(at_ms).is_some_and(|span| span.is_exact())
     }

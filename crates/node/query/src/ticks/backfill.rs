@@ -152,7 +152,7 @@ impl Ticks<'_> {
             |ms: u64| self.in_progress.contains_key(&ms) || !has_result(ms, TickResult::BeforeJob);
 
         let mut successors = BTreeSet::new();
-        for &at_ms in times {
+        for at_ms in self.awaitable(times) {
             let later = self.timetable.ticks(at_ms).map(|tick| self.known_time(tick.at_ms));
             let chain = later
                 .filter(|ms| *ms > at_ms)
@@ -233,7 +233,7 @@ impl Ticks<'_> {
     ) -> BTreeSet<u64> {
         let until_ms = now_ms.min(self.schedule.until_ms);
         let mut waiting = BTreeSet::new();
-        for &at_ms in times {
+        for at_ms in upstream.awaitable(times) {
             let is_skipped =
                 |ms: u64| upstream.states.results.result(ms) == Some(TickResult::Skipped);
             let new_ms = only_tick_of_day(&upstream.timetable, at_ms).unwrap_or(at_ms);
@@ -254,6 +254,11 @@ impl Ticks<'_> {
             waiting.extend(own.take_while(|ms| *ms < next_ms).take(room));
         }
         waiting
+    }
+
+    /// Leaves out the ticks of `schedule run`, for which no tick waits.
+    fn awaitable(&self, times: &BTreeSet<u64>) -> impl Iterator<Item = u64> {
+        times.iter().copied().filter(|at_ms| !self.states.is_manual(*at_ms))
     }
 
     /// Sorts out the ticks that wait or run with the same parameters.

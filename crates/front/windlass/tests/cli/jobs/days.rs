@@ -292,3 +292,18 @@ fn later_days_of_a_job_that_waits_for_itself_get_no_parameter_unasked() {
     refused(line(&node, &format!("{first} --param region=us")), "waits for itself");
     assert!(done(line(&node, first)).contains("2 ticks queued"));
 }
+
+#[test]
+fn no_tick_downstream_is_repeated_for_a_tick_on_request() {
+    let node = Home::new().up();
+    apply(&node, "name: load\nschedule: {at: 2099-01-01 00:00}\ntasks: [{script: 'false'}]");
+    let schedule = "{every: 1s, wait_for: [load], wait_timeout: 1s}";
+    apply(&node, &format!("name: report\nschedule: {schedule}\ntasks: [{{script: 'true'}}]"));
+    line(&node, "schedule run load");
+    until(|| (states(&node, "load") == "failed").then_some(()));
+    let ticks_before = states(&node, "report").split(' ').count();
+    until(|| (states(&node, "report").split(' ').count() > ticks_before + 1).then_some(()));
+
+    let plan = line(&node, "schedule backfill load --failed --downstream --dry-run").to_string();
+    assert!(plan.contains("1 tick would") && !plan.contains("report"), "{plan}");
+}
