@@ -307,3 +307,21 @@ fn no_tick_downstream_is_repeated_for_a_tick_on_request() {
     let plan = line(&node, "schedule backfill load --failed --downstream --dry-run").to_string();
     assert!(plan.contains("1 tick would") && !plan.contains("report"), "{plan}");
 }
+
+#[test]
+fn a_partial_rerun_counts_with_the_failures_that_it_inherits() {
+    let node = Home::new().up();
+    write(&node, "bad", "");
+    let task = format!("cwd: '{}', script: 'test ! -e bad'", node.home().path().display());
+    let tasks = format!("[{{name: eu, {task}}}, {{name: us, {task}}}]");
+    apply(&node, &format!("name: load\nschedule: {{cron: '0 6 2 3 *'}}\ntasks: {tasks}"));
+    done(line(&node, "schedule backfill load --from 2026-03-02 --to 2026-03-02"));
+    line(&node, "wait 1");
+    std::fs::remove_file(node.home().path().join("bad")).unwrap();
+
+    for (run, part, state) in [(2, "1/eu", "failed"), (3, "2/us", "succeeded")] {
+        done(line(&node, &format!("rerun {part}")));
+        line(&node, &format!("wait {run}"));
+        assert_eq!(states(&node, "load"), state);
+    }
+}
