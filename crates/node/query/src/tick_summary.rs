@@ -156,6 +156,24 @@ pub fn waiting(
     all
 }
 
+/// The tick of an entry of the ledger, if its wait has expired and it has not run since. Its commands repair what
+/// it still lacks, and then queue it again.
+pub fn expired(
+    view: &View,
+    history: &History,
+    found: &FoundJob,
+    entry: &TickStatus,
+) -> Option<TickSummary> {
+    let position = found.job.position(&entry.record.as_ref()?.schedule)?;
+    let label = found.label(position);
+    let tick = entry.expired_wait(&label)?;
+
+    let moment = Moment { at_ms: tick.tick_ms, offset_s: tick.offset_s };
+    let wait = Ticks::new(view, history, found, position).ok()?.wait_if_queued(moment)?;
+    let repairs = [explain(&label, &wait).repairs, tick.repairs].concat();
+    Some(TickSummary { repairs, ..tick })
+}
+
 fn explain(schedule: &str, wait: &Wait) -> TickSummary {
     // Only the oldest ticks are listed. If more may need a repair, the commands reach up to this tick.
     let may_have_more = wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(needs_repair);

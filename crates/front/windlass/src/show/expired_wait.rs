@@ -1,5 +1,6 @@
 //! Tells about a recent tick that has stopped waiting for other jobs.
 
+use model::ScheduleId;
 use proto::api::TickStatus;
 
 use super::table::printable;
@@ -7,7 +8,13 @@ use super::title;
 
 /// The note for an entry of a ledger, if its wait has expired and its tick has not run since.
 pub(crate) fn line(entry: &TickStatus) -> Option<String> {
-    let tick = entry.expired_wait()?;
+    let record = entry.record.as_ref()?;
+    let schedule = match record.schedule.as_str() {
+        ScheduleId::FIRST_NAME => record.job.clone(),
+        name => format!("{}:{name}", record.job),
+    };
+
+    let tick = entry.expired_wait(&schedule)?;
     let time = title::tick(tick.tick_ms, tick.offset_s);
     let why = printable(&tick.why);
     let repair = tick.repairs.first()?;
@@ -32,7 +39,9 @@ mod tests {
             };
             line(&TickStatus { record: Some(record), state: state.into(), ..TickStatus::default() })
         };
-        assert!(shown("missing", "it has waited").unwrap().contains("backfill report --missed"));
+        assert!(
+            shown("missing", "it has waited").unwrap().contains("report --unfinished --from 1970")
+        );
         assert_eq!(shown("succeeded", "it has waited"), None);
         assert_eq!(shown("missing", ""), None);
     }

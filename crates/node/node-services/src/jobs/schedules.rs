@@ -194,6 +194,20 @@ impl Schedules<'_> {
         Ok(in_place(|| tick_summary::waiting(&view, &found, positions, limit)))
     }
 
+    /// The first of these entries of a job's ledger whose wait has expired, and whose tick has not run since.
+    pub async fn expired_wait(
+        &self,
+        id: &JobId,
+        entries: &[api::TickStatus],
+    ) -> Option<api::TickSummary> {
+        let view = self.state.applied_view();
+        let found = FoundJob::find(&view, id, None).ok()?;
+        let find = |history: &History| {
+            entries.iter().find_map(|entry| tick_summary::expired(&view, history, &found, entry))
+        };
+        self.history.read(find).await
+    }
+
     /// Marks the ticks of a range that have not succeeded as done, and returns them.
     pub async fn mark(
         &self,

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use model::{JobId, Moment, RunId, ScheduleId, TickResult, TickState, Trigger};
-use state_machine::jobs::{Gate, Lack, Obstacle, TickSpan, TickSpans};
+use state_machine::jobs::{Gate, Lack, Obstacle, PendingTick, TickSpan, TickSpans};
 use timetable::{Timetable, Zones};
 
-use super::{in_progress, moment, state_of, ticks_of};
+use super::{Ticks, in_progress, moment, state_of, ticks_of};
 use crate::jobs::FoundJob;
 use crate::view::View;
 
@@ -52,15 +52,29 @@ struct AwaitedSchedule {
 
 /// The first `limit` queued ticks of a schedule, oldest first.
 pub fn waits(view: &View, found: &FoundJob, position: usize, limit: usize) -> Vec<Wait> {
+    let mut queued = Vec::from_iter(found.job.schedules[position].queued().copied());
+    queued.sort_by_key(|pending| pending.tick.at_ms);
+    queued.truncate(limit);
+    waits_of(view, found, position, queued)
+}
+
+impl Ticks<'_> {
+    /// What a tick would wait for if a backfill queued it now.
+    pub(crate) fn wait_if_queued(&self, tick: Moment) -> Option<Wait> {
+        let neighbors = self.neighbors(tick.at_ms);
+        let pending =
+            PendingTick { tick, trigger: Trigger::Backfill, neighbors, waits_since_ms: 0 };
+        waits_of(self.view, self.found, self.position, vec![pending]).pop()
+    }
+}
+
+fn waits_of(view: &View, found: &FoundJob, position: usize, ticks: Vec<PendingTick>) -> Vec<Wait> {
     let schedule = &found.job.schedules[position];
     let spec = &found.definition.schedules[position];
-    let mut queued = Vec::from_iter(schedule.queued().copied());
-    queued.sort_by_key(|pending| pending.tick.at_ms);
-
     let gate = Gate::new(view.state.jobs(), &found.id, schedule, &spec.wait_for);
     let mut schedules = BTreeMap::new();
     let mut waits = Vec::new();
-    for pending in queued.into_iter().take(limit) {
+    for pending in ticks {
         let mut awaited = Vec::new();
         for Obstacle { upstream, position, lack } in gate.obstacles(pending).take(10 * AWAITED_MAX)
         {

@@ -69,7 +69,7 @@ impl Service {
         };
         // The rest of the explanation does not need the ledger.
         let ledger = self.list_ticks(caller, request).await.ok()?;
-        ledger.ticks.iter().find_map(api::TickStatus::expired_wait)
+        self.handle.schedules().expired_wait(id, &ledger.ticks).await
     }
 
     async fn why_of_run(&self, caller: &Caller, id: &str) -> Result<Vec<api::Why>, Refused> {

@@ -207,6 +207,7 @@ fn a_job_waits_for_a_day_until_that_is_repaired_or_marked() {
 #[test]
 fn why_explains_a_job_whose_only_tick_has_stopped_waiting() {
     let node = Home::new().up();
+    write(&node, "bad", "");
     apply(&node, &daily(&node));
     let report = daily(&node)
         .replace("name: daily", "name: report")
@@ -214,10 +215,15 @@ fn why_explains_a_job_whose_only_tick_has_stopped_waiting() {
     apply(&node, &report);
     done(line(&node, "schedule backfill report --from 2026-03-02 --to 2026-03-02"));
 
-    let repair = "change: windlass schedule backfill report --missed";
-    until(|| line(&node, "why report").to_string().contains(repair).then_some(()));
+    node.until(&["why", "report", "--json"], |why| why["waiting_ticks"][0]["state"] == "missing");
     assert!(done(line(&node, "why report")).contains("it has waited"));
-    assert_eq!(line(&node, "why report --json").json()["waiting_ticks"][0]["state"], "missing");
+
+    let why = line(&node, "why report --json").json();
+    for command in why["waiting_ticks"][0]["repairs"].as_array().unwrap() {
+        done(line(&node, command.as_str().unwrap().strip_prefix("windlass ").unwrap()));
+    }
+    until(|| (states(&node, "report") == "succeeded").then_some(()));
+    assert_eq!(read(&node, "days"), "2026-03-02 eu\n2026-03-02 eu\n");
 }
 
 #[test]
