@@ -61,13 +61,31 @@ fn unfinished_note(ticks: &[TickSummary], explained: &WhyResponse) -> Option<Str
 
     let schedule = &oldest.schedule;
     let [from, to] = [oldest, latest].map(|tick| rfc3339_local(tick.tick_ms, tick.offset_s));
+    let flags = flags_for(&unfinished);
     Some(format!(
-        "{schedule}: {what}; `windlass schedule backfill {schedule} --unfinished --from {from} --to {to}` repairs that"
+        "{schedule}: {what}; `windlass schedule backfill {schedule} {flags} --from {from} --to {to}` repairs that"
     ))
 }
 
+/// The flags of a backfill that take these ticks and few others. `--unfinished` would also take all days between
+/// them that are from before the job.
+fn flags_for(ticks: &[&TickSummary]) -> &'static str {
+    let has = |result: TickResult| ticks.iter().any(|tick| tick.result == result.name());
+    let has_failed = ticks.iter().any(|tick| tick.state == TickState::Failed.name());
+    if has(TickResult::Restored) {
+        "--unfinished"
+    } else if !has(TickResult::Missed) {
+        "--failed"
+    } else if has_failed {
+        "--failed --missed"
+    } else {
+        "--missed"
+    }
+}
+
 fn needs_repair(tick: &TickSummary) -> bool {
-    tick.state == TickState::Failed.name() || tick.result == TickResult::Missed.name()
+    let lost = [TickResult::Missed, TickResult::Restored].map(TickResult::name);
+    tick.state == TickState::Failed.name() || lost.contains(&tick.result.as_str())
 }
 
 /// Whether the answer is about this tick or its run.
@@ -109,6 +127,8 @@ mod tests {
         let both = note(&ticks).unwrap();
         assert!(both.contains("2 ticks since 1970-01-04 01:00"), "{both}");
         assert!(both.contains("--from 1970-01-04T01:00:00+01:00 --to 1970-01-05T01:00"), "{both}");
+        assert!(both.contains("load --failed --missed --from"), "{both}");
+        assert!(note(&[tick(1, TickResult::Restored)]).unwrap().contains("--unfinished"));
         assert!(note(&ticks[..2]).unwrap().contains("1970-01-05 01:00 was missed"));
         assert_eq!(note(&ticks[3..]), None);
     }

@@ -73,7 +73,7 @@ fn why_names_a_pause_and_earlier_failures() {
     let node = backfilled();
     done(line(&node, "schedule pause daily --reason moving"));
 
-    let repair = "schedule backfill daily --unfinished --from 2026-03-02T23:30:00-08:00 --to 2026-03-03T23:30:00-08:00";
+    let repair = "schedule backfill daily --failed --from 2026-03-02T23:30:00-08:00 --to 2026-03-03T23:30:00-08:00";
     let why = line(&node, "why daily").to_string();
     assert!(why.contains("daily is paused") && why.contains(repair), "{why}");
     assert!(done(line(&node, repair)).contains("2 ticks queued"));
