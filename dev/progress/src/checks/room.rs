@@ -354,7 +354,7 @@ impl<'a> Held<'a> {
 
 /// The machines that the pools could still start for an element.
 pub(super) fn future_machines<'a>(state: &'a State, need: &Need) -> impl Iterator<Item = &'a Node> {
-    let waits = need.spec().placement.when_full == WhenFull::Wait;
+    let waits = need.spec().placement.when_full == WhenFull::Wait || need.attempts() > 0;
     state.pools().open().flat_map(move |pool| {
         let left = (pool.spec.max as usize).saturating_sub(pool.machines.len());
         std::iter::repeat_n(&*pool.template, if waits { left } else { 0 })

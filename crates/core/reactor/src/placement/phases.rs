@@ -292,7 +292,11 @@ impl<'a> PlanBuilder<'a> {
         let must_not_wait = outcome == PlaceOutcome::NoCapacity
             && entry.shape.placement.when_full == WhenFull::Fail;
         if must_not_wait && when_full::try_reject(&mut self.draft, entry) {
-            // Retries are never rejected, so they wait like the elements of any other task.
+            // Retries are never rejected, so they get room or wait like the elements of any other task.
+            let is_retry = self.draft.is_retry(&self.draft.next_request(entry));
+            if is_retry && self.waiting.try_make_room(&mut self.draft, &mut self.loans, entry) {
+                return NextTurn::SameTask;
+            }
             if self.draft.has_retries(entry.task) {
                 self.waiting.add(&mut self.draft, &self.loans, entry, request);
             }

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use model::Gang;
+use model::{Gang, WhenFull};
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Shape};
 
@@ -297,6 +297,11 @@ impl<'a> WaitingTasks<'a> {
             return false;
         }
         let Some(scale_up) = &mut self.scale_up else { return false };
+
+        // With `when_full: fail`, only a retry would still be waiting when the machine arrives.
+        if entry.shape.placement.when_full == WhenFull::Fail && !draft.is_retry(&request) {
+            return false;
+        }
 
         // Add no machine for a task that lacks quota or locks. The exception is a task that can get
         // them by preemption: that task needs a node to run on before it can preempt.

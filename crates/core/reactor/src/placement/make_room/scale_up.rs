@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use model::{NodeId, WhenFull};
+use model::NodeId;
 use state_machine::queue::QueuedTask;
 use state_machine::{Node, NodeLimits, Room};
 
@@ -154,9 +154,6 @@ impl Supply {
     /// task is a gang, the result is capped at 1.
     fn count_per_machine(&self, request: &Request<'_>) -> u64 {
         let demand = &request.demand;
-        if demand.placement.when_full != WhenFull::Wait {
-            return 0;
-        }
 
         // Assume that new machines cannot run a task that the pool's idle machines cannot run. For
         // example, the machines may be unable to enforce the task's limits.

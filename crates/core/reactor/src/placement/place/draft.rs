@@ -249,6 +249,12 @@ impl<'a> Draft<'a> {
         self.decoded_task(task).is_some_and(|task| !task.retry_state.is_empty())
     }
 
+    /// Whether the first element of `request` has had an earlier attempt.
+    pub(crate) fn is_retry(&self, request: &Request<'_>) -> bool {
+        let task = self.decoded_task(request.task());
+        task.is_some_and(|task| task.retry_state.contains_key(&request.first_ordinal))
+    }
+
     /// Whether the task has no element that this plan may still place. Capacity is not checked.
     pub(crate) fn has_nothing_to_place(&mut self, entry: QueueEntry<'_>) -> bool {
         let (run_id, _) = entry.task;

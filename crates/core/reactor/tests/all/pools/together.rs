@@ -134,3 +134,20 @@ fn a_gang_gets_machines_only_for_the_members_that_cannot_borrow() {
         assert_eq!((placed(&world, 2), world.sizes()), (2, vec![1]));
     }
 }
+
+#[test]
+fn a_retry_gets_a_machine_although_its_task_fails_when_full() {
+    let mut world = World::new(&[pool("p", 1, 1)]);
+    world.add_own_node(1);
+    world.submit(1, |task| {
+        task.placement.when_full = model::WhenFull::Fail;
+        *task.retries = model::Retries { attempts: 1, base_ms: 0, ..Default::default() };
+    });
+    world.run(1);
+    world.end_all(&Outcome::from_ending(Ending::Exited { code: 1 }));
+
+    // Another task takes the node before the retry does.
+    world.submit(1, |task| task.priority += 1);
+    world.run(30);
+    assert_eq!((placed(&world, 1), placed(&world, 2), world.sizes()), (1, 1, vec![1]));
+}
