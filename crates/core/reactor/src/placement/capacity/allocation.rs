@@ -1,6 +1,6 @@
 //! The resources that each attempt holds, and when it is expected to release them.
 
-use model::{Amounts, Attempt, Counted, GpuSet, NodeId, Resources, RunId, TimeBasis};
+use model::{Amounts, Attempt, Counted, GpuSet, NodeId, Resources, RunId, TimeBasis, gpus};
 use state_machine::{ActiveAttempt, Assigned, Children, Node, Run, State};
 
 use crate::placement::estimate::{self, Estimate};
@@ -198,6 +198,11 @@ impl<'a> Allocation<'a> {
         } else {
             self.expected_end.basis
         }
+    }
+
+    /// Whether it holds more GPUs than its task requests, as an exclusive task may.
+    pub(crate) fn has_extra_gpus(&self) -> bool {
+        self.amounts.counted.get(gpus::NAME) > self.requested.get(gpus::NAME)
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) struct AllowanceWait {
     pub(crate) window: Rc<BackfillWindow>,
     /// Whether the task could get its quota and locks by preempting attempts that hold them.
     pub(crate) needs_only_preemption: bool,
-    /// Whether the task lacks quota that exclusive tasks use for GPUs beyond their requests.
+    /// Whether the task cannot get its quota until an exclusive task with extra GPUs has ended.
     pub(crate) is_for_extra_gpus: bool,
     /// The last run that must release quota or locks before the waiting task can start. The
     /// `TimeBasis` says how the time of that release was predicted. Used only by `windlass why`.
@@ -34,7 +34,6 @@ impl AllowanceWait {
         if allowance.fit_count(&request) > 0 {
             return None;
         }
-        let is_for_extra_gpus = allowance.is_blocked_by_extra_gpus(&request);
 
         // Compute the worst-case wait. Assume that each attempt holds its quota and locks until its
         // timeout stops it.
@@ -47,6 +46,10 @@ impl AllowanceWait {
             holders.iter().filter(|holder| holder.preemptible.is_some() || holder.is_stopping);
         let needs_only_preemption =
             task.preempts_below > 0 && !find_blockers(&allowance, &request, stoppable).is_empty();
+
+        let without_extra_gpus = holders.iter().filter(|holder| !holder.has_extra_gpus());
+        let is_for_extra_gpus = allowance.is_blocked_by_extra_gpus(&request)
+            && find_blockers(&allowance, &request, without_extra_gpus).is_empty();
 
         // Compute the expected wait. Assume that each attempt ends at its estimated time. The
         // task's own parent comes last, because it may be waiting for the task. For a distributed

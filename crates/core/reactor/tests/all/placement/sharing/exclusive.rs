@@ -111,6 +111,21 @@ fn a_job_that_waits_for_extra_gpus_keeps_no_quota_from_the_script() {
 }
 
 #[test]
+fn quota_is_kept_for_a_job_that_fits_beside_the_extra_gpus() {
+    let mut world = nodes(&[4, 4, 4]);
+    world.set_quota("ann", gpu_quota(3));
+    for task in [with_gpus(1, task(1)), with_gpus(1, task(1)), exclusive(4)] {
+        world.submit("ann", task);
+        world.place();
+    }
+    assert_eq!(held(&world, 3), [1]);
+
+    world.submit("ann", with_gpus(2, task(1)));
+    world.submit("ann", array(9, with_gpus(1, task(1))));
+    assert_eq!([world.place(), world.end(1), world.end(2)], [vec![], vec![], vec![4]]);
+}
+
+#[test]
 fn two_scripts_do_not_block_each_others_jobs() {
     let mut world = nodes(&[2, 2, 2, 2]);
     world.set_quota("ann", gpu_quota(4));
