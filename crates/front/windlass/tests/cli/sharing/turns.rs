@@ -50,6 +50,11 @@ fn compete_until_ann_has(node: &Node, expected: f64) {
     for count in (100..=6_000).step_by(100) {
         testkit::until("more have run", || read(node, "notes").lines().count() >= count);
         if count >= 600 && (part_of_ann(node) / expected - 1.0).abs() <= 0.05 {
+            // The part also passes through that value if one owner has all turns, and then the other.
+            let notes = read(node, "notes");
+            let owners = Vec::from_iter(notes.lines().map(|note| note.starts_with("ann ")));
+            let longest = owners.chunk_by(|one, next| one == next).map(<[bool]>::len).max();
+            assert!(longest < Some(count / 3), "{longest:?} of {count} in a row");
             return;
         }
     }
@@ -79,6 +84,7 @@ fn two_owners_get_equal_parts_and_a_third_does_not_wait_for_them() {
     let position = fences[..last].iter().filter(|other| **other <= fences[last]).count();
     // Only what the node already has, running or in advance, goes first.
     assert!(position <= before + 24, "after {position}, and {before} had started when it came");
+    assert!(last <= before + 400, "it was placed in time, but started only after {last}");
 }
 
 #[test]
