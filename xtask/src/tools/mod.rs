@@ -191,8 +191,9 @@ pub(crate) fn remedy(reason: &str) -> Option<String> {
         }
         _ if reason.starts_with(needs::ROOT) => Some("run them as root".to_owned()),
         (Some(package), _) => Some(format!("install it; Debian has it in `{package}`")),
-        (_, Some(_)) => {
-            Some("`cargo xtask test --integration` fetches it, or warns why it cannot".to_owned())
+        (_, Some(fetched)) => {
+            let tier = if FOR_LONG_TESTS.contains(&fetched.dir) { "all" } else { "integration" };
+            Some(format!("`cargo xtask test --{tier}` fetches it, or warns why it cannot"))
         }
         (None, None) => None,
     }
