@@ -30,7 +30,7 @@ impl Service {
     pub(crate) async fn list_pools(&self, caller: &Caller) -> Result<ListPoolsResponse, Refused> {
         caller.require_role(Role::Viewer, "list pools")?;
         let mut pools = self.handle.pools().list().await?;
-        if caller.require_role(Role::Admin, "see all settings of pools").is_err() {
+        if caller.role < Role::Admin {
             for pool in pools.iter_mut().filter_map(|status| status.pool.as_mut()) {
                 pool.setup.clear();
                 if let Some(Provider::Program(program)) = &mut pool.provider {

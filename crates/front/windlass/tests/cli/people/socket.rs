@@ -99,6 +99,17 @@ fn a_rule_that_cannot_be_meant_is_refused_or_gets_a_warning() {
 }
 
 #[test]
+fn only_a_refused_call_is_logged_as_one() {
+    let lab = Lab::admitting_its_group();
+    done(lab.by("ann", "pool ls", ""));
+    refused(lab.by("ann", "access ls", ""), "at most a submitter");
+
+    let refusals = || lab.node.log().matches("refused for its role").count();
+    testkit::until("the refusal is logged", || lab.node.log().contains("needed=admin"));
+    assert!(refusals() == 1 && !lab.node.log().contains("pools"), "{}", lab.node.log());
+}
+
+#[test]
 fn root_is_admitted_only_by_name() {
     let lab = Lab::start();
     let without_token = || {
