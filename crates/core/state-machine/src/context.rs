@@ -6,7 +6,7 @@ use model::{JobId, NodeId, RunId, TaskPosition};
 
 use crate::change::Change;
 use crate::event::Event;
-use crate::jobs::ExpiredTicks;
+use crate::jobs::DroppedRepeats;
 use crate::track_records::Subject;
 
 /// The position and time of the batch being applied, and the events it has produced so far.
@@ -26,8 +26,8 @@ pub(crate) struct Context {
     pub(crate) unsettled: BTreeSet<RunId>,
     /// The jobs that others wait for, and whose ticks have changed.
     pub(crate) changed_upstream: BTreeSet<JobId>,
-    /// The repeats of succeeded ticks that have given up, until the jobs downstream have learned of it.
-    pub(crate) expired_ticks: ExpiredTicks,
+    /// The repeats of succeeded ticks that have expired or were canceled, until the jobs downstream have learned of it.
+    pub(crate) dropped_repeats: DroppedRepeats,
     /// The tasks whose track record has to be reviewed at the end of the batch.
     pub(crate) unreviewed: BTreeSet<Subject>,
     /// The nodes on which something has happened that may end the wait for a reboot.

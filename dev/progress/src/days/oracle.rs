@@ -19,6 +19,8 @@ pub(super) struct Oracle {
     pub(super) jobs: BTreeMap<String, Job>,
     pub(super) now_ms: u64,
     pub(super) seen: Seen,
+    /// The current command marks ticks, which takes them out of the queue to release their waiters.
+    is_marking: bool,
 }
 
 pub(super) struct Job {
@@ -56,7 +58,7 @@ pub(super) struct Queued {
     /// Since when it has lacked a tick without a break; the maximum while it lacks none.
     pub(super) lacks_since_ms: u64,
     pub(super) has_waited: bool,
-    /// It is of a backfill, and has waited for the repeat of a succeeded tick that has given up.
+    /// It is of a backfill, and has waited for the repeat of a succeeded tick that was dropped.
     pub(super) must_give_up: bool,
 }
 
@@ -125,6 +127,7 @@ impl Oracle {
         state: &State,
     ) -> Result<(), Fault> {
         let has_rules = state.level() >= level::TICK_STATES;
+        self.is_marking = matches!(command, Kind::MarkTicks(_));
         self.note_command(command, state);
         for event in events {
             match event {
@@ -208,8 +211,9 @@ impl Oracle {
                 self.jobs[name].ends[&tick.at_ms],
                 End::Marked | End::Skipped | End::Ran { has_succeeded: true, .. }
             );
-            if tick.is_backfill && entry.outcome == TickOutcome::Window && is_settled {
-                self.note_waiters_of_expired(name, tick.at_ms);
+            let is_dropped = entry.outcome != TickOutcome::Ran && !self.is_marking;
+            if tick.is_backfill && is_dropped && is_settled {
+                self.note_waiters_of_dropped(name, tick.at_ms);
             }
 
             let job = self.job(name);
@@ -229,12 +233,12 @@ impl Oracle {
         Ok(())
     }
 
-    fn note_waiters_of_expired(&mut self, expired_job: &str, expired_ms: u64) {
+    fn note_waiters_of_dropped(&mut self, dropped_job: &str, dropped_ms: u64) {
         for name in Vec::from_iter(self.jobs.keys().cloned()) {
             let mut queued = self.jobs[&name].queued.clone();
             for tick in queued.iter_mut().filter(|tick| tick.is_backfill) {
                 tick.must_give_up |=
-                    self.lacking(&name, *tick).contains(&(expired_job, expired_ms));
+                    self.lacking(&name, *tick).contains(&(dropped_job, dropped_ms));
             }
             self.job(&name).queued = queued;
         }

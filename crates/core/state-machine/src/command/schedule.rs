@@ -168,7 +168,7 @@ pub(crate) fn backfill(
     let (Some(first), Some(last)) = (backfill.ticks.first(), backfill.ticks.last()) else {
         let why = format!("{} canceled its backfill", because.actor);
         let dropped = Scheduler::with(state, context, &id, position, |scheduler| {
-            scheduler.drop_backfill(&why)
+            scheduler.cancel_backfill(&why)
         });
         let on = format!("{on}, canceled");
         context.record_change(Change::new(Action::Backfill, on, &because, backfill.from.as_ref()));

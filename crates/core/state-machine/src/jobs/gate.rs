@@ -38,8 +38,8 @@ pub enum Lack {
     Unsuccessful(TickSpan),
 }
 
-/// Ticks that have stopped waiting: by job, the position of the schedule and the time of the tick.
-pub(crate) type ExpiredTicks = BTreeMap<JobId, BTreeSet<(usize, u64)>>;
+/// Repeats of succeeded ticks that will not run: by job, the position of the schedule and the time of the tick.
+pub(crate) type DroppedRepeats = BTreeMap<JobId, BTreeSet<(usize, u64)>>;
 
 /// An entry of `wait_for`, with the schedules that it names.
 #[derive(Debug)]
@@ -105,10 +105,10 @@ impl Gate {
         })
     }
 
-    /// Counts ticks that have just given up as queued, in order to find what has waited for them.
-    pub(crate) fn assume_queued(&mut self, expired: &ExpiredTicks) {
+    /// Counts repeats that were just dropped as queued, in order to find what has waited for them.
+    pub(crate) fn assume_queued(&mut self, dropped: &DroppedRepeats) {
         for entry in &mut self.entries {
-            let Some(ticks) = expired.get(&entry.upstream.job) else { continue };
+            let Some(ticks) = dropped.get(&entry.upstream.job) else { continue };
             for schedule in &mut entry.schedules {
                 let own = ticks.iter().filter(|(position, _)| *position == schedule.position);
                 schedule.in_progress.extend(own.map(|(_, at_ms)| at_ms));

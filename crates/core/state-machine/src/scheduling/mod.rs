@@ -244,6 +244,14 @@ impl Scheduler<'_> {
         self.drop_backfill(why);
     }
 
+    /// Drops the backfill, and with it the ticks of other backfills that would start on its old results.
+    pub(crate) fn cancel_backfill(&mut self, why: &str) -> u64 {
+        for pending in Vec::from_iter(self.schedule.backfill.iter().copied()) {
+            self.note_dropped(pending);
+        }
+        self.drop_backfill(why)
+    }
+
     /// Refuses the ticks of backfills that have not started; returns how many there were.
     pub(crate) fn drop_backfill(&mut self, why: &str) -> u64 {
         let dropped = self.schedule.backfill.take();

@@ -28,7 +28,7 @@ pub(super) fn wake_downstream(state: &mut State, context: &mut Context) {
             }
         }
     }
-    context.expired_ticks.clear();
+    context.dropped_repeats.clear();
 }
 
 impl Scheduler<'_> {
@@ -162,46 +162,51 @@ impl Scheduler<'_> {
         self.alert_expired(&expired);
     }
 
-    /// Gives up the ticks of a backfill that wait for a repeat that has given up. That keeps its earlier success, so
+    /// Gives up the ticks of a backfill that wait for a repeat that was dropped. That keeps its earlier success, so
     /// they would start, and look as if they had been repeated with new data.
-    pub(super) fn follow_expired(&mut self) {
-        if self.context.expired_ticks.is_empty() || self.schedule.backfill.is_empty() {
+    pub(super) fn follow_dropped_repeats(&mut self) {
+        if self.context.dropped_repeats.is_empty() || self.schedule.backfill.is_empty() {
             return;
         }
 
         let mut gate = self.gate();
-        gate.assume_queued(&self.context.expired_ticks);
+        gate.assume_queued(&self.context.dropped_repeats);
         let mut expired = Vec::new();
         for pending in self.schedule.backfill.take() {
-            let Some(awaited) = self.awaited_expired_tick(&gate, pending) else {
+            let Some(awaited) = self.awaited_dropped_repeat(&gate, pending) else {
                 self.schedule.backfill.push_back(pending);
                 continue;
             };
-            let why = format!("it has waited for {awaited}, which has given up");
+            let why = format!("it has waited for {awaited}, whose repeat was dropped");
             self.give_up(pending, &why);
             expired.push((pending.tick.at_ms, why));
         }
         self.alert_expired(&expired);
     }
 
-    /// Names a tick that this one waits for, and that has just given up.
-    fn awaited_expired_tick(&self, gate: &Gate, pending: PendingTick) -> Option<String> {
+    /// Names a repeat that this tick waits for, and that was just dropped.
+    fn awaited_dropped_repeat(&self, gate: &Gate, pending: PendingTick) -> Option<String> {
         gate.obstacles(pending).find_map(|Obstacle { upstream, position, lack }| {
             let Lack::InProgress(at_ms) = lack else { return None };
-            let expired = self.context.expired_ticks.get(&upstream.job)?;
-            expired.contains(&(position, at_ms)).then(|| name_tick(upstream, at_ms))
+            let dropped = self.context.dropped_repeats.get(&upstream.job)?;
+            dropped.contains(&(position, at_ms)).then(|| name_tick(upstream, at_ms))
         })
     }
 
     fn give_up(&mut self, pending: PendingTick, why: &str) {
+        self.note_dropped(pending);
+        self.record_quietly(pending, TickOutcome::Window, why);
+    }
+
+    /// Notes a queued tick that will not run, if it is a repeat whose earlier success would release others.
+    pub(super) fn note_dropped(&mut self, pending: PendingTick) {
         let earlier = self.schedule.tick_states().results.result(pending.tick.at_ms);
         let would_release_waiters = earlier.is_some_and(|result| !result.is_awaited());
         if pending.trigger == Trigger::Backfill && would_release_waiters && !self.is_manual(pending)
         {
-            let of_job = self.context.expired_ticks.entry(self.id.job.clone()).or_default();
+            let of_job = self.context.dropped_repeats.entry(self.id.job.clone()).or_default();
             of_job.insert((self.position, pending.tick.at_ms));
         }
-        self.record_quietly(pending, TickOutcome::Window, why);
     }
 
     /// Raises one alert for these ticks, each with its reason.
