@@ -132,8 +132,8 @@ pub fn add_states(view: &View, history: &History, found: &FoundJob, entries: &mu
     }
 }
 
-/// Up to `limit` ticks of these schedules that wait for other ticks: first those that need a repair,
-/// and then the oldest.
+/// Up to `limit` ticks of these schedules that wait for other ticks or for quota: first those that need a
+/// repair, and then the oldest.
 pub fn waiting(
     view: &View,
     found: &FoundJob,
@@ -142,13 +142,21 @@ pub fn waiting(
 ) -> Vec<TickSummary> {
     let mut all = Vec::new();
     for position in positions {
-        if found.definition.schedules[position].wait_for.is_empty() {
+        let job = &found.definition.job;
+        let lacks_quota = view.state.ticks_wait_for_quota(job, &found.job.schedules[position]);
+        if found.definition.schedules[position].wait_for.is_empty() && !lacks_quota {
             continue;
         }
+
         let label = found.label(position);
-        let queued = waits(view, found, position, WAITS_MAX);
-        let blocked = queued.iter().filter(|wait| !wait.awaited.is_empty());
-        all.extend(blocked.map(|wait| explain(&label, wait)));
+        for wait in waits(view, found, position, WAITS_MAX) {
+            if !wait.awaited.is_empty() {
+                all.push(explain(&label, &wait));
+            } else if lacks_quota {
+                let why = format!("it waits until the quota of `{}` allows another run", job.owner);
+                all.push(TickSummary { why, ..explain(&label, &wait) });
+            }
+        }
     }
 
     all.sort_by_key(|tick| (tick.repairs.is_empty(), tick.tick_ms));

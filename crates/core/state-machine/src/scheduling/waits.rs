@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use model::definition::{AlertKind, Overlap, Upstream};
-use model::{TickOutcome, Trigger, instant, text};
+use model::{JobSpec, TickOutcome, Trigger, instant, text};
 
 use super::Scheduler;
 use crate::context::Context;
@@ -29,6 +29,19 @@ pub(super) fn wake_downstream(state: &mut State, context: &mut Context) {
         }
     }
     context.dropped_repeats.clear();
+}
+
+impl State {
+    /// Whether the released ticks and the backfill of a schedule wait until their owner may have another run.
+    /// Otherwise a quota that is full for a moment would refuse all of them at once.
+    pub fn ticks_wait_for_quota(&self, job: &JobSpec, schedule: &Schedule) -> bool {
+        let has_ticks = !schedule.blocked.is_empty() || !schedule.backfill.is_empty();
+        let is_refused = |runs| self.sharing.refuses(job, runs).is_some();
+        schedule.states.is_some()
+            && has_ticks
+            && is_refused(self.owner_run_count(&job.owner))
+            && !is_refused(0)
+    }
 }
 
 impl Scheduler<'_> {
@@ -92,14 +105,8 @@ impl Scheduler<'_> {
         queue.iter().position(|pending| self.may_start(gate, *pending))
     }
 
-    /// Whether released ticks wait until their owner may have another run. Otherwise the job upstream would take
-    /// each place that becomes free, and all of them would be refused.
     fn waits_for_quota(&self) -> bool {
-        let job = &self.definition.job;
-        let is_refused = |runs| self.state.sharing.refuses(job, runs).is_some();
-        !self.spec().wait_for.is_empty()
-            && is_refused(self.state.owner_run_count(&job.owner))
-            && !is_refused(0)
+        self.state.ticks_wait_for_quota(&self.definition.job, &self.schedule)
     }
 
     /// Begins the waits of new ticks of backfills, which then start oldest first.
@@ -122,7 +129,7 @@ impl Scheduler<'_> {
         let mut wait_ends_ms = ends.min();
         if self.waits_for_quota() {
             let retry_ms = self.wall_ms().saturating_add(QUOTA_RETRY_MS);
-            wait_ends_ms = wait_ends_ms.map(|ends_ms| ends_ms.min(retry_ms));
+            wait_ends_ms = Some(wait_ends_ms.map_or(retry_ms, |ends_ms| ends_ms.min(retry_ms)));
         }
         if let Some(states) = &mut self.schedule.states {
             states.wait_ends_ms = wait_ends_ms;

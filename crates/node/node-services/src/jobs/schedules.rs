@@ -177,8 +177,8 @@ impl Schedules<'_> {
         Ok(api::ListTickStatesResponse { ticks, next_to_ms })
     }
 
-    /// Up to `limit` ticks of the schedule with this name, or of all, that wait for other ticks. A
-    /// job or a schedule that does not exist has none.
+    /// Up to `limit` ticks of the schedule with this name, or of all, that wait for other ticks or for
+    /// quota. A job or a schedule that does not exist has none.
     pub async fn waiting_ticks(
         &self,
         id: &JobId,
@@ -186,8 +186,10 @@ impl Schedules<'_> {
         limit: usize,
     ) -> Result<Vec<api::TickSummary>, Refused> {
         let view = self.state.view().await?;
-        let job = view.state.jobs().get(id).filter(|job| !job.current().upstream.is_empty());
-        let Some(job) = job else { return Ok(Vec::new()) };
+        let Some(job) = view.state.jobs().get(id) else { return Ok(Vec::new()) };
+        if job.schedules.iter().all(|schedule| schedule.queued().next().is_none()) {
+            return Ok(Vec::new());
+        }
 
         let found = FoundJob::current(id, job);
         let positions = found.positions(name).unwrap_or_default();

@@ -144,11 +144,24 @@ fn a_repair_is_of_one_schedule_and_needs_the_parameters_of_the_failure() {
 fn days_that_a_quota_has_refused_count_as_failed() {
     let node = Home::new().up();
     apply(&node, &daily(&node));
-    done(line(&node, "quota set --default --runs 1"));
-    done(line(&node, "run -d -- sleep 600"));
+    done(line(&node, "quota set --default --runs 0"));
     done(line(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-02"));
     assert!(done(line(&node, "schedule ls")).contains("2 failed in a backfill"));
     assert_eq!(done(line(&node, "schedule backfill daily --failed --dry-run")).lines().count(), 2);
+}
+
+#[test]
+fn a_backfill_waits_for_room_in_the_quota_of_runs() {
+    let node = Home::new().up();
+    write(&node, "bad", "");
+    apply(&node, &daily(&node));
+    done(line(&node, "quota set --default --runs 1"));
+    done(line(&node, "run -d -- sleep 600"));
+    done(line(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-03 --parallel 3"));
+    assert!(done(line(&node, "why daily")).contains("it waits until the quota of"));
+
+    done(line(&node, "cancel 1"));
+    until(|| (states(&node, "daily") == "succeeded succeeded succeeded").then_some(()));
 }
 
 /// The states of the ticks of a job, oldest first.
