@@ -350,6 +350,8 @@ pub struct Backfilled {
     /// With `downstream`, the same for each schedule that waits for these ticks. With `cancel`, the
     /// ticks that were dropped from the backfills that waited for this one.
     pub downstream: Vec<DownstreamBackfill>,
+    /// What the caller may not expect of this backfill.
+    pub warnings: Vec<String>,
 }
 
 impl From<&api::BackfillScheduleResponse> for Backfilled {
@@ -361,6 +363,7 @@ impl From<&api::BackfillScheduleResponse> for Backfilled {
             left_out: answer.left_out,
             succeeded: answer.succeeded,
             downstream: answer.downstream.iter().map(DownstreamBackfill::from).collect(),
+            warnings: answer.warnings.clone(),
         }
     }
 }

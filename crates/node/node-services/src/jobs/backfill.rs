@@ -37,6 +37,8 @@ pub struct BackfillPlan {
     pub messages: Vec<DueTick>,
     /// The ticks that wait for those, in the order in which they have to be queued.
     pub downstream: Vec<Downstream>,
+    /// What the caller may not expect.
+    pub warnings: Vec<String>,
 }
 
 impl Schedules<'_> {
@@ -78,7 +80,10 @@ impl Schedules<'_> {
                 let unfinished = wanted.unfinished.then_some(&range);
                 downstream = ticks.downstream_with(&all, unfinished, now_ms())?;
             }
-            Ok(BackfillPlan { messages: ticks.messages(&selection.ticks), selection, downstream })
+
+            let messages = ticks.messages(&selection.ticks);
+            let warnings = Vec::from_iter(ticks.gap_warning(&selection.ticks));
+            Ok(BackfillPlan { selection, messages, downstream, warnings })
         };
         self.history.read(plan).await
     }

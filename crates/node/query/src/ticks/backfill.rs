@@ -137,11 +137,35 @@ impl Ticks<'_> {
         Ok(self.with_successes(Selection { ticks, left_out, succeeded: 0 }))
     }
 
+    /// Warns if a schedule that waits for itself would run these ticks after a gap in its past. No tick waits for
+    /// one from before the job that has never run, since the first tick could then never start.
+    pub fn gap_warning(&self, ticks: &[Moment]) -> Option<String> {
+        let previous_ms = self.neighbors(ticks.first()?.at_ms).previous_ms;
+        let is_gap = self.states.results.result(previous_ms) == Some(TickResult::BeforeJob)
+            && !self.in_progress.contains_key(&previous_ms);
+        let mut earlier = self.states.results.within(0..=previous_ms);
+        let has_begun = earlier.any(|span| span.result.state() != TickState::Missing)
+            || self.in_progress.range(..previous_ms).next().is_some();
+        if !self.waits_for_itself() || !is_gap || !has_begun {
+            return None;
+        }
+
+        let Moment { at_ms, offset_s } = moment(&self.timetable, previous_ms);
+        let time = model::instant::rfc3339_local(at_ms, offset_s);
+        Some(format!(
+            "the job waits for itself, but not for the tick of {time}, which is from before the job and has never run; if these ticks build on it, backfill the gap with `--downstream`"
+        ))
+    }
+
+    fn waits_for_itself(&self) -> bool {
+        let spec = &self.found.definition.schedules[self.position];
+        spec.wait_for.iter().any(|one| one.is_own(&self.found.id, &spec.name))
+    }
+
     /// Its other past ticks that wait for these, directly or not. Such a chain ends at a tick from before the job
     /// that has never run, because no tick waits for that one.
     fn successors(&self, times: &BTreeSet<u64>, now_ms: u64) -> BTreeSet<u64> {
-        let spec = &self.found.definition.schedules[self.position];
-        if !spec.wait_for.iter().any(|one| one.is_own(&self.found.id, &spec.name)) {
+        if !self.waits_for_itself() {
             return BTreeSet::new();
         }
 

@@ -156,6 +156,7 @@ fn response(schedule: String, plan: &BackfillPlan) -> BackfillScheduleResponse {
         left_out,
         succeeded,
         downstream,
+        warnings: plan.warnings.clone(),
     }
 }
 

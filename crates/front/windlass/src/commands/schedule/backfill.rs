@@ -121,6 +121,9 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         let which = if has_others { "to backfill" } else { "in this range" };
         out::note(format!("`{name}` has no tick {which}"));
     }
+    for warning in &answer.warnings {
+        out::note(format!("warning: {warning}"));
+    }
     let parts = parts(name, answer);
     if dry_run {
         print_plan(&parts, &zone)?;

@@ -310,6 +310,12 @@ fn later_days_of_a_job_that_waits_for_itself_get_no_parameter_unasked() {
     let first = "schedule backfill daily --from 2026-03-01 --to 2026-03-01 --downstream";
     refused(line(&node, &format!("{first} --param region=us")), "waits for itself");
     assert!(done(line(&node, first)).contains("2 ticks queued"));
+
+    for (day, is_after_gap) in [("03", false), ("06", true)] {
+        let range = format!("--from 2026-03-{day} --to 2026-03-{day}");
+        let plan = line(&node, &format!("schedule backfill daily {range} --dry-run")).to_string();
+        assert_eq!(plan.contains("but not for the tick of 2026-03-0"), is_after_gap, "{plan}");
+    }
 }
 
 #[test]
