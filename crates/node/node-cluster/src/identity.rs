@@ -26,6 +26,7 @@ use peer::{
 };
 use proto::released_texts;
 use system::durable;
+use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::address;
@@ -47,6 +48,8 @@ pub struct NodeIdentity {
     pub gossip: Gossip,
     /// When the certificate that the API has from files expires, in Unix seconds; 0 without one.
     pub api_certificate_until_s: Arc<AtomicU64>,
+    /// Why the node is degraded, by its own worker part; empty if it is not.
+    pub degraded: watch::Sender<String>,
 }
 
 /// The file for the settings that the node joined with. The node itself does not read it.
@@ -282,6 +285,7 @@ fn load(
         contacts,
         gossip,
         api_certificate_until_s: Arc::default(),
+        degraded: watch::Sender::default(),
     })
 }
 

@@ -18,6 +18,7 @@ pub struct WorkerHandle {
     pub info: Arc<Info>,
     pub running: Arc<AtomicU64>,
     pub registered: watch::Receiver<bool>,
+    pub degraded: watch::Receiver<String>,
     pub down: watch::Sender<bool>,
     pub stopped: watch::Receiver<Option<StopReason>>,
     pub api_proxy: Arc<ApiProxy>,
@@ -37,6 +38,11 @@ impl WorkerHandle {
     /// Whether the node is registered with a leader.
     pub fn is_registered(&self) -> bool {
         *self.registered.borrow()
+    }
+
+    /// Why the node is degraded; empty if it is not.
+    pub fn degraded_reason(&self) -> String {
+        self.degraded.borrow().clone()
     }
 
     /// Shuts the node down: its tasks are stopped, and then it ends.

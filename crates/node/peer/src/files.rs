@@ -75,6 +75,11 @@ impl IdentityFiles {
     /// Opens `DATA_DIR/peer`, which is created if necessary.
     pub fn open(data_dir: &Path) -> Result<IdentityFiles, Error> {
         let dir = data_dir.join("peer");
+        // On a frozen disk `mkdir` blocks even if the directory exists, and `doctor` only reads.
+        if dir.is_dir() {
+            return Ok(IdentityFiles { dir });
+        }
+
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
         match created {
             Ok(()) => Ok(IdentityFiles { dir }),

@@ -75,6 +75,7 @@ fn check(fleet: &Fleet, machine: &Machine, fault: &str, repair: &str) -> String 
         Ok(())
     });
     let advised = doctor::until_found(client, &["node_degraded"], Some(machine));
+    doctor::until_found(machine, &["node_degraded", "disk_failed"], Some(machine));
     client.run("timeout 60 windlass run --array 1-50 -- echo hello");
 
     assert_eq!(process(), Ok(pid), "the running task has not gone on");

@@ -111,6 +111,11 @@ impl Worker {
         }
     }
 
+    /// Why the node is degraded; empty if it is not. It knows this also without a session.
+    pub fn degraded_reason(&self) -> String {
+        self.degraded(self.supervisor.as_ref().map_or("", |supervisor| &supervisor.degraded))
+    }
+
     fn degraded(&self, of_supervisor: &str) -> String {
         match self.health_problem() {
             None => of_supervisor.to_owned(),

@@ -30,6 +30,8 @@ const LOOKS_PER_INTERVAL: u32 = 5;
 const CLOCK_STEP_MS_MIN: u64 = 2_000;
 /// The most control nodes that are called.
 const CALLS_MAX: usize = 16;
+/// A report that is too large is dropped.
+const REASON_CHARS_MAX: usize = 500;
 
 /// Where a node's reports go.
 pub enum Destination {
@@ -50,6 +52,7 @@ pub async fn report(this_node: Arc<NodeIdentity>, data_dir: PathBuf, destination
         let mut vitals = measure(&data_dir).await;
         add_certificate(&mut vitals, &this_node.credentials);
         vitals.api_certificate_until_s = this_node.api_certificate_until_s.load(Ordering::Relaxed);
+        vitals.degraded = this_node.degraded.borrow().chars().take(REASON_CHARS_MAX).collect();
         vitals.lacks_authority = this_node.roles.control && this_node.authority.is_none();
         vitals.age_ms_max = VALID_INTERVALS * interval_ms;
         vitals.failed_calls.clone_from(&failed_calls);

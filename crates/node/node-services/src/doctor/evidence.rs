@@ -7,6 +7,7 @@ use model::NodeId;
 use node_cluster::peers::status::{ClusterStatus, MemberStatus};
 use node_cluster::repair::Gap;
 use node_cluster::vitals::Survey;
+use proto::released_texts::{NodeFault, node_fault};
 use query::{Heard, View};
 use state_machine::TimeFault;
 
@@ -59,6 +60,14 @@ impl Evidence {
         let own = self.members.iter().find(|member| member.node == self.this_node);
         let ahead_ms = own.and_then(|own| own.clock_ahead_ms).unwrap_or(0);
         self.survey.unix_ms.saturating_add_signed(ahead_ms.saturating_neg())
+    }
+
+    /// Whether a node says that its data disk does not respond.
+    pub(super) fn has_hung_disk(&self, node: NodeId) -> bool {
+        let in_session = self.view.connections.get(&node).map(|connection| &connection.degraded);
+        let in_vitals = self.survey.vitals.get(&node).map(|vitals| &vitals.degraded);
+        let mut reasons = in_session.into_iter().chain(in_vitals);
+        reasons.any(|reason| node_fault(reason) == Some(NodeFault::DiskHangs))
     }
 
     /// The machines of pools. Their pool replaces them, so they need no person.

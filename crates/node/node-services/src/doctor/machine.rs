@@ -14,6 +14,7 @@ use proto::peer::Vitals;
 
 use super::findings::{Findings, RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_LOG, SHOW_SPACE, START};
 use super::vitals::{of_dates, of_disk};
+use super::workers;
 
 const WHO: &str = "this machine";
 
@@ -31,9 +32,12 @@ pub async fn examine_machine(data_dir: &Path) -> Vec<Finding> {
 }
 
 /// What a worker-only node tells a caller who has only the token of its data directory.
-pub async fn examine_worker(info: &Info, is_registered: bool) -> Diagnosis {
+pub async fn examine_worker(info: &Info, is_registered: bool, degraded: &str) -> Diagnosis {
     let name = &info.name;
     let mut found = check_data_dir(&info.data_dir).await;
+    if !degraded.is_empty() {
+        found.add(workers::degraded(info.node, name, degraded));
+    }
     if !is_registered {
         let summary = format!("no leader has registered node {name}");
         let finding = Finding::of_node(Kind::NodeDisconnected, name, summary);

@@ -65,6 +65,10 @@ fn check_calls(evidence: &Evidence, found: &mut Findings) {
         if evidence.survey.silent.contains(&called) && !is_heard {
             continue;
         }
+        // The disk then holds up new connections, and has a finding of its own.
+        if found.has(Kind::NodeDegraded, name) && evidence.has_hung_disk(called) {
+            continue;
+        }
 
         let summary = format!("node {name} could not be called from {}", some_of(callers));
         let repair = "unless it was just restarted, open its PEER address in the firewalls, or correct its `--advertise`";

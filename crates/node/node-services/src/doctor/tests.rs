@@ -10,6 +10,7 @@ use proto::api::Diagnosis;
 use proto::job::Forwarding;
 use proto::peer::{FailedCall, Vitals};
 use proto::record::{Batch, Command, CreateCluster, Header, RegisterNode, command::Kind};
+use proto::released_texts::NodeFault;
 use query::View;
 use reactor::control::Connection;
 
@@ -215,6 +216,15 @@ fn a_silent_voter_is_named_with_and_without_a_leader() {
     evidence.survives = None;
     evidence.survey.silent.insert(id('c'));
     assert_finds(&evidence, &["no_leader", "node_disconnected b", "node_disconnected c"]);
+}
+
+#[test]
+fn a_hung_disk_is_named_without_a_leader_and_not_taken_for_a_firewall() {
+    let mut evidence = with_vitals_of_b(|b| b.degraded = NodeFault::DiskHangs.to_string());
+    evidence.survey.vitals.get_mut(&id('a')).unwrap().failed_calls = vec![failed_call('b', false)];
+    evidence.leader = None;
+    evidence.survives = None;
+    assert_finds(&evidence, &["no_leader", "node_degraded b"]);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use reactor::clocks::voters::is_wrong;
 
 use super::evidence::Evidence;
 use super::findings::{Findings, REBOOT, RESTART, SET_CLOCK, SHOW_INODES, SHOW_LOG};
+use super::workers;
 
 const LOW_INODES_PERCENT: u64 = 5;
 /// A node tries to renew its certificate within seconds after that is due.
@@ -30,6 +31,11 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     let now_ms = evidence.now_ms();
     for (node, vitals) in &evidence.survey.vitals {
         let Some(name) = evidence.names.get(node) else { continue };
+        // The leader knows this sooner, from the node's session.
+        if evidence.leader.is_none() && !vitals.degraded.is_empty() {
+            found.add(workers::degraded(*node, name, &vitals.degraded));
+        }
+
         let who = format!("node {name}");
         let of_certificate = of_dates(&who, vitals).or_else(|| of_renewal(&who, vitals));
         let findings = [of_disk(&who, vitals), of_certificate, of_api(&who, vitals, now_ms)];

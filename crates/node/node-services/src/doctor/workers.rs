@@ -2,7 +2,7 @@
 
 use model::job::alerts::Trouble;
 use model::text::size;
-use model::{Controllers, FindingKind as Kind};
+use model::{Controllers, FindingKind as Kind, NodeId};
 use proto::api::Finding;
 use proto::released_texts::{NodeFault, node_fault};
 use reactor::control::Connection;
@@ -57,11 +57,15 @@ fn check_condition(node: &Node, name: &str, connection: &Connection, found: &mut
     let reason = &connection.degraded;
     if reason.is_empty() {
         found.rule_out(Trouble::NodeDegraded, name, format!("node {name} is ready again"));
-        return;
+    } else {
+        found.add(degraded(node.id, name, reason));
     }
+}
 
+/// The finding about a node that is degraded for this reason.
+pub(super) fn degraded(node: NodeId, name: &str, reason: &str) -> Finding {
     let fault = node_fault(reason);
-    let show_node = format!("windlass node status {}", node.id);
+    let show_node = format!("windlass node status {node}");
     let (repair, command) = match fault {
         Some(NodeFault::DiskFull) => ("free space on that disk", SHOW_SPACE),
         Some(NodeFault::NoInodes) => ("delete files on that disk", SHOW_INODES),
@@ -86,7 +90,7 @@ fn check_condition(node: &Node, name: &str, connection: &Connection, found: &mut
         None => format!("node {name} is degraded"),
     };
     let finding = Finding::of_node(Kind::NodeDegraded, name, summary).with_repair(repair, command);
-    found.add(Finding { detail: Some(format!("node {name} is degraded: {reason}")), ..finding });
+    Finding { detail: Some(format!("node {name} is degraded: {reason}")), ..finding }
 }
 
 /// Between the two thresholds, an alert neither begins nor ends.

@@ -67,6 +67,8 @@ pub struct Signals {
     pub running: Arc<AtomicU64>,
     /// Whether the node is registered.
     pub registered: watch::Sender<bool>,
+    /// Why the node is degraded; empty if it is not.
+    pub degraded: watch::Sender<String>,
     /// Becomes `true` when the tasks are to be stopped.
     pub down: watch::Receiver<bool>,
 }
@@ -77,6 +79,7 @@ impl Signals {
         Signals {
             running: Arc::default(),
             registered: watch::Sender::new(false),
+            degraded: watch::Sender::default(),
             down: watch::channel(false).1,
         }
     }
@@ -358,6 +361,11 @@ impl<C: Connector> Task<C> {
         }
         if registered != *self.signals.registered.borrow() {
             self.signals.registered.send_replace(registered);
+        }
+
+        let degraded = self.worker.degraded_reason();
+        if degraded != *self.signals.degraded.borrow() {
+            self.signals.degraded.send_replace(degraded);
         }
     }
 }

@@ -107,6 +107,7 @@ pub(super) async fn start(
         live,
         files: files.clone(),
         running: running.clone(),
+        degraded: this_node.degraded.clone(),
         down: closed_rx,
         stopped: stopped_tx,
     };
@@ -149,6 +150,7 @@ pub(super) async fn start(
         info: Arc::new(info),
         running,
         registered: registered.clone(),
+        degraded: this_node.degraded.subscribe(),
         down,
         stopped: stopped.clone(),
         api_proxy: Arc::new(api_proxy),

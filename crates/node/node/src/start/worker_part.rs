@@ -43,6 +43,8 @@ pub(super) struct Links {
     pub(super) execs: LocalExecs,
     /// Counts the running attempts.
     pub(super) running: Arc<AtomicU64>,
+    /// Receives the reason why the node is degraded.
+    pub(super) degraded: watch::Sender<String>,
     /// Becomes `true` when the tasks are to be stopped.
     pub(super) down: watch::Receiver<bool>,
     pub(super) stopped: watch::Sender<Option<StopReason>>,
@@ -112,6 +114,7 @@ pub(super) fn start(
         files,
         execs,
         running,
+        degraded,
         down,
         stopped,
     } = links;
@@ -160,7 +163,7 @@ pub(super) fn start(
         last_contact_ms: last_contact_ms.clone(),
     };
 
-    let signals = Signals { running, registered: registered_tx, down };
+    let signals = Signals { running, registered: registered_tx, degraded, down };
     let worker = task::Task::new(reactor_config, connector, worker_session, signals, Some(local));
     task::spawn(worker, stopped);
     WorkerPart { last_contact_ms, supervisor_pid, registered, session, forwarder }
