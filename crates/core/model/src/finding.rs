@@ -32,6 +32,8 @@ named_enum! {
         NodeDisconnected = "node_disconnected",
         /// A node reports a fault of its own.
         NodeDegraded = "node_degraded",
+        /// All nodes that could take work are drained.
+        AllDrained = "all_drained",
         /// A voter does not answer.
         MajorityAtRisk = "majority_at_risk",
         /// A data disk is nearly full.
@@ -62,6 +64,8 @@ named_enum! {
         ApiCertificateExpiring = "api_certificate_expiring",
         /// A task keeps failing on one node, and works on others.
         NodeAvoided = "node_avoided",
+        /// Some nodes are drained.
+        NodesDrained = "nodes_drained",
         /// A long run keeps later ticks from starting.
         ScheduleDelayed = "schedule_delayed",
         /// The nodes have different versions.
@@ -80,6 +84,7 @@ impl FindingKind {
             self,
             FindingKind::ApiCertificateExpiring
                 | FindingKind::NodeAvoided
+                | FindingKind::NodesDrained
                 | FindingKind::ScheduleDelayed
                 | FindingKind::VersionsDiffer
                 | FindingKind::LimitsNotEnforced

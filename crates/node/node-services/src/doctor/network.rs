@@ -80,7 +80,12 @@ fn check_calls(evidence: &Evidence, found: &mut Findings) {
 /// Finds the silent members that the leader's connections do not show: those that run no tasks, and
 /// all of them if there is no leader.
 fn check_silent_members(evidence: &Evidence, found: &mut Findings) {
-    for member in evidence.members.iter().filter(|member| !member.drained) {
+    for member in &evidence.members {
+        // A drained node may be off, unless its vote could bring a leader back.
+        if member.drained && (evidence.leader.is_some() || !member.roles.control) {
+            continue;
+        }
+
         let heard = evidence.heard.get(&member.node);
         let is_silent = if evidence.leader.is_some() {
             member.is_silent()

@@ -9,7 +9,9 @@ use node_cluster::repair::Gap;
 use proto::api::Diagnosis;
 use proto::job::Forwarding;
 use proto::peer::{FailedCall, Vitals};
-use proto::record::{Batch, Command, CreateCluster, Header, RegisterNode, command::Kind};
+use proto::record::{
+    Batch, Command, CreateCluster, DrainNode, Header, RegisterNode, command::Kind,
+};
 use proto::released_texts::NodeFault;
 use query::View;
 use reactor::control::Connection;
@@ -153,6 +155,16 @@ fn a_missing_status_does_not_pass_for_health() {
 }
 
 #[test]
+fn drains_are_a_problem_once_no_node_takes_work() {
+    let mut evidence = healthy();
+    for (name, expected) in [('a', "nodes_drained"), ('b', "nodes_drained"), ('c', "all_drained")] {
+        let drain = DrainNode { node_id: id(name).to_bytes(), ..DrainNode::default() };
+        apply(Arc::make_mut(&mut evidence.view), 1, Kind::DrainNode(drain));
+        assert_finds(&evidence, &[expected]);
+    }
+}
+
+#[test]
 fn a_single_voter_is_named_only_among_several_nodes() {
     let mut evidence = healthy();
     for member in &mut evidence.members[1..] {
@@ -215,6 +227,7 @@ fn a_silent_voter_is_named_with_and_without_a_leader() {
     evidence.leader = None;
     evidence.survives = None;
     evidence.survey.silent.insert(id('c'));
+    evidence.members[2].drained = true;
     assert_finds(&evidence, &["no_leader", "node_disconnected b", "node_disconnected c"]);
 }
 

@@ -37,6 +37,7 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
         }
     }
 
+    check_drains(evidence, found);
     check_avoided(evidence, found);
     check_limits(evidence, found);
 }
@@ -132,6 +133,29 @@ fn check_gpus(node: &Node, name: &str, found: &mut Findings) {
     let summary = format!("node {name} no longer offers GPU {}", numbers.join(", "));
     let repair = "look for errors of the driver with `dmesg`, drain the node, and reboot it";
     found.add(Finding::of_node(Kind::GpuMissing, name, summary).with_repair(repair, REBOOT));
+}
+
+/// A drain is intended, but easily forgotten.
+fn check_drains(evidence: &Evidence, found: &mut Findings) {
+    let state = &evidence.view.state;
+    let pool_nodes = evidence.pool_nodes();
+    let drained = state
+        .nodes()
+        .values()
+        .filter(|node| node.drain.is_some() && !pool_nodes.contains(&node.id));
+    let names: Vec<String> = drained.map(|node| evidence.name(node.id)).collect();
+    if names.is_empty() {
+        return;
+    }
+
+    let can_run_tasks = state.nodes().values().any(|node| node.takes_work())
+        || state.pools().open().next().is_some();
+    let finding = if can_run_tasks {
+        Finding::new(Kind::NodesDrained, format!("drained, so without work: {}", some_of(names)))
+    } else {
+        Finding::new(Kind::AllDrained, format!("no node takes work; drained: {}", some_of(names)))
+    };
+    found.add(finding.with_repair("resume each node that is ready", "windlass node resume NODE"));
 }
 
 fn check_avoided(evidence: &Evidence, found: &mut Findings) {
