@@ -164,6 +164,17 @@ pub fn waiting(
     all
 }
 
+/// One command that repairs what all queued ticks of a schedule lack of one awaited schedule.
+pub fn repair_of_all(view: &View, found: &FoundJob, position: usize) -> Option<String> {
+    if found.definition.schedules[position].wait_for.is_empty() {
+        return None;
+    }
+    let queued = waits(view, found, position, WAITS_MAX);
+    let until = queued.iter().rfind(|wait| may_lack_more(wait)).map(|wait| wait.tick);
+    let awaited = Vec::from_iter(queued.into_iter().flat_map(|wait| wait.awaited));
+    repairs(&found.label(position), &awaited, until).into_iter().next()
+}
+
 /// The tick of an entry of the ledger, if its wait has expired and it has not run since. Its commands repair what
 /// it still lacks, and then queue it again.
 pub fn expired(
@@ -183,9 +194,7 @@ pub fn expired(
 }
 
 fn explain(schedule: &str, wait: &Wait) -> TickSummary {
-    // Only the oldest ticks are listed. If more may need a repair, the commands reach up to this tick.
-    let may_have_more = wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(needs_repair);
-    let until = may_have_more.then_some(wait.tick);
+    let until = may_lack_more(wait).then_some(wait.tick);
 
     // The tick of a backfill does not expire while all that it awaits is in progress.
     let can_expire = wait.trigger != Trigger::Backfill || wait.awaited.iter().any(needs_repair);
@@ -207,6 +216,11 @@ fn explain(schedule: &str, wait: &Wait) -> TickSummary {
         expires_ms: wait.expires_ms.filter(|_| can_expire).unwrap_or(0),
         ..TickSummary::default()
     }
+}
+
+/// Only the oldest awaited ticks are listed. If more may need a repair, commands have to reach up to the waiting tick.
+fn may_lack_more(wait: &Wait) -> bool {
+    wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(needs_repair)
 }
 
 /// Whether an awaited tick will not succeed unless somebody acts.

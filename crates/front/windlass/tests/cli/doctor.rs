@@ -60,12 +60,12 @@ fn problems_are_named_and_repaired_and_the_json_has_nothing_private() {
 fn the_command_for_a_blocked_schedule_repairs_it() {
     let node = Home::new().up();
     for (name, more) in [("load", ""), ("report", ", wait_for: [load]")] {
-        let schedule = format!("{{cron: '30 23 2 3 *', zone: UTC{more}}}");
+        let schedule = format!("{{cron: '30 23 2-4 3 *', zone: UTC{more}}}");
         let job = format!("name: {name}\nschedule: {schedule}\ntasks: [{{script: 'true'}}]");
         write(&node, "job.yaml", &job);
         done(line(&node, "apply job.yaml"));
     }
-    done(line(&node, "schedule backfill report --from 2026-03-02 --to 2026-03-02"));
+    done(line(&node, "schedule backfill report --from 2026-03-02 --to 2026-03-04"));
 
     let command = testkit::until("the schedule is blocked", || {
         let found = line(&node, "doctor --json").json();
@@ -73,6 +73,18 @@ fn the_command_for_a_blocked_schedule_repairs_it() {
     });
     done(line(&node, command.strip_prefix("windlass ").unwrap()));
     node.until(&["doctor", "--json"], |found| finding(found, "schedule_blocked").is_none());
+}
+
+#[test]
+fn a_schedule_is_named_for_as_long_as_a_quota_refuses_its_runs() {
+    let node = Home::new().up();
+    done(line(&node, "run --every 1s --name often -- true"));
+    done(line(&node, "quota set --default --runs 0"));
+    node.until(&["doctor", "--json"], |found| finding(found, "schedule_stopped").is_some());
+    assert!(line(&node, "doctor").stdout().contains("allows no runs"));
+
+    done(line(&node, "quota set --default --runs 100"));
+    assert!(finding(&line(&node, "doctor --json").json(), "schedule_stopped").is_none());
 }
 
 #[test]

@@ -2,11 +2,12 @@
 
 use model::text::duration_ms;
 use model::words::shell_line;
-use model::{FindingKind as Kind, RunId, ScheduleId};
+use model::{FindingKind as Kind, RunId, ScheduleId, TickOutcome};
 use proto::api::Finding;
 use query::jobs::FoundJob;
 use query::{View, tick_summary};
 use state_machine::Schedule;
+use state_machine::jobs::RegisteredJob;
 
 use super::evidence::Evidence;
 use super::findings::{Findings, SHOW_CLUSTER};
@@ -21,6 +22,7 @@ const LONG_RUN_MS: u64 = 3_600_000;
 enum Standstill {
     NoRights,
     Failures,
+    Quota { why: String },
     Overdue { by_ms: u64 },
     Blocked { command: String },
     LongRun { run: RunId, age_ms: u64 },
@@ -31,11 +33,10 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     let now_ms = evidence.now_ms();
     for (id, job) in view.state.jobs().iter() {
         for (position, schedule) in job.schedules.iter().enumerate() {
-            let find_repair = || {
-                let ticks = tick_summary::waiting(view, &FoundJob::current(id, job), [position], 1);
-                ticks.into_iter().flat_map(|tick| tick.repairs).next()
-            };
-            let Some(why) = standstill(view, schedule, now_ms, find_repair) else { continue };
+            let find_repair =
+                || tick_summary::repair_of_all(view, &FoundJob::current(id, job), position);
+            let why = standstill(view, schedule, now_ms, find_repair);
+            let Some(why) = why.or_else(|| refusal(view, job, schedule)) else { continue };
 
             let schedule = ScheduleId { job: id.clone(), name: schedule.name.clone() };
             found.add(describe(&job.schedule_label(&schedule), &why));
@@ -43,7 +44,7 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     }
 }
 
-/// `find_repair` returns the command for an awaited tick that will not succeed by itself.
+/// `find_repair` returns the command for the awaited ticks that will not succeed by themselves.
 fn standstill(
     view: &View,
     schedule: &Schedule,
@@ -78,6 +79,16 @@ fn standstill(
     (age_ms >= LONG_RUN_MS).then_some(Standstill::LongRun { run, age_ms })
 }
 
+/// Finds a schedule whose latest tick was refused a run, if its owner's quota would still refuse one.
+fn refusal(view: &View, job: &RegisteredJob, schedule: &Schedule) -> Option<Standstill> {
+    if schedule.paused.is_some() || schedule.last.as_ref()?.outcome != TickOutcome::Refused {
+        return None;
+    }
+    let spec = job.current().definition().job;
+    let why = view.state.sharing().refuses(&spec, view.state.owner_run_count(&spec.owner))?;
+    Some(Standstill::Quota { why })
+}
+
 fn describe(label: &str, why: &Standstill) -> Finding {
     let finding = |kind: Kind, what: &str| Finding {
         schedule: Some(label.to_owned()),
@@ -93,6 +104,12 @@ fn describe(label: &str, why: &Standstill) -> Finding {
             let command = shell_line(["windlass", "schedule", "resume", label]);
             finding(Kind::ScheduleStopped, "has paused itself after failures")
                 .with_repair("repair its job, and resume it", &command)
+        }
+        Standstill::Quota { why } => {
+            finding(Kind::ScheduleStopped, "is refused its runs").quoting(why).with_repair(
+                "raise that limit with `quota set`, or change the job",
+                "windlass quota ls",
+            )
         }
         Standstill::Overdue { by_ms } => {
             let what = format!("has not started a tick that was due {} ago", duration_ms(*by_ms));
