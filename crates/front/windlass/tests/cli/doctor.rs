@@ -88,6 +88,19 @@ fn a_schedule_is_named_for_as_long_as_a_quota_refuses_its_runs() {
 }
 
 #[test]
+fn a_full_quota_of_the_caller_is_not_blamed_on_the_node() {
+    let node = Home::new().up();
+    assert!(line(&node, "doctor --run").to_string().contains("has run on 1 of 1 nodes"));
+
+    done(line(&node, "quota set --default --tasks 1"));
+    done(line(&node, "run -d -- sleep 600"));
+    node.until(&["status", "2", "--json"], |status| status["run"]["state"] == "running");
+    let found = line(&node, "doctor --run --json").json();
+    assert!(finding(&found, "process_failed").is_none(), "{found}");
+    assert!(finding(&found, "not_examined").unwrap()["summary"].to_string().contains("quota"));
+}
+
+#[test]
 fn a_machine_whose_node_cannot_start_is_examined() {
     let home = Home::new();
     let dir = home.path().join(MARKER);

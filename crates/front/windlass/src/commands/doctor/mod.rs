@@ -62,7 +62,12 @@ pub(crate) async fn execute(
     let diagnosis = match ask(&target).await {
         Ok((mut client, mut diagnosis)) => {
             if args.run && diagnosis.leader.is_some() {
-                diagnosis.findings.extend(processes::run_on_each_node(&mut client).await);
+                let trial = processes::run_on_each_node(&mut client).await;
+                diagnosis.findings.extend(trial.findings);
+                if !args.json {
+                    let (working, all) = (trial.working_nodes, diagnosis.nodes);
+                    out::note(format!("a process has run on {working} of {all} nodes"));
+                }
             }
             diagnosis
         }
@@ -142,11 +147,15 @@ async fn examine_machine(args: &Args, flags: &GlobalFlags, line: &clap::Command)
 }
 
 fn not_examined(failure: &Failure) -> Finding {
-    let why = if failure.exit == exit::UNREACHABLE { "got no answer" } else { "was refused" };
+    let (why, command) = if failure.exit == exit::UNREACHABLE {
+        ("got no answer", "windlass doctor --node ADDR")
+    } else {
+        ("was refused", "windlass doctor --token-file FILE")
+    };
     Finding::new(Kind::NotExamined, format!("the request to examine the cluster {why}"))
         .quoting(&failure.text())
         .with_repair(
             "ask a running control node, on its machine or with a token of the cluster",
-            "windlass doctor --node ADDR",
+            command,
         )
 }

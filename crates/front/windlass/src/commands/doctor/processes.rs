@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use client::Client;
 use model::job::EachNode;
-use model::{FindingKind as Kind, JobSpec, Resources, TaskSpec, TaskState};
+use model::{FindingKind as Kind, JobSpec, ReasonCode, Resources, TaskSpec, TaskState};
 use proto::api::{
     CancelRequest, ElementStatus, Finding, ListElementsRequest, LogsRequest, SubmitRequest,
+    WhyRequest,
 };
 use tokio::time::timeout;
 use tonic::Status;
@@ -22,24 +23,33 @@ const PAGE_ELEMENTS: u32 = 1_000;
 /// The number of that stream in a chunk of output.
 const STDOUT: u32 = 1;
 
-pub(super) async fn run_on_each_node(client: &mut Client) -> Vec<Finding> {
+/// What a process on each node has shown.
+pub(super) struct Trial {
+    pub(super) findings: Vec<Finding>,
+    /// The number of nodes whose output has arrived.
+    pub(super) working_nodes: usize,
+}
+
+pub(super) async fn run_on_each_node(client: &mut Client) -> Trial {
     let status = match try_run(client).await {
-        Ok(findings) => return findings,
+        Ok(trial) => return trial,
         Err(status) => status,
     };
     let finding = Finding::new(Kind::NotExamined, "the nodes were not tried with a process")
         .quoting(&client.failure("run it", &status).text())
         .with_repair("check that you can run jobs", "windlass run --each-node -- echo");
-    vec![finding]
+    Trial { findings: vec![finding], working_nodes: 0 }
 }
 
-async fn try_run(client: &mut Client) -> Result<Vec<Finding>, Status> {
+async fn try_run(client: &mut Client) -> Result<Trial, Status> {
     let request = SubmitRequest { job: Some(proto::encode_job(&job())), ..Default::default() };
     let run = client.rpc.submit(request).await?.into_inner().run.to_string();
     let has_ended = matches!(timeout(RUN_TIMEOUT, client.end_of(&run)).await, Ok(Ok(_)));
 
     let elements = list_elements(client, &run).await;
+    let mut lack_of_quota = None;
     if !has_ended {
+        lack_of_quota = quota_reason(client, &run).await;
         let ids = vec![run.clone()];
         client
             .rpc
@@ -51,11 +61,27 @@ async fn try_run(client: &mut Client) -> Result<Vec<Finding>, Status> {
     let mut with_output = BTreeSet::new();
     let _ = timeout(OUTPUT_TIMEOUT, read_output(client, &run, &mut with_output)).await;
 
-    let findings = elements?
-        .iter()
-        .filter_map(|element| judge(element, with_output.contains(&element.index)))
-        .collect();
-    Ok(findings)
+    // A process that has waited for the caller's quota says nothing about its node.
+    let mut elements = elements?;
+    let mut findings = Vec::new();
+    if let Some(reason) = lack_of_quota {
+        elements.retain(|element| element.state != TaskState::Queued);
+        let finding = Finding::new(Kind::NotExamined, "your quota has kept nodes from being tried")
+            .quoting(&reason)
+            .with_repair("wait for your other tasks, or raise the quota", "windlass quota ls");
+        findings.push(finding);
+    }
+
+    let has_output = |element: &ElementStatus| with_output.contains(&element.index);
+    findings.extend(elements.iter().filter_map(|element| judge(element, has_output(element))));
+    Ok(Trial { findings, working_nodes: with_output.len() })
+}
+
+/// Why elements of the run wait for quota, if any do.
+async fn quota_reason(client: &mut Client, run: &str) -> Option<String> {
+    let answer = client.rpc.why(WhyRequest { id: run.to_owned() }).await.ok()?.into_inner();
+    let mut reasons = answer.groups.into_iter().flat_map(|group| group.reasons);
+    reasons.find(|reason| reason.code == ReasonCode::Quota.name()).map(|reason| reason.text)
 }
 
 /// It reserves nothing, so that it also starts on a full node. It skips the nodes that take no work,
