@@ -1,7 +1,7 @@
 //! The answers to commands, and why a command can be refused.
 
 use model::{Hint, Hinted, JobId, NodeId, Roles, RunId, ScheduleId, TaskPosition, TickRecord};
-use proto::peer::Held;
+use proto::peer::{DroppedTicks, Held};
 
 /// The answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,6 +119,8 @@ pub enum Answer {
     Backfilled {
         /// How many ticks were dropped.
         dropped: u64,
+        /// The ticks of other schedules that were dropped with them.
+        downstream: Vec<DroppedTicks>,
     },
     /// The command has had its effect, and there is nothing more to tell.
     Done,

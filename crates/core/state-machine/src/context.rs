@@ -1,12 +1,12 @@
 //! State shared by the commands of one batch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::{JobId, NodeId, RunId, TaskPosition};
+use model::{JobId, NodeId, RunId, ScheduleId, TaskPosition};
+use proto::peer::DroppedTicks;
 
 use crate::change::Change;
 use crate::event::Event;
-use crate::jobs::DroppedRepeats;
 use crate::track_records::Subject;
 
 /// The position and time of the batch being applied, and the events it has produced so far.
@@ -26,14 +26,24 @@ pub(crate) struct Context {
     pub(crate) unsettled: BTreeSet<RunId>,
     /// The jobs that others wait for, and whose ticks have changed.
     pub(crate) changed_upstream: BTreeSet<JobId>,
-    /// The repeats of succeeded ticks that have expired or were canceled, until the jobs downstream have learned of it.
-    pub(crate) dropped_repeats: DroppedRepeats,
+    /// The ticks that have left a backfill without a run, until the jobs downstream have learned of it. For each job,
+    /// position of a schedule and time, it says whether an earlier result of the tick releases its waiters.
+    pub(crate) dropped_ticks: BTreeMap<JobId, BTreeMap<(usize, u64), bool>>,
+    pub(crate) backfill_cancel: Option<BackfillCancel>,
     /// The tasks whose track record has to be reviewed at the end of the batch.
     pub(crate) unreviewed: BTreeSet<Subject>,
     /// The nodes on which something has happened that may end the wait for a reboot.
     pub(crate) reboots_to_review: BTreeSet<NodeId>,
     /// The tasks that have begun to wait for an approval, of which nobody has been told yet.
     pub(crate) asking: Vec<(RunId, TaskPosition)>,
+}
+
+/// The cancel of a backfill, while it takes its owner's ticks downstream.
+pub(crate) struct BackfillCancel {
+    pub(crate) owner: String,
+    /// For the ledger.
+    pub(crate) why_downstream: String,
+    pub(crate) downstream: BTreeMap<ScheduleId, DroppedTicks>,
 }
 
 impl Context {

@@ -16,6 +16,7 @@ use state_machine::{Answer, AppliedJob};
 pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
     use committed::Answer as Sent;
     let simple = |simple: Simple| Sent::Simple(simple as i32);
+    let mut dropped_downstream = Vec::new();
     let answer = match *answer {
         Answer::Submitted { run, already_existed } => {
             Sent::Submitted(Submitted { run: run.0, repeated: already_existed })
@@ -47,7 +48,10 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
         Answer::TickDecided(ref record) => Sent::TickDecided((&**record).into()),
         Answer::Delivered(ref event) => Sent::Delivered((**event).clone()),
         Answer::TickWaits => simple(Simple::TickWaits),
-        Answer::Backfilled { dropped } => Sent::Backfilled(dropped),
+        Answer::Backfilled { dropped, ref downstream } => {
+            dropped_downstream.clone_from(downstream);
+            Sent::Backfilled(dropped)
+        }
         Answer::Done => simple(Simple::Done),
         Answer::Founded
         | Answer::Registered { .. }
@@ -60,7 +64,7 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
         | Answer::TurnedAway { .. }
         | Answer::Refused(_) => return None,
     };
-    Some(Committed { answer: Some(answer) })
+    Some(Committed { answer: Some(answer), dropped_downstream })
 }
 
 /// Encodes the progress of a journal.
@@ -96,7 +100,9 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
         }
         Sent::TickDecided(record) => Answer::TickDecided(Box::new(record.try_into().ok()?)),
         Sent::Delivered(event) => Answer::Delivered(Box::new(event)),
-        Sent::Backfilled(dropped) => Answer::Backfilled { dropped },
+        Sent::Backfilled(dropped) => {
+            Answer::Backfilled { dropped, downstream: committed.dropped_downstream }
+        }
         Sent::Simple(simple) => match Simple::try_from(simple).ok()? {
             Simple::TokenRevoked => Answer::TokenRevoked,
             Simple::Noted => Answer::Noted,
@@ -194,7 +200,10 @@ mod tests {
             Answer::NodeRemoved { returned: 4 },
             Answer::JobsApplied(vec![AppliedJob { version: 3, changed: true }]),
             Answer::TickWaits,
-            Answer::Backfilled { dropped: 2 },
+            Answer::Backfilled {
+                dropped: 2,
+                downstream: vec![proto::peer::DroppedTicks::default()],
+            },
             Answer::Done,
         ] {
             assert_eq!(answer(committed(&told).unwrap()), Some(told));

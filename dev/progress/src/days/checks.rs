@@ -35,6 +35,12 @@ impl Oracle {
             TickOutcome::Paused if tick.has_waited => {
                 return Err(format!("lost to a pause: {entry:?}"));
             }
+            TickOutcome::Refused if self.canceled.as_ref().is_some_and(|job| job != name) => {
+                if !tick.must_give_up || !self.is_canceled_by_owner_of(name) {
+                    return Err(format!("canceled without a reason: {entry:?}"));
+                }
+                self.note("cancels in turn");
+            }
             TickOutcome::Window if tick.must_give_up && has_alert => self.note("expiries in turn"),
             TickOutcome::Window if !entry.detail.is_empty() => {
                 let is_early = self.now_ms < tick.queued_ms + job.spec.wait_limit_ms();

@@ -7,7 +7,7 @@ use super::{DAY_MS, HOUR_MS};
 use crate::random::Random;
 
 /// The owner of all jobs.
-pub(super) const OWNER: &str = "ann";
+const OWNER: &str = "ann";
 /// The parameter that each job has.
 pub(super) const PARAM: &str = "region";
 
@@ -62,7 +62,11 @@ pub(super) fn jobs(random: &Random, theme: Theme, start_ms: u64) -> Vec<JobDefin
         if theme != Theme::Upgrade {
             waits(random, position, &mut schedule);
         }
-        job(&name(position), schedule)
+        let mut definition = job(&name(position), schedule);
+        if random.chance(200) {
+            definition.job.owner = "bob".to_owned();
+        }
+        definition
     };
     (0..random.within(2, 4) as usize).map(draw).collect()
 }

@@ -21,10 +21,13 @@ pub(super) struct Oracle {
     pub(super) seen: Seen,
     /// The current command marks ticks, which takes them out of the queue to release their waiters.
     is_marking: bool,
+    /// The job whose backfill the current command cancels.
+    pub(super) canceled: Option<String>,
 }
 
 pub(super) struct Job {
     pub(super) spec: ScheduleSpec,
+    pub(super) owner: String,
     /// Its ticks are kept from this instant on, long before it was applied.
     pub(super) since_ms: u64,
     pub(super) ends: BTreeMap<u64, End>,
@@ -58,7 +61,7 @@ pub(super) struct Queued {
     /// Since when it has lacked a tick without a break; the maximum while it lacks none.
     pub(super) lacks_since_ms: u64,
     pub(super) has_waited: bool,
-    /// It is of a backfill, and has waited for the repeat of a succeeded tick that was dropped.
+    /// It is of a backfill, and has waited for a dropped repeat, or for a tick that its owner has canceled.
     pub(super) must_give_up: bool,
 }
 
@@ -91,6 +94,7 @@ impl Oracle {
         let ends = past.map(|ms| (*ms, End::BeforeJob)).collect();
         let job = Job {
             spec,
+            owner: definition.job.owner.clone(),
             since_ms,
             ends,
             queued: Vec::new(),
@@ -128,6 +132,12 @@ impl Oracle {
     ) -> Result<(), Fault> {
         let has_rules = state.level() >= level::TICK_STATES;
         self.is_marking = matches!(command, Kind::MarkTicks(_));
+        self.canceled = match command {
+            Kind::BackfillSchedule(backfill) if backfill.ticks.is_empty() => {
+                Some(backfill.job.clone())
+            }
+            _ => None,
+        };
         self.note_command(command, state);
         for event in events {
             match event {
@@ -212,8 +222,8 @@ impl Oracle {
                 End::Marked | End::Skipped | End::Ran { has_succeeded: true, .. }
             );
             let is_dropped = entry.outcome != TickOutcome::Ran && !self.is_marking;
-            if tick.is_backfill && is_dropped && is_settled {
-                self.note_waiters_of_dropped(name, tick.at_ms);
+            if tick.is_backfill && is_dropped {
+                self.note_waiters_of_dropped(name, tick.at_ms, is_settled);
             }
 
             let job = self.job(name);
@@ -233,8 +243,11 @@ impl Oracle {
         Ok(())
     }
 
-    fn note_waiters_of_dropped(&mut self, dropped_job: &str, dropped_ms: u64) {
+    fn note_waiters_of_dropped(&mut self, dropped_job: &str, dropped_ms: u64, is_settled: bool) {
         for name in Vec::from_iter(self.jobs.keys().cloned()) {
+            if !is_settled && !self.is_canceled_by_owner_of(&name) {
+                continue;
+            }
             let mut queued = self.jobs[&name].queued.clone();
             for tick in queued.iter_mut().filter(|tick| tick.is_backfill) {
                 tick.must_give_up |=
@@ -242,6 +255,11 @@ impl Oracle {
             }
             self.job(&name).queued = queued;
         }
+    }
+
+    /// Whether the current command cancels a backfill of this job's owner.
+    pub(super) fn is_canceled_by_owner_of(&self, name: &str) -> bool {
+        self.canceled.as_ref().is_some_and(|job| self.jobs[job].owner == self.jobs[name].owner)
     }
 
     /// The jobs and times of the ticks that a tick waits for, and that have not succeeded.

@@ -8,7 +8,7 @@ use proto::record::{self, DueTick, command::Kind};
 use query::ticks::{Selection, Wanted};
 
 use super::cluster::Cluster;
-use super::draw::{OWNER, PARAM};
+use super::draw::PARAM;
 use super::{DAY_MS, HOUR_MS};
 use crate::Fault;
 use crate::random::Random;
@@ -101,7 +101,7 @@ impl Cluster {
         self.commit(Kind::BackfillSchedule(record::BackfillSchedule {
             job: job.to_owned(),
             schedule: ScheduleId::FIRST_NAME.to_owned(),
-            owner: OWNER.to_owned(),
+            owner: self.found(job).job.owner.to_string(),
             ticks,
             parallel,
             params: params.iter().cloned().map(|(name, value)| Variable { name, value }).collect(),
@@ -121,7 +121,7 @@ impl Cluster {
         self.commit(Kind::MarkTicks(record::MarkTicks {
             job: job.to_owned(),
             schedule: ScheduleId::FIRST_NAME.to_owned(),
-            owner: OWNER.to_owned(),
+            owner: self.found(job).job.owner.to_string(),
             ticks,
             ..Default::default()
         }))
@@ -146,7 +146,7 @@ impl Cluster {
     fn set_paused(&mut self, job: &str, is_paused: bool) -> Result<(), Fault> {
         self.commit(Kind::PauseSchedule(record::PauseSchedule {
             job: job.to_owned(),
-            owner: OWNER.to_owned(),
+            owner: self.found(job).job.owner.to_string(),
             resume: !is_paused,
             ..Default::default()
         }))

@@ -43,7 +43,15 @@ fn ticks_start_exactly_when_those_that_they_wait_for_have_succeeded() {
             *seen.entry(what).or_default() += count;
         }
     }
-    for what in ["clock changes", "expiries", "held reruns", "marks", "releases", "skips"] {
+    for what in [
+        "cancels in turn",
+        "clock changes",
+        "expiries",
+        "held reruns",
+        "marks",
+        "releases",
+        "skips",
+    ] {
         assert!(seen.get(what).is_some_and(|count| *count >= 3), "{what}: {seen:?}");
     }
 }

@@ -166,13 +166,11 @@ pub(crate) fn backfill(
 
     // A command without ticks cancels the backfill.
     let (Some(first), Some(last)) = (backfill.ticks.first(), backfill.ticks.last()) else {
-        let why = format!("{} canceled its backfill", because.actor);
-        let dropped = Scheduler::with(state, context, &id, position, |scheduler| {
-            scheduler.cancel_backfill(&why)
-        });
+        let (dropped, downstream) =
+            scheduling::cancel_backfill(state, context, &id, position, &because.actor);
         let on = format!("{on}, canceled");
         context.record_change(Change::new(Action::Backfill, on, &because, backfill.from.as_ref()));
-        return Ok(Answer::Backfilled { dropped });
+        return Ok(Answer::Backfilled { dropped, downstream });
     };
 
     require_author(state, &id)?;
@@ -202,7 +200,7 @@ pub(crate) fn backfill(
         backfill.params.iter().map(|one| format!(", with another `{}`", one.name)).collect();
     let on = format!("{on} from {from} to {to}{params}");
     context.record_change(Change::new(Action::Backfill, on, &because, backfill.from.as_ref()));
-    Ok(Answer::Backfilled { dropped: 0 })
+    Ok(Answer::Backfilled { dropped: 0, downstream: Vec::new() })
 }
 
 /// The job, the position of the schedule, and its id as users write it.

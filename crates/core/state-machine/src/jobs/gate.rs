@@ -1,6 +1,6 @@
 //! Which ticks a tick still waits for, because of `wait_for`. Decisions and explanations both ask here.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use model::definition::Upstream;
@@ -37,9 +37,6 @@ pub enum Lack {
     /// These ticks have not succeeded.
     Unsuccessful(TickSpan),
 }
-
-/// Repeats of succeeded ticks that will not run: by job, the position of the schedule and the time of the tick.
-pub(crate) type DroppedRepeats = BTreeMap<JobId, BTreeSet<(usize, u64)>>;
 
 /// An entry of `wait_for`, with the schedules that it names.
 #[derive(Debug)]
@@ -105,10 +102,10 @@ impl Gate {
         })
     }
 
-    /// Counts repeats that were just dropped as queued, in order to find what has waited for them.
-    pub(crate) fn assume_queued(&mut self, dropped: &DroppedRepeats) {
-        for entry in &mut self.entries {
-            let Some(ticks) = dropped.get(&entry.upstream.job) else { continue };
+    /// Counts ticks of a job as queued, in order to find what has waited for them. Each has the position of its
+    /// schedule, and its time.
+    pub(crate) fn assume_queued(&mut self, job: &JobId, ticks: &[(usize, u64)]) {
+        for entry in self.entries.iter_mut().filter(|entry| entry.upstream.job == *job) {
             for schedule in &mut entry.schedules {
                 let own = ticks.iter().filter(|(position, _)| *position == schedule.position);
                 schedule.in_progress.extend(own.map(|(_, at_ms)| at_ms));

@@ -23,7 +23,6 @@ use model::job::alerts::AlertAuthor;
 use model::{Cause, JobDefinition, JobId, ScheduleId};
 
 pub use alerts::{Alerts, receiver_of};
-pub(crate) use gate::DroppedRepeats;
 pub use gate::{Gate, Lack, Obstacle};
 pub use schedule::{FailedTick, Pause, PendingTick, Schedule};
 pub use sparse::Sparse;

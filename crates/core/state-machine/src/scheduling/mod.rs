@@ -15,6 +15,7 @@
 
 mod alerts;
 mod dispatch;
+mod dropped;
 mod overlap;
 mod pause;
 mod results;
@@ -38,6 +39,7 @@ use crate::state::State;
 use crate::{each_node, new_run};
 
 pub(crate) use dispatch::{enqueue, job_failed};
+pub(crate) use dropped::cancel_backfill;
 pub(crate) use results::{
     follow_rights, mark_restored, pause_unauthorized, rerun_created, settle_all,
 };
@@ -242,14 +244,6 @@ impl Scheduler<'_> {
             self.release(rerun);
         }
         self.drop_backfill(why);
-    }
-
-    /// Drops the backfill, and with it the ticks of other backfills that would start on its old results.
-    pub(crate) fn cancel_backfill(&mut self, why: &str) -> u64 {
-        for pending in Vec::from_iter(self.schedule.backfill.iter().copied()) {
-            self.note_dropped(pending);
-        }
-        self.drop_backfill(why)
     }
 
     /// Refuses the ticks of backfills that have not started; returns how many there were.

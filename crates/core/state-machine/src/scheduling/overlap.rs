@@ -87,7 +87,7 @@ impl Scheduler<'_> {
         if self.schedule.queued().next().is_none() {
             return;
         }
-        self.follow_dropped_repeats();
+        self.follow_dropped();
         let gate = self.gate();
         self.start_released(&gate);
 

@@ -95,7 +95,10 @@ impl Scheduler<'_> {
             _ if self.is_manual(pending) => false,
             // The ledger may know of an earlier run.
             (Trigger::Backfill, None) => at_ms > states.known_after_ms,
-            (Trigger::Backfill, Some(earlier)) => earlier == TickResult::BeforeJob,
+            // A tick in the span of an outage gets its own place, so that its waiters are found.
+            (Trigger::Backfill, Some(earlier)) => {
+                matches!(earlier, TickResult::BeforeJob | TickResult::Missed)
+            }
             // Old spans may have been summed up around it while it waited.
             (_, None | Some(TickResult::Settled)) => true,
             (_, Some(earlier)) => earlier.state() == TickState::Missing,

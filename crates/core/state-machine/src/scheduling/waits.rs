@@ -28,7 +28,7 @@ pub(super) fn wake_downstream(state: &mut State, context: &mut Context) {
             }
         }
     }
-    context.dropped_repeats.clear();
+    context.dropped_ticks.clear();
 }
 
 impl State {
@@ -169,55 +169,13 @@ impl Scheduler<'_> {
         self.alert_expired(&expired);
     }
 
-    /// Gives up the ticks of a backfill that wait for a repeat that was dropped. That keeps its earlier success, so
-    /// they would start, and look as if they had been repeated with new data.
-    pub(super) fn follow_dropped_repeats(&mut self) {
-        if self.context.dropped_repeats.is_empty() || self.schedule.backfill.is_empty() {
-            return;
-        }
-
-        let mut gate = self.gate();
-        gate.assume_queued(&self.context.dropped_repeats);
-        let mut expired = Vec::new();
-        for pending in self.schedule.backfill.take() {
-            let Some(awaited) = self.awaited_dropped_repeat(&gate, pending) else {
-                self.schedule.backfill.push_back(pending);
-                continue;
-            };
-            let why = format!("it has waited for {awaited}, whose repeat was dropped");
-            self.give_up(pending, &why);
-            expired.push((pending.tick.at_ms, why));
-        }
-        self.alert_expired(&expired);
-    }
-
-    /// Names a repeat that this tick waits for, and that was just dropped.
-    fn awaited_dropped_repeat(&self, gate: &Gate, pending: PendingTick) -> Option<String> {
-        gate.obstacles(pending).find_map(|Obstacle { upstream, position, lack }| {
-            let Lack::InProgress(at_ms) = lack else { return None };
-            let dropped = self.context.dropped_repeats.get(&upstream.job)?;
-            dropped.contains(&(position, at_ms)).then(|| name_tick(upstream, at_ms))
-        })
-    }
-
-    fn give_up(&mut self, pending: PendingTick, why: &str) {
+    pub(super) fn give_up(&mut self, pending: PendingTick, why: &str) {
         self.note_dropped(pending);
         self.record_quietly(pending, TickOutcome::Window, why);
     }
 
-    /// Notes a queued tick that will not run, if it is a repeat whose earlier success would release others.
-    pub(super) fn note_dropped(&mut self, pending: PendingTick) {
-        let earlier = self.schedule.tick_states().results.result(pending.tick.at_ms);
-        let would_release_waiters = earlier.is_some_and(|result| !result.is_awaited());
-        if pending.trigger == Trigger::Backfill && would_release_waiters && !self.is_manual(pending)
-        {
-            let of_job = self.context.dropped_repeats.entry(self.id.job.clone()).or_default();
-            of_job.insert((self.position, pending.tick.at_ms));
-        }
-    }
-
     /// Raises one alert for these ticks, each with its reason.
-    fn alert_expired(&mut self, expired: &[(u64, String)]) {
+    pub(super) fn alert_expired(&mut self, expired: &[(u64, String)]) {
         let Some((tick_ms, why)) = expired.first() else { return };
         let tick = instant::rfc3339_seconds(*tick_ms);
         let others = match expired.len() {
@@ -265,6 +223,6 @@ impl Scheduler<'_> {
     }
 }
 
-fn name_tick(upstream: &Upstream, at_ms: u64) -> String {
+pub(super) fn name_tick(upstream: &Upstream, at_ms: u64) -> String {
     format!("the tick of {} of `{upstream}`", instant::rfc3339_seconds(at_ms))
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use history::History;
-use model::{Cause, Hinted, Moment, Refused, Trigger, level};
+use model::{Cause, Hinted, Moment, Refused, ScheduleId, Trigger, level};
 use node_cluster::commit::unexpected;
 use proto::job::Variable;
+use proto::peer::DroppedTicks;
 use proto::record::{self, DueTick, command::Kind};
 use query::View;
 use query::jobs::FoundJob;
@@ -37,6 +38,16 @@ pub struct BackfillPlan {
     pub messages: Vec<DueTick>,
     /// The ticks that wait for those, in the order in which they have to be queued.
     pub downstream: Vec<Downstream>,
+    /// What the caller may not expect.
+    pub warnings: Vec<String>,
+}
+
+/// What a cancel has dropped.
+pub struct CanceledBackfill {
+    /// The number of ticks of its own schedule.
+    pub dropped: u64,
+    /// The ticks that have waited for those.
+    pub downstream: Vec<DroppedTicks>,
     /// What the caller may not expect.
     pub warnings: Vec<String>,
 }
@@ -88,41 +99,29 @@ impl Schedules<'_> {
         self.history.read(plan).await
     }
 
-    /// The other schedules whose backfills wait for the queued backfill of this one, each after those
-    /// that it waits for. The selection of each has all of its queued backfill ticks.
-    pub async fn waiting_backfills(
+    /// Drops the backfill ticks that have not started, and those of the same owner that wait for them.
+    pub async fn cancel_backfill(
         &self,
         found: &FoundJob,
         position: usize,
-    ) -> Result<Vec<Downstream>, Refused> {
-        let queued = |found: &FoundJob, position: usize| -> Vec<Moment> {
-            let mut ticks =
-                Vec::from_iter(found.job.schedules[position].backfill.iter().map(|one| one.tick));
-            ticks.sort_by_key(|tick| tick.at_ms);
-            ticks
-        };
-        let view = self.state.view().await?;
-        let find = |history: &History| -> Result<Vec<Downstream>, Refused> {
-            let ticks = Ticks::new(&view, history, found, position)?;
-            ticks.downstream(&queued(found, position), now_ms())
-        };
+        because: Cause,
+    ) -> Result<CanceledBackfill, Refused> {
+        let command = self.backfill_command(found, position, because);
+        let (dropped, downstream) =
+            match self.committer.commit(Kind::BackfillSchedule(command)).await? {
+                Answer::Backfilled { dropped, downstream } => (dropped, downstream),
+                other => return Err(unexpected(other)),
+            };
 
-        // If there are too many ticks downstream to queue them, the backfill can still be canceled.
-        let parts = self.history.read(find).await.unwrap_or_default();
-        let mut waiting = Vec::new();
-        for part in parts {
-            let in_progress =
-                BTreeSet::from_iter(part.selection.left_out.iter().map(|tick| tick.at_ms));
-            let ticks = queued(&part.found, part.position);
-            if ticks.iter().any(|tick| in_progress.contains(&tick.at_ms)) {
-                let selection = Selection { ticks, ..Selection::default() };
-                waiting.push(Downstream { selection, messages: Vec::new(), ..part });
-            }
-        }
-        Ok(waiting)
+        // The cancel has happened, so it must not fail now.
+        let warnings = match self.state.view().await {
+            Ok(view) => kept_downstream(&view, found),
+            Err(_) => Vec::new(),
+        };
+        Ok(CanceledBackfill { dropped, downstream, warnings })
     }
 
-    /// Queues these ticks. Without any it drops those that are queued, and returns their number.
+    /// Queues these ticks, of which there is at least one.
     pub async fn backfill(
         &self,
         found: &FoundJob,
@@ -131,7 +130,7 @@ impl Schedules<'_> {
         parallel: u32,
         params: Vec<Variable>,
         because: Cause,
-    ) -> Result<u64, Refused> {
+    ) -> Result<(), Refused> {
         if parallel > 1 {
             self.committer.require_level(level::ALERTS).await?;
         }
@@ -139,21 +138,47 @@ impl Schedules<'_> {
             self.committer.require_level(level::REPAIRS).await?;
         }
 
-        let backfill = record::BackfillSchedule {
-            params,
-            parallel,
-            job: found.id.to_string(),
-            schedule: found.job.schedules[position].name.to_string(),
-            owner: found.job.owner.to_string(),
-            ticks,
-            because: Some(because.into()),
-            from: self.committer.source(),
-        };
-        match self.committer.commit(Kind::BackfillSchedule(backfill)).await? {
-            Answer::Backfilled { dropped } => Ok(dropped),
+        let command = self.backfill_command(found, position, because);
+        let command = record::BackfillSchedule { ticks, parallel, params, ..command };
+        match self.committer.commit(Kind::BackfillSchedule(command)).await? {
+            Answer::Backfilled { .. } => Ok(()),
             other => Err(unexpected(other)),
         }
     }
+
+    /// The command without ticks, which cancels.
+    fn backfill_command(
+        &self,
+        found: &FoundJob,
+        position: usize,
+        because: Cause,
+    ) -> record::BackfillSchedule {
+        record::BackfillSchedule {
+            job: found.id.to_string(),
+            schedule: found.job.schedules[position].name.to_string(),
+            owner: found.job.owner.to_string(),
+            because: Some(because.into()),
+            from: self.committer.source(),
+            ..record::BackfillSchedule::default()
+        }
+    }
+}
+
+/// Names the owner's backfills that go on directly downstream of a job.
+fn kept_downstream(view: &View, found: &FoundJob) -> Vec<String> {
+    let jobs = view.state.jobs();
+    let mut warnings = Vec::new();
+    for id in jobs.downstream(&found.id) {
+        let Some(job) = jobs.get(id).filter(|job| job.owner == found.job.owner) else { continue };
+        for schedule in job.schedules.iter().filter(|schedule| !schedule.backfill.is_empty()) {
+            let label =
+                job.schedule_label(&ScheduleId { job: id.clone(), name: schedule.name.clone() });
+            warnings.push(format!(
+                "the backfill of `{label}` keeps the ticks that need no dropped one; `windlass schedule backfill {label} --cancel` drops them too"
+            ));
+        }
+    }
+    warnings
 }
 
 /// Refuses to repeat a failed backfill without a parameter that it was given: that would repair nothing.

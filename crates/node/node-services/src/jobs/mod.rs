@@ -24,7 +24,7 @@ use system::blocking::in_place;
 use system::now_ms;
 use timetable::Zones;
 
-pub use backfill::{BackfillPlan, BackfillScope};
+pub use backfill::{BackfillPlan, BackfillScope, CanceledBackfill};
 pub(crate) use schedules::Schedules;
 
 use super::submit::Submissions;

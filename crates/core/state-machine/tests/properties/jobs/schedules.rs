@@ -98,7 +98,7 @@ fn a_canceled_backfill_refuses_the_ticks_that_have_not_started() {
     world.accept(backfill(1..=3));
     let too_many = backfill(1..Schedule::WAITING_MAX as u64);
     assert!(matches!(world.refuse(too_many), Refusal::Full { .. }));
-    assert_eq!(world.accept(backfill([])), Answer::Backfilled { dropped: 2 });
+    assert_eq!(world.accept(backfill([])), Answer::Backfilled { dropped: 2, downstream: vec![] });
     world.end(1, SUCCESS);
     assert_eq!(world.decided(), [(1, Ran), (2, Refused), (3, Refused)]);
     assert_eq!((world.live_runs(), world.raised()), (vec![], vec![]));

@@ -2,10 +2,11 @@
 
 use model::{Cause, Hinted, JobId};
 use node_services::Refused;
-use node_services::jobs::{BackfillPlan, BackfillScope};
+use node_services::jobs::{BackfillPlan, BackfillScope, CanceledBackfill};
 use node_services::query::jobs::FoundJob;
 use node_services::query::ticks::{Downstream, Selection, Wanted};
 use proto::api::{BackfillScheduleRequest, BackfillScheduleResponse, DownstreamBackfill};
+use proto::peer::DroppedTicks;
 
 use crate::auth::caller::Caller;
 use crate::calls::Service;
@@ -34,7 +35,8 @@ impl Service {
             return Ok(BackfillScheduleResponse::default());
         }
         if request.cancel {
-            return self.cancel_backfill(caller, &found, position, because).await;
+            let canceled = schedules.cancel_backfill(&found, position, because).await?;
+            return Ok(cancel_response(found.label(position), canceled));
         }
 
         let scope = BackfillScope {
@@ -59,35 +61,6 @@ impl Service {
         }
         self.queue_downstream(caller, plan.downstream, parallel, &because).await?;
         Ok(answer)
-    }
-
-    /// Cancels a backfill, and before it those that wait for it, which would start on its old results.
-    async fn cancel_backfill(
-        &self,
-        caller: &Caller,
-        found: &FoundJob,
-        position: usize,
-        because: Cause,
-    ) -> Result<BackfillScheduleResponse, Refused> {
-        let handle = self.handle_for(caller);
-        let schedules = handle.schedules();
-        let mut waiting = schedules.waiting_backfills(found, position).await?;
-        waiting.retain(|one| caller.may_change(&one.found.job.owner));
-        for one in waiting.iter().rev() {
-            schedules
-                .backfill(&one.found, one.position, Vec::new(), 0, Vec::new(), because.clone())
-                .await?;
-        }
-
-        let dropped =
-            schedules.backfill(found, position, Vec::new(), 0, Vec::new(), because).await?;
-        let schedule = found.label(position);
-        Ok(BackfillScheduleResponse {
-            schedule,
-            dropped,
-            downstream: parts(&waiting),
-            ..Default::default()
-        })
     }
 
     async fn queue_downstream(
@@ -147,7 +120,8 @@ fn check_downstream(caller: &Caller, parts: &[Downstream]) -> Result<(), Refused
 fn response(schedule: String, plan: &BackfillPlan) -> BackfillScheduleResponse {
     let DownstreamBackfill { schedule, ticks_ms, offsets_s, left_out, succeeded } =
         part(schedule, &plan.selection);
-    let downstream = parts(&plan.downstream);
+    let part_of = |one: &Downstream| part(one.found.label(one.position), &one.selection);
+    let downstream = plan.downstream.iter().map(part_of).collect();
     BackfillScheduleResponse {
         ticks_ms,
         dropped: 0,
@@ -160,8 +134,16 @@ fn response(schedule: String, plan: &BackfillPlan) -> BackfillScheduleResponse {
     }
 }
 
-fn parts(downstream: &[Downstream]) -> Vec<DownstreamBackfill> {
-    downstream.iter().map(|one| part(one.found.label(one.position), &one.selection)).collect()
+fn cancel_response(schedule: String, canceled: CanceledBackfill) -> BackfillScheduleResponse {
+    let CanceledBackfill { dropped, downstream, warnings } = canceled;
+    let part = |DroppedTicks { schedule, ticks_ms, offsets_s }| DownstreamBackfill {
+        schedule,
+        ticks_ms,
+        offsets_s,
+        ..Default::default()
+    };
+    let downstream = downstream.into_iter().map(part).collect();
+    BackfillScheduleResponse { schedule, dropped, downstream, warnings, ..Default::default() }
 }
 
 fn part(schedule: String, selection: &Selection) -> DownstreamBackfill {

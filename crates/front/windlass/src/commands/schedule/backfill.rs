@@ -111,6 +111,9 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     if args.json {
         return out::json(&json::Backfilled::from(&answer)).map(|()| 0);
     }
+    for warning in &answer.warnings {
+        out::note(format!("warning: {warning}"));
+    }
     if cancel {
         out::line(format!("{name}: {} dropped", count(answer.dropped)))?;
         return print_parts(&answer.downstream, "dropped").map(|()| 0);
@@ -119,10 +122,9 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     if answer.ticks_ms.is_empty() {
         let has_others = is_by_state || answer.left_out > 0;
         let which = if has_others { "to backfill" } else { "in this range" };
-        out::note(format!("`{name}` has no tick {which}"));
-    }
-    for warning in &answer.warnings {
-        out::note(format!("warning: {warning}"));
+        let runs_downstream = answer.downstream.iter().any(|part| !part.ticks_ms.is_empty());
+        let itself = if runs_downstream { " itself" } else { "" };
+        out::note(format!("`{name}`{itself} has no tick {which}"));
     }
     let parts = parts(name, answer);
     if dry_run {

@@ -285,10 +285,11 @@ fn a_backfill_is_canceled_and_resumed_downstream_too() {
     let node = with_waiting_report();
     apply(&node, &daily(&node).replace("echo", "sleep 600; echo"));
     done(line(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-04 --downstream"));
-    assert!(
-        done(line(&node, "schedule backfill daily --cancel")).contains("report: 4 ticks dropped")
-    );
-    assert_eq!(states(&node, "report"), "succeeded missing missing succeeded");
+    let canceled = line(&node, "schedule backfill daily --cancel").to_string();
+    assert!(canceled.contains("report: 3 ticks dropped"), "{canceled}");
+    assert!(canceled.contains("schedule backfill report --cancel"), "{canceled}");
+    // The first day of `daily` still runs, so its report is still repeated.
+    assert_eq!(states(&node, "report"), "waiting missing missing succeeded");
 
     done(line(&node, "schedule mark daily 2026-03-02 --to 2026-03-03 --reason holiday"));
     let resume =
