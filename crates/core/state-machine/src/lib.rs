@@ -66,8 +66,8 @@ pub use cluster_time::{ClusterTime, TimeFault};
 pub use event::{AttemptEnded, Event, JobChange, JobEvent, PickRefusal, RaisedAlert};
 pub use fit::{Demand, Misfit, NodeLimits, Room, Taken};
 pub use jobs::{
-    Alerts, FailedTick, JobVersion, Jobs, Pause, RegisteredJob, Schedule, Sparse, Succession,
-    receiver_of,
+    Alerts, FailedTick, JobVersion, Jobs, Pause, PendingTick, RegisteredJob, Schedule, Sparse,
+    Succession, receiver_of,
 };
 pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};

@@ -84,6 +84,8 @@ pub struct PendingTick {
     pub neighbors: Neighbors,
     /// When its wait for other ticks began or was last extended, Unix milliseconds; 0 if it has not waited.
     pub waits_since_ms: u64,
+    /// How many parameters its backfill sets. This outlasts its run in history.
+    pub param_count: u32,
 }
 
 /// A tick whose run has failed.
@@ -99,7 +101,13 @@ pub struct FailedTick {
 
 impl PendingTick {
     pub(crate) fn new(tick: Moment, trigger: Trigger) -> PendingTick {
-        PendingTick { tick, trigger, neighbors: Neighbors::default(), waits_since_ms: 0 }
+        PendingTick {
+            tick,
+            trigger,
+            neighbors: Neighbors::default(),
+            waits_since_ms: 0,
+            param_count: 0,
+        }
     }
 
     /// When its wait for the ticks of `wait_for` expires, Unix milliseconds.

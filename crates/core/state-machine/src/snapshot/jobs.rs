@@ -92,6 +92,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         previous_ms: pending.neighbors.previous_ms,
         next_ms: pending.neighbors.next_ms,
         waits_since_ms: pending.waits_since_ms,
+        param_count: pending.param_count,
         run: run.0,
         repaired_by: 0,
     };
@@ -228,6 +229,7 @@ fn pending_tick(tick: &SnapshotTick) -> Result<PendingTick, &'static str> {
         trigger,
         neighbors: Neighbors { previous_ms: tick.previous_ms, next_ms: tick.next_ms },
         waits_since_ms: tick.waits_since_ms,
+        param_count: tick.param_count,
     })
 }
 

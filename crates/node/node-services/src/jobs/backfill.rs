@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use history::History;
-use model::{Cause, Hinted, Moment, Refused, ScheduleId, Trigger, level};
+use model::{Cause, Hinted, Moment, Refused, RunId, ScheduleId, Trigger, instant, level};
 use node_cluster::commit::unexpected;
 use proto::job::Variable;
 use proto::peer::DroppedTicks;
@@ -12,7 +12,7 @@ use proto::record::{self, DueTick, command::Kind};
 use query::View;
 use query::jobs::FoundJob;
 use query::ticks::{Downstream, Selection, Ticks, Wanted};
-use state_machine::{Answer, FailedTick};
+use state_machine::{Answer, FailedTick, PendingTick};
 use system::now_ms;
 
 use super::Schedules;
@@ -191,12 +191,16 @@ fn require_earlier_params(
     given: &[Variable],
 ) -> Result<(), Refused> {
     let wanted = BTreeSet::from_iter(ticks.iter().map(|tick| tick.at_ms));
-    for failed in found.job.schedules[position].unrepaired() {
-        if failed.of.trigger == Trigger::Backfill
-            && wanted.contains(&failed.of.tick.at_ms)
-            && let Some(run) = failed.run
-            && let Some((name, value)) = missing_param(view, history, found, failed, given)
-        {
+    let failures = found.job.schedules[position].unrepaired().filter(|failed| {
+        failed.of.trigger == Trigger::Backfill && wanted.contains(&failed.of.tick.at_ms)
+    });
+    for failed in failures {
+        let Some((run, params)) = overridden_params(view, history, found, failed) else {
+            require_param_count(failed, given)?;
+            continue;
+        };
+        let is_missing = |(name, _): &&(String, String)| given.iter().all(|one| one.name != *name);
+        if let Some((name, value)) = params.iter().find(is_missing) {
             return Err(Refused::Invalid(Hinted::new(
                 format!(
                     "run {run} has failed with `{name}={value:.100}`, which the schedule does not set"
@@ -208,24 +212,34 @@ fn require_earlier_params(
     Ok(())
 }
 
-/// The name and value of a parameter of a failed tick that neither its schedule nor `given` sets.
-fn missing_param(
+/// For a tick whose run was deleted or refused, only the number of its parameters is known.
+fn require_param_count(failed: &FailedTick, given: &[Variable]) -> Result<(), Refused> {
+    let PendingTick { tick, param_count, .. } = failed.of;
+    if given.len() >= param_count as usize {
+        return Ok(());
+    }
+    let time = instant::rfc3339_local(tick.at_ms, tick.offset_s);
+    Err(Refused::Invalid(Hinted::new(
+        format!("the tick of {time} has failed in a backfill with {param_count} `--param`"),
+        "add as many again, with those values or others; `windlass audit` shows their names",
+    )))
+}
+
+/// The run of a failed tick, and its parameters that the schedule does not set; `None` if it is not in history.
+fn overridden_params(
     view: &View,
     history: &History,
     found: &FoundJob,
     failed: &FailedTick,
-    given: &[Variable],
-) -> Option<(String, String)> {
-    let job = query::resolve(view, history, &failed.run?.to_string()).ok()?.spec;
+) -> Option<(RunId, Vec<(String, String)>)> {
+    let run = failed.run?;
+    let job = query::resolve(view, history, &run.to_string()).ok()?.spec;
     let source = job.source.as_ref()?;
     let definition = found.job.version(source.version)?.definition();
     let schedule = definition.schedule(&source.schedule)?;
     let usual_job = definition.instantiate_tick(schedule, failed.of.tick).ok()?;
     let usual_params = definition.params_in(&usual_job);
 
-    definition
-        .params_in(&job)
-        .into_iter()
-        .filter(|param| !usual_params.contains(param))
-        .find(|(name, _)| given.iter().all(|param| param.name != *name))
+    let params = definition.params_in(&job).into_iter();
+    Some((run, params.filter(|param| !usual_params.contains(param)).collect()))
 }

@@ -62,8 +62,13 @@ impl Ticks<'_> {
     /// What a tick would wait for if a backfill queued it now.
     pub(crate) fn wait_if_queued(&self, tick: Moment) -> Option<Wait> {
         let neighbors = self.neighbors(tick.at_ms);
-        let pending =
-            PendingTick { tick, trigger: Trigger::Backfill, neighbors, waits_since_ms: 0 };
+        let pending = PendingTick {
+            tick,
+            trigger: Trigger::Backfill,
+            neighbors,
+            waits_since_ms: 0,
+            param_count: 0,
+        };
         waits_of(self.view, self.found, self.position, vec![pending]).pop()
     }
 }

@@ -138,6 +138,10 @@ fn a_repair_is_of_one_schedule_and_needs_the_parameters_of_the_failure() {
     let repair =
         |run: u64| line(&node, &format!("status {run} --json")).json()["run"]["repaired_by"].take();
     assert_eq!(json!([repair(1), repair(2)]), json!([3, null]));
+
+    done(line(&node, "purge --name two --yes"));
+    refused(line(&node, "schedule backfill two:us --failed"), "in a backfill with 1 `--param`");
+    done(line(&node, "schedule backfill two:us --failed --param code=0"));
 }
 
 #[test]
