@@ -8,6 +8,8 @@ named_enum! {
     FindingKind {
         /// The settings on this machine have errors.
         ConfigInvalid = "config_invalid",
+        /// The node on this machine was removed from its cluster.
+        NodeRemoved = "node_removed",
         /// The node on this machine has ended with an error.
         StartFailed = "start_failed",
         /// A data disk takes no writes.

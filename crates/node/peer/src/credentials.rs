@@ -117,6 +117,11 @@ impl Credentials {
         let _ = self.removed.subscribe().wait_for(|removed| *removed).await;
     }
 
+    /// Whether that has happened.
+    pub fn is_removed(&self) -> bool {
+        *self.removed.borrow()
+    }
+
     /// Whether all certificates of another node were revoked.
     pub fn is_revoked(&self, node: NodeId) -> bool {
         self.trust.borrow().is_revoked(node)

@@ -197,4 +197,14 @@ pub(crate) fn a_removed_worker_is_cut_off_before_its_tasks_move() {
     );
     let audit = text(&harness.ask(&a, &["audit"]).stdout);
     assert!(audit.contains("cut-off-node"), "{audit}");
+
+    let data_dir = harness.path(w.name);
+    until("`doctor` on its machine finds only that", || {
+        let printed =
+            harness.ask(&w, &["doctor", "--json", "--data-dir", data_dir.to_str().unwrap()]);
+        let found = text(&printed.stdout);
+        found.contains("node_removed")
+            && !found.contains("systemctl start")
+            && !found.contains("unreachable")
+    });
 }

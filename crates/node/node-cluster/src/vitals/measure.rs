@@ -173,5 +173,10 @@ async fn call(node: NodeId, address: String, credentials: &Arc<Credentials>) -> 
         Err(why) => why,
     };
     let is_out_of_date = peer::is_about_dates(&why);
-    Some(FailedCall { node_id: node.to_bytes(), why, is_out_of_date })
+    Some(FailedCall {
+        node_id: node.to_bytes(),
+        why,
+        is_out_of_date,
+        is_removed: credentials.is_removed(),
+    })
 }

@@ -12,7 +12,9 @@ use node_cluster::vitals::of_data_dir;
 use proto::api::{Diagnosis, Finding};
 use proto::peer::Vitals;
 
-use super::findings::{Findings, RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_LOG, SHOW_SPACE, START};
+use super::findings::{
+    CLUSTER, Findings, RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_LOG, SHOW_SPACE, START,
+};
 use super::vitals::{of_dates, of_disk};
 use super::workers;
 
@@ -21,6 +23,10 @@ const WHO: &str = "this machine";
 /// The findings about this machine, with their details. It writes nothing, and may block.
 pub async fn examine_machine(data_dir: &Path) -> Vec<Finding> {
     let mut found = check_data_dir(data_dir).await;
+    // It must not be started as it is.
+    if found.has(Kind::NodeRemoved, CLUSTER) {
+        return found.into_list();
+    }
     if let Some((fault, error)) = failed_start::read(data_dir) {
         found.add(of_start(fault).quoting(&error));
     }
@@ -109,6 +115,13 @@ fn of_calls(vitals: &Vitals) -> Option<Finding> {
     let calls = &vitals.failed_calls;
     if calls.is_empty() {
         return None;
+    }
+
+    if calls.iter().any(|call| call.is_removed) {
+        let summary = "the node of this machine was removed from its cluster";
+        let repair = "stop its service; to bring the machine back, remove its data directory, and join with a new token";
+        let finding = Finding::new(Kind::NodeRemoved, summary);
+        return Some(finding.with_repair(repair, "systemctl disable --now windlass"));
     }
 
     let finding = if calls.iter().any(|call| call.is_out_of_date) {

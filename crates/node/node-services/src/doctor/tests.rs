@@ -117,7 +117,12 @@ fn with_vitals_of_b(change: impl FnOnce(&mut Vitals)) -> Evidence {
 }
 
 fn failed_call(to: char, is_out_of_date: bool) -> FailedCall {
-    FailedCall { node_id: id(to).to_bytes(), why: MARKER.to_owned(), is_out_of_date }
+    FailedCall {
+        node_id: id(to).to_bytes(),
+        why: MARKER.to_owned(),
+        is_out_of_date,
+        is_removed: false,
+    }
 }
 
 /// Compares the kinds and nodes of all findings. Each needs a repair, and none may show a marker.

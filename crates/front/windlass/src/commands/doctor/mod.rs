@@ -77,7 +77,8 @@ pub(crate) async fn execute(
                 findings = examine_machine(&args, flags, line).await;
             }
             let explains_silence = |finding: &Finding| {
-                finding.kind == Kind::NodeStopped || finding.kind == Kind::StartFailed
+                let kinds = [Kind::NodeRemoved, Kind::NodeStopped, Kind::StartFailed];
+                kinds.into_iter().any(|kind| finding.kind == kind)
             };
             if !findings.iter().any(explains_silence) {
                 findings.push(not_examined(&failure));
@@ -139,6 +140,7 @@ async fn examine_machine(args: &Args, flags: &GlobalFlags, line: &clap::Command)
 
     // A directory that is named here need not be that of the service.
     if args.data_dir.is_none()
+        && findings.iter().all(|finding| finding.kind != Kind::NodeRemoved)
         && let Some(finding) = service_log::last_failure(&findings)
     {
         findings.insert(0, finding);
