@@ -43,7 +43,8 @@ fn check_leader(evidence: &Evidence, found: &mut Findings) {
     let name = evidence.name(evidence.this_node);
     let summary = format!("node {name} finds no leader, so it can start and change nothing");
     let finding = Finding::new(Kind::NoLeader, summary);
-    found.add(if evidence.is_on_etcd || evidence.survey.silent.is_empty() {
+    let is_heard = |node| evidence.heard.get(node).is_some_and(|heard| heard.is_alive);
+    found.add(if evidence.is_on_etcd || evidence.survey.silent.iter().all(is_heard) {
         finding.with_repair("repair the other problems; the log shows the elections", SHOW_LOG)
     } else {
         let repair = "start or reconnect a majority of the voters; only if they are gone for ever, see `windlass cluster recover --help`";
@@ -67,15 +68,21 @@ fn check_voters(evidence: &Evidence, found: &mut Findings) {
         evidence.members.iter().filter(|member| member.vote == Vote::Voter).collect();
 
     let gone = voters.iter().filter(|voter| voter.lost || voter.is_silent());
-    let gone: Vec<String> = gone.map(|voter| evidence.name(voter.node)).collect();
+    let gone: Vec<NodeId> = gone.map(|voter| voter.node).collect();
     if gone.is_empty() {
         let words = format!("all voters answer again; the cluster survives {survives}");
         found.rule_out(Trouble::MajorityAtRisk, CLUSTER, words);
     } else {
-        let summary =
-            format!("voters do not answer: {}; the cluster survives {survives}", some_of(gone));
-        let finding = Finding::new(Kind::MajorityAtRisk, summary);
-        found.add(finding.with_repair("start or reconnect them before you stop another", START));
+        let names = some_of(gone.iter().map(|node| evidence.name(*node)).collect());
+        let summary = format!("voters do not answer: {names}; the cluster survives {survives}");
+        let can_be_started =
+            |node: &NodeId| !evidence.is_cut_off(*node) && !evidence.is_replaced(*node);
+        let (repair, command) = if gone.iter().any(can_be_started) {
+            ("start or reconnect them before you stop another", START)
+        } else {
+            ("repair their problems before you stop another", SHOW_CLUSTER)
+        };
+        found.add(Finding::new(Kind::MajorityAtRisk, summary).with_repair(repair, command));
     }
 
     if let [voter] = voters[..]
@@ -138,26 +145,25 @@ fn check_copies(evidence: &Evidence, found: &mut Findings) {
 }
 
 fn check_names(evidence: &Evidence, found: &mut Findings) {
-    let state = &evidence.view.state;
     let mut by_name = BTreeMap::<&str, Vec<NodeId>>::new();
-    for (node, unique_name) in &evidence.names {
-        if let Some(name) = unique_name.strip_suffix(&format!("@{node}")) {
+    for node in evidence.names.keys() {
+        if let Some(name) = evidence.shared_name(*node) {
             by_name.entry(name).or_default().push(*node);
         }
     }
 
     for (name, nodes) in by_name {
         let [.., last] = nodes[..] else { continue };
-        let is_lost = |id: &NodeId| state.node(*id).is_some_and(|node| node.is_lost);
-        let lost = nodes.iter().copied().find(is_lost);
+        let is_lost = |id: NodeId| evidence.view.state.node(id).is_some_and(|node| node.is_lost);
+        let former = nodes.iter().copied().find(|id| is_lost(*id) || evidence.is_replaced(*id));
 
         let summary = format!("{} nodes have the name {name}", nodes.len());
-        let subject = evidence.name(lost.unwrap_or(last));
+        let subject = evidence.name(former.unwrap_or(last));
         let finding = Finding::of_node(Kind::DuplicateName, &subject, summary);
-        found.add(match lost {
-            Some(lost) => finding.with_repair(
-                "if the machine was reinstalled, remove its former node",
-                &format!("windlass node rm {lost}"),
+        found.add(match former {
+            Some(former) => finding.with_repair(
+                "if the machine was reinstalled, remove its former node once it is lost",
+                &format!("windlass node rm {former}"),
             ),
             None => finding.with_repair("give one another `--name`, and restart it", RESTART),
         });

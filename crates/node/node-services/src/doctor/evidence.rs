@@ -11,6 +11,9 @@ use proto::released_texts::{NodeFault, node_fault};
 use query::{Heard, View};
 use state_machine::TimeFault;
 
+/// By this much, news of a node may be younger than its last answer to the leader although it has stopped.
+const NEWS_DELAY_MS: u64 = 3_000;
+
 #[derive(Default)]
 pub(super) struct Evidence {
     pub(super) this_node: NodeId,
@@ -60,6 +63,35 @@ impl Evidence {
         let own = self.members.iter().find(|member| member.node == self.this_node);
         let ahead_ms = own.and_then(|own| own.clock_ahead_ms).unwrap_or(0);
         self.survey.unix_ms.saturating_add_signed(ahead_ms.saturating_neg())
+    }
+
+    /// Whether a node that does not answer the leader is known to run.
+    pub(super) fn is_cut_off(&self, node: NodeId) -> bool {
+        let Some(heard) = self.heard.get(&node).filter(|heard| heard.is_alive) else {
+            return false;
+        };
+        let member = self.members.iter().find(|member| member.node == node);
+        let times_ms = heard.age_ms.zip(member.and_then(|member| member.silent_ms));
+        heard.only_others_reach_it()
+            || times_ms.is_some_and(|(age_ms, silent_ms)| age_ms + NEWS_DELAY_MS < silent_ms)
+    }
+
+    /// Whether a node does not answer while another of its name does, as after a reinstallation.
+    pub(super) fn is_replaced(&self, node: NodeId) -> bool {
+        let is_silent = |node: NodeId| match self.view.state.node(node) {
+            Some(_) => !self.view.connections.get(&node).is_some_and(|connection| connection.ready),
+            None => self.members.iter().any(|member| member.node == node && member.is_silent()),
+        };
+        let Some(name) = self.shared_name(node) else { return false };
+        let mut namesakes =
+            self.names.keys().filter(|other| self.shared_name(**other) == Some(name));
+        is_silent(node) && namesakes.any(|other| !is_silent(*other))
+    }
+
+    /// The name of a node, if another has it too.
+    pub(super) fn shared_name(&self, node: NodeId) -> Option<&str> {
+        let (name, id) = self.names.get(&node)?.rsplit_once('@')?;
+        (id == node.to_string()).then_some(name)
     }
 
     /// Whether a node says that its data disk does not respond.

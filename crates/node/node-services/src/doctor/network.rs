@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use model::{FindingKind as Kind, NodeId};
 use proto::api::Finding;
-use query::Heard;
 
 use super::evidence::Evidence;
 use super::findings::{Findings, SET_CLOCK, SHOW_CLUSTER, START, some_of};
@@ -15,9 +14,17 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     check_silent_members(evidence, found);
 }
 
-/// Adds what to do about a node that does not answer, given what others have heard of it.
-pub(super) fn with_repair_of_silence(finding: Finding, heard: Option<&Heard>) -> Finding {
-    if heard.is_some_and(Heard::only_others_reach_it) {
+/// Adds what to do about a node that does not answer.
+pub(super) fn with_repair_of_silence(
+    finding: Finding,
+    evidence: &Evidence,
+    node: NodeId,
+) -> Finding {
+    if evidence.is_replaced(node) {
+        let repair = "if its machine was reinstalled, remove this former node once it is lost; otherwise start it with another `--name`";
+        return finding.with_repair(repair, &format!("windlass node rm {node}"));
+    }
+    if evidence.is_cut_off(node) {
         let repair = "other nodes still hear from it: examine its network, on its machine";
         return finding.with_repair(repair, "windlass doctor");
     }
@@ -103,7 +110,7 @@ fn check_silent_members(evidence: &Evidence, found: &mut Findings) {
         if !causes.into_iter().any(|cause| found.has(cause, &name)) {
             let summary = format!("node {name} does not answer");
             let finding = Finding::of_node(Kind::NodeDisconnected, &name, summary);
-            found.add(with_repair_of_silence(finding, heard));
+            found.add(with_repair_of_silence(finding, evidence, member.node));
         }
     }
 }

@@ -13,7 +13,7 @@ use proto::record::{
     Batch, Command, CreateCluster, DrainNode, Header, RegisterNode, command::Kind,
 };
 use proto::released_texts::NodeFault;
-use query::View;
+use query::{Heard, View};
 use reactor::control::Connection;
 
 use super::evidence::Evidence;
@@ -234,6 +234,32 @@ fn a_silent_voter_is_named_with_and_without_a_leader() {
     evidence.survey.silent.insert(id('c'));
     evidence.members[2].drained = true;
     assert_finds(&evidence, &["no_leader", "node_disconnected b", "node_disconnected c"]);
+}
+
+fn commands(evidence: &Evidence) -> Vec<String> {
+    examine(evidence).into_list().into_iter().map(|finding| finding.command).collect()
+}
+
+#[test]
+fn a_silent_voter_is_to_be_started_unless_others_have_heard_from_it_since() {
+    let mut evidence = with_connection_of_b(|b| b.ready = false);
+    evidence.members[1].silent_ms = Some(10_000);
+    for (age_ms, expected) in [
+        (10_000, ["systemctl start windlass", "systemctl start windlass"]),
+        (1_000, ["windlass doctor", "windlass cluster status"]),
+    ] {
+        let heard = Heard { is_alive: true, age_ms: Some(age_ms), ..Heard::default() };
+        evidence.heard.insert(id('b'), heard);
+        assert_eq!(commands(&evidence), expected);
+    }
+}
+
+#[test]
+fn the_former_node_of_a_reinstalled_machine_is_to_be_removed() {
+    let mut evidence = with_registration_of_b(|b| b.name = "c".to_owned());
+    Arc::make_mut(&mut evidence.view).connections.remove(&id('b'));
+    let remove = format!("windlass node rm {}", id('b'));
+    assert_eq!(commands(&evidence), [remove.clone(), remove]);
 }
 
 #[test]

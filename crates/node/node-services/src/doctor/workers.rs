@@ -51,7 +51,7 @@ fn not_connected(evidence: &Evidence, node: &Node, name: &str) -> Finding {
         (Kind::NodeDisconnected, "is disconnected")
     };
     let finding = Finding::of_node(kind, name, format!("node {name} {what}"));
-    with_repair_of_silence(finding, evidence.heard.get(&node.id))
+    with_repair_of_silence(finding, evidence, node.id)
 }
 
 fn check_condition(node: &Node, name: &str, connection: &Connection, found: &mut Findings) {
