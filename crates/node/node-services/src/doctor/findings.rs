@@ -52,8 +52,20 @@ impl Findings {
         self.open.contains_key(&(kind, subject.to_owned()))
     }
 
+    /// A full disk that has degraded its node is one problem, although it raises two alerts.
     pub(super) fn into_list(self) -> Vec<Finding> {
-        self.open.into_values().collect()
+        let is_repeated = |finding: &Finding| {
+            let is_of_disk =
+                finding.kind == FindingKind::DiskLow || finding.kind == FindingKind::InodesLow;
+            is_of_disk
+                && self.open.values().any(|other| {
+                    let is_same_node = finding.node.is_none() || finding.node == other.node;
+                    other.kind == FindingKind::NodeDegraded
+                        && is_same_node
+                        && other.command == finding.command
+                })
+        };
+        self.open.values().filter(|finding| !is_repeated(finding)).cloned().collect()
     }
 
     pub(super) fn into_troubles(self, evidence: &Evidence) -> Troubles {

@@ -272,6 +272,16 @@ fn a_hung_disk_is_named_without_a_leader_and_not_taken_for_a_firewall() {
 }
 
 #[test]
+fn a_full_disk_is_one_problem_with_two_alerts() {
+    let evidence = with_connection_of_b(|b| {
+        b.degraded = NodeFault::DiskFull.to_string();
+        b.load = Some(Load { free_disk_bytes: 1, disk_bytes: 100, ..Load::default() });
+    });
+    assert_finds(&evidence, &["node_degraded b"]);
+    assert_eq!(has_trouble(&evidence, Trouble::DiskLow), Some(true));
+}
+
+#[test]
 fn foreign_text_is_only_in_the_details() {
     let marker = || MARKER.to_owned();
     let mut evidence = with_connection_of_b(|b| {
