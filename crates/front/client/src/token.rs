@@ -22,7 +22,7 @@ pub fn read(path: &Path) -> Result<String, Failure> {
     let token = text.trim();
     if token.is_empty() {
         return Err(Failure::new(format!("the token file `{}` is empty", path.display()))
-            .hint("delete it and restart the node, which then creates a new one"));
+            .hint("put a token into it; if it is the `token` of a data directory, delete it and restart the node"));
     }
     Ok(token.to_owned())
 }
