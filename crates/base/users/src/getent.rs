@@ -16,7 +16,7 @@ use crate::{Error, Key, SHARED_UIDS, User, files};
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// A group is printed with all its members.
 const OUTPUT_BYTES_MAX: usize = 64 << 20;
-/// The services that read this machine's files, and so are never away.
+/// The services that read this machine's files, and so are never unreachable.
 const LOCAL: [&str; 7] = ["files", "compat", "db", "cache", "altfiles", "extrausers", "systemd"];
 
 /// Whether the name service asks any server.

@@ -137,7 +137,7 @@ levels! {
         POLLS,
         /// Tasks with a port of their own, and forwarding of ports.
         PORTS,
-        /// A task waits for the directory of users for as long as that is away.
+        /// A task waits for the directory of users for as long as that is unreachable.
         POSTPONED_STARTS,
         /// Schedules remember their failed ticks and what has repaired them, and backfills take parameters.
         REPAIRS,

@@ -85,7 +85,7 @@ named_enum! {
         GoingDown = "going_down",
         /// Placement is paused after a recovery, because earlier tasks may still be running.
         Recovering = "recovering",
-        /// Its list or its files are only on a control node that is away.
+        /// Its list or its files are only on a control node that is unreachable.
         WaitsForFiles = "waits_for_files",
         /// It was prefetched by a node and waits there for resources.
         WaitsForSeat = "waits_for_seat",

@@ -1,4 +1,4 @@
-//! Tasks that run on each node: which nodes those are, and what becomes of elements whose node is away.
+//! Tasks that run on each node: which nodes those are, and what becomes of elements whose node is absent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -224,7 +224,7 @@ pub(crate) fn check_waits(state: &mut State, context: &mut Context, id: RunId, t
 }
 
 /// Keeps a run from holding up the next tick of its schedule. Ends its elements for degraded nodes, and
-/// those for nodes that are away or being rebooted if the run waits for nothing else.
+/// those for nodes that are absent or being rebooted if the run waits for nothing else.
 pub(crate) fn make_way(state: &mut State, context: &mut Context, id: RunId) {
     const WHEN: &str = "when the next tick comes";
     let has_nodes = |run: &Arc<Run>| run.spec.tasks.iter().any(|task| task.each_node.is_some());
@@ -300,7 +300,7 @@ fn end_absent(
             continue;
         }
 
-        // If the element has gone wrong on its node, its command may be why the node is away.
+        // If the element has gone wrong on its node, its command may be why the node is unreachable.
         let has_failed = context.level >= level::BOUND_ELEMENTS && run.keeps_slot(task, ordinal);
         let each = run.spec.tasks[task as usize].each_node.as_ref();
         let is_allowed = !has_failed && each.is_some_and(|each| each.allow_absent);

@@ -73,7 +73,7 @@ pub enum TaskTimer {
     Run,
     /// The time before which the run does not begin.
     Begin,
-    /// The wait for nodes that are away, of a task that runs on each.
+    /// The wait for nodes that are absent, of a task that runs on each.
     Absence,
 }
 
@@ -225,7 +225,7 @@ pub(crate) fn approvals(level: u32, id: RunId, run: &Run) -> impl Iterator<Item 
     tasks.filter_map(move |(spec, task)| approval(level, id, task, &run.tasks[task as usize], spec))
 }
 
-/// The next check for nodes that are away, once the task has begun to wait.
+/// The next check for nodes that are absent, once the task has begun to wait.
 pub(crate) fn absence(id: RunId, task: TaskPosition, run: &Run) -> Option<Timer> {
     let wait_ms = run.spec.tasks[task as usize].each_node.as_ref()?.wait_ms;
     let ready_ms = run.ready_ms(task)?;

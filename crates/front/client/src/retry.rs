@@ -1,7 +1,7 @@
 //! Retries while a node does not respond or is overloaded.
 //!
 //! A restarted daemon is back within seconds and its tasks keep running, and a node that rejects a job for lack of
-//! space says when to retry. Giving up at once would break scripts. If the node stays away, the client switches to
+//! space says when to retry. Giving up at once would break scripts. If it stays unreachable, the client switches to
 //! another one in the cluster. A command that follows a run keeps trying for as long as tasks may outlast the outage.
 
 use std::io::IsTerminal;

@@ -56,7 +56,7 @@ impl Context {
     }
 }
 
-/// Makes a call that may be repeated, until the cluster has answered it or has stayed away for too long.
+/// Makes a call that may be repeated, until the cluster has answered it or has stayed unreachable for too long.
 pub(crate) async fn call<T>(
     client: &mut Client,
     what: &str,

@@ -1,7 +1,7 @@
 //! Logs people in at a provider of OpenID Connect: with a code and PKCE in browsers, and by the device flow elsewhere.
 //!
 //! It keeps nothing about a login, so that any node can go on with one. It must never take an identity from a token
-//! that it has not verified, nor take a provider that is away for one that refuses.
+//! that it has not verified, nor take a provider that is unreachable for one that refuses.
 
 mod credentials;
 mod identity;

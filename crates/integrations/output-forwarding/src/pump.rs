@@ -1,6 +1,6 @@
 //! Serves one destination: reads a portion, sends it until the receiver has it, and stores the cursor.
 //!
-//! It holds one portion at a time, so a receiver that is gone costs a few megabytes however long it stays away.
+//! It holds one portion at a time, so a receiver that is gone costs a few megabytes however long it stays unreachable.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! Adds to `why` that a task waits for a list or for files that are only on a control node that is away.
+//! Adds to `why` that a task waits for a list or for files that are only on a control node that is unreachable.
 //!
 //! The state does not say where these are, so the node that is asked tries to get them itself.
 

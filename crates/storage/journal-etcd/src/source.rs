@@ -1,6 +1,6 @@
 //! Where subscriptions read from: memory, the entries in etcd, or a snapshot if those are deleted.
 //!
-//! A read waits for as long as etcd is away. It always reads the present, so no compaction can overtake it.
+//! A read waits for as long as etcd is unreachable. It always reads the present, so no compaction can overtake it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! The command of the guide reboots all machines, the leader among them.
 //!
-//! Each has to boot exactly once, and only after the one before it is back. One stays away for longer than its lease.
+//! Each has to boot exactly once, and only after the one before it is back. One stays off for longer than its lease.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

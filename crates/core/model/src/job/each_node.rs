@@ -9,7 +9,7 @@ use super::{JobSpec, OnLost, TaskSpec};
 /// How a task runs on each node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EachNode {
-    /// How long elements wait for a node that is away, in milliseconds.
+    /// How long elements wait for a node that is absent, in milliseconds.
     pub wait_ms: u64,
     /// Whether such an element is skipped then, and does not fail the run.
     pub allow_absent: bool,

@@ -71,7 +71,7 @@ fn record_ticks(
     }
 }
 
-/// A node that is away does not hold up the next tick.
+/// A node that is absent does not hold up the next tick.
 fn make_way(state: &mut State, context: &mut Context, id: &JobId, position: usize) {
     let Some(schedule) = state.jobs.get(id).map(|job| job.schedules[position].clone()) else {
         return;

@@ -80,9 +80,9 @@ pub struct TaskRun {
     /// The number of ended elements by final state.
     pub ended: BTreeMap<TaskState, u64>,
     /// How many of the failures in `ended` do not count for `max_failed`: those that were carried over from the run that
-    /// this one repeats, and those whose node was away.
+    /// this one repeats, and those whose node was absent.
     pub uncounted_failed: u64,
-    /// When to check next for elements whose node is away, Unix milliseconds; 0 for one wait after the task is ready.
+    /// When to check next for elements whose node is absent, Unix milliseconds; 0 for one wait after the task is ready.
     pub absence_ms: u64,
     /// The failure with the lowest ordinal.
     pub first_failure: Option<Failure>,

@@ -24,7 +24,7 @@ use crate::processes::Processes;
 use crate::signals::Signals;
 use crate::state::{self, EndNote};
 
-/// How often the counters are read, and an engine that is away is looked for.
+/// How often the counters are read, and an engine that is unreachable is looked for.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// How long the engine may take to pass a signal on, before the shim tries that itself.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ struct Session<'a> {
     pid: Option<Pid>,
     samples: Samples,
     kernel_log: Option<KernelLog>,
-    /// Output may have been written while the engine was away.
+    /// Output may have been written while the engine was unreachable.
     has_gap: bool,
     /// A checkpoint was asked for, and no process has a handler for its signal yet.
     owes_request: Cell<bool>,

@@ -23,7 +23,7 @@ Examples:
 It prints a link, which you can open on any device. All commands and Python then
 use this login for that node, as long as the provider keeps it valid.";
 
-/// Polls in a row that may fail while a node or the provider is away.
+/// Polls in a row that may fail while a node or the provider is unreachable.
 const FAILURES_MAX: u32 = 6;
 
 #[derive(clap::Args, Debug)]

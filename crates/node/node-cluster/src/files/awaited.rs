@@ -1,7 +1,7 @@
 //! Fetches the lists that tasks need and that this node lacks, for as long as another node may have them.
 //!
 //! Nothing is placed for these tasks meanwhile. Otherwise their elements would use up their attempts, while the only
-//! control node with the list is away.
+//! control node with the list is unreachable.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -68,7 +68,7 @@ fn misses_a_control_node(this_node: &NodeIdentity) -> bool {
 async fn search_at(this_node: &Arc<NodeIdentity>, seed: &str) -> Result<(), String> {
     let is_control = meet(this_node, seed).await?;
     if !is_control {
-        // The worker may know control nodes that have joined while this node was away.
+        // The worker may know control nodes that have joined while this node was unreachable.
         let named = peer::control_nodes_at(seed, &this_node.credentials).await?;
         join_all(named.iter().map(|address| meet(this_node, address))).await;
     }

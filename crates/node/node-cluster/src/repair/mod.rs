@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Data is sent to all holders when it is stored, so there is little to do unless members change or
-//! have been away. Repair must never remove newer data for older, or keep data beyond its time.
+//! have been unreachable. Repair must never remove newer data for older, or keep data beyond its time.
 
 mod collections;
 mod coverage;

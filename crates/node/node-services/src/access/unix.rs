@@ -50,7 +50,7 @@ impl Access<'_> {
         }
     }
 
-    /// While the directory is away, what it said last counts.
+    /// While the directory is unreachable, what it said last counts.
     async fn admit(&self, name: &str, lookup: &Lookup) -> Result<Admitted, Refused> {
         let id = user_id(name);
         match &lookup.user {

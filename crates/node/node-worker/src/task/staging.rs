@@ -28,7 +28,7 @@ use super::unstored::Waiting;
 
 /// How many directories are filled at once, and how many are searched or removed.
 const AT_ONCE_MAX: usize = 8;
-/// The pause before files are fetched again, while control nodes are away.
+/// The pause before files are fetched again, while control nodes are unreachable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How often an attempt that CRIU dumps is looked at.
 const DUMP_INTERVAL: Duration = Duration::from_millis(100);
@@ -90,7 +90,7 @@ impl Turn {
         .await
     }
 
-    /// Makes the directory. Files that may be on a control node that is away are waited for.
+    /// Makes the directory. Files that may be on a control node that is unreachable are waited for.
     async fn make(
         self,
         stage: Stage,
@@ -171,7 +171,7 @@ impl Turn {
         }
     }
 
-    /// Control nodes that are away are waited for.
+    /// Control nodes that are unreachable are waited for.
     async fn store_checkpoint(&self) -> Result<Artifacts, Error> {
         let collect = || self.clone().run(Directories::collect_checkpoint);
         self.waiting.until_stored(self.attempt, collect).await

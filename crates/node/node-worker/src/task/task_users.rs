@@ -49,7 +49,7 @@ impl TaskUsers {
         key: &Key,
         found: Result<std::sync::Arc<User>, Error>,
     ) -> Result<Option<supervisor::User>, Error> {
-        // Local users must be able to work while the directory is away, with the groups that it gave them last.
+        // Local users must be able to work while the directory is unreachable, with the groups that it gave them last.
         if let Some(mut local) = key.in_files() {
             if let Some(known) = self.directory.last_known(key) {
                 let mut more = known.groups.clone();

@@ -25,7 +25,7 @@ impl Waiting {
         self.0.subscribe()
     }
 
-    /// Repeats `store` while control nodes are away, or too few of them have room.
+    /// Repeats `store` while control nodes are unreachable, or too few of them have room.
     pub(super) async fn until_stored<T, F: Future<Output = Result<T, Error>>>(
         &self,
         attempt: Attempt,

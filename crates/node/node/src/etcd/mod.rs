@@ -72,7 +72,7 @@ pub(crate) async fn find(connection: &Connection) -> Result<Option<Found>, Start
     patiently(|| journal_etcd::find(connection)).await
 }
 
-/// Repeats a call for a few seconds while etcd is away.
+/// Repeats a call for a few seconds while etcd is unreachable.
 pub(crate) async fn patiently<T, F: Future<Output = Result<T, journal_etcd::Error>>>(
     call: impl Fn() -> F,
 ) -> Result<T, StartError> {

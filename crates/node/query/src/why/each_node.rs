@@ -1,4 +1,4 @@
-//! Explains the elements of a task that runs on each node, if their nodes are away or retries hold them up.
+//! Explains the elements of a task that runs on each node, if their nodes are absent or retries hold them up.
 
 use model::{RangeSet, TaskPosition, TaskState};
 use state_machine::each_node::{absence, wait_ends_ms};

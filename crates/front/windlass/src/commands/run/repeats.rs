@@ -10,7 +10,7 @@ pub(super) struct RepeatArgs {
     /// the remaining nodes after too many failures. See `windlass help servers`.
     #[arg(long, conflicts_with_all = ["array", "matrix", "list", "gang"])]
     each_node: bool,
-    /// Wait this long for an absent (lost or drained) node (default: 5m)
+    /// Wait this long for an absent node (default: 5m)
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, requires = "each_node", hide_short_help = true)]
     absent_wait: Option<u64>,
     /// Skip a node after `--absent-wait`, instead of failing the run

@@ -41,7 +41,7 @@ pub(super) struct PeerArgs {
     /// Default: both, or those that the join token allows.
     #[arg(long, value_name = "ROLES", value_parser = roles)]
     roles: Option<Roles>,
-    /// Replace a voter that has been away for TIME
+    /// Replace a voter that has been unreachable for TIME
     #[arg(long, value_name = "TIME", hide = true, value_parser = text::parse_duration_ms)]
     voter_away: Option<u64>,
     /// Validity of the certificates of nodes

@@ -1,4 +1,4 @@
-//! Names the nodes that a run has skipped because they were away. Its exit code does not show them.
+//! Names the nodes that a run has skipped because they were absent. Its exit code does not show them.
 
 use client::Client;
 use model::{Actor, TaskState};
