@@ -3,10 +3,12 @@
 use std::os::unix::net::UnixListener;
 use std::process::{Command, Stdio};
 
+use serde_json::json;
 use testkit::Daemon;
 use testkit::site::uid;
 
 use super::*;
+use crate::rest::client::Call;
 
 /// A cluster whose users are in LDAP.
 struct Lab {
@@ -246,6 +248,37 @@ fn a_schedule_pauses_with_the_rule_of_its_author_and_goes_on_with_it() {
         assert_eq!(pause_of(&lab.node, "backup"), None);
     }
     assert_eq!(done(lab.by("ann", "run backup", "")), "ann\n");
+}
+
+#[test]
+fn triggers_pause_when_their_author_has_left_the_group() {
+    let lab = Lab::admitting_its_group();
+    let home = lab.site.home("ann");
+    std::fs::write(home.join("key"), "open sesame").unwrap();
+    done(lab.by("ann", "secret set key --file key", ""));
+    let work = "{name: work, script: 'true', cwd: /}";
+    for job in [
+        format!("{{name: deploy, webhook: {{secret: key}}, tasks: [{work}]}}"),
+        format!(
+            "{{name: load, params: {{file: {{}}}}, watch: {{task: list, param: file, every: 1h}}, tasks: [{{name: list, script: 'true', cwd: /}}, {work}]}}"
+        ),
+    ] {
+        std::fs::write(home.join("job.yaml"), job).unwrap();
+        done(lab.by("ann", "apply job.yaml", ""));
+    }
+    let deliver = |id: &str| {
+        let call = Call::post(&lab.node, "/hooks/deploy", &json!({})).header("authorization", "");
+        call.header("x-gitlab-token", "open sesame").header("idempotency-key", id).answer()
+    };
+    deliver("1").with(201);
+
+    lab.site.change("dn: cn=lab,dc=lab\nchangetype: modify\ndelete: memberUid\nmemberUid: ann\n");
+    testkit::until("both are paused", || {
+        let listed: serde_json::Value =
+            serde_json::from_str(&lab.admin("trigger ls --json")).unwrap();
+        [0, 1].iter().all(|at| listed["triggers"][at]["authorized"] == false)
+    });
+    deliver("2").with(503);
 }
 
 #[test]
