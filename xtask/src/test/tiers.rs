@@ -52,7 +52,7 @@ const END_TO_END: &[(&str, &str)] = &[
     ("tests/cluster/main.rs", "tasks_of_a_dead_leader_move_without_overlapping"),
 ];
 
-/// The long tests, in the same form. Faster tests check the same promises one by one.
+/// The long tests, in the same form. Faster tests check the same promises one by one, or on this kernel.
 const LONG: &[(&str, &str)] = &[
     ("tests/seeds.rs", "invariants_hold_in_the_second_half"),
     ("tests/seeds.rs", "invariants_hold_in_new_worlds"),
@@ -68,6 +68,9 @@ const LONG: &[(&str, &str)] = &[
     ("tests/cli/main.rs", "python_package::suite_of"),
     ("tests/cli/main.rs", "containers::kills::for_five_thousand"),
     ("tests/cli/main.rs", "criu::in_the_emulated_machine"),
+    ("tests/cli/main.rs", "criu::a_container_is_moved_ten_times"),
+    ("tests/cli/main.rs", "limits::cgroup_v2::"),
+    ("tests/cli/main.rs", "dashboard::connections::ten_windows"),
     ("tests/cli/main.rs", "slurm::clients::workflows"),
     ("tests/peers/main.rs", "api_proxy::requests_per_node_are_limited"),
     ("tests/package/main.rs", ""),
