@@ -1,4 +1,4 @@
-//! Gives the state the past of each schedule that a job waits for.
+//! Gives the state the past of each schedule whose job waits, or is awaited.
 //!
 //! The state knows only the ticks since the schedule was applied, or since the cluster has kept their results.
 //! Decisions can read neither history nor a calendar, so the leader looks up the earlier ones, once.

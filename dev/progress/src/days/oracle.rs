@@ -1,6 +1,6 @@
 //! Keeps each tick of each job on its own, from the calendar, the commands and the events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::definition::AlertKind;
 use model::{
@@ -19,8 +19,6 @@ pub(super) struct Oracle {
     pub(super) jobs: BTreeMap<String, Job>,
     pub(super) now_ms: u64,
     pub(super) seen: Seen,
-    /// The current command marks ticks, which takes them out of the queue to release their waiters.
-    is_marking: bool,
     /// The job whose backfill the current command cancels.
     pub(super) canceled: Option<String>,
 }
@@ -31,6 +29,8 @@ pub(super) struct Job {
     /// Its ticks are kept from this instant on, long before it was applied.
     pub(super) since_ms: u64,
     pub(super) ends: BTreeMap<u64, End>,
+    /// The ticks that had succeeded, and whose repeat has expired since.
+    outdated: BTreeSet<u64>,
     pub(super) queued: Vec<Queued>,
     pub(super) live: BTreeMap<RunId, Live>,
     /// How many ticks of backfills may run at once.
@@ -97,6 +97,7 @@ impl Oracle {
             owner: definition.job.owner.clone(),
             since_ms,
             ends,
+            outdated: BTreeSet::new(),
             queued: Vec::new(),
             live: BTreeMap::new(),
             parallel: 1,
@@ -131,7 +132,6 @@ impl Oracle {
         state: &State,
     ) -> Result<(), Fault> {
         let has_rules = state.level() >= level::TICK_STATES;
-        self.is_marking = matches!(command, Kind::MarkTicks(_));
         self.canceled = match command {
             Kind::BackfillSchedule(backfill) if backfill.ticks.is_empty() => {
                 Some(backfill.job.clone())
@@ -177,9 +177,11 @@ impl Oracle {
             Kind::PauseSchedule(pause) => self.job(&pause.job).is_paused = !pause.resume,
             Kind::MarkTicks(mark) => {
                 self.note("marks");
-                self.job(&mark.job)
-                    .ends
-                    .extend(mark.ticks.iter().map(|tick| (tick.at_ms, End::Marked)));
+                let job = self.job(&mark.job);
+                for tick in &mark.ticks {
+                    job.ends.insert(tick.at_ms, End::Marked);
+                    job.outdated.remove(&tick.at_ms);
+                }
             }
             Kind::SubmitJob(submit) => {
                 let spec = proto::decode_job(&submit.job).expect("it was accepted");
@@ -220,9 +222,12 @@ impl Oracle {
             let is_settled = matches!(
                 self.jobs[name].ends[&tick.at_ms],
                 End::Marked | End::Skipped | End::Ran { has_succeeded: true, .. }
-            );
-            let is_dropped = entry.outcome != TickOutcome::Ran && !self.is_marking;
-            if tick.is_backfill && is_dropped {
+            ) && !self.jobs[name].outdated.contains(&tick.at_ms);
+            let is_dropped = tick.is_backfill && entry.outcome != TickOutcome::Ran;
+            let has_expired = entry.outcome == TickOutcome::Window && !tick.must_give_up;
+            if is_dropped && has_expired {
+                self.job(name).expire(tick.at_ms);
+            } else if is_dropped && self.canceled.is_some() {
                 self.note_waiters_of_dropped(name, tick.at_ms, is_settled);
             }
 
@@ -306,6 +311,7 @@ impl Job {
             return TickState::Waiting;
         }
         match self.ends.get(&at_ms) {
+            _ if self.outdated.contains(&at_ms) => TickState::Missing,
             Some(End::Marked | End::Ran { has_succeeded: true, .. }) => TickState::Succeeded,
             Some(End::Ran { .. }) => TickState::Failed,
             _ => TickState::Missing,
@@ -338,11 +344,21 @@ impl Job {
         }
     }
 
+    /// A run that has ended stays in `ends`, because it still keeps earlier runs from counting.
+    fn expire(&mut self, at_ms: u64) {
+        match self.ends[&at_ms] {
+            End::Ran { has_succeeded: true, .. } => _ = self.outdated.insert(at_ms),
+            End::Marked | End::Skipped => _ = self.ends.insert(at_ms, End::Missed),
+            _ => {}
+        }
+    }
+
     fn end(&mut self, run: RunId, has_succeeded: bool, has_rules: bool) {
         let Some(live) = self.live.remove(&run) else { return };
         let never_ran = has_rules && self.has_run_before(run, live.at_ms, live.has_other_params);
         if self.counts(run, live.at_ms) && !never_ran {
             self.ends.insert(live.at_ms, End::Ran { run, has_succeeded });
+            self.outdated.remove(&live.at_ms);
         }
     }
 }

@@ -130,7 +130,7 @@ fn of_the_ticks_before_a_job_only_the_one_that_releases_a_due_tick_is_named() {
 }
 
 #[test]
-fn a_repeat_that_gives_up_starts_nothing_on_its_old_result() {
+fn a_repeat_that_expires_is_missing_and_starts_nothing_on_its_old_result() {
     let mut cluster = Cluster::new(march("31T12"), level::HIGHEST, false).unwrap();
     for (name, wait_for) in
         [("load", &[][..]), ("total", &["load", "total"][..]), ("invoice", &["total"][..])]
@@ -150,8 +150,15 @@ fn a_repeat_that_gives_up_starts_nothing_on_its_old_result() {
     cluster.backfill_downstream("load", &day).unwrap();
     cluster.end(cluster.startable_runs()[0], false).unwrap();
 
-    cluster.pass(25 * super::HOUR_MS).unwrap();
+    cluster.pass(3 * super::DAY_MS).unwrap();
     assert_eq!(cluster.startable_runs(), []);
-    assert_eq!(cluster.oracle.seen["expiries"], 1);
-    assert_eq!(cluster.oracle.seen["expiries in turn"], 3);
+    assert_eq!(cluster.oracle.seen["expiries"], 4);
+    let missed = Wanted { missed: true, ..Wanted::default() };
+    for name in ["total", "invoice"] {
+        let days = cluster.select(name, march("10T00")..=march("12T23"), missed, &[]).unwrap();
+        assert_eq!(
+            Vec::from_iter(days.ticks.iter().map(|tick| tick.at_ms)),
+            ["11T06", "12T06"].map(march)
+        );
+    }
 }

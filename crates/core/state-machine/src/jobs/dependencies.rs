@@ -26,10 +26,10 @@ impl Jobs {
         self.waiters.get(id).into_iter().flatten()
     }
 
-    /// The schedules that a job waits for, and whose past the leader has not recalled yet, with their positions.
+    /// The schedules of jobs that wait or are awaited whose past the leader has not recalled yet, with their positions.
     pub fn unrecalled(&self) -> impl Iterator<Item = (&JobId, usize)> {
-        let awaited = self.waiters.keys().filter_map(|id| Some((id, self.get(id)?)));
-        awaited.flat_map(|(id, job)| {
+        let ids = BTreeSet::from_iter(self.waiters.keys().chain(self.waiters.values().flatten()));
+        ids.into_iter().filter_map(|id| Some((id, self.get(id)?))).flat_map(|(id, job)| {
             let lacks_past = move |at: &usize| job.schedules[*at].tick_states().known_after_ms > 0;
             (0..job.schedules.len()).filter(lacks_past).map(move |position| (id, position))
         })

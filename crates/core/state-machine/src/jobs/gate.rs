@@ -113,15 +113,12 @@ impl Gate {
         }
     }
 
-    /// Notes that a tick of the waiting schedule has given up, so that the next one does not count on it.
-    pub(crate) fn note_expired(&mut self, at_ms: u64) {
+    /// Notes that a tick of the waiting schedule has given up, and which result it has now.
+    pub(crate) fn note_expired(&mut self, at_ms: u64, result: TickResult) {
         let own = self.entries.iter_mut().filter(|entry| entry.is_own);
         for schedule in own.flat_map(|entry| &mut entry.schedules) {
             schedule.in_progress.remove(&at_ms);
-            // It keeps an earlier result.
-            if matches!(schedule.results.result(at_ms), None | Some(TickResult::BeforeJob)) {
-                schedule.results.set(at_ms, TickResult::Missed);
-            }
+            schedule.results.set(at_ms, result);
         }
     }
 }

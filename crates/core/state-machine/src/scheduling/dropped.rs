@@ -1,4 +1,4 @@
-//! Drops the ticks of backfills that wait for a tick that was dropped from another backfill.
+//! Drops the ticks of backfills that wait for a tick of a canceled backfill.
 //!
 //! A dropped repeat keeps its earlier success, so its waiters would start, and look as if they had been repeated
 //! with new data. This happens in the step that drops it: between two steps, it might have started.
@@ -41,7 +41,7 @@ pub(crate) fn cancel_backfill(
 
 impl Scheduler<'_> {
     /// Notes a queued tick that will not run.
-    pub(super) fn note_dropped(&mut self, pending: PendingTick) {
+    fn note_dropped(&mut self, pending: PendingTick) {
         if pending.trigger != Trigger::Backfill || self.is_manual(pending) {
             return;
         }
@@ -73,7 +73,8 @@ impl Scheduler<'_> {
                 (Some(_), Some(why)) => self.cancel_tick(pending, why),
                 (Some(awaited), None) => {
                     let why = format!("it has waited for {awaited}, whose repeat was dropped");
-                    self.give_up(pending, &why);
+                    self.note_dropped(pending);
+                    self.record_quietly(pending, TickOutcome::Window, &why);
                     expired.push((pending.tick.at_ms, why));
                 }
             }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use model::definition::{AlertKind, Overlap, Upstream};
-use model::{JobSpec, TickOutcome, Trigger, instant, text};
+use model::{JobSpec, TickOutcome, TickResult, Trigger, instant, text};
 
 use super::Scheduler;
 use crate::context::Context;
@@ -150,13 +150,15 @@ impl Scheduler<'_> {
         {
             if pending.expires_ms(self.spec()).is_some_and(|ends_ms| ends_ms <= now_ms) {
                 if let Some(why) = self.reason_to_give_up(&gate, pending) {
-                    let count = counts.entry(pending.tick.at_ms).or_default();
+                    self.expire(pending, &why);
+                    let at_ms = pending.tick.at_ms;
+                    let count = counts.entry(at_ms).or_default();
                     *count -= 1;
                     if *count == 0 {
-                        gate.note_expired(pending.tick.at_ms);
+                        let result = self.schedule.tick_states().results.result(at_ms);
+                        gate.note_expired(at_ms, result.unwrap_or(TickResult::Missed));
                     }
-                    self.give_up(pending, &why);
-                    expired.push((pending.tick.at_ms, why));
+                    expired.push((at_ms, why));
                     continue;
                 }
                 pending.waits_since_ms = now_ms;
@@ -169,9 +171,15 @@ impl Scheduler<'_> {
         self.alert_expired(&expired);
     }
 
-    pub(super) fn give_up(&mut self, pending: PendingTick, why: &str) {
-        self.note_dropped(pending);
+    /// A repeat that expires is missing again. With its earlier success, no repair would find it, and its waiters
+    /// would start on old data.
+    fn expire(&mut self, pending: PendingTick, why: &str) {
         self.record_quietly(pending, TickOutcome::Window, why);
+        let earlier = self.schedule.tick_states().results.result(pending.tick.at_ms);
+        let was_settled = earlier.is_some_and(|result| !result.is_awaited());
+        if pending.trigger == Trigger::Backfill && was_settled && !self.is_manual(pending) {
+            self.set_result(pending, TickResult::Missed);
+        }
     }
 
     /// Raises one alert for these ticks, each with its reason.
