@@ -2,7 +2,7 @@
 //! downstream, and after an edit.
 
 use model::definition::{Overlap, Timing};
-use model::{ScheduleSpec, instant, level};
+use model::{JobDefinition, ScheduleSpec, TickState, instant, level};
 use query::ticks::Wanted;
 
 use super::cluster::Cluster;
@@ -161,4 +161,48 @@ fn a_repeat_that_expires_is_missing_and_starts_nothing_on_its_old_result() {
             ["11T06", "12T06"].map(march)
         );
     }
+}
+
+fn daily(name: &str, hour: u32, wait_for: &[&str]) -> JobDefinition {
+    let mut schedule = ScheduleSpec::new(Timing::cron(&format!("0 {hour} * * *")));
+    schedule.wait_for = wait_for.iter().map(|job| job.parse().unwrap()).collect();
+    draw::job(name, schedule)
+}
+
+/// `load` at 06:00 and `report` at 08:00 have run from the 10th on. At 07:00 on the 13th, both get earlier times.
+fn with_earlier_times() -> Cluster {
+    let mut cluster = Cluster::new(march("10T00"), level::HIGHEST, false).unwrap();
+    cluster.apply(&daily("load", 6, &[])).unwrap();
+    cluster.apply(&daily("report", 8, &["load"])).unwrap();
+    while cluster.now_ms < march("13T07") {
+        cluster.pass(super::HOUR_MS).unwrap();
+        cluster.finish_runs().unwrap();
+    }
+    cluster.apply(&daily("load", 3, &[])).unwrap();
+    cluster.apply(&daily("report", 4, &["load"])).unwrap();
+    cluster
+}
+
+/// Backfills days of `load` and of the jobs downstream.
+fn repeat(cluster: &mut Cluster, from: &str, to: &str) {
+    let days = cluster.select("load", march(from)..=march(to), Wanted::default(), &[]).unwrap();
+    cluster.backfill("load", &days.ticks, &[], 1).unwrap();
+    cluster.backfill_downstream("load", &days.ticks).unwrap();
+}
+
+/// The state of `report` on a day, such as `12`.
+fn state_of_report(cluster: &Cluster, day: &str) -> TickState {
+    let range = march(&format!("{day}T00"))..=march(&format!("{day}T23"));
+    let [tick] = cluster.ask("report", |ticks| ticks.list(range, 9))[..] else { panic!("not one") };
+    tick.state
+}
+
+#[test]
+fn a_day_at_an_old_time_does_not_wait_for_the_day_before() {
+    let mut cluster = with_earlier_times();
+    repeat(&mut cluster, "11T00", "12T23");
+    cluster.end(cluster.startable_runs()[0], false).unwrap();
+    cluster.finish_runs().unwrap();
+    assert_eq!(state_of_report(&cluster, "11"), TickState::Waiting);
+    assert_eq!(state_of_report(&cluster, "12"), TickState::Succeeded);
 }

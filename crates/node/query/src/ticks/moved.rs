@@ -38,15 +38,21 @@ impl Ticks<'_> {
 
     /// The ticks before and after a tick, which may be at an old time.
     pub(super) fn neighbors(&self, at_ms: u64) -> Neighbors {
-        let at_ms = only_tick_of_day(&self.timetable, at_ms).unwrap_or(at_ms);
+        let moved_ms = only_tick_of_day(&self.timetable, at_ms).filter(|new_ms| *new_ms != at_ms);
+        let at_ms = moved_ms.unwrap_or(at_ms);
         // The span of an outage shrinks to the neighbors, and must not keep a day at both times.
         let as_in_outage = |new_ms: u64| {
             let old_ms = self.known_time(new_ms);
             let span = self.states.results.find(old_ms);
             if span.is_some_and(|span| !span.is_exact()) { old_ms } else { new_ms }
         };
+        // From an earlier new time on, a tick at an old time would also wait for the day before.
+        let previous = |new_ms| match moved_ms {
+            Some(_) => self.known_time(new_ms),
+            None => as_in_outage(new_ms),
+        };
         Neighbors {
-            previous_ms: self.timetable.previous_ms(at_ms).map_or(0, as_in_outage),
+            previous_ms: self.timetable.previous_ms(at_ms).map_or(0, previous),
             next_ms: self.timetable.next_ms(at_ms).map_or(0, as_in_outage),
         }
     }
