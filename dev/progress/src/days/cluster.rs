@@ -8,7 +8,7 @@ use model::{Ending, JobDefinition, JobId, JobSpec, Outcome, Resources, RunId, in
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use query::View;
 use query::jobs::FoundJob;
-use query::ticks::Ticks;
+use query::ticks::{Ticks, passed_ticks};
 use reactor::Now;
 use reactor::control::Ticker;
 use state_machine::{Answer, Event, Refusal, snapshot};
@@ -83,6 +83,12 @@ impl Cluster {
         self.commit(Kind::ApplyJobs(record::ApplyJobs {
             jobs: vec![job],
             now_ms: self.now_ms,
+            passed_ticks: passed_ticks(
+                &self.view,
+                definition,
+                self.now_ms,
+                &mut Default::default(),
+            ),
             ..Default::default()
         }))
     }

@@ -174,6 +174,12 @@ impl Oracle {
                     job.parallel = backfill.parallel as usize;
                 }
             }
+            Kind::ApplyJobs(apply) => {
+                for tick in &apply.passed_ticks {
+                    self.note("passed ticks");
+                    self.job(&tick.job).ends.insert(now_ms - now_ms % 1_000, End::Missed);
+                }
+            }
             Kind::PauseSchedule(pause) => self.job(&pause.job).is_paused = !pause.resume,
             Kind::MarkTicks(mark) => {
                 self.note("marks");

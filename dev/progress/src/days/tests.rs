@@ -206,3 +206,18 @@ fn a_day_at_an_old_time_does_not_wait_for_the_day_before() {
     assert_eq!(state_of_report(&cluster, "11"), TickState::Waiting);
     assert_eq!(state_of_report(&cluster, "12"), TickState::Succeeded);
 }
+
+#[test]
+fn a_tick_that_an_edit_moves_to_the_past_is_missing_and_keeps_its_place() {
+    let mut cluster = with_earlier_times();
+    assert_eq!(cluster.oracle.seen["passed ticks"], 1);
+    assert_eq!(state_of_report(&cluster, "13"), TickState::Missing);
+
+    cluster.pass(super::DAY_MS).unwrap();
+    cluster.finish_runs().unwrap();
+    repeat(&mut cluster, "13T00", "13T23");
+    assert_eq!(state_of_report(&cluster, "13"), TickState::Waiting);
+    assert_eq!(state_of_report(&cluster, "14"), TickState::Succeeded);
+    cluster.finish_runs().unwrap();
+    assert_eq!(state_of_report(&cluster, "13"), TickState::Succeeded);
+}

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Cause, JobDefinition, JobId, Moment, RunId, ScheduleSpec, Topology, Trigger};
-use proto::record::{ApplyJobs, JobToApply, RemoveJob};
+use model::{
+    Cause, JobDefinition, JobId, Moment, RunId, ScheduleSpec, TickOutcome, Topology, Trigger,
+};
+use proto::record::{ApplyJobs, JobToApply, PassedTick, RemoveJob};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
@@ -44,7 +46,11 @@ pub(crate) fn apply(
             };
             let change = JobChange::Applied { version: next.version };
             context.events.push(Event::job(&id, change, &version.because));
+            let passed = passed_ticks(state, context, apply, &id);
             add_version(state, context, definition, version, apply.now_ms);
+            for tick in passed {
+                record_passed(state, context, &id, tick, apply.now_ms);
+            }
 
             let on = format!("{id}@{}", next.version);
             context.record_change(Change::new(Action::ApplyJob, on, &because, apply.from.as_ref()));
@@ -60,6 +66,46 @@ pub(crate) fn apply(
         scheduling::pause_unauthorized(state, context, token, why);
     }
     Ok(Answer::JobsApplied(applied))
+}
+
+/// The ticks of a job that the edit moves to the past, unless they have become due since the request was made.
+fn passed_ticks<'a>(
+    state: &State,
+    context: &Context,
+    apply: &'a ApplyJobs,
+    id: &JobId,
+) -> Vec<&'a PassedTick> {
+    let job = state.jobs.get(id).filter(|_| context.level >= model::level::TICK_STATES);
+    let Some(job) = job else { return Vec::new() };
+    let is_next = |at_ms| job.schedules.iter().any(|schedule| schedule.next_ms == Some(at_ms));
+    apply
+        .passed_ticks
+        .iter()
+        .filter(|tick| tick.job == id.as_str() && is_next(tick.at_ms))
+        .collect()
+}
+
+/// The tick gets the time of the edit. That keeps it after the ticks of other jobs that have run today, and before
+/// those that are still to come.
+fn record_passed(
+    state: &mut State,
+    context: &mut Context,
+    id: &JobId,
+    tick: &PassedTick,
+    now_ms: u64,
+) {
+    let Some(position) = state.jobs.get(id).and_then(|job| job.position(&tick.schedule)) else {
+        return;
+    };
+    let moment = Moment { at_ms: now_ms - now_ms % 1_000, offset_s: tick.offset_s };
+    Scheduler::with(state, context, id, position, |scheduler| {
+        let why = "an edit has moved it to a time that had passed";
+        scheduler.record_quietly(
+            PendingTick::new(moment, Trigger::Schedule),
+            TickOutcome::Window,
+            why,
+        );
+    });
 }
 
 /// Decodes the definitions, if all of them can be applied.

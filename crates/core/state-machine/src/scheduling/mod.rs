@@ -161,7 +161,12 @@ impl Scheduler<'_> {
     }
 
     /// Adds a tick that does not run to the ledger, without an alert.
-    fn record_quietly(&mut self, pending: PendingTick, outcome: TickOutcome, detail: &str) {
+    pub(crate) fn record_quietly(
+        &mut self,
+        pending: PendingTick,
+        outcome: TickOutcome,
+        detail: &str,
+    ) {
         let record = TickRecord { detail: detail.to_owned(), ..self.entry(pending, outcome) };
         self.note_not_run(pending, outcome);
         self.context.events.push(Event::Tick(Box::new(record.clone())));

@@ -17,6 +17,7 @@ use model::{
 use proto::api;
 use proto::record::{self, command::Kind};
 use query::jobs::{self, FoundJob};
+use query::ticks::passed_ticks;
 use query::{Outline, View};
 use sha2::{Digest, Sha256};
 use state_machine::Answer;
@@ -83,6 +84,8 @@ impl Jobs<'_> {
             return Err(Refused::invalid(limits::TOO_LARGE));
         }
 
+        let passed = |job: &JobToApply| passed_ticks(&view, &job.definition, now_ms(), &mut zones);
+        let passed = Vec::from_iter(jobs.iter().flat_map(passed));
         let is_dry_run = author.is_none();
         let versions = match author {
             None => (jobs.iter().zip(&encoded))
@@ -90,7 +93,7 @@ impl Jobs<'_> {
                     view.state.next_version(&job.definition.id(), &encoded.digest)
                 })
                 .collect(),
-            Some(author) => self.commit_jobs(encoded, author).await?,
+            Some(author) => self.commit_jobs(encoded, passed.clone(), author).await?,
         };
 
         let mut answers = Vec::new();
@@ -102,6 +105,8 @@ impl Jobs<'_> {
                 ..outlook::outlook(&view, &job.definition, now_ms(), &mut zones)
             };
             applied.warnings.extend(self.secret_warnings(&view, &job.definition));
+            let of_job = passed.iter().filter(|tick| tick.job == applied.job);
+            applied.warnings.extend(of_job.map(|tick| passed_warning(&job.definition, tick)));
             applied.warnings.extend(stranded_waiters(&view, &jobs, &job.definition));
             applied.warnings.extend(alert_dates::warnings(&view, &jobs, &job.definition, now_ms()));
             applied.warnings.extend(missing_nodes::warnings(&view.state, &job.definition.job));
@@ -138,11 +143,13 @@ impl Jobs<'_> {
     async fn commit_jobs(
         &self,
         jobs: Vec<record::JobToApply>,
+        passed_ticks: Vec<record::PassedTick>,
         author: Author,
     ) -> Result<Vec<state_machine::AppliedJob>, Refused> {
         let committer = self.submissions.committer;
         let apply = record::ApplyJobs {
             jobs,
+            passed_ticks,
             is_operator: author.is_operator,
             because: Some(author.because.into()),
             from: committer.source(),
@@ -276,6 +283,16 @@ impl Jobs<'_> {
         };
         committer.commit_done(Kind::RemoveJob(remove)).await
     }
+}
+
+fn passed_warning(definition: &JobDefinition, tick: &record::PassedTick) -> String {
+    let record::PassedTick { job, schedule, at_ms, offset_s } = tick;
+    let label =
+        if definition.schedules.len() == 1 { job.clone() } else { format!("{job}:{schedule}") };
+    let day = &model::instant::rfc3339_local(*at_ms, *offset_s)[..10];
+    format!(
+        "`{label}` misses today's tick, because its new time has passed; after the edit, `windlass schedule backfill {label} --from {day} --to {day}` runs it"
+    )
 }
 
 /// A warning if the schedules of a job depend on another token than the caller's.

@@ -21,6 +21,7 @@ use crate::jobs::FoundJob;
 use crate::view::View;
 
 pub use backfill::{Downstream, Selection, Wanted};
+pub use moved::passed_ticks;
 pub(crate) use waits::AWAITED_MAX;
 pub use waits::{Awaited, Wait, waits};
 

@@ -5,11 +5,15 @@
 
 use std::ops::RangeInclusive;
 
-use model::TickResult;
+use model::{JobDefinition, TickResult};
+use proto::record::PassedTick;
+use state_machine::Succession;
 use state_machine::jobs::{Neighbors, TickSpan};
-use timetable::Timetable;
+use timetable::{Timetable, Zones};
 
 use super::Ticks;
+use crate::jobs::FoundJob;
+use crate::view::View;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -56,6 +60,43 @@ impl Ticks<'_> {
             next_ms: self.timetable.next_ms(at_ms).map_or(0, as_in_outage),
         }
     }
+}
+
+/// The ticks that a new version of a job would lose: today's only tick is still ahead, and its new time has passed.
+pub fn passed_ticks(
+    view: &View,
+    later: &JobDefinition,
+    now_ms: u64,
+    zones: &mut Zones,
+) -> Vec<PassedTick> {
+    let Ok(found) = FoundJob::find(view, &later.id(), None) else { return Vec::new() };
+    let earlier = &found.definition.schedules;
+    let succession = Succession::new(earlier, &later.schedules, view.state.level());
+
+    let passed = |position: usize| {
+        let spec = &later.schedules[succession.successor(position)?];
+        let schedule = &found.job.schedules[position];
+        // A schedule that has had no tick yet leaves no gap.
+        let last_ms = schedule.last.as_ref()?.last_ms;
+        if earlier[position].has_same_ticks(spec) {
+            return None;
+        }
+
+        let old = found.timetable(position, zones).ok()?;
+        let new = Timetable::new(spec, found.id.name(), schedule.first_applied_ms, zones).ok()?;
+        let at_ms = only_tick_of_day(&old, now_ms).filter(|old_ms| *old_ms > now_ms)?;
+        only_tick_of_day(&new, now_ms).filter(|new_ms| *new_ms <= now_ms)?;
+
+        // An earlier edit may have given today a tick.
+        let today = day_of(&new, now_ms);
+        let is_today = |ms: u64| today.contains(&ms) && !schedule.tick_states().is_manual(ms);
+        if is_today(last_ms) || schedule.queued().any(|pending| is_today(pending.tick.at_ms)) {
+            return None;
+        }
+        let offset_s = new.calendar().zone.offset_s(now_ms);
+        Some(PassedTick { job: found.id.to_string(), schedule: spec.name.clone(), at_ms, offset_s })
+    };
+    (0..earlier.len()).filter_map(passed).collect()
 }
 
 /// The calendar's tick on the local day of an instant, if that day has exactly one.
