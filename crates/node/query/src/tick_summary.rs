@@ -141,6 +141,7 @@ pub fn waiting(
     limit: usize,
 ) -> Vec<TickSummary> {
     let mut all = Vec::new();
+    let mut upstream = UpstreamWaits { view, found, by_schedule: BTreeMap::new() };
     for position in positions {
         let job = &found.definition.job;
         let lacks_quota = view.state.ticks_wait_for_quota(job, &found.job.schedules[position]);
@@ -151,7 +152,7 @@ pub fn waiting(
         let label = found.label(position);
         for wait in waits(view, found, position, WAITS_MAX) {
             if !wait.awaited.is_empty() {
-                all.push(explain(&label, &wait));
+                all.push(upstream.explain(&label, &wait));
             } else if lacks_quota {
                 let why = format!("it waits until the quota of `{}` allows another run", job.owner);
                 all.push(TickSummary { why, ..explain(&label, &wait) });
@@ -162,6 +163,55 @@ pub fn waiting(
     all.sort_by_key(|tick| (tick.repairs.is_empty(), tick.tick_ms));
     all.truncate(limit);
     all
+}
+
+/// The queued ticks of the schedules that others wait for, each looked up once.
+struct UpstreamWaits<'a> {
+    view: &'a View,
+    /// The job that is explained.
+    found: &'a FoundJob,
+    by_schedule: BTreeMap<String, Vec<Wait>>,
+}
+
+impl UpstreamWaits<'_> {
+    /// Explains a wait. If it is for a tick that waits too, it adds the tick upstream that needs a repair.
+    fn explain(&mut self, schedule: &str, wait: &Wait) -> TickSummary {
+        let own = explain(schedule, wait);
+        let mut cause = (schedule.to_owned(), wait.clone());
+        // Jobs form no cycle.
+        while !cause.1.awaited.iter().any(needs_repair) {
+            let Some(next) = self.awaited_wait(&cause.0, &cause.1) else { return own };
+            cause = next;
+        }
+        if cause.0 == schedule {
+            return own;
+        }
+
+        let TickSummary { why, repairs, .. } = explain(&cause.0, &cause.1);
+        let why = format!("{}; `{}`{}", own.why, cause.0, why.trim_start_matches("it"));
+        TickSummary { why, repairs, ..own }
+    }
+
+    /// The first awaited tick of another schedule that waits too, with the label of that schedule.
+    fn awaited_wait(&mut self, schedule: &str, wait: &Wait) -> Option<(String, Wait)> {
+        let waits_too =
+            |one: &&Awaited| one.state == TickState::Waiting && one.schedule != schedule;
+        let awaited = wait.awaited.iter().find(waits_too)?;
+        let queued = self.by_schedule.entry(awaited.schedule.clone()).or_insert_with(|| {
+            // What other jobs wait for may be hidden from the caller.
+            let is_alike = |other: &FoundJob| {
+                other.job.owner == self.found.job.owner
+                    && other.id.namespace() == self.found.id.namespace()
+            };
+            let found = FoundJob::find(self.view, &awaited.job, None).ok().filter(is_alike);
+            found
+                .map(|found| waits(self.view, &found, awaited.position, WAITS_MAX))
+                .unwrap_or_default()
+        });
+        let at_ms = awaited.tick?.at_ms;
+        let wait = queued.iter().find(|wait| wait.tick.at_ms == at_ms)?;
+        Some((awaited.schedule.clone(), wait.clone()))
+    }
 }
 
 /// One command that repairs what all queued ticks of a schedule lack of one awaited schedule.
@@ -241,6 +291,7 @@ fn sentence(awaited: &[Awaited], own_offset_s: i32) -> String {
 
     let state = match (named.state, named.run) {
         (TickState::Failed, _) => "has failed".to_owned(),
+        (TickState::Missing, _) if named.is_paused => "has not run, and is paused".to_owned(),
         (TickState::Missing, _) => "has not run".to_owned(),
         (_, Some(run)) => format!("is run {run}"),
         (_, None) => "waits too".to_owned(),
@@ -268,7 +319,12 @@ fn repairs(waiter: &str, awaited: &[Awaited], until: Option<Moment>) -> Vec<Stri
         let from = if schedule == waiter { String::new() } else { format!(" --from {from}") };
         Some(format!("windlass schedule backfill {schedule} --unfinished{from} --to {to}"))
     };
-    by_schedule.into_iter().filter_map(command).collect()
+
+    // A backfill would run in spite of a pause, which may have a reason.
+    let paused = awaited.iter().filter(|one| one.is_paused && needs_repair(one));
+    let paused = BTreeSet::from_iter(paused.map(|one| &one.schedule));
+    let resumes = paused.into_iter().map(|schedule| format!("windlass schedule resume {schedule}"));
+    resumes.chain(by_schedule.into_iter().filter_map(command)).collect()
 }
 
 /// A tick on the clock of its schedule, and the offset of that: `2026-12-24T06:00` and `+01:00`.
@@ -290,6 +346,8 @@ mod tests {
             tick: Some(Moment { at_ms: (day - 1) * 86_400_000, offset_s: 3_600 }),
             state,
             run: None,
+            position: 0,
+            is_paused: false,
         }
     }
 
@@ -313,6 +371,14 @@ mod tests {
         let longer = repairs("report", &days, awaited(9, TickState::Waiting).tick);
         assert!(longer[0].ends_with("--from 1970-01-03T01:00+01:00 --to 1970-01-09T01:00+01:00"));
         assert!(repairs("load", &days, None)[0].contains("--unfinished --to"));
+    }
+
+    #[test]
+    fn a_paused_job_is_resumed_before_it_is_repaired() {
+        let days = [Awaited { is_paused: true, ..awaited(2, TickState::Missing) }];
+        assert!(sentence(&days, 3_600).ends_with("which has not run, and is paused"));
+        let commands = repairs("report", &days, None);
+        assert_eq!((commands.len(), &*commands[0]), (2, "windlass schedule resume load"));
     }
 
     #[test]

@@ -221,3 +221,20 @@ fn a_tick_that_an_edit_moves_to_the_past_is_missing_and_keeps_its_place() {
     cluster.finish_runs().unwrap();
     assert_eq!(state_of_report(&cluster, "13"), TickState::Succeeded);
 }
+
+#[test]
+fn a_tick_at_the_end_of_a_chain_names_the_tick_that_needs_a_repair() {
+    let mut cluster = Cluster::new(march("10T00"), level::HIGHEST, false).unwrap();
+    for job in
+        [daily("extract", 5, &[]), daily("load", 6, &["extract"]), daily("report", 7, &["load"])]
+    {
+        cluster.apply(&job).unwrap();
+    }
+    cluster.pass(8 * super::HOUR_MS).unwrap();
+    cluster.end(cluster.startable_runs()[0], false).unwrap();
+
+    let waiting = query::tick_summary::waiting(&cluster.view, &cluster.found("report"), [0], 1);
+    let cause = "which waits too; `load` waits for `extract` of 2026-03-10 05:00, which has failed";
+    assert!(waiting[0].why.ends_with(cause), "{waiting:?}");
+    assert!(waiting[0].repairs[0].contains("backfill extract --unfinished"), "{waiting:?}");
+}

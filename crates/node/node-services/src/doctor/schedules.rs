@@ -118,7 +118,10 @@ fn describe(label: &str, why: &Standstill) -> Finding {
         }
         Standstill::Blocked { command } => {
             finding(Kind::ScheduleBlocked, "waits for a tick that has failed or has not run")
-                .with_repair("repair the job of that tick, and run the tick", command)
+                .with_repair(
+                    "repair the job of that tick, resume it if it is paused, and run the tick",
+                    command,
+                )
         }
         Standstill::LongRun { run, age_ms } => {
             let what = format!("waits for run {run}, which is {} old", duration_ms(*age_ms));

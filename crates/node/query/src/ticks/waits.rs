@@ -39,12 +39,18 @@ pub struct Awaited {
     pub state: TickState,
     /// Its run, if that has not ended.
     pub run: Option<RunId>,
+    /// The position of its schedule in the job.
+    pub position: usize,
+    /// Its schedule is paused, and `schedule resume` would end that.
+    pub is_paused: bool,
 }
 
 /// What is needed to name the ticks of an awaited schedule.
 struct AwaitedSchedule {
     job: JobId,
     label: String,
+    position: usize,
+    is_paused: bool,
     timetable: Timetable,
     results: TickSpans,
     in_progress: BTreeMap<u64, Option<RunId>>,
@@ -90,6 +96,8 @@ fn waits_of(view: &View, found: &FoundJob, position: usize, ticks: Vec<PendingTi
                     tick: None,
                     state: TickState::Missing,
                     run: None,
+                    position,
+                    is_paused: false,
                 });
                 continue;
             }
@@ -125,6 +133,8 @@ impl AwaitedSchedule {
                 .job
                 .schedule_label(&ScheduleId { job: id.clone(), name: schedule.name.clone() }),
             timetable: found.timetable(position, &mut Zones::default()).ok()?.with_past(),
+            position,
+            is_paused: schedule.paused.as_ref().is_some_and(|pause| !pause.is_for_token()),
             results,
             in_progress: in_progress(schedule),
         })
@@ -163,6 +173,14 @@ impl AwaitedSchedule {
         let result = self.results.result(at_ms).unwrap_or(TickResult::Missed);
         let (state, run) = state_of(&self.in_progress, at_ms, result);
         let tick = Some(moment(&self.timetable, at_ms));
-        Awaited { job: self.job.clone(), schedule: self.label.clone(), tick, state, run }
+        Awaited {
+            job: self.job.clone(),
+            schedule: self.label.clone(),
+            tick,
+            state,
+            run,
+            position: self.position,
+            is_paused: self.is_paused,
+        }
     }
 }
