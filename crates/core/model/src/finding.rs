@@ -70,6 +70,8 @@ named_enum! {
         NodesDrained = "nodes_drained",
         /// A long run keeps later ticks from starting.
         ScheduleDelayed = "schedule_delayed",
+        /// A schedule that waits or is awaited has ticks that have not run.
+        TicksMissing = "ticks_missing",
         /// The nodes have different versions.
         VersionsDiffer = "versions_differ",
         /// Nodes lack cgroups for some limits.
@@ -88,6 +90,7 @@ impl FindingKind {
                 | FindingKind::NodeAvoided
                 | FindingKind::NodesDrained
                 | FindingKind::ScheduleDelayed
+                | FindingKind::TicksMissing
                 | FindingKind::VersionsDiffer
                 | FindingKind::LimitsNotEnforced
                 | FindingKind::SingleVoter

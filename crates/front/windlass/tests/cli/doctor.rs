@@ -73,6 +73,10 @@ fn the_command_for_a_blocked_schedule_repairs_it() {
     });
     done(line(&node, command.strip_prefix("windlass ").unwrap()));
     node.until(&["doctor", "--json"], |found| finding(found, "schedule_blocked").is_none());
+
+    done(line(&node, "schedule backfill report --from 2025-03-02 --to 2025-03-02"));
+    done(line(&node, "schedule backfill report --cancel"));
+    node.until(&["doctor", "--json"], |found| finding(found, "ticks_missing").is_some());
 }
 
 #[test]

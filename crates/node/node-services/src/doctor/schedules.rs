@@ -2,7 +2,7 @@
 
 use model::text::duration_ms;
 use model::words::shell_line;
-use model::{FindingKind as Kind, RunId, ScheduleId, TickOutcome};
+use model::{FindingKind as Kind, JobId, RunId, ScheduleId, TickOutcome, TickResult};
 use proto::api::Finding;
 use query::jobs::FoundJob;
 use query::{View, tick_summary};
@@ -17,7 +17,7 @@ const LATE_MS_MAX: u64 = 45_000;
 /// A run that keeps later ticks from starting is mentioned from this age on.
 const LONG_RUN_MS: u64 = 3_600_000;
 
-/// Why a schedule starts no runs.
+/// Why a schedule starts no runs, or not all.
 #[derive(Debug, PartialEq, Eq)]
 enum Standstill {
     NoRights,
@@ -26,6 +26,7 @@ enum Standstill {
     Overdue { by_ms: u64 },
     Blocked { command: String },
     LongRun { run: RunId, age_ms: u64 },
+    Gaps,
 }
 
 pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
@@ -36,7 +37,8 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
             let find_repair =
                 || tick_summary::repair_of_all(view, &FoundJob::current(id, job), position);
             let why = standstill(view, schedule, now_ms, find_repair);
-            let Some(why) = why.or_else(|| refusal(view, job, schedule)) else { continue };
+            let why = why.or_else(|| refusal(view, job, schedule));
+            let Some(why) = why.or_else(|| gaps(view, id, job, schedule)) else { continue };
 
             let schedule = ScheduleId { job: id.clone(), name: schedule.name.clone() };
             found.add(describe(&job.schedule_label(&schedule), &why));
@@ -89,6 +91,20 @@ fn refusal(view: &View, job: &RegisteredJob, schedule: &Schedule) -> Option<Stan
     Some(Standstill::Quota { why })
 }
 
+/// In a pipeline every day counts. Other schedules mostly need only their latest run.
+fn gaps(view: &View, id: &JobId, job: &RegisteredJob, schedule: &Schedule) -> Option<Standstill> {
+    let is_awaited = view.state.jobs().waiting_for(id).next().is_some();
+    if schedule.paused.is_some() || (!is_awaited && job.current().upstream.is_empty()) {
+        return None;
+    }
+
+    // A tick that waits or runs has no result yet.
+    let states = schedule.tick_states();
+    let is_idle = states.runs.is_empty() && schedule.queued().next().is_none();
+    let has_gaps = states.results.iter().any(|span| span.result == TickResult::Missed);
+    (is_idle && has_gaps).then_some(Standstill::Gaps)
+}
+
 fn describe(label: &str, why: &Standstill) -> Finding {
     let finding = |kind: Kind, what: &str| Finding {
         schedule: Some(label.to_owned()),
@@ -122,6 +138,18 @@ fn describe(label: &str, why: &Standstill) -> Finding {
                     "repair the job of that tick, resume it if it is paused, and run the tick",
                     command,
                 )
+        }
+        Standstill::Gaps => {
+            let command = shell_line([
+                "windlass",
+                "schedule",
+                "backfill",
+                label,
+                "--unfinished",
+                "--downstream",
+            ]);
+            finding(Kind::TicksMissing, "has ticks that have not run")
+                .with_repair("run them, upstream first, or mark them as done", &command)
         }
         Standstill::LongRun { run, age_ms } => {
             let what = format!("waits for run {run}, which is {} old", duration_ms(*age_ms));
