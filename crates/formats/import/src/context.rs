@@ -55,6 +55,8 @@ pub struct Context<'a> {
     pub mail_domains: Option<Vec<String>>,
     /// The only node on which the jobs shall run.
     pub node: Option<String>,
+    /// The names of jobs that another machine has imported for itself. Lines and timers get other names.
+    pub taken_names: Vec<String>,
     /// Put before the names that an importer makes up, such as `cron`.
     pub prefix: String,
     /// Now, Unix milliseconds.

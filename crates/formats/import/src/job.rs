@@ -62,6 +62,25 @@ impl Draft {
         }
     }
 
+    /// Keeps a line or a timer from replacing the same one of another machine, which would then run nowhere.
+    pub(crate) fn avoid_taken_name(
+        &mut self,
+        import: &mut Import,
+        line: u32,
+        context: &Context<'_>,
+    ) {
+        let Some(node) = context.node.as_ref().filter(|_| context.taken_names.contains(&self.name))
+        else {
+            return;
+        };
+        let text = format!(
+            "`{0}` is the job of another node, and stays; if it was meant to move, remove it with `windlass job rm {0}`",
+            self.name
+        );
+        import.note(Place::line(line), "job", Verdict::Warning, text);
+        self.name = name_on_node(&self.name, node);
+    }
+
     /// Adds the job and its note, or else its faults. Returns whether it was added.
     pub(crate) fn finish(mut self, import: &mut Import, line: u32, context: &Context<'_>) -> bool {
         let place = Place::line(line);
@@ -196,6 +215,11 @@ pub(crate) fn pull_by_tag(image: &str) -> Pull {
         None | Some((_, "latest")) => Pull::Always,
         Some(_) => Pull::Missing,
     }
+}
+
+/// The name of a job on `node`, if another machine has a job with its usual name.
+pub fn name_on_node(name: &str, node: &str) -> String {
+    format!("{name}-{}", name_part(node))
 }
 
 /// A name for a job that had this name before. It gets the prefix only if it needs one.

@@ -24,6 +24,7 @@ mod volumes;
 pub use choices::{Choices, Flag};
 pub use context::{Content, Context, Disk, User};
 pub use crontab::{Cron, comment_out, crontab};
+pub use job::name_on_node;
 pub use kubernetes::kubernetes;
 pub use nomad::nomad;
 pub use report::{BYTES_MAX, Entry, Import, ImportedJob, Note, Verdict};

@@ -166,6 +166,7 @@ impl Reader<'_> {
         if *count > 1 {
             draft.name += &format!("-{count}");
         }
+        draft.avoid_taken_name(&mut self.import, number, self.context);
         if entry.user.is_some() {
             draft.run_as = user.name.clone();
         }

@@ -93,7 +93,9 @@ pub fn systemd(
         (Ok(schedules), Ok(draft)) => {
             note_user(&mut import, &draft, &manager);
             let name = kept_name(stem(unit), context);
-            Draft { name, schedules, ..draft }.finish(&mut import, 0, context);
+            let mut draft = Draft { name, schedules, ..draft };
+            draft.avoid_taken_name(&mut import, 0, context);
+            draft.finish(&mut import, 0, context);
         }
     }
     import.finish(&context.choices)

@@ -50,6 +50,7 @@ pub(crate) fn context() -> Context<'static> {
         secrets: Some(Vec::new()),
         mail_domains: Some(Vec::new()),
         node: None,
+        taken_names: Vec::new(),
         prefix: "cron".to_owned(),
         now_ms: 1_798_761_600_000,
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use import::{Choices, Context, Cron, Flag, UnitFile};
+use import::{Choices, Context, Cron, Flag, Import, UnitFile};
 use proto::api::ListSecretsRequest;
 use tonic::Code;
 use users::{Key, User};
@@ -200,7 +200,8 @@ async fn import_systemd(args: SystemdArgs, target: &Target) -> Result<u8, Failur
         let (service_name, text) = read_text(&service, import::BYTES_MAX)
             .map_err(|failure| failure.hint("name the service with `--service FILE`"))?;
         let service = UnitFile { path: &service_name, text: &text };
-        let found = import::systemd(timer, service, user, &context);
+        let read = |context: &Context<'_>| import::systemd(timer, service, user, context);
+        let found = common.read_for_node(context, target, read).await?;
         Report::new(found, vec![timer_name, service_name])
     };
     let is_of_user = user || path.parent().is_some_and(|above| above.ends_with("systemd/user"));
@@ -242,7 +243,8 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
     }
 
     let context = Context { mail_domains, ..common.context(Choices::default())? };
-    let found = import::crontab(&crontab.text, is_system, cron, &context);
+    let read = |context: &Context<'_>| import::crontab(&crontab.text, is_system, cron, context);
+    let found = common.read_for_node(context, target, read).await?;
     let report = Report::new(found, vec![crontab.name.clone()]);
     if !take_over || report.import.jobs.is_empty() {
         let advice =
@@ -303,9 +305,27 @@ impl CommonArgs {
             secrets: None,
             mail_domains: None,
             node: self.on.clone(),
+            taken_names: Vec::new(),
             prefix: self.prefix.clone(),
             now_ms: system::now_ms(),
         })
+    }
+
+    /// Reads a file that other machines may have too, so that its jobs leave those of other nodes alone.
+    async fn read_for_node(
+        &self,
+        context: Context<'_>,
+        target: &Target,
+        read: impl Fn(&Context<'_>) -> Import,
+    ) -> Result<Import, Failure> {
+        let found = read(&context);
+        let Some(node) = self.on.as_ref().filter(|_| !self.dry_run && !found.jobs.is_empty())
+        else {
+            return Ok(found);
+        };
+        let taken_names =
+            register::taken_names(&Client::connect(target).await?, &found, node).await?;
+        Ok(read(&Context { taken_names, ..context }))
     }
 
     /// Registers the jobs, unless this is a dry run, and prints the report.

@@ -3,7 +3,10 @@
 use client::Client;
 use import::{Entry, ImportedJob, Note, Verdict};
 use model::JobDefinition;
-use proto::api::{AppliedJob, PauseScheduleRequest, UploadRequest, upload_request::Part};
+use proto::api::{
+    AppliedJob, GetJobRequest, PauseScheduleRequest, UploadRequest, upload_request::Part,
+};
+use tonic::Code;
 
 use super::report::Report;
 use crate::failure::Failure;
@@ -131,6 +134,39 @@ async fn pin(client: &Client, report: &mut Report) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The names among the jobs that are registered for another node, or that were when this one imported them.
+pub(super) async fn taken_names(
+    client: &Client,
+    found: &import::Import,
+    node: &str,
+) -> Result<Vec<String>, Failure> {
+    let mut taken = Vec::new();
+    for job in &found.jobs {
+        let name = &job.definition.job.name;
+        let is_elsewhere = pinned_node(client, name).await?.is_some_and(|other| other != node);
+        let own = pinned_node(client, &import::name_on_node(name, node)).await?;
+        if is_elsewhere || own.is_some_and(|own| own == node) {
+            taken.push(name.clone());
+        }
+    }
+    Ok(taken)
+}
+
+/// The only node of a registered job.
+async fn pinned_node(client: &Client, job: &str) -> Result<Option<String>, Failure> {
+    let definition = match client.jobs().get_job(GetJobRequest { job: job.to_owned() }).await {
+        Ok(answer) => answer.into_inner().definition,
+        // A name that is invalid is refused when the job is registered.
+        Err(status) if matches!(status.code(), Code::NotFound | Code::InvalidArgument) => None,
+        Err(status) => return Err(client.failure(&format!("look for `{job}`"), &status)),
+    };
+    let definition = definition.and_then(|job| JobDefinition::try_from(job).ok());
+    Ok(match definition.as_ref().map(nodes) {
+        Some([node]) => Some(node.clone()),
+        _ => None,
+    })
+}
+
 fn nodes(definition: &JobDefinition) -> &[String] {
     definition.job.tasks.first().map_or(&[], |task| &task.nodes.names)
 }
@@ -176,7 +212,7 @@ async fn pause(client: &Client, report: &Report) -> Result<(), Failure> {
 pub(super) async fn mail_domains(client: &Client) -> Result<Vec<String>, Failure> {
     match client.jobs().get_alert_settings(proto::api::GetAlertSettingsRequest {}).await {
         Ok(settings) => Ok(settings.into_inner().mail_server.unwrap_or_default().domains),
-        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(Vec::new()),
+        Err(status) if status.code() == Code::Unimplemented => Ok(Vec::new()),
         Err(status) => Err(client.failure("ask for the mail server", &status)),
     }
 }

@@ -122,3 +122,21 @@ fn a_disabled_job_is_paused_and_has_its_template() {
     assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
     assert_eq!(done(node.windlass(&["run", "a"])), "a.sh\nhi\n");
 }
+
+#[test]
+fn the_same_line_or_timer_of_a_second_server_becomes_a_job_of_its_own() {
+    let node = Home::new().up_with(&["--peer", "127.0.0.1:0"]);
+    let _beta = crate::node::join(&node, "true", "worker", &[]);
+    write(&node, "crontab", CRONTAB);
+    write(&node, "trim.timer", "[Timer]\nOnCalendar=*-02-29 03:07\n");
+    write(&node, "trim.service", "[Service]\nType=oneshot\nExecStart=/bin/true\n");
+    for on in ["alpha", "beta", "beta", "alpha"] {
+        done(node.windlass(&["import", "crontab", "crontab", "--on", on]));
+        done(node.windlass(&["import", "systemd", "trim.timer", "--on", on]));
+    }
+
+    let listed = node.windlass(&["job", "ls", "--json"]).json();
+    assert!(listed["jobs"].as_array().unwrap().iter().all(|job| job["version"] == 1), "{listed}");
+    let names = names(&node);
+    assert_eq!(names[1..], [format!("{}-beta", names[0]), "trim".into(), "trim-beta".into()]);
+}
