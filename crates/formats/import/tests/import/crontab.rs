@@ -198,3 +198,21 @@ fn files_are_limited() {
     let import = crontab(&"@daily a\n".repeat(1_001), false, &context());
     assert_eq!((import.jobs.len(), import.notes[1_000].verdict), (1_000, Verdict::Refused));
 }
+
+#[test]
+fn runs_for_one_node_do_not_pile_up_while_it_is_off() {
+    let on_node = Context { node: Some("db1".to_owned()), ..context() };
+    let wait_minutes = |times: &str, context: &Context<'_>| {
+        let import = crontab(&format!("{times} backup\n"), false, context);
+        import.jobs[0].definition.job.tasks[0].pending_timeout_ms / 60_000
+    };
+    for (times, minutes) in
+        [("*/5 * * * *", 1), ("@hourly", 60), ("0 1,2 * * *", 60), ("@daily", 720)]
+    {
+        assert_eq!(
+            (wait_minutes(times, &on_node), wait_minutes(times, &context())),
+            (minutes, 0),
+            "{times}"
+        );
+    }
+}
