@@ -28,6 +28,8 @@ named_enum! {
         NodeStopped = "node_stopped",
         /// No leader answers.
         NoLeader = "no_leader",
+        /// After a restore or a recovery, no task starts while those of the old cluster may run.
+        Recovering = "recovering",
         /// The lease of a node has expired.
         NodeLost = "node_lost",
         /// A node is not connected, and not known to be lost.

@@ -15,6 +15,7 @@ use super::findings::{
 
 pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     check_leader(evidence, found);
+    check_recovery(evidence, found);
     check_etcd(evidence, found);
     check_voters(evidence, found);
     check_control_disks(evidence, found);
@@ -50,6 +51,28 @@ fn check_leader(evidence: &Evidence, found: &mut Findings) {
         let repair = "start or reconnect a majority of the voters; only if they are gone for ever, see `windlass cluster recover --help`";
         finding.with_repair(repair, START)
     });
+}
+
+fn check_recovery(evidence: &Evidence, found: &mut Findings) {
+    let state = &evidence.view.state;
+    if !state.is_recovering() {
+        return;
+    }
+
+    let summary =
+        "the cluster was restored or recovered, and starts no task while old ones may run";
+    let (repair, command) = if state.outlast().recovery_wait_ms > 0 {
+        (
+            "if all old machines are off or have joined again, shorten the wait",
+            "windlass cluster confirm-off --old-machines",
+        )
+    } else {
+        (
+            "wait for a lease; a queued run names anything else that is in the way",
+            "windlass why RUN",
+        )
+    };
+    found.add(Finding::new(Kind::Recovering, summary).with_repair(repair, command));
 }
 
 fn check_etcd(evidence: &Evidence, found: &mut Findings) {
