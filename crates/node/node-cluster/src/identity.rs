@@ -50,6 +50,8 @@ pub struct NodeIdentity {
     pub api_certificate_until_s: Arc<AtomicU64>,
     /// Why the node is degraded, by its own worker part; empty if it is not.
     pub degraded: watch::Sender<String>,
+    /// A worker has got no answer to its join token, and has started as the one it was.
+    pub has_untried_token: bool,
 }
 
 /// The file for the settings that the node joined with. The node itself does not read it.
@@ -163,16 +165,20 @@ async fn join_again(
     // After a restore or recovery the cluster has forgotten its nodes, which the directory cannot
     // know. This applies to workers only: a control node has a journal, which is never set aside
     // without being asked for.
+    let mut has_untried_token = false;
     if !certificate.roles.control {
         match tokio::time::timeout(REJOIN_TIMEOUT, request()).await {
             Ok(Ok(joined)) if has_expired || joined.trust.incarnation > certificate.incarnation => {
                 return finish_join(data_dir, files, joined, config, &joining);
             }
             Ok(Err(why)) => tracing::info!(%why, "the node starts as the one it was"),
-            _ => tracing::info!("the node starts as the one it was"),
+            answer => {
+                has_untried_token = answer.is_err();
+                tracing::info!("the node starts as the one it was");
+            }
         }
     }
-    load(data_dir, files, identity, config)
+    Ok(NodeIdentity { has_untried_token, ..load(data_dir, files, identity, config)? })
 }
 
 /// Creates a cluster with this node as its first member.
@@ -286,6 +292,7 @@ fn load(
         gossip,
         api_certificate_until_s: Arc::default(),
         degraded: watch::Sender::default(),
+        has_untried_token: false,
     })
 }
 

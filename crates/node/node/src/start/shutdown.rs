@@ -19,6 +19,12 @@ const REMOVED: Hinted = Hinted::constant(
     "to bring its machine back, remove the data directory and `windlass join` with a new token",
 );
 
+/// The reason of a worker whose token may admit it to a later incarnation.
+const MUST_REJOIN: Hinted = Hinted::constant(
+    "the cluster was restored or recovered, and did not answer when this node tried to join it again",
+    "start it again with a new token and the address of a control node that runs",
+);
+
 /// Shuts the node down on request. The control part stops placing tasks first, or it would place
 /// again what the worker part stops. If there are other voters, one of them takes over the lead.
 ///
@@ -60,7 +66,8 @@ pub(super) async fn watch_incarnation(
     stop(&stopped, StopReason::Failed(StartError::StaleIncarnation { found }.to_string()));
 }
 
-/// Stops the node once the others report that it was removed from the cluster.
+/// Stops the node once the others report that it was removed from the cluster. A token is only tried at the start,
+/// so a worker also stops if it turns out to need one that got no answer.
 pub(super) fn spawn_removal_watch(
     this_node: &Arc<NodeIdentity>,
     stopped: watch::Sender<Option<StopReason>>,
@@ -68,7 +75,9 @@ pub(super) fn spawn_removal_watch(
     let this_node = this_node.clone();
     background::Lasting.spawn("removal watch", async move {
         let mut ended = stopped.subscribe();
+        let forgotten = this_node.credentials.wait_for_higher_incarnation(this_node.incarnation());
         tokio::select! {
+            _ = forgotten, if this_node.has_untried_token => stop(&stopped, StopReason::Failed(MUST_REJOIN.into())),
             () = this_node.credentials.removed() => stop(&stopped, StopReason::Failed(REMOVED.into())),
             _ = ended.wait_for(|why| why.is_some()) => {}
         }

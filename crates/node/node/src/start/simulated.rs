@@ -109,6 +109,7 @@ impl Prepared {
             contacts: Arc::new(contacts),
             api_certificate_until_s: Arc::default(),
             degraded: Default::default(),
+            has_untried_token: false,
         };
         Ok(Prepared { setup, this_node: Arc::new(this_node) })
     }
