@@ -76,9 +76,19 @@ pub fn serve(config: Config, on_ready: impl FnOnce(&Ready)) -> Result<Ended, Fai
         .map_err(|error| Failure::new(format!("cannot start: {error}")))?;
     watchdog::start(runtime.handle().clone())
         .map_err(|error| Failure::new(format!("cannot start a thread: {error}")))?;
+    let mut was_ready = false;
+    let on_ready = |ready: &Ready| {
+        was_ready = true;
+        on_ready(ready);
+    };
     let result = runtime.block_on(run_node(config, api_listener, api_runtime.handle(), on_ready));
     api_runtime.shutdown_timeout(RUNTIME_EXIT_TIMEOUT);
-    runtime.shutdown_timeout(RUNTIME_EXIT_TIMEOUT);
+    if result.is_err() && !was_ready {
+        // A start that fails leaves threads behind, whose timers would panic before the process has ended.
+        std::mem::forget(runtime);
+    } else {
+        runtime.shutdown_timeout(RUNTIME_EXIT_TIMEOUT);
+    }
     result
 }
 

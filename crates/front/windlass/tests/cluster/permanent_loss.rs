@@ -155,6 +155,7 @@ fn an_operator_can_recover_from_a_lost_majority() {
         stderr.contains("the cluster continues in incarnation 2, without this node"),
         "{stderr}"
     );
+    assert!(!stderr.contains("panicked"), "{stderr}");
 }
 
 #[test]
