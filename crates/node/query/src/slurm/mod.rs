@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::{History, RunFilter};
 use model::job::slurm::ElementNumbers;
-use model::{Ending, Observer, RangeSet, Refused, RunId, RunSelector, Selector, TaskState};
+use model::{Actor, Ending, Observer, RangeSet, Refused, RunId, RunSelector, Selector, TaskState};
 use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 use state_machine::Run;
 
@@ -194,6 +194,16 @@ impl Listing {
                 fill(&mut whole, attempt);
             }
             whole.nodes = attempts.iter().map(|attempt| attempt.node.clone()).collect();
+
+            // The end of the run is recorded later if the control nodes were unreachable.
+            let ends_ms =
+                attempts.iter().filter_map(|last| Some(last.outcome.as_ref()?.ended_us / 1000));
+            if run.ended_ms > 0
+                && attempts.iter().any(|last| run.state == last.state)
+                && let Some(ended_ms) = ends_ms.max().filter(|ms| *ms > 0)
+            {
+                return SlurmElement { ended_ms, ..whole };
+            }
         } else {
             whole.started_ms = run.started_us / 1000;
             whole.exit_code = run.exit_code.unwrap_or(0).unsigned_abs();
@@ -257,6 +267,11 @@ impl Listing {
             resolved.ended.as_ref().map_or(self.view.state.time_ms(), |head| head.ended_ms);
 
         for status in statuses(&self.view, history, &resolved, 0, &part) {
+            // What a rerun has inherited is listed with the run in which it ran.
+            let actor = status.because.as_ref().map(|because| &because.actor);
+            if !status.attempts.is_empty() && matches!(actor, Some(Actor::Run(_))) {
+                continue;
+            }
             let mut element = SlurmElement {
                 indices: status.element.index.to_string(),
                 state: status.state.to_string(),

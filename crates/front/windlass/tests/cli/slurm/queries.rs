@@ -153,3 +153,26 @@ fn a_large_array_and_runs_of_windlass_itself_have_their_rows() {
     );
     assert_eq!(site.out("sacct -nP -j 2 -o jobid,jobname,state,exitcode"), "2|graph|FAILED|1:0\n");
 }
+
+#[test]
+fn sacct_lists_only_the_elements_that_a_rerun_has_repeated() {
+    let site = Site::new();
+    site.sh("sbatch -W -a 1-3 --wrap 'test $SLURM_ARRAY_TASK_ID != 2'");
+    line(&site, "rerun --failed 1");
+    site.until("sacct -nP -o state | xargs", "COMPLETED FAILED COMPLETED FAILED\n");
+}
+
+#[test]
+fn sacct_has_the_end_of_a_job_that_ended_while_its_daemon_was_stopped() {
+    let site = Site::new();
+    site.out(
+        "sbatch -Q --wrap 'touch began; until test -e go; do sleep 0.1; done; date +%s > end'",
+    );
+    site.until("ls began", "began\n");
+    site.signal(testkit::Signal::STOP);
+    write(&site, "go", "");
+    site.until("test -s end && test $(date +%s) -gt $(($(cat end) + 4)) && date +%s > resumed && echo late", "late\n");
+    site.signal(testkit::Signal::CONT);
+    site.until("sacct -nP -o state", "COMPLETED\n");
+    site.out("test $(date -d $(sacct -nP -o end) +%s) -lt $(cat resumed)");
+}
