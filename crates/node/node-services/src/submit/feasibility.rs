@@ -93,7 +93,7 @@ fn too_large(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Fau
     }
 
     if let Some(Misfit::TooFew(name)) = has(|misfit| matches!(misfit, Misfit::TooFew(_))) {
-        let most = nodes.iter().map(|node| node.counted.get(name)).max().unwrap_or(0);
+        let most = suitable().map(|(node, _)| node.counted.get(name)).max().unwrap_or(0);
         let is_elsewhere = most >= task.counted.get(name);
         let count = counted::shown_amount(name, task.counted.get(name));
         let most = counted::shown_amount(name, most);
@@ -103,7 +103,10 @@ fn too_large(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Fau
                 "no node has both {count} of `{name}` and the other requested resources, such as {wants}"
             )
         } else {
-            format!("no suitable node has {count} of `{name}`; the maximum on any node: {most}")
+            let limits = if suitable().count() < nodes.len() { " that it may use" } else { "" };
+            format!(
+                "no suitable node has {count} of `{name}`; the maximum on any node{limits}: {most}"
+            )
         };
         return fault("resources.counted", problem);
     }
