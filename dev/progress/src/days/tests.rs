@@ -238,3 +238,24 @@ fn a_tick_at_the_end_of_a_chain_names_the_tick_that_needs_a_repair() {
     assert!(waiting[0].why.ends_with(cause), "{waiting:?}");
     assert!(waiting[0].repairs[0].contains("backfill extract --unfinished"), "{waiting:?}");
 }
+
+#[test]
+fn a_tick_keeps_its_turn_while_the_past_of_a_newly_awaited_job_is_recalled() {
+    let mut cluster = Cluster::new(march("10T12"), level::HIGHEST, false).unwrap();
+    for job in [daily("load", 6, &[]), daily("late", 6, &[]), daily("report", 7, &["late"])] {
+        cluster.apply(&job).unwrap();
+    }
+    cluster.pass(2 * super::DAY_MS).unwrap();
+    cluster.finish_runs().unwrap();
+    let queue = |cluster: &mut Cluster, name: &str| {
+        let days = cluster.select(name, march("10T00")..=march("12T23"), Wanted::default(), &[]);
+        cluster.backfill(name, &days.unwrap().ticks, &[], 1).unwrap();
+    };
+    queue(&mut cluster, "load");
+    cluster.finish_runs().unwrap();
+    queue(&mut cluster, "late");
+    queue(&mut cluster, "report");
+
+    cluster.apply(&daily("report", 7, &["load"])).unwrap();
+    assert_eq!(state_of_report(&cluster, "10"), TickState::Running);
+}

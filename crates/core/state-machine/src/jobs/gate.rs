@@ -83,6 +83,12 @@ impl Gate {
         self.obstacles(pending).next().is_none()
     }
 
+    /// Whether a tick waits only for ticks that the leader is about to record or recall.
+    pub(crate) fn is_undecided(&self, pending: PendingTick) -> bool {
+        let mut obstacles = self.obstacles(pending).peekable();
+        obstacles.peek().is_some() && obstacles.all(|obstacle| obstacle.lack == Lack::Unrecorded)
+    }
+
     /// What a tick waits for. One of `schedule run` waits for nothing.
     pub fn obstacles(&self, pending: PendingTick) -> impl Iterator<Item = Obstacle<'_>> {
         let entries = self.entries.iter().filter(move |_| pending.trigger != Trigger::Manual);

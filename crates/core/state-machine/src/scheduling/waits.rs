@@ -102,7 +102,9 @@ impl Scheduler<'_> {
         if self.waits_for_quota() {
             return None;
         }
-        queue.iter().position(|pending| self.may_start(gate, *pending))
+        // A tick that only waits for the leader to recall the past keeps its turn.
+        let mut in_turn = queue.iter().take_while(|pending| !gate.is_undecided(**pending));
+        in_turn.position(|pending| self.may_start(gate, *pending))
     }
 
     fn waits_for_quota(&self) -> bool {
