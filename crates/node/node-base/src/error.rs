@@ -58,6 +58,16 @@ pub enum StartError {
         /// The cause.
         source: std::io::Error,
     },
+    /// The file with the keys for secrets is damaged.
+    #[error(
+        "`{}` needs a number and 64 hexadecimal digits on each line{hint}",
+        path.display(),
+        hint = Hint("correct it, or copy it from another control node")
+    )]
+    Keys {
+        /// The file.
+        path: PathBuf,
+    },
     /// The disk is full or nearly full.
     #[error(
         "the disk of `{}` has {} free, a node needs {}{hint}",
