@@ -32,6 +32,11 @@ impl WallClock {
         Now { unix_ms: expected_ms(believed, now), ..now }
     }
 
+    /// Whether the last time to go by was the one that the clock showed.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.jump.is_none()
+    }
+
     /// Goes by this reading at once, because it has been checked in another way.
     pub(crate) fn believe(&mut self, now: Now) -> Now {
         self.believed = Some(now);

@@ -56,7 +56,10 @@ impl Control {
         self.sessions.review_extensions(&self.state, stamp_ms, &mut self.batcher);
         let lease_ms = self.config.lease_ms;
         self.leases.end_recovery(&self.state, lease_ms, now.steady_ms, &mut self.batcher);
-        if let Some(shift) = self.timekeeper.follow(now, stamp_ms, &self.state) {
+        // A clock that has just jumped may have been corrected, and a shift is not taken back.
+        if self.wall_clock.is_settled()
+            && let Some(shift) = self.timekeeper.follow(now, stamp_ms, &self.state)
+        {
             let _ = self.batcher.push(Origin::Internal, shift);
         }
         if !self.timekeeper.is_unset(now) {

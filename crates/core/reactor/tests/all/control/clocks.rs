@@ -165,6 +165,19 @@ fn the_time_follows_a_large_jump_that_a_time_service_confirms() {
 }
 
 #[test]
+fn the_time_does_not_follow_a_clock_that_has_been_corrected() {
+    for (off_ms, seconds) in [(YEAR_MS, 17), (YEAR_MS, 29), (9 * HOUR_MS, 22)] {
+        let mut machine = Machine::boot(0);
+        machine.world.handle(Event::ClockConfirmed(true));
+        machine.set_clock(off_ms);
+        machine.pass(seconds);
+        machine.set_clock(0);
+        machine.pass(40);
+        assert_eq!((machine.fault(), machine.world.state().cluster_time().shifts), (None, 0));
+    }
+}
+
+#[test]
 fn a_start_time_is_met_after_a_clock_that_was_behind_is_corrected() {
     for off_ms in [-9 * HOUR_MS, UNSET_MS] {
         let mut machine = Machine::boot(off_ms);
