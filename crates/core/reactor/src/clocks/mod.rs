@@ -10,4 +10,4 @@ pub mod voters;
 mod wall_clock;
 
 pub(crate) use cluster_clock::ClusterClock;
-pub(crate) use wall_clock::WallClock;
+pub(crate) use wall_clock::{WallClock, expected_ms};

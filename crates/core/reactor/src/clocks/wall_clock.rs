@@ -46,7 +46,7 @@ impl WallClock {
 }
 
 /// What the wall clock would show now if it had not been set since `before`.
-fn expected_ms(before: Now, now: Now) -> u64 {
+pub(crate) fn expected_ms(before: Now, now: Now) -> u64 {
     before.unix_ms.saturating_add(now.steady_ms.saturating_sub(before.steady_ms))
 }
 

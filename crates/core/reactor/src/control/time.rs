@@ -12,14 +12,15 @@ use crate::Now;
 const TIMER_MS_MAX: u64 = 10_000;
 
 impl Control {
-    /// The time to go by. A jump of the wall clock counts at once if the voters have just checked
-    /// the clock, or an admin vouches for it.
+    /// The time to go by. A jump of the wall clock counts at once if an admin vouches for it, or if
+    /// it may be the correction that has let this node be elected.
     pub(super) fn believed_time(&mut self, now: Now, event: &Event) -> Now {
+        let settled = self.wall_clock.read(now);
+        let may_be_correction = now.unix_ms < settled.unix_ms || self.timekeeper.was_behind();
         match event {
-            Event::Leadership(Some(_)) | Event::Request { command: Kind::ShiftTime(_), .. } => {
-                self.wall_clock.believe(now)
-            }
-            _ => self.wall_clock.read(now),
+            Event::Leadership(Some(_)) if may_be_correction => self.wall_clock.believe(now),
+            Event::Request { command: Kind::ShiftTime(_), .. } => self.wall_clock.believe(now),
+            _ => settled,
         }
     }
 

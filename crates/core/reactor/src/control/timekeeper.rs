@@ -10,7 +10,7 @@ use state_machine::State;
 use state_machine::cluster_time::{AGREEMENT_MS, KEEP_MS, LEAP_MS};
 
 use crate::Now;
-use crate::clocks::ClusterClock;
+use crate::clocks::{ClusterClock, expected_ms};
 
 /// How long the wall clock has to be ahead before the time is shifted to it, in milliseconds.
 const FOLLOW_AFTER_MS: u64 = 15_000;
@@ -28,9 +28,8 @@ pub(super) struct Timekeeper {
     first_shifts: u32,
     /// A time service, or a majority of the voters, agrees with the wall clock.
     pub(super) is_confirmed: bool,
-    /// The wall clock has been behind the stamps since they last agreed, so a jump forward is
-    /// likely its correction.
-    was_behind: bool,
+    /// When the wall clock last agreed with the stamps. `None` if it has been behind them since.
+    agreed_at: Option<Now>,
     /// Since when the wall clock is far ahead of the stamps, on the monotonic clock.
     ahead_since_ms: Option<u64>,
 }
@@ -44,19 +43,30 @@ impl Timekeeper {
             first_stamp_ms: 0,
             first_shifts: 0,
             is_confirmed: false,
-            was_behind: false,
+            agreed_at: None,
             ahead_since_ms: None,
         }
     }
 
     /// Starts again from the wall clock at the election. That clock was checked then, and earlier
     /// stamps of this node say nothing about it.
+    ///
+    /// A jump forward since it agreed with the stamps is left to [`Timekeeper::follow`], as on a
+    /// leader that stays. Otherwise it would end everything that has less time left.
     pub(super) fn begin(&mut self, elected_at: Now, state: &State) {
-        *self =
-            Timekeeper { is_confirmed: self.is_confirmed, ..Timekeeper::new(self.clock_ms_min) };
-        let unix_ms = elected_at.unix_ms.max(self.clock_ms_min);
+        let unjumped_ms = self.agreed_at.map_or(u64::MAX, |at| expected_ms(at, elected_at));
+        let unix_ms = elected_at.unix_ms.min(unjumped_ms).max(self.clock_ms_min);
+
+        self.stamps = ClusterClock::default();
+        self.ahead_since_ms = None;
         self.first_stamp_ms = self.stamps.stamp(Now { unix_ms, ..elected_at }, state);
         self.first_shifts = state.cluster_time().shifts;
+    }
+
+    /// Whether the wall clock has been behind the stamps since they last agreed, so that a jump
+    /// forward is likely its correction.
+    pub(super) fn was_behind(&self) -> bool {
+        self.agreed_at.is_none()
     }
 
     /// Whether the wall clock is certainly wrong.
@@ -66,7 +76,13 @@ impl Timekeeper {
 
     /// The cluster's time.
     pub(super) fn stamp(&mut self, now: Now, state: &State) -> u64 {
-        self.stamps.stamp(now, state)
+        let stamp_ms = self.stamps.stamp(now, state);
+        if now.unix_ms.abs_diff(stamp_ms) <= AGREEMENT_MS {
+            self.agreed_at = Some(now);
+        } else if now.unix_ms < stamp_ms {
+            self.agreed_at = None;
+        }
+        stamp_ms
     }
 
     /// The monotonic time at which the stamp will reach `at_ms`, or slightly before.
@@ -103,12 +119,11 @@ impl Timekeeper {
     pub(super) fn follow(&mut self, now: Now, stamp_ms: u64, state: &State) -> Option<Kind> {
         let lead_ms = now.unix_ms.saturating_sub(stamp_ms);
         if lead_ms <= AGREEMENT_MS {
-            self.was_behind = stamp_ms.saturating_sub(now.unix_ms) > AGREEMENT_MS;
             self.ahead_since_ms = None;
             return None;
         }
 
-        let is_trusted = self.is_confirmed || self.was_behind || lead_ms <= PLAUSIBLE_LEAD_MS;
+        let is_trusted = self.is_confirmed || self.was_behind() || lead_ms <= PLAUSIBLE_LEAD_MS;
         let wait_ms = if is_trusted { FOLLOW_AFTER_MS } else { KEEP_MS };
         let since_ms = *self.ahead_since_ms.get_or_insert(now.steady_ms);
         if now.steady_ms - since_ms < wait_ms || state.level() < level::CLOCKS {

@@ -98,6 +98,14 @@ impl Machine {
         self.request(Kind::AdvanceTime(record::AdvanceTime::default()));
     }
 
+    /// Another node leads for a moment, and then this one is elected.
+    fn reelect(&mut self) {
+        self.world.handle(Event::Leadership(None));
+        self.world.deliver((self.leader.0 + 1, self.leader.1 + 1), Bytes::new());
+        self.leader.0 += 2;
+        self.world.elect(self.leader);
+    }
+
     /// Lets time pass. The run of each tick ends at once.
     fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds {
@@ -178,6 +186,50 @@ fn the_time_does_not_follow_a_clock_that_has_been_corrected() {
 }
 
 #[test]
+fn an_election_during_a_short_jump_changes_no_tick() {
+    let mut machine = Machine::with_schedule();
+    machine.pass(27);
+    machine.set_clock(YEAR_MS);
+    machine.pass(2);
+    machine.reelect();
+    machine.pass(4);
+    machine.set_clock(0);
+    machine.pass(27);
+    assert_eq!(machine.ran, (1..=6).map(|tick| START_MS + tick * PERIOD_MS).collect());
+    assert_eq!(machine.fault(), None);
+}
+
+#[test]
+fn a_timeout_keeps_its_time_if_a_node_is_elected_after_its_clock_has_jumped() {
+    let mut machine = Machine::boot(0);
+    machine.world.handle(Event::ClockConfirmed(true));
+    let timed = machine.submit(|job| job.tasks[0].total_timeout_ms = 100_000);
+    machine.set_clock(9 * HOUR_MS);
+    machine.pass(20);
+    machine.reelect();
+
+    machine.pass(78);
+    assert_eq!(machine.fault(), None, "the time has not followed the clock");
+    assert!(machine.world.state().run(timed).is_some(), "its timeout has come early");
+    machine.pass(4);
+    assert!(machine.world.state().run(timed).is_none(), "its timeout is late");
+}
+
+#[test]
+fn a_clock_that_was_corrected_counts_at_once_at_an_election() {
+    for off_ms in [9 * HOUR_MS, -9 * HOUR_MS] {
+        let mut machine = Machine::boot(0);
+        machine.set_clock(off_ms);
+        machine.pass(20);
+        machine.set_clock(0);
+        machine.pass(1);
+        assert!(machine.fault().is_some());
+        machine.reelect();
+        assert_eq!((machine.fault(), machine.world.state().time_ms()), (None, machine.real_ms()));
+    }
+}
+
+#[test]
 fn a_start_time_is_met_after_a_clock_that_was_behind_is_corrected() {
     for off_ms in [-9 * HOUR_MS, UNSET_MS] {
         let mut machine = Machine::boot(off_ms);
@@ -243,12 +295,20 @@ fn a_cluster_that_was_off_for_fourteen_months_goes_on_by_itself() {
     assert_eq!((machine.fault(), machine.missing_since(back_ms)), (None, vec![]));
 }
 
-/// The clock is set, the node may be restarted, and time passes.
-fn disruption() -> impl Strategy<Value = (i64, bool, u64)> {
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Then {
+    Nothing,
+    Election,
+    Restart,
+}
+
+/// The clock is set, something may happen to the node, and time passes.
+fn disruption() -> impl Strategy<Value = (i64, Then, u64)> {
     let errors_ms = [0, 3_000, 45_000, 300_000, 9 * HOUR_MS, 15 * DAY_MS, YEAR_MS];
     let errors_ms: Vec<i64> =
         errors_ms.into_iter().flat_map(|ms| [ms, -ms]).chain([UNSET_MS]).collect();
-    (prop::sample::select(errors_ms), prop::bool::weighted(0.3), 1..90u64)
+    let then = prop::sample::select(vec![Then::Nothing, Then::Election, Then::Restart]);
+    (prop::sample::select(errors_ms), then, 1..90u64)
 }
 
 proptest! {
@@ -264,10 +324,12 @@ proptest! {
         let create = record::CreateToken { token: Some(token), lasts_ms: HOUR_MS as u64, ..Default::default() };
         machine.request(Kind::CreateToken(create));
 
-        for &(off_ms, restarts, seconds) in &disruptions {
+        for &(off_ms, then, seconds) in &disruptions {
             machine.set_clock(off_ms);
-            if restarts {
-                machine.restart(2_000);
+            match then {
+                Then::Nothing => {}
+                Then::Election => machine.reelect(),
+                Then::Restart => machine.restart(2_000),
             }
             machine.pass(seconds);
         }
@@ -282,8 +344,10 @@ proptest! {
         machine.reset_time();
         let state = machine.world.state();
         prop_assert_eq!(state.tokens().get("t").map(|token| token.expires_ms), Some(START_MS + HOUR_MS as u64));
-        // A start with a clock that is ahead cannot be told from an outage.
-        let has_leapt = disruptions.iter().any(|(off_ms, restarts, _)| *restarts && *off_ms >= HOUR_MS);
+        // A start with a clock that is ahead cannot be told from an outage, nor can a second jump from a correction.
+        let has_leapt = disruptions.iter().enumerate().any(|(earlier, (off_ms, then, _))| {
+            *off_ms >= HOUR_MS && (*then == Then::Restart || *then == Then::Election && earlier > 0)
+        });
         prop_assert!(has_leapt || state.run(timed).is_some(), "a timeout has come early");
     }
 }
