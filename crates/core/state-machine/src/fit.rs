@@ -382,11 +382,15 @@ impl<'a> Room<'a> {
 }
 
 impl Node {
+    /// Whether this is its name or its id.
+    pub fn is_named(&self, name: &str) -> bool {
+        name == self.name || name.parse() == Ok(self.id)
+    }
+
     /// Whether the job names this node, if it names any, and whether its constraints are met.
     pub fn accepts(&self, requirements: &Requirements) -> Result<(), Misfit> {
         let nodes = &requirements.nodes;
-        let is_named = |name: &String| *name == self.name || name.parse() == Ok(self.id);
-        if !nodes.names.is_empty() && !nodes.names.iter().any(is_named) {
+        if !nodes.names.is_empty() && !nodes.names.iter().any(|name| self.is_named(name)) {
             return Err(Misfit::OtherNode);
         }
         let unmet = nodes.constraints.iter().find(|constraint| !constraint.is_met(&self.labels));

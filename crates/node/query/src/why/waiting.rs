@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Outcome, RangeSet, RunId, TaskPosition, TaskState, text};
+use model::{Outcome, RangeSet, RunId, TaskPosition, TaskSpec, TaskState, text};
 use reactor::placement::Needs;
 use state_machine::{RetryState, Run, TaskRun};
 
@@ -151,15 +151,14 @@ fn obstacles(
         task_run.queued.iter().find(|ordinal| !only_retries || run.keeps_slot(task, *ordinal));
     let raised_bytes = first.map_or(0, |first| task_run.raised_memory_bytes(first));
     let resources = spec.resources_at(raised_bytes);
-    let mut spec = model::TaskSpec { resources, ..spec.clone() };
+    let mut spec = TaskSpec { resources, ..spec.clone() };
     if spec.each_node.is_some() {
         spec.nodes.names = super::each_node::present(context, run, task);
     }
     let obstacles = context.obstacles(&spec);
     let pools = context.suitable_pools(&spec);
-    if context.view.state.nodes().is_empty() && pools.is_empty() {
-        let text = "there is no node that could run it";
-        reasons.push(Reason::new(ReasonCode::NoNode, text, "start one with `windlass up`"));
+    if pools.is_empty() {
+        reasons.extend(no_node(context, &spec));
     }
 
     let lacks_room = !obstacles.any_free
@@ -195,6 +194,29 @@ fn obstacles(
         reasons.extend(beside_room(&reasons, chosen));
     }
     reasons
+}
+
+/// The reason for a task if the cluster has no nodes, or none of those that the task names.
+fn no_node(context: &Context<'_>, spec: &TaskSpec) -> Option<Reason> {
+    let nodes = context.view.state.nodes();
+    if nodes.is_empty() {
+        let text = "there is no node that could run it";
+        return Some(Reason::new(ReasonCode::NoNode, text, "start one with `windlass up`"));
+    }
+
+    let names = &spec.nodes.names;
+    let exists = |name: &String| nodes.values().any(|node| node.is_named(name));
+    if names.is_empty() || names.iter().any(exists) {
+        return None;
+    }
+    Some(Reason::new(
+        ReasonCode::NoNode,
+        format!("it may run only on {}, and the cluster has no such node", names.join(", ")),
+        format!(
+            "a node joins under that name; or `windlass cancel {}`, and submit it with another `--on`",
+            context.resolved.run
+        ),
+    ))
 }
 
 /// The reason for a task that some node has room for, unless there is one already.

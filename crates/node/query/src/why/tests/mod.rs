@@ -204,6 +204,19 @@ fn a_node_that_the_task_excludes_need_not_be_started() {
 }
 
 #[test]
+fn a_task_whose_node_was_removed_says_so() {
+    let mut world = World::new(&[1, 1]);
+    let mut named = task(1000);
+    named.nodes.names = vec!["n0".into()];
+    world.submit(named);
+    let removal = record::RemoveNode { node_id: id(0), force: true, ..Default::default() };
+    world.apply(Kind::RemoveNode(removal));
+    assert_eq!(world.codes("1"), (Queued, vec![NoNode, NodeExcluded]));
+    let reason = &world.why("1")[0].reasons[0];
+    assert_eq!(reason.text, "it may run only on n0, and the cluster has no such node");
+}
+
+#[test]
 fn start_delay_is_explained_with_its_time_left() {
     let mut world = World::new(&[1]);
     let mut spec = JobSpec { tasks: vec![task(1_000)], ..JobSpec::default() };
