@@ -44,7 +44,8 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let options = Options::parse(args)?;
     tools::install(&["ip", "nft", "faketime", "busybox", "target/etcd"])?;
     let mut test = workspace::cargo();
-    test.args(["test", "--package", "windlass", "--test", "chaos", "--"]);
+    // `--package` would choose other features than `cargo xtask test`, and compile most crates again.
+    test.args(["test", "--workspace", "--test", "chaos", "--"]);
     test.args([TESTS, "--test-threads=1", "--nocapture"]);
     test.env("WINDLASS_CHAOS_MINUTES", options.minutes.to_string());
     if let Some(seed) = options.seed {

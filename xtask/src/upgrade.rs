@@ -24,7 +24,8 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     };
     let older = build(commit)?;
     let mut test = workspace::cargo();
-    test.args(["test", "--package", "windlass", "--test", "cluster", "--"]);
+    // `--package` would choose other features than `cargo xtask test`, and compile most crates again.
+    test.args(["test", "--workspace", "--test", "cluster", "--"]);
     test.args([TEST, "--exact", "--nocapture"]).env("WINDLASS_OLDER", older);
     let status = test.status().context("starting `cargo test`")?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
