@@ -78,11 +78,11 @@ impl Method {
     }
 }
 
-/// Each mutant changes a few lines, so builds are incremental whatever the environment says.
+/// Each mutant changes a few lines, so builds are incremental whatever the environment says, and in small units.
 fn cargo(copy: &Path) -> Command {
     let mut cargo = workspace::cargo();
     cargo.current_dir(copy).env("CARGO_TARGET_DIR", copy.join("target"));
-    cargo.env("CARGO_INCREMENTAL", "1");
+    cargo.env("CARGO_INCREMENTAL", "1").env("CARGO_PROFILE_SIMULATION_CODEGEN_UNITS", "256");
     cargo
 }
 
