@@ -69,4 +69,16 @@ pub(super) const RULES: &[Rule] = &[
         from: "if self.was_full {",
         to: "if self.was_full || self.has_ticks {",
     },
+    Rule {
+        name: "shift to a corrected clock",
+        file: "crates/core/reactor/src/clocks/wall_clock.rs",
+        from: "self.jump.is_none()",
+        to: "true",
+    },
+    Rule {
+        name: "election takes a jump",
+        file: "crates/core/reactor/src/control/timekeeper.rs",
+        from: "elected_at.unix_ms.min(unjumped_ms)",
+        to: "elected_at.unix_ms.min(unjumped_ms.max(u64::MAX))",
+    },
 ];
