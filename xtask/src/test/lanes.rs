@@ -148,10 +148,17 @@ fn with_lowest_priority(of: &Command) -> Command {
     command
 }
 
+/// Cargo lists the binaries as it finishes them. The package tests go last, since they wait for another build.
+fn in_order(all: &[Binary]) -> Vec<&Binary> {
+    let mut ordered = Vec::from_iter(all);
+    ordered.sort_by_key(|binary| binary.package == "xtask");
+    ordered
+}
+
 /// Runs the selected tests of all binaries.
 pub(super) fn run(all: &[Binary], selection: &Selection) -> Result<Summary> {
     let (computing, waiting): (Vec<_>, Vec<_>) =
-        all.iter().partition(|binary| binary.only_computes());
+        in_order(all).into_iter().partition(|binary| binary.only_computes());
 
     std::thread::scope(|scope| {
         let background = scope.spawn(|| run_in_background(&computing, selection));
@@ -236,6 +243,13 @@ mod tests {
         );
         assert_eq!(binary(&message("safety", false)), None);
         assert_eq!(binary(&json!({ "reason": "build-finished", "success": true })), None);
+    }
+
+    #[test]
+    fn the_package_tests_come_last() {
+        let all = ["node", "xtask", "api"].map(|package| binary(&message(package, true)).unwrap());
+        let packages = Vec::from_iter(in_order(&all).into_iter().map(|binary| &binary.package));
+        assert_eq!(packages, ["node", "api", "xtask"]);
     }
 
     #[test]
