@@ -76,6 +76,12 @@ pub(super) const RULES: &[Rule] = &[
         to: "true",
     },
     Rule {
+        name: "old batches vouch for a clock",
+        file: "crates/core/reactor/src/control/timekeeper.rs",
+        from: "state.time_ms() < since_ms",
+        to: "state.time_ms() < since_ms.min(1)",
+    },
+    Rule {
         name: "election takes a jump",
         file: "crates/core/reactor/src/control/timekeeper.rs",
         from: "elected_at.unix_ms.min(unjumped_ms)",

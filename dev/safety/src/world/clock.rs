@@ -288,6 +288,10 @@ impl World {
             return;
         }
         self.clock.suspends += 1;
+        // After a leap of the stamps, keys are kept for only some hours.
+        if self.clock.leaps_ms >= HOUR_MS as u64 {
+            self.give_up_keys();
+        }
         let slept_us = self.rng.skewed(MINUTE, 300 * MINUTE);
         note!(self, "everything is suspended for {} s", slept_us / SECOND);
         self.skip_time(slept_us);

@@ -16,7 +16,7 @@ impl Control {
     /// it may be the correction that has let this node be elected.
     pub(super) fn believed_time(&mut self, now: Now, event: &Event) -> Now {
         let settled = self.wall_clock.read(now);
-        let may_be_correction = now.unix_ms < settled.unix_ms || self.timekeeper.was_behind();
+        let may_be_correction = now.unix_ms < settled.unix_ms || self.timekeeper.may_be_behind();
         match event {
             Event::Leadership(Some(_)) if may_be_correction => self.wall_clock.believe(now),
             Event::Request { command: Kind::ShiftTime(_), .. } => self.wall_clock.believe(now),

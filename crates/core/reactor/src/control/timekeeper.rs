@@ -28,7 +28,11 @@ pub(super) struct Timekeeper {
     first_shifts: u32,
     /// A time service, or a majority of the voters, agrees with the wall clock.
     pub(super) is_confirmed: bool,
-    /// When the wall clock last agreed with the stamps. `None` if it has been behind them since.
+    /// The earliest reading of the wall clock, for as long as this node has seen no time as recent.
+    /// After an outage, a clock that has stood still agrees with the old batches all the same.
+    unchecked_since_ms: Option<u64>,
+    /// When the wall clock last agreed with the stamps. `None` if it has been behind them since, or
+    /// is unchecked.
     agreed_at: Option<Now>,
     /// Since when the wall clock is far ahead of the stamps, on the monotonic clock.
     ahead_since_ms: Option<u64>,
@@ -43,6 +47,7 @@ impl Timekeeper {
             first_stamp_ms: 0,
             first_shifts: 0,
             is_confirmed: false,
+            unchecked_since_ms: Some(u64::MAX),
             agreed_at: None,
             ahead_since_ms: None,
         }
@@ -58,14 +63,15 @@ impl Timekeeper {
         let unix_ms = elected_at.unix_ms.min(unjumped_ms).max(self.clock_ms_min);
 
         self.stamps = ClusterClock::default();
+        self.unchecked_since_ms = None;
         self.ahead_since_ms = None;
         self.first_stamp_ms = self.stamps.stamp(Now { unix_ms, ..elected_at }, state);
         self.first_shifts = state.cluster_time().shifts;
     }
 
-    /// Whether the wall clock has been behind the stamps since they last agreed, so that a jump
-    /// forward is likely its correction.
-    pub(super) fn was_behind(&self) -> bool {
+    /// Whether the wall clock is unchecked or has been behind the stamps since they last agreed, so
+    /// that a jump forward is likely its correction.
+    pub(super) fn may_be_behind(&self) -> bool {
         self.agreed_at.is_none()
     }
 
@@ -77,12 +83,24 @@ impl Timekeeper {
     /// The cluster's time.
     pub(super) fn stamp(&mut self, now: Now, state: &State) -> u64 {
         let stamp_ms = self.stamps.stamp(now, state);
+        self.compare_clock(now, stamp_ms, state);
+        stamp_ms
+    }
+
+    fn compare_clock(&mut self, now: Now, stamp_ms: u64, state: &State) {
+        if let Some(since_ms) = self.unchecked_since_ms.take() {
+            let since_ms = since_ms.min(now.unix_ms);
+            if state.cluster().is_none() || state.time_ms() < since_ms {
+                self.unchecked_since_ms = Some(since_ms);
+                return;
+            }
+        }
+
         if now.unix_ms.abs_diff(stamp_ms) <= AGREEMENT_MS {
             self.agreed_at = Some(now);
         } else if now.unix_ms < stamp_ms {
             self.agreed_at = None;
         }
-        stamp_ms
     }
 
     /// The monotonic time at which the stamp will reach `at_ms`, or slightly before.
@@ -123,7 +141,7 @@ impl Timekeeper {
             return None;
         }
 
-        let is_trusted = self.is_confirmed || self.was_behind() || lead_ms <= PLAUSIBLE_LEAD_MS;
+        let is_trusted = self.is_confirmed || self.may_be_behind() || lead_ms <= PLAUSIBLE_LEAD_MS;
         let wait_ms = if is_trusted { FOLLOW_AFTER_MS } else { KEEP_MS };
         let since_ms = *self.ahead_since_ms.get_or_insert(now.steady_ms);
         if now.steady_ms - since_ms < wait_ms || state.level() < level::CLOCKS {

@@ -71,7 +71,7 @@ pub(super) struct Owed {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Author {
     pub(super) leader: LeaderId,
-    /// The earliest time that its wall clock has shown while it led.
+    /// The earliest time that it may have gone by while it led.
     pub(super) since_ms: u64,
     pub(super) is_sole_voter: bool,
     pub(super) stamp_ms: u64,

@@ -18,7 +18,7 @@ use proto::record::{Batch, Command, command::Kind};
 use reactor::control::LeaderId;
 use state_machine::{Applied, Event};
 
-use super::{World, note};
+use super::{SECOND, World, note};
 use crate::Ticks;
 use due::Author;
 pub(super) use ledger::Ledger;
@@ -30,8 +30,9 @@ pub(super) use triggers::Taken;
 #[derive(Debug, Default)]
 pub(super) struct Schedules {
     clients: clients::Clients,
-    /// The earliest time that the wall clock of each leader has shown while it led.
+    /// The earliest time that each leader may have gone by while it led.
     led_since_ms: BTreeMap<LeaderId, u64>,
+    skews: BTreeMap<usize, RecentSkew>,
     runs: BTreeMap<RunId, TickRun>,
     /// The incarnation in which each tick has last run, unless that was on request.
     ran: BTreeMap<((ScheduleId, u64), u64), u16>,
@@ -39,9 +40,35 @@ pub(super) struct Schedules {
     pub(super) ticks: Ticks,
 }
 
+/// A control part may go by its clock as it was, until a jump has lasted this long.
+const SETTLE_US: u64 = 15 * SECOND;
+
+/// The error of a host's clock, as its control part has seen it lately.
+#[derive(Debug, Default)]
+struct RecentSkew {
+    last_ms: i64,
+    last_since_us: u64,
+    lowest_ms: i64,
+}
+
+impl RecentSkew {
+    /// Takes a reading, and returns how far behind it the control part's time may be.
+    fn lag_ms(&mut self, skew_ms: i64, now_us: u64) -> u64 {
+        if skew_ms != self.last_ms {
+            (self.last_ms, self.last_since_us) = (skew_ms, now_us);
+            self.lowest_ms = self.lowest_ms.min(skew_ms);
+        } else if now_us - self.last_since_us > SETTLE_US {
+            self.lowest_ms = skew_ms;
+        }
+        skew_ms.abs_diff(self.lowest_ms)
+    }
+}
+
 impl World {
-    /// Records the wall clock of a control part that believes that it leads.
+    /// Records a reading of a control part's wall clock.
     pub(super) fn note_leader_clock(&mut self, host: usize, unix_ms: u64) {
+        let recent = self.schedules.skews.entry(host).or_default();
+        let unix_ms = unix_ms - recent.lag_ms(self.hosts[host].skew_ms, self.now_us);
         let Some(leader) = self.hosts[host].leads_as else { return };
         let since_ms = self.schedules.led_since_ms.entry(leader).or_insert(unix_ms);
         *since_ms = unix_ms.min(*since_ms);

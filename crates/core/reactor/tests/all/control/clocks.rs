@@ -87,11 +87,19 @@ impl Machine {
     }
 
     fn restart(&mut self, down_ms: u64) {
+        self.restart_as_follower(down_ms);
+        self.take_lead();
+    }
+
+    fn restart_as_follower(&mut self, down_ms: u64) {
         let (state, index) = (self.world.state().clone(), self.world.index);
         self.world.now.steady_ms += down_ms;
         self.set_clock(self.off_ms);
         self.world.control = World::new().control.with_clock_ms_min(CLOCK_MS_MIN);
         self.world.handle(Event::Restored { index, leader: self.leader, state });
+    }
+
+    fn take_lead(&mut self) {
         self.leader.0 += 1;
         self.world.elect(self.leader);
         // Like the registration of its worker.
@@ -227,6 +235,17 @@ fn a_clock_that_was_corrected_counts_at_once_at_an_election() {
         machine.reelect();
         assert_eq!((machine.fault(), machine.world.state().time_ms()), (None, machine.real_ms()));
     }
+}
+
+#[test]
+fn a_clock_that_stood_still_in_an_outage_counts_at_once_if_it_is_set_before_the_election() {
+    let mut machine = Machine::boot(0);
+    machine.set_clock(10_000 - 9 * HOUR_MS);
+    machine.restart_as_follower(9 * HOUR_MS as u64);
+    machine.pass(5);
+    machine.set_clock(0);
+    machine.take_lead();
+    assert_eq!((machine.fault(), machine.world.state().time_ms()), (None, machine.real_ms()));
 }
 
 #[test]

@@ -403,20 +403,20 @@ fn a_plan_for_an_earlier_term_is_discarded_and_replaced() {
 }
 
 #[test]
-fn a_new_leader_stamps_by_its_clock_at_the_election() {
+fn a_new_leader_stamps_without_the_jumps_of_a_clock_that_was_right() {
     let mut world = World::founded();
     world.handle(Event::Leadership(None));
     world.deliver((2, 2), Bytes::new());
     // The clock was set while this node followed, by more than is corrected at once.
     world.now = Now { unix_ms: 3_600_000, steady_ms: 1_000 };
     world.handle(Event::Leadership(Some((3, 1))));
-    // The clock was checked at the election, so a later jump is not followed at once.
+    // It is set again before the first entry of this leader is delivered.
     world.now = Now { unix_ms: 7_200_000, steady_ms: 1_000 };
     world.deliver((3, 1), Bytes::new());
     world.submit(1);
     let (_, record) = world.proposed.pop().unwrap();
     let header = state_machine::decode(0, &record).unwrap().header.unwrap();
-    assert_eq!(header.time_ms, 3_600_000);
+    assert_eq!(header.time_ms, 1_000);
 }
 
 #[test]
@@ -425,6 +425,8 @@ fn a_clock_set_before_the_election_counts_while_the_journal_is_still_read() {
     world.handle(Event::Leadership(None)); // The control part starts with a clock that is an hour behind.
     world.now = Now { unix_ms: 3_600_000, steady_ms: 1_000 };
     world.handle(Event::Leadership(Some((3, 1))));
+    // The clock was checked at the election, so a later jump is not followed at once.
+    world.now = Now { unix_ms: 7_200_000, steady_ms: 1_000 };
     world.deliver((2, 1), Bytes::new());
     world.deliver((3, 1), Bytes::new());
     let (_, record) = world.proposed.pop().expect("it founds the cluster");
