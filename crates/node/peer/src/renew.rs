@@ -67,6 +67,7 @@ impl Renewer {
     /// Checks repeatedly and renews the certificate when necessary. Can be dropped at any time.
     pub async fn run(self) {
         let mut next_try = Instant::now();
+        let mut has_logged_refusal = false;
         loop {
             let is_due = Instant::now() >= next_try;
             // A node with a certificate that is out of date is cut off, so it does not wait.
@@ -75,9 +76,15 @@ impl Renewer {
                 let until_s = self.credentials.certified().until_s;
                 match &outcome {
                     RenewalOutcome::Renewed => {
+                        has_logged_refusal = false;
                         tracing::info!(until_s, "the node's certificate was renewed");
                     }
-                    RenewalOutcome::Failed(why) | RenewalOutcome::Refused(why) if is_due => {
+                    // It says what the operator has to do, so it does not wait behind another failure.
+                    RenewalOutcome::Refused(why) if is_due || !has_logged_refusal => {
+                        has_logged_refusal = true;
+                        tracing::warn!(why, until_s, "the node's certificate cannot be renewed");
+                    }
+                    RenewalOutcome::Failed(why) if is_due => {
                         tracing::warn!(why, until_s, "the node's certificate cannot be renewed");
                     }
                     _ => {}

@@ -115,6 +115,28 @@ pub(crate) fn without_a_grace_an_expired_worker_needs_a_token_and_keeps_its_data
 }
 
 #[test]
+fn a_worker_that_starts_before_its_cluster_logs_that_it_needs_a_token() {
+    let harness = Harness::new();
+    let clock = SetClock::new(&harness, "+35d");
+    let mut a = harness.start_first("a");
+    let mut w = harness.join("w", &a, "worker");
+    w.end();
+    a.end();
+
+    let start_weeks_later = |name, words: &[&str]| {
+        let mut command = clock.command(&harness);
+        command.args(words).args(["--name", name, "--api", "127.0.0.1:0"]);
+        harness.start_command(command, name)
+    };
+    let until_logged = |text| until(text, || harness.log("w").contains(text).then_some(()));
+    let _w = start_weeks_later("w", &["up"]);
+    until_logged("certificate cannot be renewed");
+    let peer = a.ready["peer"].as_str().unwrap();
+    let _a = start_weeks_later("a", &["up", "--peer", peer, "--certificate-grace", "0"]);
+    until_logged("`--certificate-grace`");
+}
+
+#[test]
 fn nodes_recover_from_wrong_clocks_without_a_restart() {
     let harness = Harness::new();
     let clock = SetClock::new(&harness, "@1970-01-02 00:00:00");
