@@ -11,6 +11,10 @@ use serde_json::Value;
 /// The version of all its crates.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The stable test harness can report times, but hides the flag unless this variable is set. For the compiler, the value
+/// names the crates that may use unstable features, and there is no such crate.
+pub(crate) const UNLOCK_TIMES: (&str, &str) = ("RUSTC_BOOTSTRAP", "test_times");
+
 /// The root of the workspace: the parent of this package.
 pub(crate) fn root() -> PathBuf {
     // Determined at run time, since two copies of the repository may share a target directory.
@@ -21,13 +25,18 @@ pub(crate) fn root() -> PathBuf {
 
 /// A cargo command in the root of the workspace, with the environment of the user.
 ///
-/// Variables that `cargo run` sets for this process are removed. Build scripts depend on some of them, and alternating
-/// values would trigger rebuilds.
+/// Variables that `cargo run` or `cargo xtask test` set for this process are removed. Build scripts depend on some of
+/// them, and alternating values would trigger rebuilds.
 pub(crate) fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root()).stdin(Stdio::null());
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     names.filter(|name| is_of_package(name)).for_each(|name| _ = command.env_remove(name));
+
+    let (variable, value) = UNLOCK_TIMES;
+    if std::env::var_os(variable).is_some_and(|set| set == value) {
+        command.env_remove(variable);
+    }
     command
 }
 

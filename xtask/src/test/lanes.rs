@@ -187,10 +187,9 @@ fn run_in_background(binaries: &[&Binary], selection: &Selection) -> Result<Summ
     // The package tests come last and find the program built. If the build fails, they report it.
     if selection.filter.is_empty()
         && selection.tiers.contains(&Tier::Long)
-        && let Ok(mut cargo) = package::quick_build()
+        && let Ok(cargo) = package::quick_build()
     {
-        // With the environment of those tests, or cargo would build it again for them.
-        let _ = with_lowest_priority(cargo.envs([times::UNLOCK])).status();
+        let _ = with_lowest_priority(&cargo).status();
     }
     Ok(summary)
 }

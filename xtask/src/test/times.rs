@@ -3,13 +3,11 @@
 use std::fmt::Write as _;
 use std::process::Command;
 
-/// The stable test harness can report times, but hides the flag unless this variable is set. For the compiler, the value
-/// names the crates that may use unstable features, and there is no such crate.
-pub(super) const UNLOCK: (&str, &str) = ("RUSTC_BOOTSTRAP", "test_times");
+use crate::workspace::UNLOCK_TIMES;
 
 /// Makes a test binary print the time of each test.
 pub(super) fn request(command: &mut Command) {
-    let (variable, value) = UNLOCK;
+    let (variable, value) = UNLOCK_TIMES;
     command.env(variable, value).args(["-Zunstable-options", "--report-time"]);
 }
 
