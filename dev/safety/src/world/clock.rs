@@ -20,6 +20,8 @@ const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
 const STEP_MS: u64 = 2_000;
 /// The most suspends in one world, so that idempotency keys do not expire.
 const SUSPENDS_MAX: u32 = 4;
+/// After a leap of the stamps, keys are kept for six hours. Stamps that run an eighth too fast need a little more than this.
+const KEYS_AFTER_LEAP_US: u64 = 300 * MINUTE;
 /// The longest delay of a timer without disruptions.
 const LATE_US_MAX: u64 = 30 * SECOND;
 /// The rounding error of two stamps.
@@ -41,6 +43,8 @@ pub(super) struct Clock {
     shifts: u32,
     /// The sum of all jumps of the stamps.
     leaps_ms: u64,
+    /// The sum of all suspends since those jumps have added up to an hour.
+    slept_after_leap_us: u64,
     sealed: BTreeMap<(LeaderId, u64), Moment>,
     /// Since when a timer of the state machine has been overdue.
     overdue_us: Option<u64>,
@@ -288,11 +292,13 @@ impl World {
             return;
         }
         self.clock.suspends += 1;
-        // After a leap of the stamps, keys are kept for only some hours.
+        let slept_us = self.rng.skewed(MINUTE, 300 * MINUTE);
         if self.clock.leaps_ms >= HOUR_MS as u64 {
+            self.clock.slept_after_leap_us += slept_us;
+        }
+        if self.clock.slept_after_leap_us >= KEYS_AFTER_LEAP_US {
             self.give_up_keys();
         }
-        let slept_us = self.rng.skewed(MINUTE, 300 * MINUTE);
         note!(self, "everything is suspended for {} s", slept_us / SECOND);
         self.skip_time(slept_us);
     }
