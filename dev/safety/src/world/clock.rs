@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use reactor::Now;
+use reactor::clocks::voters::SKEW_MS_MAX;
 use reactor::control::LeaderId;
 
 use super::{MS, SECOND, World, note};
@@ -135,6 +136,18 @@ impl Clock {
             let passed_us = at_us - before.at_us;
             last.low_ms = last.low_ms.min(before.low_ms + slowest_ms(passed_us));
             last.high_ms = last.high_ms.max(before.high_ms + fastest_ms(passed_us));
+        }
+    }
+
+    /// Records that the wall clock was set. A leader takes its first stamp once it has read the
+    /// journal, so a step back until then counts, if it is too small to be held back as a jump.
+    fn note_step(&mut self, step_ms: i64) {
+        self.steps_left += 1;
+        if !self.has_stamped
+            && (-SKEW_MS_MAX.cast_signed()..0).contains(&step_ms)
+            && let Some(last) = &mut self.last
+        {
+            last.low_ms -= step_ms.unsigned_abs();
         }
     }
 
@@ -280,8 +293,8 @@ impl World {
             9 => -YEAR_MS,
             _ => self.rng.below(20_000) as i64 - 10_000,
         };
+        self.clock.note_step(skew_ms - self.hosts[0].skew_ms);
         self.hosts[0].skew_ms = skew_ms;
-        self.clock.steps_left += 1;
         note!(self, "control: the clock is off by {skew_ms} ms");
     }
 
@@ -314,5 +327,30 @@ impl World {
         }
         self.now_us += slept_us;
         self.clock.resumed_us = self.now_us;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEADER: LeaderId = (1, 1);
+
+    /// Whether a leader may stamp a batch with a clock that is set back a second after its election.
+    fn may_follow(step_ms: i64, has_stamped: bool) -> bool {
+        let mut clock = Clock::default();
+        clock.elect(1, right_ms(0), 0);
+        if has_stamped {
+            assert_eq!(clock.seal((LEADER, 1), right_ms(0), 0), None);
+        }
+        clock.note_step(step_ms);
+        clock.seal((LEADER, 2), right_ms(SECOND).saturating_add_signed(step_ms), SECOND).is_none()
+    }
+
+    #[test]
+    fn only_the_first_stamp_may_follow_a_small_step_back() {
+        assert!(may_follow(-4_000, false));
+        assert!(!may_follow(-4_000, true));
+        assert!(!may_follow(-6_000, false));
     }
 }
