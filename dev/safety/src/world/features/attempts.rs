@@ -22,7 +22,9 @@ impl World {
             return;
         }
         let Some(task) = &start.spec else { return };
-        let Ok(spec) = TaskSpec::try_from(task.clone()) else { return };
+        // Not the task in the message, which is changed for a member that only holds room.
+        let run = &self.oracle_of(Fence(start.fence)).runs[&RunId(start.run)];
+        let spec = &run.spec.tasks[start.task as usize];
         let ids = start.env.iter().filter(|variable| variable.name == "WINDLASS_GPU");
         let from = task.checkpoint.clone().and_then(|checkpoint| checkpoint.from);
         let mut told = Told {
@@ -66,7 +68,8 @@ impl World {
                 continue;
             };
             if told.devices.len() as u64 != told.gpu_milli.div_ceil(gpus::WHOLE) {
-                broken = Some(format!("{} has the GPUs {:?}", process.attempt, told.devices));
+                let (attempt, Told { devices, gpu_milli, .. }) = (process.attempt, told);
+                broken = Some(format!("{attempt} has the GPUs {devices:?} for {gpu_milli} milli"));
             }
             for device in &told.devices {
                 let milli = in_use.entry((process.node, *device)).or_default();
