@@ -200,9 +200,11 @@ impl Oracle {
         let earlier = std::mem::take(&mut self.unavailable);
         for node in self.state.nodes().values().filter(|node| !node.takes_work()) {
             let is_new = self.before.node(node.id).is_none_or(|before| before.takes_work());
+            // For a node that left before an upgrade, any later entry about it may begin the wait.
+            let begins = is_new || node.unavailable_since_ms > 0;
             if let Some(since) = earlier.get(&node.name) {
                 self.unavailable.insert(node.name.clone(), *since);
-            } else if is_new && self.state.level() >= level::NODE_CONDITIONS {
+            } else if begins && self.state.level() >= level::NODE_CONDITIONS {
                 self.unavailable.insert(node.name.clone(), now);
             }
         }

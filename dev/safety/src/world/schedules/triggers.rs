@@ -164,13 +164,16 @@ impl World {
             }
         }
         let kinds = batch.commands.iter().filter_map(|command| command.kind.as_ref());
-        for (kind, answer) in kinds.zip(&applied.answers) {
+        for (at, (kind, answer)) in kinds.zip(&applied.answers).enumerate() {
             let (Kind::ChangeTriggers(change), Answer::Delivered(event)) = (kind, answer) else {
                 continue;
             };
             let Some(Change::Delivery(delivery)) = &change.kind else { continue };
             let key = &delivery.params[0].value;
+            // A later delivery in the same batch may be the one that has made the run.
+            let later = &applied.answers[at + 1..];
             let expected = oracle.taken.get(key).map(|(run, _)| run.0);
+            let expected = expected.filter(|run| !later.iter().any(|answer| makes(answer, *run)));
             // Undoing a leap of the time makes a delivery young again that had looked expired.
             let may_be_young = expected.is_none() && oracle.state.cluster_time().shifts > 0;
             if event.run != expected && !may_be_young {
@@ -191,4 +194,9 @@ impl World {
             None => Ok(()),
         }
     }
+}
+
+/// Whether this is the answer to the delivery that has made `run`.
+fn makes(answer: &Answer, run: u64) -> bool {
+    matches!(answer, Answer::Delivered(event) if event.outcome == "ran" && event.run == Some(run))
 }
