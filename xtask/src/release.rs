@@ -37,7 +37,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let wanted = format!("windlass {} ({})", workspace::VERSION, commit.trim());
     ensure!(said.trim() == wanted, "the binary calls itself `{}`, not `{wanted}`", said.trim());
 
-    tools::install(&["ip", "mkfs.ext4", "target/debian-12"])?;
+    tools::install(&["busybox", "ip", "mkfs.ext4", "target/debian-12"])?;
     let mut tests = workspace::cargo();
     tests.args(["test", "--locked", "--package", "xtask", "--test", "package", "--"]);
     let tried = tests.arg("--test-threads=1").env("WINDLASS_PACKAGES", &out).status();
