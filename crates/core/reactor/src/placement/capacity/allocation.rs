@@ -1,5 +1,7 @@
 //! The resources that each attempt holds, and when it is expected to release them.
 
+use std::rc::Rc;
+
 use model::{Amounts, Attempt, Counted, GpuSet, NodeId, Resources, RunId, TimeBasis, gpus};
 use state_machine::{ActiveAttempt, Assigned, Children, Node, Run, State};
 
@@ -39,6 +41,9 @@ pub(crate) struct Allocation<'a> {
     /// them after the attempt has ended.
     pub(crate) may_have_children: bool,
     pub(crate) preemptible: Option<Preemptible>,
+    /// If the attempt borrows CPUs, all that it holds besides them. That part is free once the
+    /// attempt has ended, whatever its lender does.
+    pub(crate) without_loan: Option<Rc<Allocation<'a>>>,
 }
 
 /// An attempt that may be stopped for a task with a higher priority.
@@ -58,6 +63,8 @@ impl<'a> Allocation<'a> {
         let lender_of = |assigned: &Assigned| node.assigned.get(&assigned.loan?.lender);
         let allocations = allocated_assignments(node).filter_map(|assigned| {
             let mut allocation = Allocation::of(state, now_ms, node, assigned)?;
+            allocation.without_loan =
+                assigned.loan.map(|loan| Rc::new(allocation.without_cpus(loan.cpu_milli)));
             let lenders = std::iter::successors(lender_of(assigned), |lender| lender_of(lender));
             for lender in lenders.take(Children::DEPTH_MAX as usize) {
                 allocation.extend_to_lender(&Allocation::of(state, now_ms, node, lender)?);
@@ -116,7 +123,15 @@ impl<'a> Allocation<'a> {
             is_stopping: live.is_being_ended(),
             may_have_children: spec.graph.children,
             preemptible: Preemptible::of(state, now_ms, run, assigned, live),
+            without_loan: None,
         })
+    }
+
+    fn without_cpus(&self, cpu_milli: u64) -> Allocation<'a> {
+        let mut rest = self.clone();
+        rest.amounts.resources =
+            rest.amounts.resources.beyond(Resources { cpu_milli, memory_bytes: 0 });
+        rest
     }
 
     /// Makes this allocation last at least as long as `lender`. This attempt borrows CPUs from
@@ -167,6 +182,7 @@ impl<'a> Allocation<'a> {
             is_stopping: false,
             may_have_children: run_time.may_have_children,
             preemptible: None,
+            without_loan: None,
         }
     }
 

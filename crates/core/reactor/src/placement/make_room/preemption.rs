@@ -509,6 +509,11 @@ impl<'a> Preemption<'a> {
         let mut node = ProjectedNode { taken: candidate.taken.clone(), victims: Vec::new() };
 
         for allocation in candidates.running_on(&candidate.node).iter() {
+            // Borrowed CPUs go back to their lender, unless that is stopping too.
+            let allocation = match &allocation.without_loan {
+                Some(own) if !allocation.is_stopping => own,
+                _ => allocation,
+            };
             if self.is_stopping(allocation) {
                 node.taken.remove(&allocation.amounts, allocation.gpus);
             } else if let Some(victim) = Victim::of(candidates, allocation) {

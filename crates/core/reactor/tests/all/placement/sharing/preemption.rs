@@ -160,3 +160,36 @@ fn no_start_is_guaranteed_in_room_that_another_task_has_preempted_for() {
     world.stop_all();
     assert_eq!(world.place(), [first]);
 }
+
+#[test]
+fn a_gang_that_borrows_frees_all_but_its_loan() {
+    let mut world = World::new(&[8, 4]);
+    let parent = world.submit("ann", on_nodes(&[0], with_children(task(1))));
+    world.place();
+    let child = world.submit_child(parent, on_nodes(&[0], children::gang(2, true, victim(4))));
+    world.submit("ann", children::gang(3, true, victim(1)));
+    assert_eq!(world.place().len(), 5);
+    world.pass(60);
+
+    let waiting = world.submit("bob", children::gang(3, true, urgent(2)));
+    world.place();
+    assert_eq!(world.stopping(), [child; 2]);
+    world.stop_all();
+    assert_eq!(world.place(), [waiting; 3]);
+}
+
+#[test]
+fn a_child_that_borrows_is_preempted_only_for_what_it_has_besides_the_loan() {
+    for (child_cpus, is_stopped) in [(1, false), (2, true)] {
+        let mut world = World::new(&[child_cpus]);
+        let parent = world.submit("ann", with_children(task(1)));
+        world.place();
+        let child = world.submit_child(parent, victim(child_cpus));
+        assert_eq!(world.place(), [child]);
+        world.pass(60);
+
+        world.submit("bob", urgent(1));
+        world.place();
+        assert_eq!(world.stopping().contains(&child), is_stopped);
+    }
+}
