@@ -230,7 +230,13 @@ impl<'a> PlanBuilder<'a> {
         if allowance.is_some_and(|allowance| allowance.fit_count(&request) == 0) {
             return Some(PlaceOutcome::NoAllowance);
         }
-        if !self.draft.has_capacity(&request) && !self.waiting.can_add_machine_for(&request) {
+
+        // A retry with extra memory may also use the nodes that its task avoids.
+        let avoids_nodes = shape.suspects.as_ref().is_some_and(|nodes| !nodes.avoided.is_empty());
+        if !avoids_nodes
+            && !self.draft.has_capacity(&request)
+            && !self.waiting.can_add_machine_for(&request)
+        {
             return Some(PlaceOutcome::NoCapacity);
         }
         None

@@ -72,6 +72,18 @@ fn other_tasks_still_use_an_avoided_node() {
 }
 
 #[test]
+fn a_retry_with_more_memory_starts_on_an_avoided_node_while_the_others_are_full() {
+    let mut world = World::new(&[2, 2]);
+    world.submit("ann", array(100, with_growing_memory(task(1))));
+    assert_eq!(world.end_all_on(0, &FAILS), 3);
+
+    world.end_as(world.on(1)[0], out_of_memory());
+    let urgent = world.submit("bob", TaskSpec { priority: 80, ..on_nodes(&[1], task(1)) });
+    assert_eq!(world.place(), [1, urgent]);
+    assert_eq!(world.on(0).len(), 1);
+}
+
+#[test]
 fn an_avoided_node_gets_single_trials_after_growing_pauses() {
     let mut world = World::avoiding();
     world.restart();

@@ -53,6 +53,19 @@ fn with_checkpoints(task: TaskSpec) -> TaskSpec {
     TaskSpec { checkpoint: Some(Box::default()), ..task }
 }
 
+/// The task with a GiB of memory, which is doubled each time that it runs out.
+fn with_growing_memory(mut task: TaskSpec) -> TaskSpec {
+    task.resources.memory_bytes = 1 << 30;
+    task.limits.memory_bytes = 1 << 30;
+    task.limits.on_oom = Some(model::OnOom::parse("x2,max=4GiB").unwrap());
+    task
+}
+
+fn out_of_memory() -> Outcome {
+    let usage = model::Usage { oom: Some(model::Oom::Limit), ..Default::default() }.into();
+    Outcome { usage, ..Outcome::from_ending(Ending::Signaled { signal: 9 }) }
+}
+
 fn with_children(mut task: TaskSpec) -> TaskSpec {
     task.graph.children = true;
     task

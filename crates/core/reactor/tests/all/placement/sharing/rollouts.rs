@@ -93,16 +93,10 @@ fn an_element_keeps_its_slot_for_a_retry() {
 fn a_retry_gets_more_memory_only_if_its_own_node_has_it() {
     for (first_node_gib, next_node) in [(2, 0), (1, 1)] {
         let mut world = World::new(&[first_node_gib, 4]);
-        let mut rolling = on_each(1, task(1));
-        rolling.resources.memory_bytes = 1 << 30;
-        rolling.limits.memory_bytes = 1 << 30;
-        rolling.limits.on_oom = Some(model::OnOom::parse("x2,max=4GiB").unwrap());
-        let run = world.submit("ann", rolling);
+        let run = world.submit("ann", with_growing_memory(on_each(1, task(1))));
         world.place();
 
-        let usage = model::Usage { oom: Some(model::Oom::Limit), ..Default::default() }.into();
-        let killed = Outcome { usage, ..Outcome::from_ending(Ending::Signaled { signal: 9 }) };
-        world.end_as(world.attempts(|_, _| true)[0], killed);
+        world.end_as(world.attempts(|_, _| true)[0], out_of_memory());
         world.place();
         assert_eq!(world.nodes_running(run), [next_node]);
     }
