@@ -75,6 +75,14 @@ impl<'a> Loans<'a> {
             return;
         }
 
+        // The state machine lends only while the first element fits, even to a later one. This plan
+        // may have used the memory that the first needs as a retry.
+        let Some(first) = child.tasks[position as usize].queued.first() else { return };
+        let first = draft.request_for(entry, first).borrowing(loan.cpu_milli);
+        if !draft.candidates.get(slot).fits_now(&first.demand) {
+            return;
+        }
+
         let request = draft.next_request(entry);
         let request = Request { may_overflow: true, ..request }.borrowing(loan.cpu_milli);
         let can_start =

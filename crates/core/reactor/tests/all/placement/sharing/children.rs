@@ -222,3 +222,26 @@ fn each_generation_has_its_own_quota_of_tasks() {
         assert_eq!([world.end(grandchild), world.end(first)], [vec![], vec![second]]);
     }
 }
+
+#[test]
+fn no_later_element_borrows_once_the_plan_has_used_the_memory_of_the_first() {
+    let mut world = World::new(&[2]);
+    let mut urgent = TaskSpec { priority: 80, ..limited(1, 60) };
+    urgent.resources.memory_bytes = 1 << 30;
+    let parent = world.submit("ann", with_children(task(1)));
+    let first = world.submit("bob", urgent.clone());
+    world.place();
+    let child = world.submit_child(parent, array(2, with_growing_memory(limited(1, 5))));
+    assert_eq!(world.place(), [child]);
+
+    // Its retry needs all the memory, and reserves it when a later task comes.
+    world.end_as(world.attempts(|run, _| run == child)[0], out_of_memory());
+    world.submit("cy", TaskSpec { priority: 10, ..task(0) });
+    world.place();
+    assert!(world.all_reserved().contains(&child));
+
+    // The next plan gives half of that away, and passes over the retry in search of elements to prefetch.
+    world.input = input(1, 4);
+    let second = world.submit("bob", urgent);
+    assert_eq!(world.end(first), [second]);
+}
