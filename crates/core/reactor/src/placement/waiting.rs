@@ -241,7 +241,7 @@ impl<'a> WaitingTasks<'a> {
         let window =
             self.reservations.try_reserve(draft, task, allowance_wait, &mut self.explanations);
         if is_stored || window.is_some() {
-            self.explanations.record_task_ahead(demand);
+            self.explanations.record_task_ahead(task.request.shape, demand);
         }
         window
     }
@@ -286,7 +286,7 @@ impl<'a> WaitingTasks<'a> {
                 true
             };
             if has_preempted {
-                self.explanations.record_task_ahead(Demand::of(entry.shape));
+                self.explanations.record_task_ahead(entry.shape, Demand::of(entry.shape));
                 return true;
             }
         }

@@ -8,7 +8,7 @@ mod obstacles;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{RunId, TimeBasis};
-use state_machine::{Demand, Shape};
+use state_machine::{Demand, Shape, State};
 
 pub use obstacles::quota_and_lock_obstacles;
 
@@ -16,15 +16,17 @@ use super::capacity::{BackfillWindow, Candidates};
 use super::forecast::{AllowanceWait, Start, WaitingTask};
 use super::output::{Expected, Obstacle};
 use super::place::Draft;
+use super::request::Request;
 
 /// The explanations that one plan has collected about its waiting tasks.
 #[derive(Default)]
 pub(crate) struct Explanations<'a> {
     pub(super) expected_starts: Vec<Expected>,
     pub(super) obstacles: BTreeMap<Shape, Vec<Obstacle>>,
-    /// The resource needs of each task that has reserved or preempted in this plan so far. Such a
-    /// task goes first in the next plans, so it can delay the tasks that are handled after it.
-    demands_ahead: Vec<Demand<'a>>,
+    /// The shape and the resource needs of each task that has reserved or preempted in this plan so
+    /// far. Such a task goes first in the next plans, so it can delay the tasks that are handled
+    /// after it.
+    tasks_ahead: Vec<(&'a Shape, Demand<'a>)>,
 }
 
 impl<'a> Explanations<'a> {
@@ -38,9 +40,9 @@ impl<'a> Explanations<'a> {
 
     /// Records the resource needs of a task that reserves or preempts. It may start on any node
     /// that suits it, not only on the reserved one. Users are therefore promised no start time for
-    /// a later task that could use one of the same nodes.
-    pub(super) fn record_task_ahead(&mut self, demand: Demand<'a>) {
-        self.demands_ahead.push(demand);
+    /// a later task that could use one of the same nodes, or needs the same quota or lock.
+    pub(super) fn record_task_ahead(&mut self, shape: &'a Shape, demand: Demand<'a>) {
+        self.tasks_ahead.push((shape, demand));
     }
 
     /// Records the expected start of a task for which the plan has just reserved capacity.
@@ -61,7 +63,8 @@ impl<'a> Explanations<'a> {
             && preempts.is_empty()
             && is_enforced_by_timeouts(start, allowance_wait)
             && !depends_on_pools(task, start)
-            && !self.shares_a_node_with_task_ahead(&draft.candidates, task);
+            && !self.shares_a_node_with_task_ahead(&draft.candidates, task)
+            && !self.shares_a_limit_with_task_ahead(draft.state, task);
 
         // A plan for a query such as `windlass why` is never committed, so its new reservations
         // never take effect. In such a plan, report the task as reserved only if the state has its
@@ -88,8 +91,19 @@ impl<'a> Explanations<'a> {
         candidates: &Candidates<'_>,
         task: &WaitingTask<'_>,
     ) -> bool {
-        self.demands_ahead.iter().any(|ahead| {
+        self.tasks_ahead.iter().any(|(_, ahead)| {
             candidates.all().any(|(_, node)| task.could_use(node) && node.fits_when_idle(ahead))
+        })
+    }
+
+    /// Whether a task ahead may take the quota or a lock of `task`, even if it runs on another node.
+    fn shares_a_limit_with_task_ahead(&self, state: &State, task: &WaitingTask<'_>) -> bool {
+        let owner = &task.request.shape.owner;
+        let has_quota = state.sharing().quota(owner).is_some();
+        self.tasks_ahead.iter().any(|(shape, _)| {
+            let locks = Request::for_shape(shape).locks();
+            (has_quota && shape.owner == *owner)
+                || task.request.locks().iter().any(|(name, _)| locks.get(name) > 0)
         })
     }
 }

@@ -156,7 +156,7 @@ impl<'a> Reservations<'a> {
             );
             by_node.extend(capacity_to_reserve(draft, reservation.task, start, &window));
         }
-        explanations.record_task_ahead(Demand::of(task.request.shape));
+        explanations.record_task_ahead(task.request.shape, Demand::of(task.request.shape));
 
         let window = by_node.first().map(|(_, reserved)| reserved.window.clone())?;
         self.grant(draft, task, &reservation, &window, by_node);

@@ -120,3 +120,20 @@ fn a_binding_request_of_memory_is_required_and_becomes_the_limit() {
         assert_eq!(world.run(run).spec.tasks[0].limits.memory_bytes, limit_mib << 20);
     }
 }
+
+#[test]
+fn no_start_is_guaranteed_behind_a_task_that_needs_the_same_quota_on_another_node() {
+    for (owner_ahead, is_certain) in [("ann", false), ("bob", true)] {
+        let mut world = World::new(&[1, 2]);
+        world.set_quota("ann", cpus(2));
+        world.submit("cy", on_nodes(&[0], limited(1, 30)));
+        world.submit("cy", on_nodes(&[1], limited(2, 60)));
+        world.place();
+
+        world.submit(owner_ahead, TaskSpec { priority: 60, ..on_nodes(&[0], task(1)) });
+        let behind = world.submit("ann", on_nodes(&[1], limited(2, 5)));
+        world.submit("cy", TaskSpec { priority: 10, ..task(0) });
+        world.place();
+        assert_eq!(world.expected(behind).is_certain, is_certain);
+    }
+}
