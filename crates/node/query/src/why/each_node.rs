@@ -1,6 +1,6 @@
 //! Explains the elements of a task that runs on each node, if their nodes are absent or retries hold them up.
 
-use model::{RangeSet, TaskPosition, TaskState};
+use model::{NodeId, RangeSet, TaskPosition, TaskState};
 use state_machine::each_node::{absence, wait_ends_ms};
 use state_machine::node::Condition;
 use state_machine::{Node, Run};
@@ -85,17 +85,17 @@ pub(super) fn take_behind_retries(
     answers.push(group);
 }
 
-/// The ids of the nodes of the other queued elements.
-pub(super) fn present(context: &Context<'_>, run: &Run, task: TaskPosition) -> Vec<String> {
+/// The other queued elements, each with its node.
+pub(super) fn present(context: &Context<'_>, run: &Run, task: TaskPosition) -> Vec<(u32, NodeId)> {
     let spec = context.spec(task);
     let nodes = context.view.state.element_nodes();
     let only_retries = run.can_place_more(task) && run.free_slots(task) == 0;
     let queued = run.tasks[task as usize].queued.iter();
-    let names = queued
-        .filter(|ordinal| !only_retries || run.keeps_slot(task, *ordinal))
-        .filter_map(|ordinal| spec.node_of(ordinal));
-    let nodes = names.filter_map(|name| nodes.get(name));
-    let present =
-        nodes.filter(|node| absence(&context.view.state, &run.spec, spec, Some(node)).is_none());
-    present.take(GROUPS_MAX).map(|node| node.id.to_string()).collect()
+    let with_node = |ordinal| {
+        let node = nodes.get(spec.node_of(ordinal)?)?;
+        let is_present = absence(&context.view.state, &run.spec, spec, Some(node)).is_none();
+        is_present.then_some((ordinal, node.id))
+    };
+    let in_line = queued.filter(|ordinal| !only_retries || run.keeps_slot(task, *ordinal));
+    in_line.filter_map(with_node).take(GROUPS_MAX).collect()
 }

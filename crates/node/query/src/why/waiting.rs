@@ -146,14 +146,16 @@ fn obstacles(
     }
 
     // The first in line may need more than the others, after `on_oom`.
-    let only_retries = spec.each_node.is_some() && run.free_slots(task) == 0;
-    let first =
-        task_run.queued.iter().find(|ordinal| !only_retries || run.keeps_slot(task, *ordinal));
+    let present = spec.each_node.is_some().then(|| super::each_node::present(context, run, task));
+    let first = match &present {
+        Some(elements) => elements.first().map(|(ordinal, _)| *ordinal),
+        None => task_run.queued.first(),
+    };
     let raised_bytes = first.map_or(0, |first| task_run.raised_memory_bytes(first));
     let resources = spec.resources_at(raised_bytes);
     let mut spec = TaskSpec { resources, ..spec.clone() };
-    if spec.each_node.is_some() {
-        spec.nodes.names = super::each_node::present(context, run, task);
+    if let Some(elements) = present {
+        spec.nodes.names = elements.iter().map(|(_, node)| node.to_string()).collect();
     }
     let obstacles = context.obstacles(&spec);
     let pools = context.suitable_pools(&spec);

@@ -67,10 +67,14 @@ impl World {
     }
 
     fn register(&mut self, node: u8, cpus: u64) {
+        self.register_with(node, Resources { cpu_milli: cpus * 1000, memory_bytes: 0 });
+    }
+
+    fn register_with(&mut self, node: u8, capacity: Resources) {
         self.apply(Kind::RegisterNode(record::RegisterNode {
             node_id: id(node),
             name: format!("n{node}"),
-            capacity: Some(model::Resources { cpu_milli: cpus * 1000, memory_bytes: 0 }.into()),
+            capacity: Some(capacity.into()),
             supervisor_id: vec![2; 16],
             boot_id: "first".into(),
             ..Default::default()

@@ -73,3 +73,37 @@ fn no_start_is_promised_without_a_reservation() {
         "{text}"
     );
 }
+
+#[test]
+fn a_retry_on_each_node_names_the_memory_that_it_lacks_while_another_node_is_absent() {
+    let mut world = World::new(&[]);
+    for node in [0, 1] {
+        world.register_with(node, Resources { cpu_milli: 2_000, memory_bytes: 2 << 30 });
+    }
+    let on = |node: &str, cpu_milli| {
+        let mut task = task(cpu_milli);
+        task.resources.memory_bytes = 1 << 30;
+        task.nodes.names = vec![node.to_owned()];
+        task
+    };
+    world.submit(on("n0", 2_000));
+    world.submit(on("n1", 1_000));
+    world.place();
+
+    let mut each = task(1_000);
+    each.each_node = Some(Box::new(model::EachNode { wait_ms: 60_000, ..Default::default() }));
+    each.resources.memory_bytes = 1 << 30;
+    each.limits.memory_bytes = 1 << 30;
+    each.limits.on_oom = Some(model::OnOom::parse("x2,max=2GiB").unwrap());
+    world.submit(each);
+    world.place();
+    let usage = model::Usage { oom: Some(model::Oom::Limit), ..Default::default() }.into();
+    let killed = Outcome { usage, ..Outcome::from_ending(Ending::Signaled { signal: 9 }) };
+    world.report(3, Some(killed));
+    world.apply(Kind::DrainNode(record::DrainNode { node_id: id(0), ..Default::default() }));
+
+    let reasons = Vec::from_iter(world.why("3").into_iter().flat_map(|group| group.reasons));
+    let lacks_memory =
+        |reason: &Reason| reason.text.contains("memory (needs 2 GiB; 1 GiB of 2 GiB");
+    assert!(reasons.iter().any(lacks_memory), "{reasons:#?}");
+}
