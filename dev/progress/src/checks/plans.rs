@@ -83,6 +83,15 @@ pub(crate) fn check_preemption(cluster: &Cluster, preempt: &Preempt) -> Result<(
         Err(format!("{check}: {victim} is stopped for run {}", task.0))
     };
 
+    // A later pick of this plan has asked for a reboot, which stops all tasks of its node anyway.
+    let is_rebooted = |placed: &Placed| {
+        victims.contains(&placed.attempt)
+            && state.node(placed.live.node).is_some_and(|node| node.reboot.is_some())
+    };
+    if cluster.placed().iter().any(is_rebooted) {
+        return Ok(());
+    }
+
     let served = startable_count(cluster, &elements, &victims);
     if served == 0 {
         return fault("useless preemption", &victims[0]);

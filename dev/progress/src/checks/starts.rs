@@ -254,12 +254,17 @@ fn must_not_wait(cluster: &Cluster, need: &Need) -> bool {
         && all_answer
         && cluster.ready().next().is_some()
         && !need.is_limited(state);
-    has_expired(spec.total_timeout_ms)
-        || (need.attempts() == 0 && (fails || has_expired(spec.pending_timeout_ms)))
+    // A pending timeout ends the elements that are queued when it expires, and none that come later.
+    let may_come_later = spec.graph.parents().any(|(_, is_element_wise)| is_element_wise);
+    let is_overdue = has_expired(spec.pending_timeout_ms) && !may_come_later;
+    has_expired(spec.total_timeout_ms) || (need.attempts() == 0 && (fails || is_overdue))
 }
 
-/// Whether an element can borrow all of its CPUs on this node, so that it takes none that are kept.
+/// Whether an element needs only CPUs and can borrow them all on this node, so that it takes nothing
+/// that is kept.
 fn borrows_all(node: &Node, need: &Need, lenders: &[Placed]) -> bool {
     let mut here = lenders.iter().filter(|lender| lender.live.node == node.id);
-    here.any(|lender| need.each[room::CPUS] <= node.lendable_cpu_milli(lender.live.seq))
+    need.each[room::MEMORY] == 0
+        && need.spec().counted.is_empty()
+        && here.any(|lender| need.each[room::CPUS] <= node.lendable_cpu_milli(lender.live.seq))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Actor, Ending, NotStarted, Outcome, Quota, RunId};
+use model::{Actor, Ending, NodeId, NotStarted, Outcome, Quota, RunId};
 use proto::job::AttemptEnd;
 use proto::record::{self, Report, command::Kind};
 use query::{Reason, ReasonCode};
@@ -29,6 +29,18 @@ struct Promise {
     element: Key,
     at_ms: u64,
     priority: u32,
+    /// What [`usable_nodes`] was. The promise says nothing about other nodes.
+    nodes: Vec<NodeId>,
+}
+
+/// The nodes that take work, without those that a task avoids.
+fn usable_nodes(cluster: &Cluster, task: (RunId, u32)) -> Vec<NodeId> {
+    let suspects = cluster.state().suspects(task);
+    let is_avoided = |id: &NodeId| suspects.is_some_and(|nodes| nodes.avoided.contains(id));
+
+    // A pool's machines come and go all the time, and a promise has to hold meanwhile.
+    let nodes = cluster.ready().filter(|node| !node.labels.contains_key(model::pool::LABEL));
+    nodes.map(|node| node.id).filter(|id| !is_avoided(id)).collect()
 }
 
 impl Promises {
@@ -47,8 +59,9 @@ impl Promises {
                 );
             }
         }
-        self.0.retain(|_, promise| {
+        self.0.retain(|task, promise| {
             highest == Some(promise.priority)
+                && promise.nodes == usable_nodes(cluster, *task)
                 && waiting.iter().any(|need| need.key() == promise.element)
         });
         if let Some(late) = self.0.values().find(|one| cluster.now_ms > one.at_ms + LATE_MS_MAX) {
@@ -81,8 +94,12 @@ impl Promises {
         let Some(reason) = cluster.why(&need.name()).into_iter().find(is_promise) else { return };
         cluster.trace(|| format!("why {}: {}", need.name(), reason.text));
         cluster.note("promises");
-        let promise =
-            Promise { element: need.key(), at_ms: reason.until_ms, priority: need.spec().priority };
+        let promise = Promise {
+            element: need.key(),
+            at_ms: reason.until_ms,
+            priority: need.spec().priority,
+            nodes: usable_nodes(cluster, (need.id, need.task)),
+        };
         self.0.insert((need.id, need.task), promise);
     }
 }
@@ -93,9 +110,15 @@ fn check_gpus_are_kept(cluster: &Cluster, need: &Need, by_ms: u64) -> Result<(),
     let may_stay = |placed: &Placed| {
         let spec = placed.spec();
         let times_out = spec.timeout_ms > 0 && placed.since_ms() + spec.timeout_ms <= by_ms;
-        !times_out && spec.total_timeout_ms == 0 && placed.live.stop.is_none()
+        let is_victim = spec.preemptible
+            && spec.priority < need.spec().priority
+            && cluster.state().sharing().may_preempt(&need.run.spec.owner);
+        !times_out && !is_victim && spec.total_timeout_ms == 0 && placed.live.stop.is_none()
     };
-    let is_new = |placed: &Placed| placed.live.placed_ms == cluster.now_ms;
+    // A plan does not know which idle GPUs an exclusive task will get, and the next one reserves anew.
+    let is_new = |placed: &Placed| {
+        placed.live.placed_ms == cluster.now_ms && placed.at.counted == placed.spec().counted
+    };
     let before = Held::by(cluster, |placed| may_stay(placed) && !is_new(placed));
     let after = Held::by(cluster, may_stay);
 
@@ -142,7 +165,8 @@ pub(super) fn check(cluster: &mut Cluster, need: &Need) -> Result<(), Fault> {
 
     let lacks_room = LACK_OF_ROOM.into_iter().any(has);
     // Without the quota or the lock, the tasks that are ahead claim more.
-    let is_behind = (has(ReasonCode::Quota) || has(ReasonCode::Locked)) && has(ReasonCode::Behind);
+    let is_behind = (has(ReasonCode::Quota) || has(ReasonCode::Locked))
+        && (has(ReasonCode::Behind) || has(ReasonCode::FairShare));
     if (moves || lacks_room || is_behind) && starts(&input, state, |run| run == need.id) {
         Ok(())
     } else {
