@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
-use peer::files::IdentityFiles;
+use peer::files::{IdentityFiles, OwnCertificate};
 use peer::renew::{RemoteCertifier, RenewalOutcome, Renewer};
 use peer::{Clock, Credentials, Dialer, JoinToken, Trust};
 use testkit::{find, text, until};
@@ -79,6 +80,30 @@ pub(crate) fn a_worker_with_an_expired_certificate_returns_unless_it_is_a_copy_o
         harness.ask(&a, &["node", "rm", "w"]).status.success().then_some(())
     });
     check_refused(Some(&token), "was removed from the cluster");
+}
+
+/// A worker gets such a certificate while all clocks are ahead. If that is brief, its session outlasts it on a
+/// connection that was opened with the previous one.
+#[test]
+pub(crate) fn a_connected_worker_can_replace_a_certificate_from_the_future() {
+    let harness = Harness::new();
+    let a = harness.start("a", &["up", "--peer", "127.0.0.1:0"]);
+    let w = harness.join("w", &a, "worker");
+    assert!(harness.ask(&a, &["run", "--on", "w", "--", "true"]).status.success());
+
+    let files = IdentityFiles::open(w.dir()).unwrap();
+    let OwnCertificate { key, certified, .. } = files.own().unwrap().unwrap();
+    let of_a = IdentityFiles::open(a.dir()).unwrap();
+    let authority = of_a.authority(certified.identity.cluster).unwrap().unwrap();
+    let day = Duration::from_secs(24 * 3600);
+    let tomorrow_s = Clock::wall().now_s() + day.as_secs();
+    let early = authority.certify(&certified.identity, &key.public(), day, tomorrow_s).unwrap();
+    let ahead = IdentityFiles::open(&harness.path("ahead")).unwrap();
+    ahead.save_certificate(&files.certificate().unwrap().unwrap()).unwrap();
+    ahead.save_own(&OwnCertificate::new(early, key).unwrap()).unwrap();
+
+    assert_eq!(renew(&ahead, &a, None), RenewalOutcome::Renewed);
+    assert!(harness.ask(&a, &["run", "--on", "w", "--", "true"]).status.success());
 }
 
 /// Asks a control node for a certificate, as a worker with these files would.

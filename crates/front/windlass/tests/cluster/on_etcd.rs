@@ -28,6 +28,7 @@ again! {
     :joining_needs_a_valid_token,
     certificates: certificates_are_renewed_without_affecting_tasks,
     certificates: a_worker_with_an_expired_certificate_returns_unless_it_is_a_copy_or_was_removed,
+    certificates: a_connected_worker_can_replace_a_certificate_from_the_future,
     certificates: without_a_grace_an_expired_worker_needs_a_token_and_keeps_its_data,
     certificates: a_control_node_with_an_expired_certificate_rejoins_by_join,
     checkpoints: a_counter_is_moved_ten_times_and_prints_every_number_once,

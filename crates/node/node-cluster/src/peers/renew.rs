@@ -1,7 +1,7 @@
 //! Renews the certificates of workers, also those that have expired or are not valid yet.
 //!
 //! The new key is committed before the certificate is sent, so that only the latest key of a node can bring it back.
-//! A node that was removed, or that is connected, is never readmitted.
+//! A node that was removed is never readmitted, and one that is connected only if its certificate is from the future.
 
 use std::time::Duration;
 
@@ -66,18 +66,20 @@ impl Joins<'_> {
 
         let view = self.state.view().await.map_err(unavailable)?;
         let member = view.state.members().get(identity.node).ok_or_else(|| forbidden(REMOVED))?;
-        if view.connections.contains_key(&identity.node) {
-            return Err(forbidden(CONNECTED));
-        }
-        let certificate = self.certify_member(identity, &returning.key)?;
-        self.committer.require_level(level::MEMBER_KEYS).await.map_err(unavailable)?;
-
         let now_s = credentials.clock().now_s();
         let claim = Claim {
             recorded_key: member.key_hash,
             keys: [returning.old_key.hash(), returning.key.hash()],
             expired_s: now_s.saturating_sub(old.until_s),
         };
+        // After a brief jump of the clocks, its own session may go on with its previous certificate.
+        let is_own_session = now_s < old.from_s && claim.has_latest_key();
+        if view.connections.contains_key(&identity.node) && !is_own_session {
+            return Err(forbidden(CONNECTED));
+        }
+        let certificate = self.certify_member(identity, &returning.key)?;
+        self.committer.require_level(level::MEMBER_KEYS).await.map_err(unavailable)?;
+
         let after_expiry = match claim.why_token_is_needed(self.certificate_grace) {
             Some(why) => Some(use_token(&view, identity, &returning, now_s, &why)?),
             None => member.key_hash.map(|hash| AfterExpiry::OldKeyHash(hash.to_vec())),
@@ -126,6 +128,10 @@ struct Claim {
 }
 
 impl Claim {
+    fn has_latest_key(&self) -> bool {
+        self.recorded_key.is_some_and(|recorded| self.keys.contains(&recorded))
+    }
+
     fn why_token_is_needed(&self, grace: Duration) -> Option<String> {
         if self.expired_s > grace.as_secs() {
             let ago = duration_ms(self.expired_s.saturating_mul(1000));
@@ -134,7 +140,7 @@ impl Claim {
             ));
         }
         match self.recorded_key {
-            Some(recorded) if self.keys.contains(&recorded) => None,
+            Some(_) if self.has_latest_key() => None,
             Some(_) => Some("the node has had a newer key since".to_owned()),
             None if self.expired_s == 0 => None,
             None => Some("it was issued by a version that did not record its key".to_owned()),
