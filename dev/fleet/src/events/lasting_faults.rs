@@ -43,7 +43,19 @@ fn inject(fleet: &Fleet, machine: &Machine, _: &mut Rng) {
 fn stopped(machine: &Machine, client: &Machine) {
     machine.run("systemctl stop windlass");
     doctor::until_found(machine, &["node_stopped"], None);
-    machine.run(&doctor::until_found(client, SILENT, Some(machine)));
+    start_as_advised(machine, client);
+}
+
+/// For some seconds after a stop, gossip still counts the node as alive, and the advice is to examine it.
+fn start_as_advised(machine: &Machine, client: &Machine) {
+    let command = polling::within(doctor::TIMEOUT, || {
+        let command = doctor::find(client, SILENT, Some(machine))?;
+        if command == "windlass doctor" {
+            return Err(format!("{} is taken for cut off, not for stopped", machine.name));
+        }
+        Ok(command)
+    });
+    machine.run(&command);
 }
 
 /// The node does not start, because its certificate is damaged.
@@ -113,6 +125,6 @@ fn no_majority(fleet: &Fleet) {
 
     doctor::until_found(client, &["no_leader"], None);
     for other in others {
-        other.run(&doctor::until_found(client, SILENT, Some(other)));
+        start_as_advised(other, client);
     }
 }
