@@ -1,6 +1,7 @@
 //! What fits starts within a bound, and nothing is passed for ever.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use model::{By, NodeId, WhenFull};
 use state_machine::{Event, Node, State};
@@ -28,6 +29,8 @@ pub(super) struct Starts {
     children: Durations<Key>,
     /// The elements that should have ended instead of waiting.
     overdue: Durations<Key>,
+    /// The elements that have been queued since before their pending timeout expired.
+    queued_in_time: BTreeSet<Key>,
     /// The assignments that wait on their nodes beside other work.
     parked: Durations<(NodeId, u64)>,
     /// The longest that an ended run has taken. No guess is far above that.
@@ -96,11 +99,25 @@ impl Starts {
             return Err(room::fault("child kept from its parent's node", cluster, key));
         }
 
-        let overdue = waiting.iter().filter(|need| must_not_wait(cluster, need));
-        if let Some(key) = self.overdue.update(overdue.map(Need::key), now_ms, UNRESERVED_MS_MAX) {
-            return Err(room::fault("wait beyond its limit", cluster, key));
-        }
+        self.check_overdue(cluster, waiting)?;
         self.check_parked(cluster)
+    }
+
+    fn check_overdue(&mut self, cluster: &Cluster, waiting: &[Need]) -> Result<(), Fault> {
+        let now_ms = cluster.now_ms;
+        let is_in_time = |need: &&Need| {
+            need.waited_ms(now_ms) < need.spec().pending_timeout_ms
+                || self.queued_in_time.contains(&need.key())
+        };
+        self.queued_in_time = waiting.iter().filter(is_in_time).map(Need::key).collect();
+
+        let overdue = waiting
+            .iter()
+            .filter(|need| must_not_wait(cluster, need, self.queued_in_time.contains(&need.key())));
+        match self.overdue.update(overdue.map(Need::key), now_ms, UNRESERVED_MS_MAX) {
+            Some(key) => Err(room::fault("wait beyond its limit", cluster, key)),
+            None => Ok(()),
+        }
     }
 
     fn check_parked(&mut self, cluster: &Cluster) -> Result<(), Fault> {
@@ -244,7 +261,7 @@ fn fits_beside_reservations(
 }
 
 /// Whether a timeout of a queued element has expired, or it should fail when the cluster is full.
-fn must_not_wait(cluster: &Cluster, need: &Need) -> bool {
+fn must_not_wait(cluster: &Cluster, need: &Need, was_queued_in_time: bool) -> bool {
     let state = cluster.state();
     let spec = need.spec();
     let waited_ms = need.waited_ms(cluster.now_ms);
@@ -256,7 +273,8 @@ fn must_not_wait(cluster: &Cluster, need: &Need) -> bool {
         && !need.is_limited(state);
     // A pending timeout ends the elements that are queued when it expires, and none that come later.
     let may_come_later = spec.graph.parents().any(|(_, is_element_wise)| is_element_wise);
-    let is_overdue = has_expired(spec.pending_timeout_ms) && !may_come_later;
+    let is_overdue =
+        has_expired(spec.pending_timeout_ms) && (was_queued_in_time || !may_come_later);
     has_expired(spec.total_timeout_ms) || (need.attempts() == 0 && (fails || is_overdue))
 }
 
