@@ -41,6 +41,7 @@ pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
             *how,
             requirements.clone(),
             needs,
+            state.suspects((*run, *task)).cloned(),
             *run,
             *task,
         )
@@ -92,6 +93,18 @@ pub(crate) fn timers(state: &State) -> Timers {
     timers
 }
 
+/// When tasks stop avoiding nodes on which they have kept failing.
+fn ends_of_pauses(state: &State) -> Vec<u64> {
+    let mut ends = Vec::new();
+    for (id, run) in state.runs().iter() {
+        for task in 0..run.tasks.len() as TaskPosition {
+            let pauses = state.nodes().keys().filter_map(|node| state.avoids((id, task), *node));
+            ends.extend(pauses.map(|(_, until_ms)| until_ms));
+        }
+    }
+    ends
+}
+
 /// No resources are free that the next prefetched attempt could use.
 pub(crate) fn check_allocation(state: &State) {
     for node in state.nodes().values() {
@@ -119,7 +132,7 @@ pub(crate) fn check(state: &State) {
         }
         _ => timer.at_ms(),
     };
-    let next_timer_ms = all.map(|(timer, _)| fires_ms(timer)).min();
+    let next_timer_ms = all.map(|(timer, _)| fires_ms(timer)).chain(ends_of_pauses(state)).min();
     assert_eq!(state.next_timer_ms(), next_timer_ms);
     let of_tasks = state.timers().iter().filter(|(timer, _)| matches!(timer, Timer::Task { .. }));
     let kept: Timers = of_tasks.map(|(timer, of)| (timer.clone(), of.iter().collect())).collect();
