@@ -161,6 +161,8 @@ levels! {
         CLOCKS,
         /// Deliveries with one event id of GitLab differ by their bodies.
         DELIVERY_BODIES,
+        /// The pending timeout of an element counts from when that element was queued.
+        ELEMENT_TIMEOUTS,
         /// An exclusive task also gets the idle GPUs of its node.
         EXCLUSIVE_GPUS,
         /// Tasks avoid nodes on which they keep failing, and a failed start is tried on another node.

@@ -113,6 +113,9 @@ impl State {
         if self.level < level::CLOCKS && level >= level::CLOCKS {
             self.begin_cluster_time();
         }
+        if self.level < level::ELEMENT_TIMEOUTS && level >= level::ELEMENT_TIMEOUTS {
+            crate::pending_timeout::start_missing(self);
+        }
         self.level = self.level.max(level);
     }
 

@@ -10,7 +10,7 @@ use crate::end;
 use crate::state::State;
 use crate::termination::{self, Termination};
 use crate::timers::{TaskTimer, Timer};
-use crate::{command, each_node};
+use crate::{command, each_node, pending_timeout};
 
 /// The maximum number of timers that one batch fires; the rest are left to the next batch.
 const TIMERS_MAX: usize = 1024;
@@ -30,7 +30,8 @@ pub(crate) fn due(state: &mut State, context: &mut Context) {
             Timer::Task { run, task, purpose, .. } => match purpose {
                 TaskTimer::Retry => retry(state, run, task, &ordinals),
                 TaskTimer::Approval => approval(state, context, run, task),
-                TaskTimer::Pending => pending(state, context, run, task),
+                TaskTimer::Pending => pending_timeout::end_first(state, context, run, task),
+                TaskTimer::QueuedLater => pending_timeout::end_later(state, context, run, task),
                 TaskTimer::Total => total(state, context, run, task),
                 TaskTimer::Absence => each_node::check_waits(state, context, run, task),
                 TaskTimer::Run => run_limit(state, context, run),
@@ -70,33 +71,6 @@ fn approval(state: &mut State, context: &mut Context, run: RunId, position: Task
         failure: (if end == TaskState::Dead { 125 } else { 124 }, &format!("{end}: {why}")),
     };
     termination::terminate_elements(state, context, &termination);
-    end::remove_run_if_ended(state, context, run);
-}
-
-/// Ends elements that have never been placed.
-fn pending(state: &mut State, context: &mut Context, run: RunId, position: TaskPosition) {
-    let Some(of) = state.run(run) else { return };
-    let task = &of.tasks[position as usize];
-    let mut wanted = task.queued.clone();
-    for ordinal in task.retry_state.keys() {
-        wanted.remove(*ordinal);
-    }
-    let termination = Termination {
-        run,
-        task: position,
-        wanted: &wanted,
-        state: TaskState::Dead,
-        stop: None,
-        because: &Arc::new(Cause::new(
-            Actor::Timeout,
-            "no node took it within its pending timeout",
-        )),
-        failure: (125, "dead: no node took it within its pending timeout"),
-    };
-    let (ended, _) = termination::terminate_elements(state, context, &termination);
-    if ended > 0 {
-        termination::if_too_many_failed(state, context, run, position);
-    }
     end::remove_run_if_ended(state, context, run);
 }
 

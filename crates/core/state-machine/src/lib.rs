@@ -37,6 +37,7 @@ pub mod members;
 mod new_run;
 pub mod node;
 mod node_names;
+mod pending_timeout;
 pub mod pools;
 pub mod queue;
 mod queue_limits;

@@ -75,6 +75,8 @@ pub enum TaskTimer {
     Begin,
     /// The wait for nodes that are absent, of a task that runs on each.
     Absence,
+    /// The pending timeout of elements that were queued later than the first of their task.
+    QueuedLater,
 }
 
 impl Timer {
@@ -202,6 +204,13 @@ pub(crate) fn deadlines(
         })
 }
 
+/// The pending timeout of the oldest elements that were queued later than the first of their task.
+pub(crate) fn queued_later(id: RunId, task: TaskPosition, run: &Run) -> Option<Timer> {
+    let oldest = run.tasks[task as usize].queued_later.get_min()?;
+    let at_ms = oldest.at_ms.saturating_add(run.spec.tasks[task as usize].pending_timeout_ms);
+    Some(Timer::Task { at_ms, run: id, task, purpose: TaskTimer::QueuedLater })
+}
+
 /// The timer that ends a task's wait for approval, if the task waits and this level has such limits.
 pub(crate) fn approval(
     level: u32,
@@ -258,10 +267,12 @@ pub(crate) fn of_run(level: u32, id: RunId, run: &Run) -> impl Iterator<Item = T
     let at_ms = run.earliest_start_ms();
     let begin = Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Begin };
     let begin = (at_ms > run.submitted_ms).then_some(begin);
-    let absences =
-        (0..run.tasks.len() as TaskPosition).filter_map(move |task| absence(id, task, run));
+    let positions = 0..run.tasks.len() as TaskPosition;
+    let absences = positions.clone().filter_map(move |task| absence(id, task, run));
+    let later = positions.filter_map(move |task| queued_later(id, task, run));
     of_tasks
         .flatten()
+        .chain(later)
         .chain(absences)
         .chain(approvals(level, id, run))
         .chain(run_limit(id, run))

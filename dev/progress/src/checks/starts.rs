@@ -1,7 +1,7 @@
 //! What fits starts within a bound, and nothing is passed for ever.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use model::{By, NodeId, WhenFull};
 use state_machine::{Event, Node, State};
@@ -29,8 +29,8 @@ pub(super) struct Starts {
     children: Durations<Key>,
     /// The elements that should have ended instead of waiting.
     overdue: Durations<Key>,
-    /// The elements that have been queued since before their pending timeout expired.
-    queued_in_time: BTreeSet<Key>,
+    /// When each waiting element was first seen in the queue.
+    queued_ms: BTreeMap<Key, u64>,
     /// The assignments that wait on their nodes beside other work.
     parked: Durations<(NodeId, u64)>,
     /// The longest that an ended run has taken. No guess is far above that.
@@ -105,15 +105,11 @@ impl Starts {
 
     fn check_overdue(&mut self, cluster: &Cluster, waiting: &[Need]) -> Result<(), Fault> {
         let now_ms = cluster.now_ms;
-        let is_in_time = |need: &&Need| {
-            need.waited_ms(now_ms) < need.spec().pending_timeout_ms
-                || self.queued_in_time.contains(&need.key())
-        };
-        self.queued_in_time = waiting.iter().filter(is_in_time).map(Need::key).collect();
+        let queued_ms = |need: &Need| *self.queued_ms.get(&need.key()).unwrap_or(&now_ms);
+        self.queued_ms = waiting.iter().map(|need| (need.key(), queued_ms(need))).collect();
 
-        let overdue = waiting
-            .iter()
-            .filter(|need| must_not_wait(cluster, need, self.queued_in_time.contains(&need.key())));
+        let overdue =
+            waiting.iter().filter(|need| must_not_wait(cluster, need, self.queued_ms[&need.key()]));
         match self.overdue.update(overdue.map(Need::key), now_ms, UNRESERVED_MS_MAX) {
             Some(key) => Err(room::fault("wait beyond its limit", cluster, key)),
             None => Ok(()),
@@ -261,7 +257,7 @@ fn fits_beside_reservations(
 }
 
 /// Whether a timeout of a queued element has expired, or it should fail when the cluster is full.
-fn must_not_wait(cluster: &Cluster, need: &Need, was_queued_in_time: bool) -> bool {
+fn must_not_wait(cluster: &Cluster, need: &Need, queued_ms: u64) -> bool {
     let state = cluster.state();
     let spec = need.spec();
     let waited_ms = need.waited_ms(cluster.now_ms);
@@ -271,10 +267,10 @@ fn must_not_wait(cluster: &Cluster, need: &Need, was_queued_in_time: bool) -> bo
         && all_answer
         && cluster.ready().next().is_some()
         && !need.is_limited(state);
-    // A pending timeout ends the elements that are queued when it expires, and none that come later.
-    let may_come_later = spec.graph.parents().any(|(_, is_element_wise)| is_element_wise);
-    let is_overdue =
-        has_expired(spec.pending_timeout_ms) && (was_queued_in_time || !may_come_later);
+    // An element that has its own parent may have been queued later than the first of its task.
+    let has_own_parent = spec.graph.parents().any(|(_, is_element_wise)| is_element_wise);
+    let pending_ms = if has_own_parent { cluster.now_ms - queued_ms } else { waited_ms };
+    let is_overdue = (1..=pending_ms).contains(&spec.pending_timeout_ms);
     has_expired(spec.total_timeout_ms) || (need.attempts() == 0 && (fails || is_overdue))
 }
 

@@ -8,7 +8,7 @@ use super::decide::{self, Outcome};
 use crate::context::Context;
 use crate::state::State;
 use crate::termination::{self, Termination};
-use crate::{each_node, timers};
+use crate::{each_node, pending_timeout, timers};
 
 /// Queues or ends the blocked elements among `ordinals`, as far as their parents allow a decision.
 pub(super) fn consider(
@@ -62,7 +62,8 @@ fn fan_out(state: &mut State, id: RunId, task: TaskPosition) {
     state.runs.measure_again(id);
 }
 
-/// Queues elements, unless their task waits for an approval. The task's timeouts start when its first element is ready.
+/// Queues elements, unless their task waits for an approval. The task's timeouts start when its first element is
+/// ready, except that each element has its own pending timeout.
 fn make_ready(
     state: &mut State,
     context: &mut Context,
@@ -109,6 +110,7 @@ fn make_ready(
             }
             state.waiting += ordinals.len();
             state.update_queue(id, task);
+            pending_timeout::note_queued(state, context, id, task, ordinals);
         }
     }
 }

@@ -16,9 +16,10 @@ mod values;
 mod verdict;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use model::{
     Attempt, Cause, Element, Fence, JobSpec, NodeId, Outcome, RangeSet, RunId, StopCause,
     TaskPosition, TaskState, Topology,
@@ -90,10 +91,31 @@ pub struct TaskRun {
     pub max_failed_exceeded: bool,
     /// In a graph, since when elements no longer wait for other tasks, Unix milliseconds.
     pub ready_ms: Option<u64>,
+    /// If it has a pending timeout: the elements that were queued after `ready_ms`, oldest first.
+    /// Some of them may no longer wait.
+    pub queued_later: OrdSet<QueuedLater>,
     /// Who has approved it, and why.
     pub approved: Option<Arc<Cause>>,
     /// What other tasks need to know about its ended elements.
     pub results: Option<Box<TaskResults>>,
+}
+
+/// Neighbouring elements that were queued together, later than the first of their task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct QueuedLater {
+    /// When, Unix milliseconds.
+    pub at_ms: u64,
+    /// The first ordinal.
+    pub first: u32,
+    /// The last ordinal.
+    pub last: u32,
+}
+
+impl QueuedLater {
+    /// The ordinals of the elements.
+    pub fn ordinals(&self) -> RangeInclusive<u32> {
+        self.first..=self.last
+    }
 }
 
 /// The failure that determines the result of a run.

@@ -53,6 +53,7 @@ impl StateBuilder {
             }
             Kind::Placed(placed) => return self.placed(placed),
             Kind::Progress(progress) => return self.current_run()?.add_progress(progress),
+            Kind::QueuedLater(later) => return self.current_run()?.add_queued_later(later),
             _ => self.finish_run()?,
         }
 
@@ -347,6 +348,7 @@ impl StateBuilder {
             SnapshotTimer { of_begin: true, .. } => TaskTimer::Begin,
             SnapshotTimer { of_approval: true, .. } => TaskTimer::Approval,
             SnapshotTimer { of_absence: true, .. } => TaskTimer::Absence,
+            SnapshotTimer { of_queued_later: true, .. } => TaskTimer::QueuedLater,
             SnapshotTimer { total: true, .. } => TaskTimer::Total,
             _ => TaskTimer::Pending,
         };

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use model::{Cause, NodeId, RunId, StopCause, TaskPosition};
 use prost::Message;
 use proto::record::{
-    EndedRun, Failure, FreshRun, Placed, RegisterNode, RetryState, RunTask, SnapshotEnd,
-    SnapshotGraph, SnapshotHeader, SnapshotItem, SnapshotKey, SnapshotNode, SnapshotReboot,
-    SnapshotStaged, SnapshotTimer, StateCount, TaskPlaced, TaskProgress, TaskRetryState,
-    TouchedRun, UnsuccessfulElements, snapshot_item::Kind,
+    EndedRun, Failure, FreshRun, Placed, QueuedLater, RegisterNode, RetryState, RunTask,
+    SnapshotEnd, SnapshotGraph, SnapshotHeader, SnapshotItem, SnapshotKey, SnapshotNode,
+    SnapshotReboot, SnapshotStaged, SnapshotTimer, StateCount, TaskPlaced, TaskProgress,
+    TaskQueuedLater, TaskRetryState, TouchedRun, UnsuccessfulElements, snapshot_item::Kind,
 };
 
 use super::jobs;
@@ -302,8 +302,15 @@ fn task<'a>(
     let progress = task_run.progress.iter().map(|(ordinal, progress)| progress.to_message(ordinal));
     let progress =
         chunks(progress).map(move |progress| Kind::Progress(TaskProgress { task, progress }));
+    let later = task_run.queued_later.iter().map(|later| QueuedLater {
+        at_ms: later.at_ms,
+        first: later.first,
+        last: later.last,
+    });
+    let later =
+        chunks(later).map(move |elements| Kind::QueuedLater(TaskQueuedLater { task, elements }));
 
-    std::iter::once(Kind::Task(head)).chain(retry_state).chain(placed).chain(progress)
+    std::iter::once(Kind::Task(head)).chain(retry_state).chain(placed).chain(progress).chain(later)
 }
 
 fn placed(state: &State, ordinal: u32, live: &ActiveAttempt) -> Placed {
@@ -348,6 +355,7 @@ fn overdue(state: &State) -> impl Iterator<Item = Kind> + '_ {
             of_approval: *purpose == TaskTimer::Approval,
             of_begin: *purpose == TaskTimer::Begin,
             of_absence: *purpose == TaskTimer::Absence,
+            of_queued_later: *purpose == TaskTimer::QueuedLater,
         };
         (*purpose != TaskTimer::Retry).then_some(Kind::Timer(timer))
     })

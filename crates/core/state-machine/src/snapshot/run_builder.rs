@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use model::{Cause, Fence, GpuSet, NodeId, RangeSet, RunId, StopCause, TaskSpec, TaskState};
 use proto::record::{
-    EndedRun, Placed, RunTask, TaskPlaced, TaskProgress, TaskRetryState, TouchedRun,
+    EndedRun, Placed, RunTask, TaskPlaced, TaskProgress, TaskQueuedLater, TaskRetryState,
+    TouchedRun,
 };
 
 use super::fields::{self, ItemResult};
 use crate::node::{Assigned, Loan};
-use crate::run::{ActiveAttempt, Failure, Progress, RetryState, Run, Sites, TaskResults, TaskRun};
+use crate::run::{
+    ActiveAttempt, Failure, Progress, QueuedLater, RetryState, Run, Sites, TaskResults, TaskRun,
+};
 
 /// A run whose tasks are being read.
 #[derive(Debug)]
@@ -123,6 +126,14 @@ impl RunBuilder {
         Ok(())
     }
 
+    pub(super) fn add_queued_later(&mut self, item: TaskQueuedLater) -> ItemResult {
+        let task = self.task(item.task)?;
+        for proto::record::QueuedLater { at_ms, first, last } in item.elements {
+            task.queued_later.insert(QueuedLater { at_ms, first, last });
+        }
+        Ok(())
+    }
+
     /// Adds placed elements; returns their assignments.
     pub(super) fn add_placed(&mut self, item: TaskPlaced) -> Result<Vec<Assignment>, String> {
         let run = self.id;
@@ -199,6 +210,7 @@ fn is_consistent(task: &TaskRun, spec: &TaskSpec) -> bool {
         && waiting.last().is_none_or(exists)
         && task.live.get_max().is_none_or(|(last, _)| exists(*last))
         && !task.live.keys().any(|ordinal| waiting.contains(*ordinal))
+        && task.queued_later.iter().all(|later| later.first <= later.last && exists(later.last))
         && task.retry_state.keys().all(waits)
         && task.progress.iter().all(|(ordinal, _)| task.is_under_way(ordinal))
         && task.delayed.iter().all(|ordinal| task.retry_state.contains_key(&ordinal))

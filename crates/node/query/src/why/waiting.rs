@@ -423,7 +423,10 @@ fn since(run: &Run, of: &TaskRun, ordinals: &RangeSet) -> u64 {
             <= u64::from(*range.end() - *range.start())
     };
     if ordinals.ranges().next().is_some_and(is_fresh) {
-        of.ready_ms.unwrap_or(run.submitted_ms)
+        let mut later = of.queued_later.iter().take(SCANNED_MAX);
+        let first = ordinals.first().unwrap_or_default();
+        let own_ms = later.find(|later| later.ordinals().contains(&first)).map(|later| later.at_ms);
+        own_ms.or(of.ready_ms).unwrap_or(run.submitted_ms)
     } else {
         0
     }

@@ -7,7 +7,7 @@ use model::{RunId, TaskPosition};
 
 use crate::cluster_time::Shift;
 use crate::context::Context;
-use crate::run::{Run, TaskRun};
+use crate::run::{QueuedLater, Run, TaskRun};
 use crate::state::State;
 use crate::timers::{self, TaskTimer, Timer, Timers};
 
@@ -65,6 +65,8 @@ fn shift_run(timers: &mut Timers, id: RunId, run: &mut Run, shift: Shift) {
 
 fn shift_task(task: &mut TaskRun, shift: Shift) {
     task.ready_ms = task.ready_ms.map(|at_ms| shift.past(at_ms));
+    let shifted = |later: &QueuedLater| QueuedLater { at_ms: shift.past(later.at_ms), ..*later };
+    task.queued_later = task.queued_later.iter().map(shifted).collect();
     if task.absence_ms > 0 {
         task.absence_ms = shift.moved(task.absence_ms);
     }

@@ -2,6 +2,7 @@
 //! machine agrees with a naive reference about each element.
 
 mod limits;
+mod pending_timeouts;
 mod reference;
 mod run;
 mod submits;
