@@ -152,8 +152,12 @@ impl Context<'_> {
                 self.view.state.pools().iter().flat_map(|pool| pool.machines.values());
             let change = if machines.any(|one| one.node == Some(id) && one.ending.is_some()) {
                 "nothing: its pool is shutting it down".to_owned()
-            } else {
+            } else if self.view.is_ready(id) {
                 format!("`windlass node resume {name}` returns it to service")
+            } else {
+                format!(
+                    "start `windlass up` or the service on {name} again, then `windlass node resume {name}`"
+                )
             };
             return Some(Reason::new(ReasonCode::NodeDrained, text, change));
         }

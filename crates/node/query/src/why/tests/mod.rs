@@ -587,3 +587,15 @@ fn typical_times_come_from_similar_runs() {
     assert_eq!((usual.attempts, usual.run_ms), (5, 6_000));
     assert_eq!(usual.wait_ms, Some(0), "nothing stands before it");
 }
+
+#[test]
+fn a_drained_node_that_is_off_has_to_be_started_too() {
+    let mut world = World::new(&[1]);
+    world.submit(task(1000));
+    world.apply(Kind::DrainNode(record::DrainNode { node_id: id(0), ..Default::default() }));
+    world.ready(0, false);
+    assert_eq!(
+        world.why("1")[0].reasons[0].change,
+        "start `windlass up` or the service on n0 again, then `windlass node resume n0`"
+    );
+}
