@@ -78,7 +78,7 @@ impl<'a> Explanations<'a> {
             is_next,
             // The start time is certain only with a reservation. Without one, another owner's task
             // or an older run's retry may start first.
-            is_certain: is_next && is_reserved,
+            is_certain: is_next && is_reserved && !depends_on_loans(task, start),
             is_reserved,
             waits_for: last_blocker(start, allowance_wait),
             preempts,
@@ -124,6 +124,13 @@ fn depends_on_pools(task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
     let mut labels = start.nodes.iter().map(|node| &node.forecast.candidate.node.labels);
     start.needs_new_machines(task)
         || (start.nodes.len() > 1 && labels.any(|labels| labels.contains_key(model::pool::LABEL)))
+}
+
+/// Whether `task` is a child that counts on the CPUs or the quota of waiting parents, which makes
+/// its start uncertain. No reservation keeps those, so another child may borrow them first.
+fn depends_on_loans(task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
+    task.request.shape.is_distributed_child()
+        || task.lender_node().is_some_and(|node| start.node_ids().contains(&node))
 }
 
 /// Returns the last run that must end before the waiting task starts. Also returns how the end of

@@ -245,3 +245,21 @@ fn no_later_element_borrows_once_the_plan_has_used_the_memory_of_the_first() {
     let second = world.submit("bob", urgent);
     assert_eq!(world.end(first), [second]);
 }
+
+#[test]
+fn no_start_is_guaranteed_on_cpus_that_another_child_may_borrow_first() {
+    for child in [task(3), on_each(0, on_nodes(&[0], task(3))), gang(3, true, task(1))] {
+        let mut world = World::new(&[3]);
+        let parent = world.submit("ann", with_children(task(1)));
+        world.submit("bob", limited(2, 10));
+        world.place();
+        let child = world.submit_child(parent, child);
+        assert_eq!(world.place(), NONE);
+        let expected = world.expected(child);
+        assert_eq!(expected.at_ms - world.now_ms, 10 * SECOND);
+        assert!(!expected.is_certain);
+
+        let sibling = world.submit_child(parent, task(1));
+        assert_eq!(world.place(), [sibling]);
+    }
+}
