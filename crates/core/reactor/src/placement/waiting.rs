@@ -286,6 +286,11 @@ impl<'a> WaitingTasks<'a> {
                 true
             };
             if has_preempted {
+                if draft.input.explains {
+                    let loan = loans.possible_loan(draft.state, entry);
+                    let task = WaitingTask::new(draft.state, request, loan);
+                    self.explanations.record_obstacles_until_exit(draft, &task);
+                }
                 self.explanations.record_task_ahead(entry.shape, Demand::of(entry.shape));
                 return true;
             }
@@ -339,11 +344,11 @@ impl<'a> WaitingTasks<'a> {
     }
 
     /// Moves the preemptions, reservations and explanations into the finished plan.
-    pub(super) fn add_to_plan(self, plan: &mut Plan) {
+    pub(super) fn add_to_plan(mut self, plan: &mut Plan) {
         plan.preempted = self.preemption.commands;
         plan.reserve = self.reservations.commands;
+        plan.obstacles = self.explanations.take_obstacles();
         plan.expected = self.explanations.expected_starts;
-        plan.obstacles = self.explanations.obstacles;
     }
 
     /// Returns the machines that the pools should start or keep, according to this plan.

@@ -22,7 +22,9 @@ use super::request::Request;
 #[derive(Default)]
 pub(crate) struct Explanations<'a> {
     pub(super) expected_starts: Vec<Expected>,
-    pub(super) obstacles: BTreeMap<Shape, Vec<Obstacle>>,
+    obstacles: BTreeMap<Shape, Vec<Obstacle>>,
+    /// The obstacles of tasks that will start once preempted attempts have exited.
+    obstacles_until_exit: BTreeMap<Shape, Vec<Obstacle>>,
     /// The shape and the resource needs of each task that has reserved or preempted in this plan so
     /// far. Such a task goes first in the next plans, so it can delay the tasks that are handled
     /// after it.
@@ -36,6 +38,27 @@ impl<'a> Explanations<'a> {
         if !self.obstacles.contains_key(shape) {
             self.obstacles.insert(shape.clone(), obstacles::of_task(draft, task));
         }
+    }
+
+    /// Records why `task` cannot start yet, although the plan has promised it the room of attempts
+    /// that are stopping. Those may be the victims of a task ahead, which goes first.
+    pub(super) fn record_obstacles_until_exit(
+        &mut self,
+        draft: &Draft<'a>,
+        task: &WaitingTask<'a>,
+    ) {
+        let shape = task.request.shape;
+        if !self.obstacles_until_exit.contains_key(shape) {
+            self.obstacles_until_exit.insert(shape.clone(), obstacles::until_exit(draft, task));
+        }
+    }
+
+    /// Returns the obstacles by shape. If tasks of one shape differ, those of the task that has been
+    /// promised nothing count.
+    pub(super) fn take_obstacles(&mut self) -> BTreeMap<Shape, Vec<Obstacle>> {
+        let mut all = std::mem::take(&mut self.obstacles_until_exit);
+        all.append(&mut self.obstacles);
+        all
     }
 
     /// Records the resource needs of a task that reserves or preempts. It may start on any node

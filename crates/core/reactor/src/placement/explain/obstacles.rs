@@ -27,6 +27,14 @@ pub(super) fn of_task<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>) -> Vec<
     obstacles
 }
 
+/// Returns the reasons for a task that waits only for preempted attempts to exit. The plan has
+/// already counted its quota and locks as taken, so those are looked up in the state.
+pub(super) fn until_exit(draft: &Draft<'_>, task: &WaitingTask<'_>) -> Vec<Obstacle> {
+    let mut obstacles = quota_and_lock_obstacles(draft.state, task.request.shape);
+    obstacles.extend(of_reservations(&draft.candidates, task));
+    obstacles
+}
+
 /// Returns one obstacle if the request exceeds its quota, and one for each lock that it cannot get.
 fn of_allowance<'a>(
     allowances: &mut Allowances<'a>,

@@ -22,6 +22,7 @@ mod mass_silence;
 mod parents;
 mod planner;
 mod pools;
+mod preemption;
 mod queue;
 mod usage;
 
