@@ -29,6 +29,12 @@ pub(super) const IN_WORLDS: &[Rule] = &[
         to: "const PARKED_MS: u64 = 5_000_000;",
     },
     Rule {
+        name: "late element has no limit",
+        file: "crates/core/state-machine/src/pending_timeout.rs",
+        from: "if has_timeout && is_later && ",
+        to: "if false && has_timeout && is_later && ",
+    },
+    Rule {
         name: "why hides the quota",
         file: "crates/core/reactor/src/placement/explain/obstacles.rs",
         from: "= after_claims.quota_shortage(request) {",
@@ -56,6 +62,12 @@ pub(super) const IN_WORLDS: &[Rule] = &[
 
 /// Those whose effect is too small for its bounds.
 pub(super) const IN_TESTS: &[Rule] = &[
+    Rule {
+        name: "guarantee on a loan",
+        file: "crates/core/reactor/src/placement/explain/mod.rs",
+        from: "&& !depends_on_loans(task, start),",
+        to: "&& (true || !depends_on_loans(task, start)),",
+    },
     Rule {
         name: "guess above the timeout",
         file: "crates/core/reactor/src/placement/estimate.rs",
