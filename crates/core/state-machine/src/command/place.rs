@@ -336,8 +336,7 @@ fn check_room(
     }
 
     let mut extra_bytes = extra_memory(run, pick);
-    let limits = |lender| (lender == node.id).then(NodeLimits::default);
-    let loan = if pick.borrows { state.loan_for(run, pick.task, limits) } else { None };
+    let loan = if pick.borrows { state.loan_for_pick(run, pick.task, node.id) } else { None };
     let fits = if pick.borrows {
         let is_first = pick.ordinals.first().map(|range| range.first) == task.queued.first();
         loan.is_some()

@@ -14,13 +14,40 @@ use crate::run::{ActiveAttempt, Run};
 use crate::state::State;
 
 impl State {
-    /// The loan with which the first queued element of a child's task fits on the node of its parent, if the node
-    /// has these limits. For a distributed child, use [`Self::loans_on`].
+    /// The loan with which the first queued element of a child's task fits into its quota and on the node of its
+    /// parent, if the node has these limits. For a distributed child, use [`Self::loans_on`].
     pub fn loan_for(
         &self,
         child: &Run,
         task: TaskPosition,
         limits: impl FnOnce(NodeId) -> Option<NodeLimits>,
+    ) -> Option<(NodeId, Loan)> {
+        self.loan_if(child, task, limits, |demand| {
+            self.sharing.check_quota(&child.spec.owner, &demand.amounts()).is_ok()
+        })
+    }
+
+    /// The same for a pick that is being committed on `node`. Its quota is checked like that of any
+    /// other pick, with [`Self::has_quota_without_parents`].
+    pub(crate) fn loan_for_pick(
+        &self,
+        child: &Run,
+        task: TaskPosition,
+        node: NodeId,
+    ) -> Option<(NodeId, Loan)> {
+        let limits = |lender| (lender == node).then(NodeLimits::default);
+        if self.level < level::LOANS_TO_GANGS {
+            return self.loan_for(child, task, limits);
+        }
+        self.loan_if(child, task, limits, |_| true)
+    }
+
+    fn loan_if(
+        &self,
+        child: &Run,
+        task: TaskPosition,
+        limits: impl FnOnce(NodeId) -> Option<NodeLimits>,
+        is_allowed: impl FnOnce(&Demand<'_>) -> bool,
     ) -> Option<(NodeId, Loan)> {
         let lender = self.lender(child.spec.graph.parent?)?;
         let node = self.node(lender.node).filter(|node| node.takes_work())?;
@@ -37,8 +64,7 @@ impl State {
         let wants = Resources { cpu_milli: all.cpu_milli - cpu_milli, ..all };
         let demand = Demand { wants, ..Demand::new(&child.spec, spec, requirements.as_deref()) };
         let fits = cpu_milli > 0 && Room::now(node, limits(node.id)?).fit(&demand, 1) == Ok(1);
-        let is_allowed = || self.sharing.check_quota(&child.spec.owner, &demand.amounts()).is_ok();
-        (fits && is_allowed() && self.has_task_quota(child, 1))
+        (fits && is_allowed(&demand) && self.has_task_quota(child, 1))
             .then_some((node.id, Loan { lender: lender.seq, cpu_milli, since_ms: 0 }))
     }
 

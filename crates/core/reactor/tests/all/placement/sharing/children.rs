@@ -263,3 +263,16 @@ fn no_start_is_guaranteed_on_cpus_that_another_child_may_borrow_first() {
         assert_eq!(world.place(), [sibling]);
     }
 }
+
+#[test]
+fn a_child_on_each_node_does_not_take_the_quota_of_a_borrower_in_the_same_plan() {
+    let mut world = World::new(&[4, 4]);
+    world.set_quota("ann", cpus(4));
+    let parents = [(); 2].map(|()| world.submit("ann", on_nodes(&[1], with_children(task(1)))));
+    world.place();
+
+    // The plan is committed node by node, so the later child comes first.
+    let urgent = world.submit_child(parents[0], TaskSpec { priority: 80, ..task(3) });
+    let each = world.submit_child(parents[1], on_each(0, on_nodes(&[0], task(1))));
+    assert_eq!(world.place(), [urgent, each]);
+}
