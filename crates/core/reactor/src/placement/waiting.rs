@@ -26,8 +26,21 @@ use super::reserve::{Reservations, claims};
 /// normally reserve only when a later task could overtake them.
 const EAGER_RESERVATIONS_MAX: usize = 8;
 
-/// Identifies tasks that ask the nodes for the same resources, regardless of owner and priority.
-type DemandKey<'a> = (Demand<'a>, Option<Gang>);
+/// Identifies tasks that ask the nodes for the same resources, regardless of priority.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct DemandKey<'a> {
+    demand: Demand<'a>,
+    gang: Option<Gang>,
+    /// The owner, if the task is a child. With borrowed CPUs, it can start long before another task
+    /// of its size, which may be waiting for the end of the child's parent.
+    borrower: Option<&'a str>,
+}
+
+impl<'a> DemandKey<'a> {
+    fn new(shape: &'a Shape, demand: Demand<'a>) -> DemandKey<'a> {
+        DemandKey { demand, gang: shape.gang, borrower: shape.parent.map(|_| &*shape.owner) }
+    }
+}
 
 /// The tasks that cannot start in this plan, and everything that the plan does for them.
 #[derive(Default)]
@@ -98,7 +111,7 @@ impl<'a> WaitingTasks<'a> {
 
         // Allow one extra try to reserve. Tasks with equal resource needs normally share one try
         // per plan. A younger task may have used that try while this task waited for backfill.
-        let demand = (Demand::of(entry.shape), entry.shape.gang);
+        let demand = DemandKey::new(entry.shape, Demand::of(entry.shape));
         if self.overtaken_demands.insert(demand) {
             self.tried_demands.remove(&demand);
         }
@@ -173,7 +186,7 @@ impl<'a> WaitingTasks<'a> {
     fn can_skip(&self, draft: &mut Draft<'a>, shape: &'a Shape) -> bool {
         !draft.input.explains
             && shape.each_node.is_none()
-            && self.tried_demands.contains(&(Demand::of(shape), shape.gang))
+            && self.tried_demands.contains(&DemandKey::new(shape, Demand::of(shape)))
             && draft.allowances.ignoring_claims(&Request::for_shape(shape)).is_none()
     }
 
@@ -233,7 +246,8 @@ impl<'a> WaitingTasks<'a> {
         }
 
         let demand = task.request.demand;
-        let is_first_with_demand = self.tried_demands.insert((demand, task.request.shape.gang));
+        let is_first_with_demand =
+            self.tried_demands.insert(DemandKey::new(task.request.shape, demand));
         if !is_first_with_demand {
             return None;
         }

@@ -276,3 +276,27 @@ fn a_child_on_each_node_does_not_take_the_quota_of_a_borrower_in_the_same_plan()
     let each = world.submit_child(parents[1], on_each(0, on_nodes(&[0], task(1))));
     assert_eq!(world.place(), [urgent, each]);
 }
+
+#[test]
+fn a_child_reserves_although_a_task_of_its_size_waits_for_its_parent() {
+    for (nodes, wide) in [(&[2, 2][..], gang(2, false, task(2))), (&[2], task(2))] {
+        let mut world = World::new(nodes);
+        world.teach("ann", 9000);
+        world.teach("cy", 10);
+        let parent = world.submit("ann", with_children(limited(1, 86_400)));
+        let stream = world.submit("cy", array(100, limited(1, 60)));
+        world.place();
+        world.submit("bob", TaskSpec { priority: 80, ..wide.clone() });
+        let child = world.submit_child(parent, TaskSpec { priority: 60, ..wide });
+        assert_eq!(world.place(), NONE);
+
+        // The elements end one by one, and none takes the place of another.
+        world.pass(30);
+        let mut started = Vec::new();
+        for attempt in world.attempts(|run, _| run == stream) {
+            world.end_attempt(attempt, 0, None);
+            started.extend(world.place());
+        }
+        assert_eq!(started, vec![child; nodes.len()]);
+    }
+}
