@@ -116,7 +116,7 @@ impl<'a> Request<'a> {
                 .is_some_and(|run| run.spec.tasks[self.position as usize].reboots())
     }
 
-    fn gpu_milli(&self) -> u64 {
+    pub(crate) fn gpu_milli(&self) -> u64 {
         self.demand.counted().get(gpus::NAME)
     }
 

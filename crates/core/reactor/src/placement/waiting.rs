@@ -288,6 +288,10 @@ impl<'a> WaitingTasks<'a> {
         let may_preempt = may_preempt
             && (entry.shape.suspects.is_none() || draft.placed_in_plan(entry.task) == 0);
 
+        // Only the next plan knows which idle GPUs an exclusive task has got, too.
+        let may_preempt =
+            may_preempt && (request.gpu_milli() == 0 || !draft.has_placed_exclusive_task());
+
         let mut unplaced = request.shape.at_once();
         if may_preempt {
             let has_preempted = if entry.shape.each_node.is_some() {

@@ -107,6 +107,15 @@ impl<'a> Draft<'a> {
         self.element_budget == 0 || self.task_budget == 0
     }
 
+    /// Whether this plan has placed a task that will also get the idle GPUs of its node.
+    pub(crate) fn has_placed_exclusive_task(&self) -> bool {
+        let mut placed = self.cursors.iter().filter(|(_, cursor)| cursor.placed > 0);
+        placed.any(|(&(id, position), _)| {
+            let run = self.state.run(id);
+            run.is_some_and(|run| run.spec.tasks[position as usize].takes_idle_gpus())
+        })
+    }
+
     /// Whether the nodes can take one element of the request, or the whole gang. Quotas and locks
     /// are not checked.
     pub(crate) fn has_capacity(&mut self, request: &Request<'a>) -> bool {

@@ -199,3 +199,16 @@ fn reserved_gpus_are_left_alone() {
     world.submit("bob", exclusive(2));
     assert_eq!([world.place(), world.end(1)], [[3], [2]]);
 }
+
+#[test]
+fn nothing_is_preempted_for_a_gpu_that_an_exclusive_task_is_about_to_get() {
+    let mut world = nodes(&[1]);
+    world.submit("cy", TaskSpec { priority: 20, preemptible: true, ..task(1) });
+    world.place();
+    world.pass(3600);
+
+    let first = world.submit("ann", TaskSpec { priority: 80, ..exclusive(2) });
+    world.submit("bob", with_gpus(1, task(2)));
+    assert_eq!(world.place(), [first]);
+    assert_eq!((held(&world, first), world.stopping()), (vec![1], vec![]));
+}
