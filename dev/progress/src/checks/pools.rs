@@ -1,12 +1,12 @@
 //! No machine of a pool stays without work, and none is missing.
 
-use model::{NodeId, Policy};
+use model::{NodeId, Policy, StopCause};
 use state_machine::{Event, Node, Pool, State};
 
 use super::room::{self, Durations, Held, Key, Need};
 use super::starts::keeps_room;
 use crate::Fault;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Placed};
 use crate::draw::setup::IDLE_MS;
 use crate::machines::BOOT_MS;
 
@@ -154,7 +154,10 @@ fn check_own_nodes_first(
     // Room may have been kept on any node earlier in this second.
     let is_alone =
         cluster.events.iter().filter(|event| matches!(event, Event::Assigned { .. })).count() == 1;
-    if !is_alone {
+    // A task that preempts for its quota or its lock is promised room on any node.
+    let is_preempted =
+        |placed: &Placed| matches!(placed.live.stop, Some((StopCause::Preemption, _)));
+    if !is_alone || cluster.placed().iter().any(is_preempted) {
         return Ok(());
     }
 

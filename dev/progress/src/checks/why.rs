@@ -31,16 +31,21 @@ struct Promise {
     priority: u32,
     /// What [`usable_nodes`] was. The promise says nothing about other nodes.
     nodes: Vec<NodeId>,
+    /// The nodes that the task avoided. It may be late if it begins to avoid another.
+    avoided: Vec<NodeId>,
+}
+
+fn avoided_nodes(cluster: &Cluster, task: (RunId, u32)) -> Vec<NodeId> {
+    cluster.state().suspects(task).map_or(Vec::new(), |nodes| nodes.avoided.to_vec())
 }
 
 /// The nodes that take work, without those that a task avoids.
 fn usable_nodes(cluster: &Cluster, task: (RunId, u32)) -> Vec<NodeId> {
-    let suspects = cluster.state().suspects(task);
-    let is_avoided = |id: &NodeId| suspects.is_some_and(|nodes| nodes.avoided.contains(id));
+    let avoided = avoided_nodes(cluster, task);
 
     // A pool's machines come and go all the time, and a promise has to hold meanwhile.
     let nodes = cluster.ready().filter(|node| !node.labels.contains_key(model::pool::LABEL));
-    nodes.map(|node| node.id).filter(|id| !is_avoided(id)).collect()
+    nodes.map(|node| node.id).filter(|id| !avoided.contains(id)).collect()
 }
 
 impl Promises {
@@ -62,6 +67,7 @@ impl Promises {
         self.0.retain(|task, promise| {
             highest == Some(promise.priority)
                 && promise.nodes == usable_nodes(cluster, *task)
+                && avoided_nodes(cluster, *task).iter().all(|id| promise.avoided.contains(id))
                 && waiting.iter().any(|need| need.key() == promise.element)
         });
         if let Some(late) = self.0.values().find(|one| cluster.now_ms > one.at_ms + LATE_MS_MAX) {
@@ -99,6 +105,7 @@ impl Promises {
             at_ms: reason.until_ms,
             priority: need.spec().priority,
             nodes: usable_nodes(cluster, (need.id, need.task)),
+            avoided: avoided_nodes(cluster, (need.id, need.task)),
         };
         self.0.insert((need.id, need.task), promise);
     }
