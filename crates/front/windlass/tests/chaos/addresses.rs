@@ -68,6 +68,20 @@ fn nodes_use_the_network_that_they_join_by_and_not_their_default_routes() {
 }
 
 #[test]
+fn a_node_can_join_right_after_the_first_has_started() {
+    for roles in ["control,worker", "worker"] {
+        let (log, network) = (TaskLog::new(), Network::new());
+        let [a, mut b] =
+            [("a", 1), ("b", 2)].map(|(name, number)| machine(&network, &log, name, number));
+        b.roles = roles;
+        a.start_first();
+        start_join(&b, &a, &a.peer());
+        b.ready();
+        check_runs(&a, &b);
+    }
+}
+
+#[test]
 fn a_cluster_works_with_ipv6_alone() {
     let (log, network) = (TaskLog::new(), Network::new());
     let [a, b] = [("a", 1), ("b", 2)].map(|(name, number)| {

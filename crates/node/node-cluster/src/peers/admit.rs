@@ -107,6 +107,7 @@ impl Joins<'_> {
         let view = self.state.view().await.map_err(|refused| not_now(&refused))?;
         let now_s = self.this_node.credentials.clock().now_s();
         check(&view, &newcomer, now_s)?;
+        check_announced(&view, self.this_node.node())?;
         if newcomer.roles.control {
             let prefix = self.store.map(JournalStore::prefix);
             check_newcomer(prefix.as_deref(), newcomer.etcd_prefix.as_deref())
@@ -201,6 +202,16 @@ async fn call_back_failure(newcomer: &JoiningNode) -> Option<String> {
     let message = format!("the cluster cannot call this node back at `{address}`: {why}");
     let hint = "open that port in the firewall, name a reachable address with `--advertise HOST:PORT`, or join with `--roles worker` and without `--peer`";
     Some(Hinted::new(message, hint).into())
+}
+
+/// A newcomer learns the addresses of the control nodes from the state. The first token opens the
+/// listener, so a script can join before that address is committed, and would then know of no node.
+fn check_announced(view: &View, own: NodeId) -> Result<(), ServiceRefusal> {
+    if view.state.members().get(own).is_some_and(|member| member.address.is_empty()) {
+        let why = format!("{TEMPORARILY_UNAVAILABLE}the node has not announced its address yet");
+        return Err(ServiceRefusal::Unavailable(why));
+    }
+    Ok(())
 }
 
 /// Checks early what the state machine checks again when the command is committed.
