@@ -81,6 +81,11 @@ impl Shape {
     pub fn is_distributed_child(&self) -> bool {
         self.parent.is_some() && (self.gang.is_some() || self.each_node.is_some())
     }
+
+    /// Whether the task is a distributed child whose members start together.
+    pub fn is_gang_child(&self) -> bool {
+        self.parent.is_some() && self.gang.is_some()
+    }
 }
 
 /// The nodes on which a task keeps failing. Each list is sorted.

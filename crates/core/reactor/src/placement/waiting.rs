@@ -292,6 +292,9 @@ impl<'a> WaitingTasks<'a> {
         let may_preempt =
             may_preempt && (request.gpu_milli() == 0 || !draft.has_placed_exclusive_task());
 
+        // The same goes for the CPUs that a gang can still borrow.
+        let may_preempt = may_preempt && !(entry.shape.is_gang_child() && loans.has_lent());
+
         let mut unplaced = request.shape.at_once();
         if may_preempt {
             let has_preempted = if entry.shape.each_node.is_some() {

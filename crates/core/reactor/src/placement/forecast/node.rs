@@ -65,12 +65,11 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
         let candidate = candidates.get(slot);
         let now_ms = candidates.now_ms;
 
-        let preempts_below = task.preempts_below_on(candidate.id);
         let running = candidates.running_on(&candidate.node);
         let mut allocations: Vec<Allocation> = running
             .iter()
             .chain(candidates.planned_on(slot))
-            .map(|allocation| allocation.assuming_preemption(preempts_below, now_ms))
+            .map(|allocation| allocation.assuming_preemption(task.preempts_below, now_ms))
             .collect();
         allocations.sort_by_key(|allocation| allocation.expected_end.ms);
 

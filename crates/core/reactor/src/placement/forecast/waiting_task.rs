@@ -114,17 +114,6 @@ impl<'a> WaitingTask<'a> {
         }
     }
 
-    /// Returns the priority below which a forecast may count on preempting the attempts on `node`.
-    ///
-    /// A gang preempts only if it then fits without loans. A forecast that counted on both would
-    /// expect a start at any moment, and close the node to backfill for as long as the victims run.
-    pub(super) fn preempts_below_on(&self, node: NodeId) -> u32 {
-        if self.request.shape.gang.is_some() && self.distributed_loans_on(node).is_some() {
-            return 0;
-        }
-        self.preempts_below
-    }
-
     /// Returns the most elements of the task that may start on `node` together.
     ///
     /// On a parent's node, borrowed CPUs make the elements look smaller than they are. The result

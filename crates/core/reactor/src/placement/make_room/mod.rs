@@ -1,6 +1,7 @@
 //! Obtains capacity for a task that does not fit: by preempting attempts with a lower priority, or
 //! by finding out which machines the pools should start.
 
+mod gang_loans;
 mod preemption;
 mod scale_up;
 mod victims;

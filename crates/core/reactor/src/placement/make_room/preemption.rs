@@ -13,6 +13,7 @@ use proto::record::Preempt;
 use state_machine::queue::QueuedTask;
 use state_machine::{Demand, Shape, State, Taken};
 
+use super::gang_loans::GangLoans;
 use super::victims::{self, Victim, VictimSet};
 use crate::placement::capacity::{
     Allocation, BackfillWindow, Bottleneck, Candidates, Preemptible, ReservedCapacity,
@@ -40,8 +41,8 @@ pub(crate) struct Preemption<'a> {
     stopped: Vec<Preemptible>,
     /// The elements that will start once preempted attempts have exited, by node.
     promised: BTreeMap<Slot, Vec<(QueuedTask, Demand<'a>)>>,
-    /// The nodes on which this plan has preempted attempts to make room for a child task. The child
-    /// will also borrow its parent's CPUs there.
+    /// The nodes on which a child task will borrow CPUs, once the attempts that this plan has
+    /// preempted for it have exited.
     lender_nodes: BTreeSet<NodeId>,
     /// How much of `ELEMENTS_MAX` this plan has spent: one for each element that it made room for,
     /// but at least `ALLOWANCE_SEARCH_COST` for a preemption that frees a quota or a lock.
@@ -117,8 +118,9 @@ impl<'a> Preemption<'a> {
 
         // Choose a node for each element, with further victims where capacity is short.
         let wanted = self.wanted_count(draft, request, allowed);
+        let loans = GangLoans::of(&draft.candidates, request, &self.lender_nodes);
         let mut slots =
-            self.choose_nodes(&draft.candidates, &mut nodes, request, wanted, &mut victims);
+            self.choose_nodes(&draft.candidates, &mut nodes, request, &loans, wanted, &mut victims);
         let found = slots.len() as u64;
         if found < required {
             // Put `nodes` back into the cache only if it is unchanged. Choosing a victim changes
@@ -132,16 +134,19 @@ impl<'a> Preemption<'a> {
         // Victims are chosen separately for each element, and for the quota and locks. Only if
         // there were several such choices can a later one have made an earlier victim unnecessary.
         let has_several_choices = victims.len() > 1 && (found > 1 || allowed == 0);
-        if has_several_choices && self.spare_needless(draft, request, &mut slots, &mut victims) {
+        if has_several_choices
+            && self.spare_needless(draft, request, &loans, &mut slots, &mut victims)
+        {
             nodes = self.project_nodes(&draft.candidates);
             remove_from_all(&mut nodes, &victims);
-            for slot in &slots {
+            for (index, slot) in slots.iter().enumerate() {
                 let node = nodes.get_mut(slot).expect("it was chosen from the projected nodes");
-                node.taken.add(&draft.candidates.get(*slot).node, &request.demand, 1);
+                let element = loans.next_on(*slot, &slots[..index], request);
+                node.taken.add(&draft.candidates.get(*slot).node, &element.demand, 1);
             }
         }
 
-        self.promise_capacity(draft, request, &nodes, &slots);
+        self.promise_capacity(draft, request, &loans, &nodes, &slots);
         self.stop(request, victims);
         self.element_count += if allowed == 0 { found.max(ALLOWANCE_SEARCH_COST) } else { found };
         self.cached_nodes = Some((draft.element_budget, nodes));
@@ -222,6 +227,7 @@ impl<'a> Preemption<'a> {
         &self,
         draft: &mut Draft<'a>,
         request: &Request<'a>,
+        loans: &GangLoans,
         slots: &mut Vec<Slot>,
         victims: &mut Vec<Preemptible>,
     ) -> bool {
@@ -245,8 +251,7 @@ impl<'a> Preemption<'a> {
             };
             let mut node = nodes[&slot].clone();
             node.remove(stopped);
-            candidates.get(slot).room_with(&node.taken).fit(&request.demand, count_max).unwrap_or(0)
-                as usize
+            loans.fit_count(candidates, slot, node.taken, request, count_max) as usize
         };
 
         let mut counts = BTreeMap::from_iter(
@@ -365,14 +370,18 @@ impl<'a> Preemption<'a> {
         candidates: &Candidates<'a>,
         nodes: &mut ProjectedNodes<'a>,
         request: &Request<'a>,
+        loans: &GangLoans,
         wanted: u64,
         all_victims: &mut Vec<Preemptible>,
     ) -> Vec<Slot> {
         let only = request.demand.only.and_then(|node| candidates.nodes.slot(node));
+        let option_on = |slot: Slot, node: &ProjectedNode<'_>, chosen: &[Slot]| {
+            self.option_on(candidates, slot, node, &loans.next_on(slot, chosen, request), chosen)
+        };
         let all_options = |nodes: &ProjectedNodes<'_>, chosen: &[Slot]| -> BTreeSet<NodeOption> {
             nodes
                 .range(only.map_or(0..=Slot::MAX, |slot| slot..=slot))
-                .filter_map(|(slot, node)| self.option_on(candidates, *slot, node, request, chosen))
+                .filter_map(|(slot, node)| option_on(*slot, node, chosen))
                 .collect()
         };
 
@@ -385,7 +394,8 @@ impl<'a> Preemption<'a> {
             let victims: Vec<Preemptible> =
                 set.indices.iter().map(|index| node.victims[*index].preemptible).collect();
             node.remove(&victims);
-            node.taken.add(&candidates.get(slot).node, &request.demand, 1);
+            let element = loans.next_on(slot, &chosen, request);
+            node.taken.add(&candidates.get(slot).node, &element.demand, 1);
             chosen.push(slot);
 
             // Preempting a gang also frees capacity on other nodes, which changes their options.
@@ -394,7 +404,7 @@ impl<'a> Preemption<'a> {
                 remove_from_all(nodes, &victims);
                 options = all_options(nodes, &chosen);
             } else {
-                options.extend(self.option_on(candidates, slot, node, request, &chosen));
+                options.extend(option_on(slot, node, &chosen));
             }
             all_victims.extend(victims);
         }
@@ -443,12 +453,17 @@ impl<'a> Preemption<'a> {
         &mut self,
         draft: &mut Draft<'a>,
         request: &Request<'a>,
+        loans: &GangLoans,
         nodes: &ProjectedNodes<'a>,
         slots: &[Slot],
     ) {
         let task = request.task();
-        for slot in slots {
-            self.promised.entry(*slot).or_default().push((task, request.demand));
+        for (index, &slot) in slots.iter().enumerate() {
+            let element = loans.next_on(slot, &slots[..index], request);
+            self.promised.entry(slot).or_default().push((task, element.demand));
+            if loans.has_any_on(slot) {
+                self.lender_nodes.insert(draft.candidates.get(slot).id);
+            }
         }
         draft.record_promised(request, slots.len() as u64);
 

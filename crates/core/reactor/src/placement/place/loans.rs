@@ -57,6 +57,11 @@ impl<'a> Loans<'a> {
         self.borrowers.pop_if(|entry| entry.shape.priority.0 >= priority)
     }
 
+    /// Whether any child has borrowed CPUs in this plan.
+    pub(crate) fn has_lent(&self) -> bool {
+        !self.used_lenders.is_empty()
+    }
+
     /// Places the first element of a child task on its parent's CPUs, if the element can start there.
     pub(crate) fn try_place(&mut self, draft: &mut Draft<'a>, entry: QueueEntry<'a>) {
         if entry.shape.is_distributed_child() {

@@ -102,18 +102,59 @@ fn the_reservation_of_a_gang_does_not_wait_for_its_parent() {
 }
 
 #[test]
-fn a_gang_that_needs_a_loan_and_a_preemption_leaves_its_node_open_to_backfill() {
+fn a_gang_preempts_for_what_it_cannot_borrow() {
+    let victim = |cpus| TaskSpec { priority: 10, preemptible: true, ..task(cpus) };
+    // The rest of the parent's node is taken, by a task that may be preempted or by one that may not.
+    for (nodes, beside_parent, members) in [
+        (&[4, 2][..], victim(2), gang(2, false, task(2))),
+        (&[4, 2], task(2), gang(2, false, task(2))),
+        (&[4, 4], task(2), gang(3, true, task(2))),
+    ] {
+        let mut world = World::new(nodes);
+        let parent = world.submit("ann", on_nodes(&[0], with_children(task(2))));
+        world.submit("bob", on_nodes(&[0], beside_parent));
+        let elsewhere = world.submit("bob", on_nodes(&[1], victim(nodes[1])));
+        world.place();
+        world.pass(3600);
+
+        let size = members.at_once() as usize;
+        let child = world.submit_child(parent, members);
+        assert_eq!(world.place(), NONE);
+        assert_eq!(world.stopping(), [elsewhere]);
+        world.stop_all();
+        assert_eq!(world.place(), vec![child; size]);
+    }
+}
+
+#[test]
+fn a_gang_borrows_and_preempts_on_the_same_node() {
     let mut world = World::new(&[4]);
     let parent = world.submit("ann", with_children(task(1)));
     let blocker = world.submit("bob", TaskSpec { priority: 10, preemptible: true, ..task(1) });
     world.place();
     world.pass(3600);
     let child = world.submit_child(parent, gang(2, true, task(2)));
-    world.place();
+    assert_eq!(world.place(), NONE);
+    assert_eq!(world.stopping(), [blocker]);
 
-    let short = world.submit("cy", limited(1, 60));
-    assert_eq!(world.place(), [short]);
-    assert_eq!([world.end(short), world.end(blocker)], [vec![], vec![child; 2]]);
+    world.stop_all();
+    assert_eq!(world.place(), [child; 2]);
+}
+
+#[test]
+fn only_one_gang_preempts_for_the_same_loan() {
+    let mut world = World::new(&[1, 2]);
+    let parent = world.submit("ann", on_nodes(&[0], with_children(task(1))));
+    let victim = TaskSpec { priority: 10, preemptible: true, ..task(1) };
+    world.submit("bob", on_nodes(&[1], array(2, victim)));
+    world.place();
+    world.pass(3600);
+
+    for _ in 0..2 {
+        world.submit_child(parent, gang(2, false, task(1)));
+    }
+    world.place();
+    assert_eq!(world.stopping().len(), 1);
 }
 
 #[test]
