@@ -234,6 +234,14 @@ fn fits_beside_reservations(
     let state = cluster.state();
     let of_parent =
         Held::by(cluster, |placed| parent.is_some_and(|one| one.attempt == placed.attempt));
+    // A gang that can borrow the CPUs of that parent does not wait for it.
+    let fits_beside_parent = |node: &Node, other: &Need| {
+        let mut lenders = other.lenders(cluster);
+        lenders.retain(|lender| {
+            other.spec().gang.is_some() && parent.is_some_and(|one| one.attempt == lender.attempt)
+        });
+        of_parent.with_loans(other, &lenders).count_on(node, other) > 0
+    };
     let mut held = held.clone();
     let mut open = Vec::from_iter(cluster.ready().filter(|node| !is_stopping_any(state, node)));
 
@@ -241,7 +249,7 @@ fn fits_beside_reservations(
         let (id, task) = reservation.task;
         let elements = Need::all_of(state, id, task);
         for node in reservation.nodes.iter().filter_map(|id| state.node(*id)) {
-            let there = elements.iter().filter(|other| of_parent.count_on(node, other) > 0);
+            let there = elements.iter().filter(|other| fits_beside_parent(node, other));
             let Some(other) = there.max_by_key(|other| other.each) else { continue };
             held.add(node.id, &other.run, other.each);
 
