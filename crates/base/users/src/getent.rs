@@ -14,6 +14,8 @@ use crate::{Error, Key, SHARED_UIDS, User, files};
 
 /// The limit for all commands of one lookup.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// How often one lookup asks a directory whose answers keep changing.
+const ANSWERS_MAX: usize = 5;
 /// A group is printed with all its members.
 const OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The services that read this machine's files, and so are never unreachable.
@@ -32,17 +34,37 @@ pub fn has_directory_of_groups() -> bool {
 /// The user with all its groups, and their names if `with_names`.
 pub(crate) fn find(key: &Key, with_names: bool) -> Result<User, Error> {
     let getent = Getent { deadline: Instant::now() + TIMEOUT };
-    let mut found = getent.user(key, with_names)?;
-    getent.probe()?;
-    // A directory that has just come back must not pass for one that has answered all along: it may have left out
-    // the user, or some of its groups.
-    if has_directory() {
-        let again = getent.user(key, with_names)?;
+    let look_up = || {
+        let found = getent.user(key, with_names)?;
         getent.probe()?;
-        let size = |user: &User| (user.groups.len() + user.group_names.len(), user.is_of_directory);
-        found = found.into_iter().chain(again).max_by_key(size);
-    }
+        Ok(found)
+    };
+    let found = if has_directory() { most_complete(look_up)? } else { look_up()? };
     found.ok_or(Error::Unknown)
+}
+
+/// Repeats a lookup until two answers in a row are equally complete, and returns the most complete one.
+///
+/// A directory that has just come back must not pass for one that has answered all along. It may leave out the user,
+/// and in the next answer still some of its groups.
+fn most_complete(
+    mut look_up: impl FnMut() -> Result<Option<User>, Error>,
+) -> Result<Option<User>, Error> {
+    let size = |found: &Option<User>| {
+        found
+            .as_ref()
+            .map(|user| (user.groups.len() + user.group_names.len(), user.is_of_directory))
+    };
+    let mut answers = vec![look_up()?];
+    while answers.len() < ANSWERS_MAX {
+        let answer = look_up()?;
+        let is_settled = answers.last().is_some_and(|last| size(last) == size(&answer));
+        answers.push(answer);
+        if is_settled {
+            break;
+        }
+    }
+    Ok(answers.into_iter().max_by_key(size).flatten())
 }
 
 /// Whether there surely is no group of this name. This may block for half a minute.
@@ -198,6 +220,24 @@ mod tests {
             ["sss", "ldap"]
         );
         assert_eq!(services("passwd: files\ngroup: files ldap\n", "group"), ["ldap"]);
+    }
+
+    #[test]
+    fn an_answer_counts_only_once_the_directory_has_repeated_it() {
+        let with_groups =
+            |count| Some(User { groups: Vec::from_iter(0..count), ..User::default() });
+        let (partial, whole) = (with_groups(1), with_groups(2));
+        for answers in [
+            &[&whole, &whole][..],
+            &[&None, &partial, &whole, &whole],
+            &[&whole, &partial, &partial],
+            &[&None, &partial, &None, &whole, &partial],
+        ] {
+            let mut left = answers.iter();
+            let found = most_complete(|| Ok((*left.next().unwrap()).clone()));
+            assert_eq!((found, left.len()), (Ok(whole.clone()), 0), "{answers:?}");
+        }
+        assert_eq!(most_complete(|| Ok(None)), Ok(None));
     }
 
     #[test]
