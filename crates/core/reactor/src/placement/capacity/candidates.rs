@@ -102,6 +102,12 @@ impl<'a> Candidates<'a> {
         self.nodes.ids.iter().map(|(_, slot)| (*slot, self.get(*slot)))
     }
 
+    /// Whether the node would be a candidate if it were connected, and is worth waiting for. A node
+    /// without a lease is not: it is never declared lost, so the wait could last forever.
+    pub(crate) fn may_reconnect(&self, node: &Node) -> bool {
+        node.lease_ms > 0 && node.takes_work() && self.nodes.slot(node.id).is_none()
+    }
+
     /// Returns which nodes `request` may use: all nodes, or only those that have asked for work.
     pub(crate) fn node_filter(&self, request: &Request<'_>) -> NodeFilter {
         // A cluster's only candidate node gets work without asking: there is no load to balance.

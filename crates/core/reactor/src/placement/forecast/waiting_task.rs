@@ -218,11 +218,8 @@ impl<'a> WaitingTask<'a> {
             return false;
         }
 
-        // Leave out nodes without a lease. They are never declared lost, so the task could wait for
-        // them forever.
-        let disconnected = candidates.state.nodes().values().filter(|node| {
-            node.lease_ms > 0 && node.takes_work() && candidates.nodes.slot(node.id).is_none()
-        });
+        let nodes = candidates.state.nodes().values();
+        let disconnected = nodes.filter(|node| candidates.may_reconnect(node));
         disconnected.map(|node| self.count_in(Room::empty(node))).sum::<u64>() >= missing
     }
 

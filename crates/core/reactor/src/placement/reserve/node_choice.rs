@@ -88,6 +88,33 @@ pub(super) fn select(
     Some(if should_move(stored, &current, &earliest, now_ms) { earliest } else { current })
 }
 
+/// Selects the connected nodes to keep for a gang that waits for others to reconnect, because it has
+/// reserved them or cannot start without them. Returns `None` for any other task.
+///
+/// After a change of leader, nodes reconnect one by one. Other tasks would otherwise fill the first
+/// ones. A node that stays away is soon lost, and then no longer counts.
+pub(super) fn select_connected_part(
+    openings: &Openings<'_, '_>,
+    candidates: &Candidates<'_>,
+    task: &WaitingTask<'_>,
+    stored: Option<&Reservation>,
+) -> Option<Vec<Opening>> {
+    let members = task.request.shape.at_once() as usize;
+    if members == 1 {
+        return None;
+    }
+
+    let reserved = stored.map_or(&[][..], |stored| &stored.nodes);
+    let nodes = reserved.iter().filter_map(|id| candidates.state.node(*id));
+    let disconnected = nodes.filter(|node| candidates.may_reconnect(node)).count();
+    if disconnected == 0 && !task.needs_disconnected_nodes(candidates) {
+        return None;
+    }
+
+    let selected = openings.select_on(reserved, members.saturating_sub(disconnected));
+    (!selected.is_empty()).then_some(selected)
+}
+
 /// Selects up to `count_max` nodes to reserve for an `--each-node` task, normally those that are
 /// free first. The reservation `stored` may keep its nodes instead: see `should_move`. The result
 /// is sorted by time.

@@ -67,10 +67,28 @@ impl<'a> Reservations<'a> {
 
         // Choose the nodes, giving way to the reservations of tasks that are ahead in the queue.
         node_choice::remove_conflicts(&mut openings, candidates, task);
-        let selected = node_choice::select(&openings, candidates, task, stored)?;
+        let connected_part =
+            node_choice::select_connected_part(&openings, candidates, task, stored);
+        let is_partial = connected_part.is_some();
+        let selected =
+            connected_part.or_else(|| node_choice::select(&openings, candidates, task, stored))?;
         let start = openings.start_in(&selected);
         if !self.competitors.admit(candidates, task, is_renewal, &start) {
             return None;
+        }
+
+        // Part of a gang's nodes tells nothing about its start. It may start as soon as the others
+        // reconnect, so only the children of the attempts in its way may overtake it.
+        if is_partial {
+            let new = || renewal::new_or_renewed(candidates, task.request.task(), None, &start);
+            let reservation = stored.cloned().unwrap_or_else(new);
+            let window = Rc::new(BackfillWindow {
+                blocking_runs: blocking_runs(draft.state, &start.blockers),
+                ..BackfillWindow::closed(candidates.now_ms)
+            });
+            let by_node = capacity_to_reserve(draft, reservation.task, start, &window);
+            self.grant(draft, task, &reservation, &window, by_node);
+            return Some(window);
         }
 
         // The task gets the reservation. Work out which tasks may overtake it.

@@ -1,4 +1,4 @@
-//! A task keeps its turn at a lock or a quota while a node that it needs is not connected.
+//! A task keeps its turn at a lock, a quota or its other nodes while a node that it needs is not connected.
 
 use super::super::support::node_id;
 use super::*;
@@ -87,4 +87,67 @@ fn an_approved_task_on_each_node_leaves_no_timer_behind() {
     assert_eq!(world.place(), [run]);
     world.end(run);
     assert_eq!(world.state.next_timer_ms(), None);
+}
+
+fn pair(task: TaskSpec) -> TaskSpec {
+    TaskSpec { priority: 90, ..super::children::gang(2, false, task) }
+}
+
+/// Run 2 is a gang that has reserved the idle node 0, and node 1, where run 1 ends within a minute.
+/// Node 2 is taken for longer. Run 4 would fit on node 0.
+fn gang_with_a_reservation() -> World {
+    let mut world = with_leases(&[2, 2, 2]);
+    world.submit("bob", on_nodes(&[1], limited(2, 60)));
+    let gang = world.submit("ann", pair(task(2)));
+    world.submit("bob", TaskSpec { priority: 95, ..on_nodes(&[2], task(2)) });
+    world.apply(Kind::HoldRun(record::HoldRun { run: gang, ..Default::default() }));
+    world.place();
+    world.pass(30);
+    world.apply(Kind::ReleaseRun(record::ReleaseRun { run: gang, ..Default::default() }));
+    world.submit("bob", task(1));
+    assert_eq!((world.place(), world.reserved()), (vec![], Some(gang)));
+    world
+}
+
+#[test]
+fn a_gang_keeps_its_reserved_nodes_in_whatever_order_they_reconnect() {
+    for absent in [&[1][..], &[1, 2], &[0], &[0, 2], &[2]] {
+        let mut world = gang_with_a_reservation();
+        let before = world.state.sharing().reservations().to_vec();
+        for node in absent {
+            world.input.nodes.remove(&node_id(*node));
+        }
+        assert_eq!(world.place(), NONE, "without {absent:?}");
+        assert_eq!(world.state.sharing().reservations(), before, "without {absent:?}");
+
+        world.input = input(3, 0);
+        assert_eq!(world.end(1), [2, 2], "without {absent:?}");
+    }
+}
+
+#[test]
+fn a_gang_gives_up_its_reserved_nodes_once_it_has_lost_too_many() {
+    let mut world = gang_with_a_reservation();
+    for absent in [node_id(1), node_id(2)] {
+        world.input.nodes.remove(&absent);
+        let epoch = world.state.node(absent).unwrap().epoch;
+        world.apply(Kind::LoseNode(record::LoseNode { node_id: absent.to_bytes(), epoch }));
+    }
+    assert_eq!(world.place().len(), 1);
+}
+
+#[test]
+fn a_gang_keeps_the_room_of_its_victims_while_its_nodes_reconnect() {
+    let mut world = with_leases(&[2, 2]);
+    world.submit("bob", array(2, TaskSpec { priority: 10, preemptible: true, ..task(2) }));
+    world.place();
+    world.pass(60);
+    let gang = world.submit("ann", pair(task(2)));
+    assert_eq!((world.place(), world.stopping()), (vec![], vec![1, 1]));
+
+    world.stop_all();
+    world.input.nodes.remove(&node_id(1));
+    assert_eq!(world.place(), NONE);
+    world.input = input(2, 0);
+    assert_eq!(world.place(), [gang; 2]);
 }
