@@ -307,6 +307,7 @@ impl<'a> WaitingTasks<'a> {
                 true
             };
             if has_preempted {
+                loans.promise(&self.preemption.gang_lenders);
                 if draft.input.explains {
                     let loan = loans.possible_loan(draft.state, entry);
                     let task = WaitingTask::new(draft.state, request, loan);

@@ -39,10 +39,6 @@ impl GangLoans {
         GangLoans(by_node)
     }
 
-    pub(super) fn has_any_on(&self, slot: Slot) -> bool {
-        self.0.contains_key(&slot)
-    }
-
     /// Returns the request of one more element on a node. `chosen` has the nodes of the earlier ones.
     pub(super) fn next_on<'a>(
         &self,
@@ -50,11 +46,13 @@ impl GangLoans {
         chosen: &[Slot],
         request: &Request<'a>,
     ) -> Request<'a> {
-        let loan = self.0.get(&slot).and_then(|loans| {
-            let earlier = chosen.iter().filter(|other| **other == slot).count();
-            loans.get(earlier)
-        });
-        loan.map_or(*request, |loan| request.borrowing(loan.cpu_milli))
+        self.next_loan(slot, chosen).map_or(*request, |loan| request.borrowing(loan.cpu_milli))
+    }
+
+    /// Returns the loan of one more element on a node. `chosen` has the nodes of the earlier ones.
+    pub(super) fn next_loan(&self, slot: Slot, chosen: &[Slot]) -> Option<&Loan> {
+        let loans = self.0.get(&slot)?;
+        loans.get(chosen.iter().filter(|other| **other == slot).count())
     }
 
     /// Returns how many of `count_max` elements fit on a node beside `taken`.

@@ -44,6 +44,8 @@ pub(crate) struct Preemption<'a> {
     /// The nodes on which a child task will borrow CPUs, once the attempts that this plan has
     /// preempted for it have exited.
     lender_nodes: BTreeSet<NodeId>,
+    /// The attempts whose CPUs a preempting gang will borrow, by node and key in `Node::assigned`.
+    pub(crate) gang_lenders: BTreeSet<(NodeId, u64)>,
     /// How much of `ELEMENTS_MAX` this plan has spent: one for each element that it made room for,
     /// but at least `ALLOWANCE_SEARCH_COST` for a preemption that frees a quota or a lock.
     element_count: u64,
@@ -461,8 +463,10 @@ impl<'a> Preemption<'a> {
         for (index, &slot) in slots.iter().enumerate() {
             let element = loans.next_on(slot, &slots[..index], request);
             self.promised.entry(slot).or_default().push((task, element.demand));
-            if loans.has_any_on(slot) {
-                self.lender_nodes.insert(draft.candidates.get(slot).id);
+            if let Some(loan) = loans.next_loan(slot, &slots[..index]) {
+                let node = draft.candidates.get(slot).id;
+                self.lender_nodes.insert(node);
+                self.gang_lenders.insert((node, loan.lender));
             }
         }
         draft.record_promised(request, slots.len() as u64);

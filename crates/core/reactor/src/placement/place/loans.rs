@@ -33,6 +33,8 @@ pub(crate) struct Loans<'a> {
     /// The parent attempts that have lent CPUs to a child in this plan. Each is identified by its
     /// node and its key in `Node::assigned`.
     used_lenders: BTreeSet<(NodeId, u64)>,
+    /// Those of `used_lenders` that only keep their CPUs for a gang which is preempting.
+    promised_lenders: BTreeSet<(NodeId, u64)>,
     /// The nodes on which waiting parents have CPUs to lend, for each owner looked up so far.
     lender_nodes: BTreeMap<&'a str, BTreeSet<NodeId>>,
 }
@@ -49,7 +51,12 @@ impl<'a> Loans<'a> {
         }
 
         borrowers.sort_by_key(|entry| Reverse((entry.shape.priority, entry.task)));
-        Loans { borrowers, used_lenders: BTreeSet::new(), lender_nodes: BTreeMap::new() }
+        Loans {
+            borrowers,
+            used_lenders: BTreeSet::new(),
+            promised_lenders: BTreeSet::new(),
+            lender_nodes: BTreeMap::new(),
+        }
     }
 
     /// Pops the top child task from `borrowers`, unless its priority is lower than `priority`.
@@ -59,7 +66,14 @@ impl<'a> Loans<'a> {
 
     /// Whether any child has borrowed CPUs in this plan.
     pub(crate) fn has_lent(&self) -> bool {
-        !self.used_lenders.is_empty()
+        !self.used_lenders.is_subset(&self.promised_lenders)
+    }
+
+    /// Keeps the CPUs of `lenders` for a gang that preempts for the rest of its members. If another
+    /// child borrowed them, the victims would be stopped in vain.
+    pub(crate) fn promise(&mut self, lenders: &BTreeSet<(NodeId, u64)>) {
+        self.used_lenders.extend(lenders);
+        self.promised_lenders.extend(lenders);
     }
 
     /// Places the first element of a child task on its parent's CPUs, if the element can start there.

@@ -158,6 +158,21 @@ fn only_one_gang_preempts_for_the_same_loan() {
 }
 
 #[test]
+fn no_later_child_takes_the_loan_of_a_gang_that_preempts() {
+    let mut world = World::new(&[1, 1]);
+    let parent = world.submit("ann", on_nodes(&[0], with_children(task(1))));
+    world.submit("bob", on_nodes(&[1], TaskSpec { priority: 10, preemptible: true, ..task(1) }));
+    world.place();
+    world.pass(3600);
+
+    let first = world.submit_child(parent, gang(2, false, task(1)));
+    world.submit_child(parent, TaskSpec { priority: 5, ..task(1) });
+    assert_eq!((world.place(), world.stopping()), (vec![], vec![2]));
+    world.stop_all();
+    assert_eq!(world.place(), [first; 2]);
+}
+
+#[test]
 fn a_gang_reserves_no_more_members_beside_its_parent_than_fit_there() {
     let mut world = World::new(&[2, 1]);
     let parent = world.submit("ann", on_nodes(&[0], with_children(task(1))));
