@@ -65,8 +65,26 @@ pub(super) const IN_TESTS: &[Rule] = &[
     Rule {
         name: "guarantee on a loan",
         file: "crates/core/reactor/src/placement/explain/mod.rs",
-        from: "&& !depends_on_loans(task, start),",
-        to: "&& (true || !depends_on_loans(task, start)),",
+        from: "&& !depends_on_loans(draft.state, task, start),",
+        to: "&& (true || !depends_on_loans(draft.state, task, start)),",
+    },
+    Rule {
+        name: "gang loses its first nodes",
+        file: "crates/core/reactor/src/placement/reserve/node_choice.rs",
+        from: "if members == 1 {",
+        to: "if members >= 1 {",
+    },
+    Rule {
+        name: "stranded CPUs count",
+        file: "crates/core/reactor/src/placement/capacity/stranded.rs",
+        from: "stranded_milli += lendable_milli;",
+        to: "stranded_milli += 0;",
+    },
+    Rule {
+        name: "promised loan is taken",
+        file: "crates/core/reactor/src/placement/place/loans.rs",
+        from: "self.used_lenders.extend(lenders);",
+        to: "",
     },
     Rule {
         name: "guess above the timeout",

@@ -121,12 +121,18 @@ impl Need {
         if !self.is_distributed() || self.run.spec.graph.parent.is_none() {
             return Vec::from_iter(self.parent(cluster));
         }
-        let is_waiting_parent = |placed: &Placed| {
-            placed.run.spec.owner == self.run.spec.owner
-                && placed.live.stop.is_none()
-                && placed.run.has_live_children(placed.at.task, placed.at.ordinal)
-        };
-        cluster.placed().into_iter().filter(is_waiting_parent).collect()
+        cluster
+            .placed()
+            .into_iter()
+            .filter(|placed| self.counts_as_waiting_parent(placed))
+            .collect()
+    }
+
+    /// Whether an attempt has the same owner, and children.
+    fn counts_as_waiting_parent(&self, placed: &Placed) -> bool {
+        placed.run.spec.owner == self.run.spec.owner
+            && placed.live.stop.is_none()
+            && placed.run.has_live_children(placed.at.task, placed.at.ordinal)
     }
 
     /// Whether it may run on a node, however large that is.
@@ -257,8 +263,8 @@ impl<'a> Held<'a> {
         held
     }
 
-    /// Whether a child fits on these nodes and into its limits if it borrows from `lenders`. Only a
-    /// distributed child may use their quota on other nodes.
+    /// Whether a child fits on these nodes and into its limits if it borrows from `lenders`. It may
+    /// use their quota on other nodes if it is distributed, or cannot run on that of its parent.
     pub(super) fn fits_with_loans<'n>(
         &self,
         nodes: impl Iterator<Item = &'n Node>,
@@ -269,8 +275,31 @@ impl<'a> Held<'a> {
             return false;
         }
         let held = self.with_loans(need, lenders);
-        let nodes = nodes.filter(|node| need.is_distributed() || node.id == lenders[0].live.node);
+        let goes_anywhere = need.is_distributed() || self.is_stranded(need, &lenders[0]);
+        let nodes = nodes.filter(|node| goes_anywhere || node.id == lenders[0].live.node);
         held.is_within_limits(need) && held.has_room(nodes, need)
+    }
+
+    /// The CPUs that the run of a child's parent has to lend on nodes where the child cannot run.
+    pub(super) fn stranded_milli(&self, need: &Need) -> u64 {
+        let parent_run = need.run.spec.graph.parent.map(|parent| parent.attempt.element.run);
+        let mut parents = self.cluster.placed();
+        parents
+            .retain(|placed| Some(placed.at.run) == parent_run && self.is_stranded(need, placed));
+        let lendable = parents.iter().filter_map(|parent| {
+            Some(self.cluster.state().node(parent.live.node)?.lendable_cpu_milli(parent.live.seq))
+        });
+        if need.is_distributed() { 0 } else { lendable.sum() }
+    }
+
+    /// Whether a child could not run on its parent's node even if only waiting parents were there.
+    fn is_stranded(&self, need: &Need, parent: &Placed) -> bool {
+        let node = self.cluster.state().node(parent.live.node).expect("what is placed has a node");
+        let mut parents = Held::by(self.cluster, |placed| need.counts_as_waiting_parent(placed));
+        let taken = &mut parents.nodes.entry(node.id).or_default()[CPUS];
+        *taken = taken.saturating_sub(parent.at.wants.cpu_milli);
+        need.counts_as_waiting_parent(parent)
+            && (!node.takes_work() || parents.count_within(node, NodeLimits::default(), need) == 0)
     }
 
     /// How many elements fit on a node, or how many members of a gang may go there.

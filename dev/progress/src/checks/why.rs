@@ -152,6 +152,9 @@ pub(super) fn check(cluster: &mut Cluster, need: &Need) -> Result<(), Fault> {
     cluster.note("answers of why");
     let mut state = cluster.state().clone();
     let mut input = input_now(cluster);
+    if LACK_OF_ROOM.into_iter().any(has) {
+        keep_stranded_quota(cluster, &mut state, need);
+    }
     for reason in &reasons {
         take_away(cluster, &mut state, &mut input, need, reason);
     }
@@ -178,6 +181,19 @@ pub(super) fn check(cluster: &mut Cluster, need: &Need) -> Result<(), Fault> {
         Ok(())
     } else {
         Err(room::fault("incomplete answer of why", cluster, need.key()))
+    }
+}
+
+/// A child may use the quota of CPUs that it cannot borrow. It would lose that when the nodes of its
+/// parents grow, so the quota grows by as much.
+fn keep_stranded_quota(cluster: &Cluster, state: &mut State, need: &Need) {
+    let owner = need.run.spec.owner.clone();
+    let stranded_milli = Held::nothing(cluster).stranded_milli(need);
+    let Some(limit_milli) = room::quota(state, &owner)[room::CPUS] else { return };
+    if stranded_milli > 0 {
+        let quota = Quota { cpu_milli: Some(limit_milli + stranded_milli), ..Quota::default() };
+        let set = record::SetQuota { owner, quota: Some(quota.into()), ..Default::default() };
+        apply(state, cluster.now_ms, Kind::SetQuota(set.into()));
     }
 }
 

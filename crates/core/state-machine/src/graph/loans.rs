@@ -118,7 +118,8 @@ impl State {
         parents
     }
 
-    fn is_waiting_parent(&self, assigned: &Assigned, owner: &str) -> bool {
+    /// Whether an assignment belongs to `owner`, and has unfinished children.
+    pub fn is_waiting_parent(&self, assigned: &Assigned, owner: &str) -> bool {
         if self.level < level::LOANS_TO_GANGS || assigned.prefetched {
             return false;
         }
@@ -135,9 +136,9 @@ impl State {
     /// Whether the owner's quota allows `more` if the CPUs of its waiting parents do not count. At
     /// most a whole quota is left out, or each generation of children could add to it.
     ///
-    /// The planner grants this only to distributed children. The state machine accepts it for any
-    /// task, because a plan is committed node by node: a child may come before a task that was
-    /// within the quota when it was planned.
+    /// The planner grants this only to children that cannot borrow on their parent's node alone.
+    /// The state machine accepts it for any task, because a plan is committed node by node: a child
+    /// may come before a task that was within the quota when it was planned.
     pub fn has_quota_without_parents(&self, owner: &str, more: &Amounts) -> bool {
         let Some(quota) = self.sharing.quota(owner) else { return true };
         let parents = self.waiting_parents(owner);

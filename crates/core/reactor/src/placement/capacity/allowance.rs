@@ -13,9 +13,10 @@ use model::quota::Shortage;
 use model::{Amounts, Counted, Quota, gpus};
 use state_machine::queue::QueuedTask;
 use state_machine::sharing::PlacedCounts;
-use state_machine::{Locks, State};
+use state_machine::{Locks, Shape, State};
 
 use super::allocation::Allocation;
+use super::stranded::stranded_cpu_milli;
 use super::window::BackfillWindow;
 use crate::placement::request::Request;
 
@@ -25,6 +26,8 @@ pub(crate) struct Allowances<'a> {
     state: &'a State,
     /// The quota of each owner that the plan has looked up so far, or `None` if the owner has none.
     quotas: BTreeMap<&'a str, Option<QuotaUse>>,
+    /// The stranded CPUs of each shape of children that the plan has looked up so far.
+    stranded_milli: BTreeMap<&'a Shape, u64>,
     locks: Locks,
     claims: Vec<Claim<'a>>,
     /// The tasks that need locks, and will start once the attempts that they preempt have exited.
@@ -60,7 +63,7 @@ struct QuotaUse {
     /// The CPUs that they have lent in this plan.
     lent_milli: u64,
     /// The CPUs of waiting parents that are left out of `used`. Zero except in the working copy for
-    /// a distributed child.
+    /// a child.
     waived_milli: u64,
     /// The GPUs in `used` that exclusive tasks hold beyond their requests. Zero in the working copy
     /// for a job that a task has submitted.
@@ -79,21 +82,23 @@ impl QuotaUse {
     }
 
     /// Returns the working copy for `request`. A distributed child may use the quota of waiting
-    /// parents, as far as they do not lend the CPUs themselves.
-    fn copy_for(&mut self, state: &State, request: &Request<'_>) -> QuotaUse {
+    /// parents, as far as they do not lend the CPUs themselves. Any other child may use that of
+    /// `stranded_milli`.
+    fn copy_for(&mut self, state: &State, request: &Request<'_>, stranded_milli: u64) -> QuotaUse {
         let mut copy = self.clone();
         if request.shape.is_from_task && self.extra_gpu_milli > 0 {
             copy.used.counted.sub(&Counted::of_gpus(self.extra_gpu_milli));
             copy.extra_gpu_milli = 0;
         }
-        if !request.shape.is_distributed_child() {
-            return copy;
-        }
 
-        let lendable_milli = *self.lendable_milli.get_or_insert_with(|| {
-            let parents = state.waiting_parents(&request.shape.owner);
-            parents.iter().map(|(node, seq)| node.lendable_cpu_milli(*seq)).sum()
-        });
+        let lendable_milli = if request.shape.is_distributed_child() {
+            *self.lendable_milli.get_or_insert_with(|| {
+                let parents = state.waiting_parents(&request.shape.owner);
+                parents.iter().map(|(node, seq)| node.lendable_cpu_milli(*seq)).sum()
+            })
+        } else {
+            stranded_milli
+        };
         let lent_milli = self.lent_milli + request.borrowed_milli() * request.shape.at_once();
         let waived_milli_max = self.limit.cpu_milli.unwrap_or(0).min(self.used.resources.cpu_milli);
         copy.waived_milli = lendable_milli.saturating_sub(lent_milli).min(waived_milli_max);
@@ -107,6 +112,7 @@ impl<'a> Allowances<'a> {
         Allowances {
             state,
             quotas: BTreeMap::new(),
+            stranded_milli: BTreeMap::new(),
             locks: state.locks().clone(),
             claims: Vec::new(),
             promised: Vec::new(),
@@ -117,7 +123,9 @@ impl<'a> Allowances<'a> {
     /// tasks. `None` means unlimited: the owner has no quota, and the task needs no locks.
     pub(crate) fn ignoring_claims(&mut self, request: &Request<'a>) -> Option<Allowance<'a>> {
         let state = self.state;
-        let quota = self.quota_of(&request.shape.owner).map(|quota| quota.copy_for(state, request));
+        let stranded_milli = self.stranded_milli(request.shape);
+        let quota = self.quota_of(&request.shape.owner);
+        let quota = quota.map(|quota| quota.copy_for(state, request, stranded_milli));
         if quota.is_none() && request.locks().is_empty() {
             return None;
         }
@@ -196,6 +204,17 @@ impl<'a> Allowances<'a> {
         let first = self.promised.iter().find(|other| other.locks().get(lock) > 0)?;
         let wanted = request.locks().get(lock).saturating_mul(request.shape.at_once());
         (self.state.locks().free(lock) >= wanted).then(|| first.task())
+    }
+
+    fn stranded_milli(&mut self, shape: &'a Shape) -> u64 {
+        let state = self.state;
+        if shape.parent.is_none() || shape.is_distributed_child() {
+            return 0;
+        }
+        if self.quota_of(&shape.owner).is_none_or(|quota| quota.limit.cpu_milli.is_none()) {
+            return 0;
+        }
+        *self.stranded_milli.entry(shape).or_insert_with(|| stranded_cpu_milli(state, shape))
     }
 
     fn quota_of(&mut self, owner: &'a str) -> Option<&mut QuotaUse> {

@@ -10,6 +10,7 @@ mod bottleneck;
 mod candidates;
 mod replan;
 mod reserved;
+mod stranded;
 mod window;
 
 pub(super) use allocation::{Allocation, Preemptible};
@@ -17,4 +18,5 @@ pub(super) use allowance::{Allowance, Allowances};
 pub(super) use bottleneck::Bottleneck;
 pub(super) use candidates::{Candidates, Fit};
 pub(super) use reserved::ReservedCapacity;
+pub(super) use stranded::stranded_cpu_milli;
 pub(super) use window::{BackfillWindow, blocking_runs, is_start_guaranteed};

@@ -12,7 +12,7 @@ use state_machine::{Demand, Shape, State};
 
 pub use obstacles::quota_and_lock_obstacles;
 
-use super::capacity::{BackfillWindow, Candidates};
+use super::capacity::{BackfillWindow, Candidates, stranded_cpu_milli};
 use super::forecast::{AllowanceWait, Start, WaitingTask};
 use super::output::{Expected, Obstacle};
 use super::place::Draft;
@@ -101,7 +101,7 @@ impl<'a> Explanations<'a> {
             is_next,
             // The start time is certain only with a reservation. Without one, another owner's task
             // or an older run's retry may start first.
-            is_certain: is_next && is_reserved && !depends_on_loans(task, start),
+            is_certain: is_next && is_reserved && !depends_on_loans(draft.state, task, start),
             is_reserved,
             waits_for: last_blocker(start, allowance_wait),
             preempts,
@@ -151,8 +151,11 @@ fn depends_on_pools(task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
 
 /// Whether `task` is a child that counts on the CPUs or the quota of waiting parents, which makes
 /// its start uncertain. No reservation keeps those, so another child may borrow them first.
-fn depends_on_loans(task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
-    task.request.shape.is_distributed_child()
+fn depends_on_loans(state: &State, task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
+    let shape = task.request.shape;
+    let has_quota = state.sharing().quota(&shape.owner).is_some();
+    shape.is_distributed_child()
+        || (has_quota && stranded_cpu_milli(state, shape) > 0)
         || task.lender_node().is_some_and(|node| start.node_ids().contains(&node))
 }
 

@@ -56,8 +56,8 @@ impl AllowanceWait {
         // child all parents do, because it counts on their quota already.
         let is_distributed = request.shape.is_distributed_child();
         holders.sort_by_key(|holder| {
-            let is_last =
-                if is_distributed { holder.may_have_children } else { task.borrows_from(holder) };
+            let is_own_run = request.shape.parent == Some(holder.run);
+            let is_last = holder.may_have_children && (is_distributed || is_own_run);
             (is_last, holder.expected_end.ms)
         });
         let blockers = find_blockers(&allowance, &request, &holders);

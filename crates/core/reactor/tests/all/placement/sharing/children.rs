@@ -356,3 +356,50 @@ fn a_child_reserves_although_a_task_of_its_size_waits_for_its_parent() {
         assert_eq!(started, vec![child; nodes.len()]);
     }
 }
+
+/// The parent, run 1, holds all of its owner's quota on node 0.
+fn parent_with_all_quota() -> World {
+    let mut world = World::new(&[2, 4]);
+    world.set_quota("ann", cpus(2));
+    world.submit("ann", with_children(on_nodes(&[0], task(2))));
+    world.place();
+    world
+}
+
+#[test]
+fn a_child_that_cannot_run_on_its_parents_node_uses_the_quota_of_its_parent() {
+    for is_draining in [false, true] {
+        let mut world = parent_with_all_quota();
+        if is_draining {
+            world.begin_drain(0);
+        }
+        let spec = if is_draining { task(1) } else { on_nodes(&[1], task(1)) };
+        // The quota that the children use is not there for any other task.
+        world.submit("ann", task(1));
+        let children = [(); 3].map(|()| world.submit_child(1, spec.clone()));
+        assert_eq!(world.place(), children[..2]);
+        assert_eq!(world.nodes_running(children[0]), [1]);
+        assert_eq!(world.end(children[0]), [children[2]]);
+    }
+}
+
+#[test]
+fn a_child_that_lacks_the_memory_of_its_parent_uses_its_quota_of_cpus_elsewhere() {
+    let mut world = World::new(&[2, 2]);
+    world.set_quota("ann", cpus(2));
+    let mut spec = task(2);
+    spec.resources.memory_bytes = world.state.node(node_id(0)).unwrap().capacity.memory_bytes;
+    let parent = world.submit("ann", with_children(spec.clone()));
+    world.place();
+    let child = world.submit_child(parent, spec);
+    assert_eq!(world.place(), [child]);
+}
+
+#[test]
+fn a_child_that_can_borrow_later_stays_within_the_quota() {
+    let mut world = parent_with_all_quota();
+    let children = [1, 2].map(|cpus| world.submit_child(1, task(cpus)));
+    assert_eq!(world.place(), [children[0]]);
+    assert_eq!(world.end(children[0]), [children[1]]);
+    assert_eq!(world.state.sharing().held("ann").resources.cpu_milli, 2000);
+}
