@@ -86,6 +86,7 @@ impl<'a> Explanations<'a> {
             && preempts.is_empty()
             && is_enforced_by_timeouts(start, allowance_wait)
             && !depends_on_pools(task, start)
+            && !depends_on_unreserved_headroom(draft, task)
             && !self.shares_a_node_with_task_ahead(&draft.candidates, task)
             && !self.shares_a_limit_with_task_ahead(draft.state, task);
 
@@ -147,6 +148,15 @@ fn depends_on_pools(task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
     let mut labels = start.nodes.iter().map(|node| &node.forecast.candidate.node.labels);
     start.needs_new_machines(task)
         || (start.nodes.len() > 1 && labels.any(|labels| labels.contains_key(model::pool::LABEL)))
+}
+
+/// Whether `task` needs headroom that its reservation leaves to others, because one of its elements
+/// is running.
+fn depends_on_unreserved_headroom(draft: &Draft<'_>, task: &WaitingTask<'_>) -> bool {
+    let demand = &task.request.demand;
+    demand.placement.headroom_percent > 0
+        && demand.only.is_none()
+        && draft.has_placed_elements(task.request.task())
 }
 
 /// Whether `task` is a child that counts on the CPUs or the quota of waiting parents, which makes

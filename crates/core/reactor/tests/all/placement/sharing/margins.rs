@@ -46,3 +46,18 @@ fn a_stream_of_tasks_does_not_fill_the_margin() {
         assert_eq!(world.end(3), [waiting, stream, stream], "{by:?}");
     }
 }
+
+#[test]
+fn no_start_is_guaranteed_while_others_may_take_the_headroom() {
+    for (headroom_percent, is_certain) in [(0, true), (25, false)] {
+        let mut world = World::new(&[7]);
+        let mut spec = array(2, limited(4, 60));
+        spec.placement.policy = Policy::Spread;
+        spec.placement.headroom_percent = headroom_percent;
+        let run = world.submit("ann", spec);
+        assert_eq!(world.place(), [run]);
+        world.submit("bob", TaskSpec { priority: 10, ..task(2) });
+        world.place();
+        assert_eq!(world.expected(run).is_certain, is_certain, "{headroom_percent}%");
+    }
+}
