@@ -36,9 +36,11 @@ pub(super) fn take_absent(
         } else {
             "fails"
         };
-        let change = format!(
-            "the node becomes available; otherwise the element {end} when the wait times out"
-        );
+        let remedy = match nodes.get(name).filter(|node| node.drain.is_some()) {
+            Some(node) => context.how_to_resume(name, node.id),
+            None => "the node becomes available".to_owned(),
+        };
+        let change = format!("{remedy}; otherwise the element {end} when the wait times out");
         let text = match nodes.get(name).map(Node::condition) {
             Some(Condition::Degraded(fault)) => format!("its node {name} {why}; {fault}"),
             _ => format!("its node {name} {why}"),

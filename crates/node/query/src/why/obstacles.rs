@@ -139,6 +139,20 @@ impl Context<'_> {
         Some((reason, lack))
     }
 
+    /// What makes a drained node take work again.
+    pub(super) fn how_to_resume(&self, name: &str, id: NodeId) -> String {
+        let mut machines = self.view.state.pools().iter().flat_map(|pool| pool.machines.values());
+        if machines.any(|one| one.node == Some(id) && one.ending.is_some()) {
+            "nothing: its pool is shutting it down".to_owned()
+        } else if self.view.is_ready(id) {
+            format!("`windlass node resume {name}` returns it to service")
+        } else {
+            format!(
+                "start `windlass up` or the service on {name} again, then `windlass node resume {name}`"
+            )
+        }
+    }
+
     /// The reason for a node that takes no task at all.
     fn takes_no_work(&self, name: &str, node: &Node) -> Option<Reason> {
         let id = node.id;
@@ -148,18 +162,7 @@ impl Context<'_> {
                 "node {name} takes no work: it is {}{silent}",
                 describe_drain(&drain.because)
             );
-            let mut machines =
-                self.view.state.pools().iter().flat_map(|pool| pool.machines.values());
-            let change = if machines.any(|one| one.node == Some(id) && one.ending.is_some()) {
-                "nothing: its pool is shutting it down".to_owned()
-            } else if self.view.is_ready(id) {
-                format!("`windlass node resume {name}` returns it to service")
-            } else {
-                format!(
-                    "start `windlass up` or the service on {name} again, then `windlass node resume {name}`"
-                )
-            };
-            return Some(Reason::new(ReasonCode::NodeDrained, text, change));
+            return Some(Reason::new(ReasonCode::NodeDrained, text, self.how_to_resume(name, id)));
         }
 
         if let Some(by) = node.rebooted_by() {

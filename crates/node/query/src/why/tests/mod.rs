@@ -600,3 +600,14 @@ fn a_drained_node_that_is_off_has_to_be_started_too() {
         "start `windlass up` or the service on n0 again, then `windlass node resume n0`"
     );
 }
+
+#[test]
+fn an_element_of_a_drained_node_that_is_off_says_so_too() {
+    let mut world = World::new(&[1]);
+    let each_node = Some(Box::new(model::EachNode { wait_ms: 60_000, ..Default::default() }));
+    world.submit(TaskSpec { each_node, ..task(1000) });
+    world.apply(Kind::DrainNode(record::DrainNode { node_id: id(0), ..Default::default() }));
+    world.ready(0, false);
+    let change = &world.why("1")[0].reasons[0].change;
+    assert!(change.starts_with("start `windlass up` or the service on n0 again"), "{change}");
+}
