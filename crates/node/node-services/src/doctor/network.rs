@@ -78,7 +78,7 @@ fn check_calls(evidence: &Evidence, found: &mut Findings) {
         }
 
         let summary = format!("node {name} could not be called from {}", some_of(callers));
-        let repair = "unless it was just restarted, open its PEER address in the firewalls, or correct its `--advertise`";
+        let repair = "unless it was just stopped or restarted, open its PEER address in the firewalls, or correct its `--advertise`";
         let finding = Finding::of_node(Kind::Unreachable, name, summary);
         found.add(finding.quoting(why).with_repair(repair, SHOW_CLUSTER));
     }

@@ -131,7 +131,7 @@ fn check_gpus(node: &Node, name: &str, found: &mut Findings) {
         return;
     }
     let summary = format!("node {name} no longer offers GPU {}", numbers.join(", "));
-    let repair = "look for errors of the driver with `dmesg`, drain the node, and reboot it";
+    let repair = "unless you have changed its settings, look for errors of the driver with `dmesg`; drain the node, and reboot it";
     found.add(Finding::of_node(Kind::GpuMissing, name, summary).with_repair(repair, REBOOT));
 }
 

@@ -84,8 +84,8 @@ async fn quota_reason(client: &mut Client, run: &str) -> Option<String> {
     reasons.find(|reason| reason.code == ReasonCode::Quota.name()).map(|reason| reason.text)
 }
 
-/// It reserves nothing, so that it also starts on a full node. It skips the nodes that take no work,
-/// which are drained or have a finding already.
+/// It reserves nothing, so that it also starts on a full node. It skips the nodes that are
+/// drained or lost.
 fn job() -> JobSpec {
     let mut task = TaskSpec::new(vec!["echo".to_owned(), "ok".to_owned()]);
     task.resources = Resources::default();
