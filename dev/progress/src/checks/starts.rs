@@ -287,6 +287,7 @@ fn must_not_wait(cluster: &Cluster, need: &Need, queued_ms: u64) -> bool {
 fn borrows_all(node: &Node, need: &Need, lenders: &[Placed]) -> bool {
     let mut here = lenders.iter().filter(|lender| lender.live.node == node.id);
     need.each[room::MEMORY] == 0
+        && need.each[LOCKS] == 0
         && need.spec().counted.is_empty()
         && here.any(|lender| need.each[room::CPUS] <= node.lendable_cpu_milli(lender.live.seq))
 }
