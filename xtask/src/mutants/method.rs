@@ -28,8 +28,11 @@ pub(super) enum Method {
         /// Optimizing pays only if the program has few crates, and many seeds to run.
         is_optimized: bool,
     },
-    /// The modules of the integration tests.
-    Tests(&'static [&'static str]),
+    Tests {
+        /// The program of integration tests.
+        target: &'static str,
+        modules: &'static [&'static str],
+    },
 }
 
 pub(super) enum Verdict {
@@ -45,7 +48,7 @@ impl Method {
             Method::Worlds { is_optimized, .. } => {
                 install(&build(copy, package, is_optimized)?, &copy.join(BASELINE), 0o755)
             }
-            Method::Tests(tests) => match test(copy, package, tests)? {
+            Method::Tests { target, modules } => match test(copy, package, target, modules)? {
                 Some(name) => bail!("`{name}` fails without a mutant, so fix that first"),
                 None => Ok(()),
             },
@@ -70,9 +73,9 @@ impl Method {
                     None => Verdict::Survived { tried: format!("{seeds} seeds") },
                 }
             }
-            Method::Tests(tests) => match test(copy, package, tests)? {
+            Method::Tests { target, modules } => match test(copy, package, target, modules)? {
                 Some(name) => Verdict::TestFailed(name),
-                None => Verdict::Survived { tried: format!("the tests {}", tests.join(", ")) },
+                None => Verdict::Survived { tried: format!("the tests {}", modules.join(", ")) },
             },
         })
     }
@@ -153,11 +156,11 @@ fn simulate(binary: &Path, seed: u64, more: &[&str]) -> Result<Option<String>> {
 }
 
 /// The first failing test.
-fn test(copy: &Path, package: &str, tests: &[&str]) -> Result<Option<String>> {
+fn test(copy: &Path, package: &str, target: &str, modules: &[&str]) -> Result<Option<String>> {
     let run = |more: &[&str]| {
         let mut cargo = cargo(copy);
         cargo.args(["test", "--quiet", "--locked", "--package", package]).args(more);
-        cargo.args(["--test", "all", "--"]).args(tests.iter().map(|test| format!("{test}::")));
+        cargo.args(["--test", target, "--"]).args(modules.iter().map(|name| format!("{name}::")));
         cargo.output().context("run cargo")
     };
     let built = run(&["--no-run"])?;

@@ -42,7 +42,10 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "reactor",
         rules: moments::RULES,
-        method: Method::Tests(&["control", "drain", "extensions", "leases", "worker"]),
+        method: Method::Tests {
+            target: "all",
+            modules: &["control", "drain", "extensions", "leases", "worker"],
+        },
     },
     Checker {
         package: "progress",
@@ -52,7 +55,12 @@ const CHECKERS: &[Checker] = &[
     Checker {
         package: "reactor",
         rules: progress::IN_TESTS,
-        method: Method::Tests(&["placement::sharing"]),
+        method: Method::Tests { target: "all", modules: &["placement::sharing"] },
+    },
+    Checker {
+        package: "state-machine",
+        rules: progress::IN_TIMERS,
+        method: Method::Tests { target: "properties", modules: &["pending_timeouts"] },
     },
     Checker {
         package: "progress",

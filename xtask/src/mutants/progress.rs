@@ -29,12 +29,6 @@ pub(super) const IN_WORLDS: &[Rule] = &[
         to: "const PARKED_MS: u64 = 5_000_000;",
     },
     Rule {
-        name: "late element has no limit",
-        file: "crates/core/state-machine/src/pending_timeout.rs",
-        from: "if has_timeout && is_later && ",
-        to: "if false && has_timeout && is_later && ",
-    },
-    Rule {
         name: "why hides the quota",
         file: "crates/core/reactor/src/placement/explain/obstacles.rs",
         from: "= after_claims.quota_shortage(request) {",
@@ -147,6 +141,14 @@ pub(super) const IN_TESTS: &[Rule] = &[
         to: "competes && is_own_claim &&",
     },
 ];
+
+/// Those about timers that its worlds rarely reach.
+pub(super) const IN_TIMERS: &[Rule] = &[Rule {
+    name: "late element has no limit",
+    file: "crates/core/state-machine/src/pending_timeout.rs",
+    from: "if has_timeout && is_later && ",
+    to: "if false && has_timeout && is_later && ",
+}];
 
 /// Those that the worlds of jobs which wait for each other find.
 pub(super) const IN_DAYS: &[Rule] = &[
