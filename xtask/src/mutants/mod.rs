@@ -22,8 +22,8 @@ use rules::{RULES, Rule};
 
 use crate::workspace;
 
-/// The directories of workspace members. Cargo needs all of them, whichever is built.
-const MEMBERS: [&str; 4] = ["crates", "dev", "fuzz", "xtask"];
+/// The directories of workspace members, which cargo needs whichever is built, and the pages that tests include.
+const SOURCES: [&str; 5] = ["crates", "dev", "fuzz", "xtask", "docs/reference"];
 
 /// A package with the rules it checks.
 struct Checker {
@@ -155,7 +155,7 @@ fn copy_sources(root: &Path, copy: &Path) -> Result<()> {
     for name in ["Cargo.toml", "Cargo.lock"] {
         copy_changed(&root.join(name), &copy.join(name))?;
     }
-    let mut dirs = MEMBERS.map(PathBuf::from).to_vec();
+    let mut dirs = SOURCES.map(PathBuf::from).to_vec();
     while let Some(dir) = dirs.pop() {
         let path = root.join(&dir);
         for entry in fs::read_dir(&path).with_context(|| format!("read {}", path.display()))? {
