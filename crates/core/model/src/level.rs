@@ -204,4 +204,8 @@ levels! {
         /// A move leaves the GPUs alone that a reservation needs, however much is free in total.
         RESERVED_GPUS,
     }
+    14 => {
+        /// Defaults that neither leak nor give wrong results, and the migration of what was stored under earlier ones.
+        SAFE_DEFAULTS,
+    }
 }

@@ -12,9 +12,9 @@ use crate::drain::Ask;
 use crate::event::{Event, JobChange};
 use crate::fire;
 use crate::graph;
+use crate::migration;
 use crate::scheduling;
 use crate::state::State;
-use crate::timers;
 
 /// The result of applying a batch.
 #[derive(Clone, Debug, Default)]
@@ -53,7 +53,7 @@ impl State {
             return refuse(BatchRefusal::Incarnation);
         }
 
-        self.raise_level(header.level);
+        migration::raise_level(self, header.level);
         self.advance_time(&header);
         let mut context =
             Context { index, level: header.level, now_ms: self.time_ms, ..Context::default() };
@@ -98,25 +98,6 @@ impl State {
             Some(self.jobs.get(&event.job)?.schedule_label(&ScheduleId { job: event.job, name }))
         };
         context.events.into_iter().filter_map(paused).collect()
-    }
-
-    /// Adds to the state what a higher level needs. Tasks that already wait for an approval get
-    /// their time limit with the level that has one.
-    fn raise_level(&mut self, level: u32) {
-        if self.level < level::APPROVAL_LIMITS && level >= level::APPROVAL_LIMITS {
-            for (id, run) in self.runs.graphs() {
-                for timer in timers::approvals(level, id, run) {
-                    self.timers.set(timer);
-                }
-            }
-        }
-        if self.level < level::CLOCKS && level >= level::CLOCKS {
-            self.begin_cluster_time();
-        }
-        if self.level < level::ELEMENT_TIMEOUTS && level >= level::ELEMENT_TIMEOUTS {
-            crate::pending_timeout::start_missing(self);
-        }
-        self.level = self.level.max(level);
     }
 
     fn apply_command(&mut self, context: &mut Context, kind: Option<&Kind>) -> Answer {

@@ -34,6 +34,7 @@ pub mod keyspace;
 mod learning;
 pub mod locks;
 pub mod members;
+mod migration;
 mod new_run;
 pub mod node;
 mod node_names;

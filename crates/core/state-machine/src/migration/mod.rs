@@ -1,0 +1,36 @@
+//! Brings the state to a higher level, once, before the first batch of that level is applied.
+//!
+//! A migration here saves a branch on the level in each command. It must depend on nothing but the state, because
+//! every control node runs it by itself, and again whenever it replays the journal.
+
+use model::level;
+
+use crate::state::State;
+use crate::{pending_timeout, timers};
+
+/// Runs the migrations between the level of the state and `level`, oldest first.
+pub(crate) fn raise_level(state: &mut State, level: u32) {
+    let former = state.level;
+    let reaches = |step: u32| former < step && level >= step;
+
+    if reaches(level::APPROVAL_LIMITS) {
+        limit_waiting_approvals(state, level);
+    }
+    if reaches(level::CLOCKS) {
+        state.begin_cluster_time();
+    }
+    if reaches(level::ELEMENT_TIMEOUTS) {
+        pending_timeout::start_missing(state);
+    }
+
+    state.level = former.max(level);
+}
+
+/// Gives their time limits to the tasks that already wait for an approval.
+fn limit_waiting_approvals(state: &mut State, level: u32) {
+    for (id, run) in state.runs.graphs() {
+        for timer in timers::approvals(level, id, run) {
+            state.timers.set(timer);
+        }
+    }
+}
