@@ -1,4 +1,4 @@
-//! Upgrades a cluster of an older version under load, one node at a time, with one downgrade.
+//! Upgrades a cluster of the previous release under load, one node at a time, with one downgrade.
 //!
 //! It runs the test for rolling restarts, starting with the binary of an older commit. The ordinary test run only
 //! restarts the current version, because building another one takes minutes.
@@ -10,17 +10,17 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::workspace;
 
-/// The first release.
-const FIRST: &str = "4dd317a";
+/// The previous release.
+const PREVIOUS: &str = "c8e2ce7a";
 /// The name of the test.
 const TEST: &str = "rolling_restart::a_rolling_restart_does_not_disturb_tasks";
 
 /// Builds the older version, runs the test and passes its output on.
 pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let commit = match args {
-        [] => FIRST,
+        [] => PREVIOUS,
         [commit] => commit,
-        _ => bail!("one commit is upgraded from, {FIRST} unless another one is named"),
+        _ => bail!("one commit is upgraded from, {PREVIOUS} unless another one is named"),
     };
     let older = build(commit)?;
     let mut test = workspace::cargo();

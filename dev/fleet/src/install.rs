@@ -5,7 +5,6 @@
 use std::path::Path;
 
 use checker::Node as _;
-use serde_json::Value;
 use testkit::PATIENCE;
 
 use crate::fleet::{Fleet, at_once};
@@ -15,7 +14,7 @@ use crate::{guide, polling};
 const SECTION: &str = "## From the Debian package";
 
 /// Boots all machines, installs this package, and waits until the cluster would survive the loss of one of them.
-pub(crate) fn cluster(fleet: &Fleet, package: &Path, is_older: bool) {
+pub(crate) fn cluster(fleet: &Fleet, package: &Path) {
     fleet.machines.iter().for_each(Machine::create);
     at_once(&fleet.machines, |machine| {
         machine.boot();
@@ -26,9 +25,6 @@ pub(crate) fn cluster(fleet: &Fleet, package: &Path, is_older: bool) {
     first.run(commands_of_guide(0));
     let for_controls = first.run("cat join-token");
     let for_workers = first.succeed(&["cluster", "token", "--uses", "2", "--roles", "worker"]);
-    if is_older {
-        wait_for_address(first);
-    }
     at_once(other_controls, |machine| join(machine, first, &for_controls));
     at_once(fleet.workers(), |machine| join(machine, first, &for_workers));
     // The last step of the guide keeps the first machine from ever beginning a second cluster.
@@ -37,15 +33,6 @@ pub(crate) fn cluster(fleet: &Fleet, package: &Path, is_older: bool) {
     polling::within(PATIENCE, || {
         let status = first.succeed(&["cluster", "status"]);
         status.contains("the loss of any one machine").then_some(()).ok_or(status)
-    });
-}
-
-/// Up to 0.2.0, a join fails if it comes before the first node has announced its address.
-fn wait_for_address(first: &Machine) {
-    polling::within(PATIENCE, || {
-        let text = first.succeed(&["cluster", "status", "--json"]);
-        let status: Value = serde_json::from_str(&text).expect("the status is JSON");
-        status["members"][0]["address"].is_string().then_some(()).ok_or(text)
     });
 }
 

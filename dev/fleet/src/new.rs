@@ -44,7 +44,7 @@ fn install_and_test(fleet: &Fleet, options: &Options) {
         first_package.set_file_name("older.deb");
         fs::copy(older, &first_package).unwrap();
     }
-    install::cluster(fleet, &first_package, options.older_package.is_some());
+    install::cluster(fleet, &first_package);
     probe::all(fleet);
     println!("five machines are installed after {:.1?}", begun.elapsed());
 

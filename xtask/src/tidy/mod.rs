@@ -8,6 +8,7 @@ mod code;
 mod dependencies;
 mod examples;
 mod fault;
+mod levels;
 mod links;
 mod lints;
 mod markers;
@@ -52,6 +53,7 @@ const RULES: &[fn(&Tree) -> Vec<Fault>] = &[
     size::check,
     circles::check,
     markers::check,
+    levels::check,
     sleeps::check,
     examples::check,
     links::check,

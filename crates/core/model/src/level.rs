@@ -1,8 +1,12 @@
-//! The levels of records: which command, field or rule came with which.
+//! The levels of records: which command or rule of the state machine came with which.
 //!
-//! During a rolling upgrade, batches and snapshots use the highest level that all control nodes support. What has
-//! a higher one is neither written nor applied until then, and older batches are applied as they were.
+//! During a rolling upgrade, batches and snapshots use the level of the previous release. What has a higher one is
+//! neither written nor applied until all control nodes support it, and older batches are applied as they were.
 //! A released level never changes (`docs/adr/0028-versions-side-by-side.md`).
+
+/// The level of the previous release. No batch is written with a lower one, so the levels up to it matter only to
+/// code that reads what is stored.
+pub const PREVIOUS: u32 = 13;
 
 macro_rules! levels {
     ($($level:literal => { $($(#[$doc:meta])* $name:ident,)* })*) => {
@@ -19,7 +23,7 @@ levels! {
         ANY,
     }
     6 => {
-        /// The first release, and control nodes that report no level.
+        /// The first release.
         FIRST,
         /// Prefetched attempts are allocated free resources at once, not only when some are released.
         ALLOCATE_AT_ONCE,
@@ -44,8 +48,6 @@ levels! {
         LIMITS_AND_FILES,
         /// A node may be a processor.
         PROCESSORS,
-        /// Commands can be run inside of tasks.
-        EXEC,
     }
     11 => {
         /// Any run can have alerts, with receivers of all kinds, and backfills can run in parallel. An alert checks
@@ -61,22 +63,10 @@ levels! {
         CHECKPOINTS,
         /// A service of a cloud can be a node.
         CLOUD,
-        /// Reruns with changes, and backfills of missed ticks. Only the node that is asked needs to know them.
-        CORRECTIONS,
-        /// Descriptions of jobs. Only control nodes need to know them.
-        DESCRIPTIONS,
-        /// Placement that counts free disk. Only control nodes need to know it.
-        FREE_DISK,
-        /// Runs that start held, or not before a time. Only control nodes need to know them.
-        LATER_STARTS,
         /// Named secrets that are masked in output and results.
         MASKS,
-        /// Volumes that are parts of the attempt's directory.
-        MOUNTED_PARTS,
         /// A pick for a processor is refused if its job names a user or has several tasks.
         NEEDS_OF_JOBS,
-        /// Artifacts that may be missing.
-        OPTIONAL_ARTIFACTS,
         /// Pools.
         POOLS,
         /// History keeps with a rerun the results that it has carried over.
@@ -85,38 +75,21 @@ levels! {
         SHARING,
         /// Signals on request or to some processes only, and requeueing.
         SIGNALS,
-        /// Output in named files, and the jobs of Slurm's commands.
-        SLURM,
-        /// A snapshot of the cluster has files and the results of elements.
-        SNAPSHOT_FILES,
         /// A condition that orders a number and a text ends its element as `dead`.
         STRICT_ORDER,
         /// Sweeps. Workers get commands that are complete.
         SWEEPS,
     }
     12 => {
-        /// A run can wait for the start of another.
-        AFTER_START,
-        /// An approval can name who may give it.
-        APPROVERS,
-        /// The capacity provider, the disk and the endpoint for logs of a node in a cloud, and how long the
-        /// machines of a pool wait for their cluster.
-        CLOUD_OPTIONS,
         /// Tasks that run on each node. Only control nodes need to know them.
         EACH_NODE,
-        /// An array of `sbatch` takes a number from the sequence of runs for each element.
-        ELEMENT_NUMBERS,
         /// The order of any value and an empty text is false.
         EMPTY_ORDER,
-        /// Output can be searched on the nodes that store it.
-        GREP,
         /// Run times are remembered, and several tasks can have a reservation.
         GUESSES,
         /// Nothing stops a task or its children at a periodic checkpoint, and the end of a machine asks for one
         /// only if the task can go on elsewhere.
         IN_PLACE,
-        /// Registered jobs remember where they came from.
-        JOB_SOURCES,
         /// SIGKILL reaches an attempt that is being stopped.
         KILL_IN_GRACE,
         /// A cluster can have more than 10,000 members.
@@ -133,22 +106,12 @@ levels! {
         OCCUPANCY,
         /// An attempt that has failed by itself is not blamed for a missing artifact.
         PLAIN_FAILURES,
-        /// Tasks that are repeated until they succeed. Only control nodes need to know them.
-        POLLS,
-        /// Tasks with a port of their own, and forwarding of ports.
-        PORTS,
         /// A task waits for the directory of users for as long as that is unreachable.
         POSTPONED_STARTS,
         /// Schedules remember their failed ticks and what has repaired them, and backfills take parameters.
         REPAIRS,
-        /// Any task can have its variables in one secret.
-        SEALED_VARIABLES,
         /// The timeout of a run can be changed.
         SET_TIMEOUT,
-        /// Names in a sweep that differ only beyond ASCII, or that stand in a script of another language.
-        SWEEPS_WITH_ANY_NAMES,
-        /// Tasks with a terminal.
-        TERMINALS,
         /// Webhooks and watches that start runs.
         TRIGGERS,
     }
@@ -173,8 +136,6 @@ levels! {
         GPU_IDENTITIES,
         /// Idempotency keys are counted by owner, and one owner cannot take all room for them.
         KEYS_BY_OWNER,
-        /// The keys of a watch have no byte order mark. Only the leader needs to know it.
-        KEYS_WITHOUT_BOM,
         /// The cluster knows the key of each worker, with which it can renew a certificate that has expired.
         MEMBER_KEYS,
         /// The state knows why a node is degraded, and since when it takes no work. Pools replace such machines.
@@ -187,8 +148,6 @@ levels! {
         REBOOTS,
         /// A denial matches the shown name of a person, and the names of a domain map to Unix users.
         SIGN_ON_NAMES,
-        /// A run can wait for a time that counts from its submission.
-        START_DELAYS,
         /// A quota can limit the number of tasks, and make requests of memory binding.
         STRICT_QUOTAS,
         /// The members of a gang can borrow the CPUs of its parent.

@@ -50,6 +50,7 @@ pub mod text;
 
 mod time_basis;
 mod verification;
+pub mod versions;
 pub mod words;
 
 pub use cause::{Actor, Cause};

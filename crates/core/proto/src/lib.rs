@@ -16,8 +16,6 @@ pub mod frame;
 mod redacted;
 pub mod released_texts;
 
-use model::level;
-
 pub use convert::resources::message as resources;
 pub use convert::{
     InvalidField, JobRequests, count_tasks, decode_definition, decode_job, decode_task,
@@ -84,28 +82,5 @@ pub use generated::windlass::v1 as api;
 /// The version of the protocol between daemon and supervisor, raised when a message changes its
 /// meaning.
 pub const SUPERVISOR_VERSION: u32 = 2;
-/// The capabilities of a supervisor of this version, raised with every addition that affects tasks.
-///
-/// 1: processes that a task leaves behind get time to finish.
-/// 2: tasks of level 7, [`model::level::PROCESS_OPTIONS`].
-/// 3: results and lists of items.
-/// 4: limits and files.
-/// 5: volumes that are parts of the attempt's directory; the times and modes of files; the traits of an engine;
-/// checkpoints; optional artifacts; masked secrets; signals; named files for output; the jobs of Slurm's commands.
-/// 6: users of the machine's directory; variables in one secret also in containers; terminals; ports; timeouts that change.
-/// 7: cgroups that were removed are created again.
-pub const SUPERVISOR_LEVEL: u32 = 7;
-
-/// The highest level of tasks that a supervisor of this level can run.
-pub fn task_level(supervisor_level: u32) -> u32 {
-    match supervisor_level {
-        0 | 1 => level::FIRST,
-        2 | 3 => level::PROCESS_OPTIONS,
-        4 => level::LIMITS_AND_FILES,
-        5 => level::MOUNTED_PARTS,
-        _ => level::SEALED_VARIABLES,
-    }
-}
-
 /// The descriptors of all packages, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/windlass.bin"));

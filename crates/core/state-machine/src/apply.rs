@@ -201,8 +201,10 @@ fn mark(context: &mut Context, mark: u64) -> Answer {
 /// The lowest level of a batch in which a command is applied. There is no wildcard, so that a new command does not
 /// compile without a level.
 #[deny(clippy::wildcard_enum_match_arm)]
-fn level_of(kind: &Kind) -> u32 {
+pub fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::SubmitJob(submit) => submit.level,
+        Kind::ApplyJobs(apply) => apply.level.max(level::REGISTERED_JOBS),
         Kind::PlaceGang(gang) if gang.borrows => level::LOANS_TO_GANGS,
         Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => level::SHARING,
         Kind::SetShares(set) if set.guesses.is_some() => level::GUESSES,
@@ -241,8 +243,7 @@ fn level_of(kind: &Kind) -> u32 {
             add.processor.as_ref().map_or(level::PROCESSORS, |processor| processor.remote().level)
         }
         Kind::Approve(_) | Kind::StageTasks(_) => level::GRAPHS,
-        Kind::ApplyJobs(_)
-        | Kind::RemoveJob(_)
+        Kind::RemoveJob(_)
         | Kind::RecordTicks(_)
         | Kind::PauseSchedule(_)
         | Kind::RunSchedule(_)
@@ -261,7 +262,6 @@ fn level_of(kind: &Kind) -> u32 {
         | Kind::DrainNode(_)
         | Kind::ResumeNode(_)
         | Kind::RemoveNode(_)
-        | Kind::SubmitJob(_)
         | Kind::Place(_)
         | Kind::RejectUnplaceable(_)
         | Kind::Report(_)

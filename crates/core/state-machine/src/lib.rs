@@ -62,7 +62,7 @@ mod turns;
 mod withdrawal;
 
 pub use answer::{Answer, AppliedJob, Refusal};
-pub use apply::{Applied, BatchRefusal};
+pub use apply::{Applied, BatchRefusal, level_of};
 pub use change::{Action, Change};
 pub use cluster_time::{ClusterTime, TimeFault};
 pub use event::{AttemptEnded, Event, JobChange, JobEvent, PickRefusal, RaisedAlert};

@@ -8,12 +8,12 @@ use model::{
     Attempt, Element, Ending, NodeId, NotStarted, Outcome, Resources, RunId, StopCause,
     SupervisorId, lease_term_ms,
 };
+use proto::SUPERVISOR_VERSION;
 use proto::job::{Crowding, Enforcement, OnLost, Runner};
 use proto::supervisor::{
     Condition, Ended, FromSupervisor, Greeting, Hello, Lease, Start, Started, ToSupervisor,
     from_supervisor::Kind as Event, to_supervisor::Kind as Request,
 };
-use proto::{SUPERVISOR_LEVEL, SUPERVISOR_VERSION};
 use tokio::sync::watch;
 
 use crate::crowding::ServiceRoom;
@@ -288,7 +288,7 @@ impl Attempts {
             seen_seq: self.seen.seq,
             held: self.held.keys().map(|attempt| (*attempt).into()).collect(),
             lease: Some(self.lease),
-            level: SUPERVISOR_LEVEL,
+            level: model::level::HIGHEST,
             enforcement: self.enforcement.clone(),
             ..Hello::default()
         }

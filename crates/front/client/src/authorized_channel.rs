@@ -1,4 +1,4 @@
-//! Adds the token, the local user, and optionally the header that allows stale reads, to every call.
+//! Adds the token, the local user, the version, and optionally the header that allows stale reads, to every call.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use crate::resend;
 use crate::target::{Notify, Target};
 
 const OWNER: &str = "windlass-owner";
+const VERSION: &str = "windlass-version";
 const STALE: &str = "windlass-stale";
 const AGE: &str = "windlass-age-ms";
 
@@ -66,6 +67,7 @@ impl Service<Request<Body>> for AuthorizedChannel {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         request.headers_mut().extend(self.token.clone().map(|token| (AUTHORIZATION, token)));
+        request.headers_mut().insert(VERSION, HeaderValue::from_static(env!("CARGO_PKG_VERSION")));
         if let Some(user) = &self.user {
             request.headers_mut().insert(OWNER, user.clone());
         }

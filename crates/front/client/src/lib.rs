@@ -6,6 +6,7 @@
 pub mod addr;
 mod authorized_channel;
 pub mod failure;
+mod handshake;
 mod other_nodes;
 pub mod pin;
 mod resend;
@@ -26,7 +27,7 @@ use std::time::Duration;
 use http::HeaderValue;
 use model::job::Fault;
 use model::selector::{RunSelector, Selector};
-use model::{Missing, RunId, level};
+use model::{Missing, RunId};
 use proto::api::access_client::AccessClient;
 use proto::api::exec_client::ExecClient;
 use proto::api::files_client::FilesClient;
@@ -37,7 +38,6 @@ use proto::api::processors_client::ProcessorsClient;
 use proto::api::sharing_client::SharingClient;
 use proto::api::windlass_client::WindlassClient;
 use proto::api::{GetJobRequest, GetRunRequest, RunSummary, WhoAmIRequest};
-use proto::released_texts;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 use tonic_types::{FieldViolation, StatusExt};
@@ -78,8 +78,15 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects eagerly, so that an unreachable node is reported at once.
+    /// Connects eagerly, so that a node which is unreachable or too old is reported at once.
     pub async fn connect(target: &Target) -> Result<Client, Failure> {
+        let mut client = Client::connect_to_any_version(target).await?;
+        handshake::refuse_old_node(&mut client).await?;
+        Ok(client)
+    }
+
+    /// The same for the commands that an upgrade from an old release needs.
+    pub async fn connect_to_any_version(target: &Target) -> Result<Client, Failure> {
         Client::connect_with(target, target.find_token(), OtherNodes::default()).await
     }
 
@@ -230,24 +237,6 @@ impl Client {
         false
     }
 
-    /// Fails if the node is too old for what needs this level. It would ignore the fields that it does not know.
-    pub async fn require_level(&self, level: u32) -> Result<(), Failure> {
-        // What older nodes know is not worth a call.
-        if level <= level::LIMITS_AND_FILES {
-            return Ok(());
-        }
-        // If it does not answer, the next call says so, or waits for it.
-        match self.rpc.clone().get_server(proto::api::GetServerRequest::default()).await {
-            Ok(server) if server.get_ref().level < level => {
-                let message =
-                    format!("the node at {} has an older version, which cannot do this", self.addr);
-                Err(Failure::new(message)
-                    .hint("upgrade it; `windlass version` shows both versions"))
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Resolves an id to one with a run number, so that `last` and names keep their meaning in later calls.
     pub async fn resolve_id(&mut self, id: &str) -> Result<String, Failure> {
         let selector = check_id(id)?;
@@ -335,7 +324,6 @@ pub fn faults(status: &Status) -> Vec<Fault> {
 pub fn is_not_running(status: &Status) -> bool {
     let info = status.get_details_error_info();
     info.is_some_and(|info| info.metadata.contains_key("not_running"))
-        || released_texts::is_not_running(status.message())
 }
 
 /// What a node has not found, from the details of its status.

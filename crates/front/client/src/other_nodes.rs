@@ -90,7 +90,7 @@ impl Discovery {
                 pause = match fetch_cluster(&mut rpc).await {
                     Ok((own_id, cluster)) => {
                         other_nodes.update(&own, &own_id, &cluster);
-                        // A single node has no extensions, and an older one does not know this call.
+                        // A single node has no extensions.
                         if cluster.members.len() > 1
                             && let Ok(outlast) = rpc.get_outlast(GetOutlastRequest {}).await
                         {

@@ -10,9 +10,7 @@ use tokio::sync::mpsc;
 
 use crate::bridge;
 use crate::exchange::Exchange;
-use crate::gang::{
-    Connection, Gang, Interruption, PAUSES, input_request, next_output, stdin_request,
-};
+use crate::gang::{Connection, Gang, Interruption, PAUSES, next_output, stdin_request};
 
 /// How much input is read ahead of the command.
 const INPUT_BYTES_MAX: usize = 512 << 10;
@@ -20,8 +18,6 @@ const INPUT_BYTES_MAX: usize = 512 << 10;
 const REFUSALS_MAX: u32 = 7;
 /// How long to wait for a keeper to exit. After that, the watcher takes care of it.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-
-const CUT_OFF: &str = "the command was cut off: a node has stopped";
 
 /// What to start.
 #[derive(Default)]
@@ -122,7 +118,7 @@ impl<'a> Call<'a> {
                     }
                 }
                 Kind::Stderr(bytes) => complaint.push_str(&String::from_utf8_lossy(&bytes)),
-                Kind::ExitCode(code) => return self.bridge_exited(code as u8, &complaint).await,
+                Kind::ExitCode(code) => return self.bridge_exited(code as u8, &complaint),
                 _ => {}
             }
 
@@ -194,62 +190,14 @@ impl<'a> Call<'a> {
         }
     }
 
-    async fn bridge_exited(&mut self, code: u8, complaint: &str) -> Result<u32, Interruption> {
+    fn bridge_exited(&self, code: u8, complaint: &str) -> Result<u32, Interruption> {
         let killed = format!("the command's parent process in member {} was killed", self.rank);
         match code {
             bridge::NO_KEEPER if self.has_keeper => Err(Interruption::Gone(killed)),
             bridge::FAILED => Err(Interruption::Refused(complaint.trim_end().to_owned())),
             _ if self.has_keeper => Err(Interruption::Unreachable),
             0 | bridge::NO_KEEPER | 128.. => Err(Interruption::Refused(killed)),
-            _ => {
-                let result = self.run_without_keeper().await;
-                // If the command has ended with its member, the cluster has to know that first.
-                self.gang.hang_up(self.rank).await;
-                result.map_err(Interruption::Gone)
-            }
-        }
-    }
-
-    /// Runs the command on a single connection, in a member that cannot start a bridge: its node has
-    /// an earlier version.
-    async fn run_without_keeper(&mut self) -> Result<u32, String> {
-        if !self.launch.input_file.is_empty() {
-            return Err(format!(
-                "the node of member {} needs a newer version of Windlass for this",
-                self.rank
-            ));
-        }
-        let opened =
-            self.gang.open(self.rank, self.launch.words.clone(), self.launch.terminal).await;
-        let Connection { requests, mut outputs } = match opened {
-            Ok(connection) => connection,
-            Err(Interruption::Refused(why) | Interruption::Gone(why)) => return Err(why),
-            // The command may have started, so it cannot be tried again.
-            Err(Interruption::Unreachable) => return Err(CUT_OFF.to_owned()),
-        };
-        let Streams { input, output } = &mut self.streams;
-        let _ = output.send(Output::Reached).await;
-
-        let pass_input = async {
-            while let Some(piece) = input.recv().await {
-                let _ = requests.send(input_request(piece)).await;
-            }
-            std::future::pending().await
-        };
-        let pass_output = async {
-            loop {
-                match next_output(&mut outputs).await {
-                    Ok(Kind::Stdout(bytes)) => _ = output.send(Output::Stdout(bytes)).await,
-                    Ok(Kind::Stderr(bytes)) => _ = output.send(Output::Stderr(bytes)).await,
-                    Ok(Kind::ExitCode(code)) => return Ok(code),
-                    Err(Interruption::Refused(why)) => return Err(why),
-                    _ => return Err(CUT_OFF.to_owned()),
-                }
-            }
-        };
-        tokio::select! {
-            result = pass_input => result,
-            result = pass_output => result,
+            _ => Err(Interruption::Refused(complaint.trim_end().to_owned())),
         }
     }
 }

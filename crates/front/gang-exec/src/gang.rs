@@ -7,7 +7,6 @@ use client::failure::exit;
 use client::{Client, Target};
 use proto::api::{ExecRequest, ExecStart, exec_request};
 use proto::job::{ExecCommand, ExecInput, ExecOutput, TerminalSize, exec_input, exec_output};
-use proto::released_texts;
 use tokio::sync::{OnceCell, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
@@ -122,7 +121,7 @@ pub(crate) async fn next_output(
     outputs: &mut Streaming<ExecOutput>,
 ) -> Result<exec_output::Kind, Interruption> {
     let output = outputs.message().await.ok().flatten().unwrap_or_default();
-    if released_texts::has_no_process(&output) {
+    if output.has_no_process {
         return Err(Interruption::Unreachable);
     }
     match output.kind {

@@ -59,16 +59,12 @@ impl Registration {
         client: &mut Client,
         files: &[JobFile],
     ) -> Result<(), Failure> {
-        if self.source.source.is_some() {
-            client.require_level(model::level::JOB_SOURCES).await?;
-        }
         let sizes = files.iter().map(|file| proto::encoded_job_len(&file.definition().job));
         if sizes.sum::<usize>() > BYTES_MAX {
             return Err(Failure::new(TOO_LARGE));
         }
         for file in files {
             let mut definition = file.definition().clone();
-            client.require_level(definition.level()).await?;
             transfer::upload(client, &mut definition.job, &file.directory, self.dry_run).await?;
             self.definitions.push(definition);
         }

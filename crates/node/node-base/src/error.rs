@@ -113,6 +113,9 @@ pub enum StartError {
     /// The supervisor of a previous incarnation, or its tasks, cannot be stopped.
     #[error("cannot end the tasks of the former incarnation: {0}")]
     FormerSupervisor(String),
+    /// A supervisor that is too old still has tasks.
+    #[error("{0}")]
+    OldSupervisor(model::Hinted),
     /// The journal cannot be opened.
     #[error("cannot open the journal")]
     Journal(#[from] journal::OpenError),

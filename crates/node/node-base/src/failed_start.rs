@@ -64,7 +64,7 @@ pub fn fault_of(error: &StartError) -> Option<StartFault> {
         | E::OtherAuthority
         | E::StaleIncarnation { .. } => StartFault::Join,
         E::Unfinished { .. } | E::FormerSupervisor(_) => StartFault::Recovery,
-        E::Keys { .. } | E::Ended(_) | E::Thread(_) => StartFault::Other,
+        E::Keys { .. } | E::OldSupervisor(_) | E::Ended(_) | E::Thread(_) => StartFault::Other,
     })
 }
 

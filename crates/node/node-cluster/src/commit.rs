@@ -69,11 +69,6 @@ impl Committer {
         self.source.clone()
     }
 
-    /// Returns once commands of this level can be committed.
-    pub async fn require_level(&self, level: u32) -> Result<(), Refused> {
-        required_level::require(&self.leader, &self.views, level).await
-    }
-
     /// Commits an audit entry, with the filter of runs to purge, if any.
     pub async fn audit(
         &self,
@@ -113,6 +108,8 @@ impl Committer {
         command: Kind,
         submit: Option<Box<traces::Submitted>>,
     ) -> Result<Answer, Refused> {
+        required_level::require(&self.leader, &self.views, state_machine::level_of(&command))
+            .await?;
         let mut maybe_done = false;
         match self.try_until_timeout(command, submit, &mut maybe_done).await {
             // The last attempt was refused, but an earlier one may have been executed.

@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use model::{Load, NodeId, level};
+use model::{Load, NodeId};
 use proto::peer::Confirmed;
 use reactor::control::{Connection, Connections};
 use state_machine::NodeLimits;
@@ -43,7 +43,7 @@ fn from_wire(sent: proto::peer::Connection) -> Option<(NodeId, Connection)> {
     let limits = NodeLimits {
         tasks_max: sent.tasks_max.unwrap_or(u64::MAX),
         refused_sizes: sent.refused_sizes.iter().map(model::Resources::from).collect(),
-        task_level: sent.task_level.max(level::FIRST),
+        task_level: sent.task_level,
         enforced,
         enforced_by_engine,
         foreign: sent.foreign.map(Into::into).unwrap_or_default(),
@@ -52,6 +52,7 @@ fn from_wire(sent: proto::peer::Connection) -> Option<(NodeId, Connection)> {
 
     let connection = Connection {
         ready: sent.ready,
+        is_too_old: sent.is_too_old,
         degraded: sent.degraded,
         limits,
         enforcement,

@@ -9,7 +9,8 @@
 //!
 //! The same check finds the record format level that all control nodes support, voters or not,
 //! since each of them applies the batches. A node that does not answer may have any version, so the
-//! level rises only while all of them answer.
+//! level rises only while all of them answer. A node that finds its cluster still run by a version
+//! before the previous release stops, since its first batch would stop those nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use std::time::Duration;
 
 use journal::Group;
 use journal::{Leadership, Membership};
-use model::{NodeId, level};
+use model::{NodeId, level, versions};
 use peer::journal_number;
 use proto::peer::{HealthRequest, request, response};
 use query::View;
@@ -33,6 +34,7 @@ use super::contacts::Contacts;
 use super::leader::{LeaderClient, ask_node};
 use node_base::clock::Clock;
 use node_base::disk::Disk;
+use node_base::stopping::{self, StopReason};
 
 /// How often the voters are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -88,6 +90,8 @@ impl HealthReport {
 struct Answers {
     /// The highest supported record format level, by the node's number in the journal's group.
     levels: BTreeMap<u64, u32>,
+    /// A node from before the previous release, with its level.
+    too_old: Option<(NodeId, u32)>,
     /// The clocks of the other voters, as they were when the check started.
     clocks: BTreeMap<NodeId, VoterClock>,
     full: BTreeSet<NodeId>,
@@ -106,6 +110,7 @@ pub struct HealthMonitor {
     pub callers: Arc<Callers>,
     pub views: watch::Receiver<Arc<View>>,
     pub report: watch::Sender<HealthReport>,
+    pub stopped: watch::Sender<Option<StopReason>>,
 }
 
 impl HealthMonitor {
@@ -155,6 +160,9 @@ impl HealthMonitor {
         let is_elected = is_unchecked && self.has_majority().await;
         let timeout = if is_elected { FIRST_ANSWER_TIMEOUT } else { ANSWER_TIMEOUT };
         let answers = self.ask_members(&members, at, timeout).await;
+        if self.is_in_old_cluster(&answers) {
+            return false;
+        }
 
         let own = VoterClock {
             unix_ms: at.unix_ms,
@@ -201,6 +209,24 @@ impl HealthMonitor {
             known_level: known_by_all(&members, &answers.levels).unwrap_or(before.known_level),
         });
         !is_unfit && !is_out_of_reach
+    }
+
+    /// Whether the cluster may still be run by a version before the previous release. This node
+    /// stops as soon as its state confirms that. In a cluster that has been upgraded, it is the old
+    /// node that stops, at the first batch that it gets.
+    fn is_in_old_cluster(&self, answers: &Answers) -> bool {
+        let Some((node, old_level)) = answers.too_old else { return false };
+        let view = self.views.borrow().clone();
+        if view.state.level() >= level::PREVIOUS {
+            return false;
+        }
+
+        if view.state.cluster().is_some() {
+            let version = versions::of_old_level(old_level);
+            let why = versions::cluster_too_old(&view.node_name(node), version);
+            stopping::stop(&self.stopped, StopReason::Failed(why.into()));
+        }
+        true
     }
 
     /// Leaves the leadership to the others, as long as they find a leader. If they do not, this
@@ -288,7 +314,10 @@ impl HealthMonitor {
 
         while let Some(answer) = calls.join_next().await {
             let Ok(Some((node, votes, unix_ms, theirs))) = answer else { continue };
-            answers.levels.insert(journal_number(node), theirs.level.max(level::FIRST));
+            answers.levels.insert(journal_number(node), theirs.level);
+            if theirs.level < level::PREVIOUS {
+                answers.too_old = Some((node, theirs.level));
+            }
             if votes {
                 answers.clocks.insert(node, clock_check::of_peer(&theirs, unix_ms));
                 if theirs.disk_is_low {

@@ -155,7 +155,7 @@ impl OwnersClient {
         OwnersClient { dialer, session, runtime: Handle::current() }
     }
 
-    /// The owner of each run. Blocks. The error is `Unsupported` if the control node is too old.
+    /// The owner of each run. Blocks.
     pub fn find(&self, runs: &[RunId]) -> io::Result<Vec<String>> {
         let mut owners = Vec::new();
         for some in runs.chunks(RUNS_MAX) {
@@ -164,9 +164,6 @@ impl OwnersClient {
             let answer = async move { this.ask(request::Kind::RunOwners(asked)).await };
             match wait(&self.runtime, answer).map_err(io::Error::other)? {
                 Ok(response::Kind::RunOwners(found)) => owners.extend(found.owners),
-                Err(AskError::Refused(Refused::Invalid(_))) => {
-                    return Err(io::ErrorKind::Unsupported.into());
-                }
                 _ => return Err(io::Error::other("no control node tells whose output it is")),
             }
         }

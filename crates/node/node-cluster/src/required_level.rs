@@ -1,7 +1,7 @@
-//! Refuses what an older control node would not understand.
+//! Refuses what a control node of the previous release would not understand.
 //!
-//! While a cluster is upgraded, its control nodes have different versions. New features can be used
-//! once all of them support the level that introduced them.
+//! This is the only such check, and every command passes it before it is committed. A feature says
+//! which level it needs in [`state_machine::level_of`], and must have no gate or fallback of its own.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) async fn require(
     level: u32,
 ) -> Result<(), Refused> {
     let has_level = || views.borrow().state.level() >= level;
-    if has_level() {
+    if level <= level::PREVIOUS || has_level() {
         return Ok(());
     }
 
@@ -70,7 +70,7 @@ async fn older_control_nodes(leader: &LeaderClient, view: &View, level: u32) -> 
         let answer = ask_node(&leader.dialer, node, request);
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, answer).await;
         let known = match answer {
-            Ok(Ok(response::Kind::Health(theirs))) => theirs.level.max(level::FIRST),
+            Ok(Ok(response::Kind::Health(theirs))) => theirs.level,
             _ => 0,
         };
         if known < level {

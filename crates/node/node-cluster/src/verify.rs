@@ -91,21 +91,13 @@ pub struct Verifier<'a> {
 /// What a node has answered.
 enum Told {
     Hash(StateHash),
-    TooOld,
     Nothing(String),
 }
 
 impl Verifier<'_> {
     pub async fn verify(&self) -> Result<VerifyClusterResponse, Refused> {
         let mark = u64::from_le_bytes(random_bytes()?).max(1);
-        self.committer.commit_done(Kind::AdvanceTime(AdvanceTime { mark })).await.map_err(
-            |refused| match refused {
-                Refused::Invalid(_) => {
-                    Refused::conflict("the leader has an older version; upgrade it first")
-                }
-                other => other,
-            },
-        )?;
+        self.committer.commit_done(Kind::AdvanceTime(AdvanceTime { mark })).await?;
         let view = self.state.view().await?;
         let members = view.state.members().iter().filter(|(_, member)| member.roles.control);
         let mut nodes: BTreeMap<NodeId, String> =
@@ -125,7 +117,6 @@ impl Verifier<'_> {
         }
         match ask_node(&self.leader.dialer, node, request::Kind::HashState(mark)).await {
             Ok(response::Kind::StateHash(hash)) => Told::Hash(hash),
-            Err(AskError::Refused(Refused::Invalid(_))) => Told::TooOld,
             Err(AskError::Refused(why)) => Told::Nothing(why.to_string()),
             Ok(_) | Err(AskError::NotDone | AskError::Unknown) => {
                 Told::Nothing("it does not answer".to_owned())
@@ -159,7 +150,6 @@ fn verify_node(name: &str, told: &Told, hashes: &[&StateHash]) -> VerifiedNode {
     };
     let hash = match told {
         Told::Hash(hash) => hash,
-        Told::TooOld => return node(Verification::NotCompared, "it has an older version"),
         Told::Nothing(why) => return node(Verification::NoAnswer, why),
     };
 
@@ -222,11 +212,7 @@ mod tests {
 
     #[test]
     fn other_versions_are_not_compared() {
-        let answers =
-            [told("a", 2), told("a", 2), told("b", 3), Told::TooOld, Told::Nothing(String::new())];
-        assert_eq!(
-            results(answers),
-            ["agrees", "agrees", "not_compared", "not_compared", "no_answer"]
-        );
+        let answers = [told("a", 2), told("a", 2), told("b", 3), Told::Nothing(String::new())];
+        assert_eq!(results(answers), ["agrees", "agrees", "not_compared", "no_answer"]);
     }
 }

@@ -1,6 +1,6 @@
 //! The cluster's time: what is wrong with it, and its reset.
 
-use model::{Cause, Refused, level};
+use model::{Cause, Refused};
 use proto::record::{ShiftTime, command::Kind};
 use state_machine::Answer;
 
@@ -23,7 +23,6 @@ impl ClusterTime<'_> {
 
     /// Sets the time to the leader's clock. Returns how far it has moved, in milliseconds.
     pub async fn reset(&self, because: Cause) -> Result<i64, Refused> {
-        self.committer.require_level(level::CLOCKS).await?;
         // The leader fills in its own clock.
         let shift =
             ShiftTime { to_ms: 0, because: Some(because.into()), from: self.committer.source() };

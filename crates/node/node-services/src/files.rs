@@ -8,7 +8,7 @@ use bytes::Bytes;
 use files::{Error, Hash, Sink, Source, StoredTree, Tree};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Artifacts, Missing, Refused, TaskFiles, level};
+use model::{Artifacts, Missing, Refused, TaskFiles};
 
 use super::tasks_to_run::TasksToRun;
 use node_cluster::files::{Files, on_thread, to_hashes};
@@ -118,7 +118,6 @@ impl FileService {
     pub(crate) async fn keep_attributes(
         &self,
         to_run: TasksToRun<'_>,
-        level: u32,
     ) -> Result<BTreeSet<Hash>, Refused> {
         let mut wanted = BTreeMap::new();
         for upload in to_run.iter().flat_map(|(_, task)| &task.files.uploads) {
@@ -126,8 +125,8 @@ impl FileService {
                 wanted.entry(hashes).or_insert_with(|| upload.path.clone());
             }
         }
-        if wanted.is_empty() || level < level::ATTRIBUTES {
-            return Ok(wanted.into_keys().map(|(_, id)| id).collect());
+        if wanted.is_empty() {
+            return Ok(BTreeSet::new());
         }
 
         self.with(move |files| {

@@ -2,7 +2,7 @@
 
 use model::job::is_simple_name;
 use model::job::limits::LOCK_SIZE_MAX;
-use model::{Cause, Refused, level};
+use model::{Cause, Refused};
 use proto::api::LockStatus;
 use proto::record::{SetLock, command::Kind};
 use system::blocking::in_place;
@@ -24,7 +24,6 @@ impl Locks<'_> {
             let why = "a lock has a name of the letters a to z and A to Z, digits, `.`, `_` and `-`, and a size of 1 to 1,000,000";
             return Err(Refused::invalid(why));
         }
-        self.committer.require_level(level::REGISTERED_JOBS).await?;
         let set = SetLock {
             name: name.to_owned(),
             size,

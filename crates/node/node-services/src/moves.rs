@@ -2,7 +2,7 @@
 //!
 //! A move that would stop a task for nothing is refused before the task is asked.
 
-use model::{Cause, Hinted, NodeId, RangeSet, Refused, TaskPosition, level};
+use model::{Cause, Hinted, NodeId, RangeSet, Refused, TaskPosition};
 use node_cluster::commit::{check_lengths, unexpected};
 use proto::api::MoveElementsResponse;
 use proto::record::{MoveElements, command::Kind};
@@ -48,7 +48,6 @@ impl RunControl<'_> {
         if let Some(node) = to {
             check_room(&view, node, &run, &elements)?;
         }
-        self.committer.require_level(level::CHECKPOINTS).await?;
 
         let mut moving = 0;
         for (task, ordinals) in elements {

@@ -2,7 +2,7 @@
 
 use model::job::is_simple_name;
 use model::job::limits::{MASKED_SECRET_BYTES, NAMED_SECRET_BYTES_MAX};
-use model::{Cause, Hinted, Refused, level};
+use model::{Cause, Hinted, Refused};
 use proto::record::{self, NamedSecret, command::Kind};
 use system::blocking::in_place;
 
@@ -55,21 +55,6 @@ impl NamedSecrets<'_> {
                 "`--no-mask` sets it without masking",
             ));
         }
-
-        let is_older = |node: &&std::sync::Arc<state_machine::Node>| {
-            view.is_ready(node.id) && view.limits(node.id).task_level < level::MASKS
-        };
-        if is_masked
-            && !was_masked
-            && let Some(node) = view.state.nodes().values().find(is_older)
-        {
-            return Err(Refused::Conflict(Hinted::new(
-                format!("node `{}` has an older version, which cannot mask secrets", node.name),
-                "upgrade it, and drain and resume it if it is never idle",
-            )));
-        }
-        let level = if is_masked { level::MASKS } else { level::REGISTERED_JOBS };
-        self.committer.require_level(level).await?;
 
         let (key, value) = self.secrets.seal_named(name, value)?;
         let secret = NamedSecret {

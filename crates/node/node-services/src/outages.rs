@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::extension::OUTLAST_MAX_MS_LIMIT;
-use model::{Cause, Hinted, OnLost, Refused, lease_heartbeat_ms, lease_term_ms, level, text};
+use model::{Cause, Hinted, OnLost, Refused, lease_heartbeat_ms, lease_term_ms, text};
 use proto::api::{Outlast, OutlastGroup};
 use proto::record::{ConfirmOff, SetOutlastMax, command::Kind};
 use state_machine::{Node, State};
@@ -38,7 +38,6 @@ impl Outages<'_> {
                 "tasks with `--on-lost wait` outlast any outage",
             )));
         }
-        self.committer.require_level(level::EXTENSIONS).await?;
 
         let before = self.outlast().await?;
         let set = SetOutlastMax {
@@ -58,9 +57,7 @@ impl Outages<'_> {
         let name = &found.name;
 
         // During a mass silence, only the leader knows that a lease has expired. It then commits the loss first.
-        if view.state.level() >= level::EXTENSIONS
-            && let Some(node) = view.state.node(found.id).filter(|node| !node.is_lost)
-        {
+        if let Some(node) = view.state.node(found.id).filter(|node| !node.is_lost) {
             match self.confirm(node.id.to_bytes(), node.epoch + 1, because.clone()).await {
                 Ok(()) => return Ok(node.assigned.len() as u64),
                 Err(Refused::Conflict(_)) => {}
@@ -100,7 +97,6 @@ impl Outages<'_> {
 
     async fn confirm(&self, node_id: Vec<u8>, epoch: u64, because: Cause) -> Result<(), Refused> {
         check_lengths(&because)?;
-        self.committer.require_level(level::EXTENSIONS).await?;
         let from = self.committer.source();
         let confirm = ConfirmOff { node_id, epoch, because: Some(because.into()), from };
         self.committer.commit_done(Kind::ConfirmOff(confirm)).await

@@ -67,7 +67,6 @@ impl Processors<'_> {
 
         let node = NodeId(uuid::Uuid::new_v4());
         self.probe(&processor).await.map_err(Refused::invalid)?;
-        self.committer.require_level(processor.remote().level_of_options).await?;
         let add = AddProcessor {
             node_id: node.to_bytes(),
             name,

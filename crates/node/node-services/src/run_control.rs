@@ -3,7 +3,7 @@
 //! Holds and priorities apply to whole runs, because the state machine keeps them once for each run. They
 //! do not affect elements that have started.
 
-use model::{Cause, Hinted, Refused, RunId, level};
+use model::{Cause, Hinted, Refused, RunId};
 use node_cluster::commit::{Committer, check_lengths, unexpected};
 use node_cluster::read::StateReader;
 use proto::api::{Canceled, HeldRun, ReleasedRun};
@@ -139,7 +139,6 @@ impl RunControl<'_> {
         because: Cause,
     ) -> Result<String, Refused> {
         check_lengths(&because)?;
-        self.committer.require_level(level::GRAPHS).await?;
         let approve = Kind::Approve(record::Approve {
             run: run.0,
             task,
@@ -217,15 +216,12 @@ impl RunControl<'_> {
         }
         let what = "change the timeout of";
         let run = self.run_to_change(id, what, &because).await?;
-        self.committer.require_level(model::level::SET_TIMEOUT).await?;
 
         let view = self.state.view().await?;
         let keeps_timeout = |node: &model::NodeId| {
-            view.limits(*node).task_level < model::level::SET_TIMEOUT
-                || view
-                    .state
-                    .node(*node)
-                    .is_some_and(|node| !node.capabilities().contains(model::Capabilities::EXEC))
+            view.state
+                .node(*node)
+                .is_some_and(|node| !node.capabilities().contains(model::Capabilities::EXEC))
         };
         let unable = view.state.run(run).and_then(|run| {
             let attempts = run.tasks.iter().flat_map(|task| task.live.values());
@@ -234,7 +230,7 @@ impl RunControl<'_> {
         if let Some(node) = unable {
             let name = view.node_name(node);
             return Err(Refused::conflict(format!(
-                "it runs on {name}, which is a processor or has an older version, and keeps the timeout that it was given"
+                "it runs on {name}, which is a processor, and keeps the timeout that it was given"
             )));
         }
 
@@ -261,7 +257,6 @@ impl RunControl<'_> {
         what: &str,
         command: Kind,
     ) -> Result<Answer, Refused> {
-        self.committer.require_level(level::HOLD).await?;
         match self.committer.commit(command).await {
             Err(Refused::NotFound(..)) => Err(Refused::has_ended(run, what)),
             answer => answer,

@@ -1,7 +1,7 @@
 //! Shares and quotas, and what the cluster was used for.
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Quota, Refused, RunId, counted, gpus, level};
+use model::{Cause, Quota, Refused, RunId, counted, gpus};
 use node_cluster::commit::Committer;
 use node_cluster::output_owners::OutputOwners;
 use node_cluster::read::StateReader;
@@ -45,8 +45,6 @@ impl Sharing<'_> {
             )?;
             check((1..=WEIGHT_MAX).contains(weight), "weights: each must be 1 to 1,000,000")?;
         }
-        let level = if set.guesses.is_some() { level::GUESSES } else { level::SHARING };
-        self.committer.require_level(level).await?;
         let set = SetShares { because: Some(because.into()), from: self.committer.source(), ..set };
         self.committer.commit_done(Kind::SetShares(set)).await?;
         self.shares().await
@@ -87,7 +85,6 @@ impl Sharing<'_> {
             "max_time_ms: must be a timeout above 0, or unlimited",
         )?;
 
-        self.committer.require_level(quota.level()).await?;
         let set = SetQuota {
             owner,
             quota: Some(quota.into()),

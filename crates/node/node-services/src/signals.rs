@@ -1,8 +1,6 @@
 //! Signals to running elements, and requeueing them.
 
-use model::{
-    Capabilities, Cause, Hinted, RangeSet, Refused, RunId, SignalTarget, TaskPosition, level,
-};
+use model::{Capabilities, Cause, Hinted, RangeSet, Refused, RunId, SignalTarget, TaskPosition};
 use node_cluster::commit::{check_lengths, unexpected};
 use proto::record::{RequeueElements, SignalElements, command::Kind};
 use query::{Resolved, View};
@@ -92,7 +90,6 @@ impl RunControl<'_> {
         for (task, ordinals) in &resolved.tasks {
             check(&view, &run, *task, ordinals).map_err(Refused::conflict)?;
         }
-        self.committer.require_level(level::SIGNALS).await?;
         Ok(resolved)
     }
 
@@ -138,9 +135,6 @@ fn check_signal(
                 "cannot send signals"
             }
             _ if !view.is_ready(live.node) => "does not respond",
-            _ if view.limits(live.node).task_level < level::SIGNALS => {
-                "has a version without signals"
-            }
             _ => continue,
         };
         return Err(format!("node {} {why}", view.node_name(live.node)).into());

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use files::{Hash, Source};
-use model::{Refused, level};
+use model::Refused;
 use proto::record::SnapshotHistory;
 use query::HistoryReader;
 use tokio::sync::{Semaphore, mpsc};
@@ -83,7 +83,6 @@ impl Snapshots<'_> {
             journal: self.store.map(JournalStore::address),
         };
 
-        let with_files = with_files && head.level >= level::SNAPSHOT_FILES;
         let mut chunks = None;
         let mut warning = None;
         if with_files {

@@ -8,7 +8,7 @@ use std::hint::black_box;
 use std::sync::Arc;
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Details, Missing, Narrowing, Refused, Role, level};
+use model::{Cause, Details, Missing, Narrowing, Refused, Role};
 use node_base::random::random_bytes;
 use node_base::secrets::Secrets;
 use node_base::task_token;
@@ -89,12 +89,6 @@ impl Tokens<'_> {
         check(&new, &because)?;
         let NewToken { name, role, owner, run_as, allow_exec, lasts_ms, narrowing } = new;
         let narrowing = narrowing.hides_any().then(|| Box::new((&narrowing).into()));
-        if narrowing.is_some() {
-            self.committer.require_level(level::NARROWING).await?;
-        }
-        if allow_exec {
-            self.committer.require_level(level::EXEC).await?;
-        }
 
         let owner = if owner.is_empty() { name.clone() } else { owner };
         let id = hex::encode(random_bytes::<ID_BYTES>()?);
@@ -142,7 +136,6 @@ impl Tokens<'_> {
         if overlap_ms > OVERLAP_MS.1 {
             return Err(Refused::invalid("overlap: must be at most 90 days"));
         }
-        self.committer.require_level(level::NARROWING).await?;
         let text = self.new_text(id)?;
 
         let rotate = record::RotateToken {

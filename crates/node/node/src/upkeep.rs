@@ -271,12 +271,8 @@ pub(crate) fn prune_output(
     let oldest = Duration::from_millis(age_clock.now_ms()).saturating_sub(OUTPUT_AGE_MAX);
     let limits = Limits { bytes_max, oldest_us: oldest.as_micros() as u64 };
     for _ in 0..PRUNES_MAX {
-        let pruned = match by_owner.map(|owners| output.prune_by_owner(&limits, is_live, owners)) {
-            // A control node of an older version does not tell owners.
-            Some(Err(error)) if error.kind() == io::ErrorKind::Unsupported => {
-                output.prune(&limits, is_live)
-            }
-            Some(pruned) => pruned,
+        let pruned = match by_owner {
+            Some(owners) => output.prune_by_owner(&limits, is_live, owners),
             None => output.prune(&limits, is_live),
         };
         if !pruned?.more {

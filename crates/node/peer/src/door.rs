@@ -37,7 +37,6 @@ pub(crate) async fn control_nodes(
     let call = door.control_nodes(with_deadline(ControlNodesRequest {}, ASK_TIMEOUT));
     let reply = answer_within(ASK_TIMEOUT, NodeId::default(), call).await;
     match (pinned.found(), reply) {
-        // Control nodes of older versions do not know the call.
         (Some((_, server)), _) if server.identity.roles.control => Ok(vec![address.to_owned()]),
         (_, Ok(reply)) => Ok(reply.addresses.into_iter().take(CONTROL_NODES_MAX).collect()),
         (_, Err(error)) => Err(reason(error)),

@@ -81,11 +81,7 @@ impl Transport for JournalTransport {
             let node = self.node(number)?;
             let call = async {
                 if message.len() <= SMALL_BYTES_MAX {
-                    match self.raft_stream(node)?.call(message.clone()).await {
-                        // Nodes of older versions do not support the stream.
-                        Err(CallError::Refused { .. }) => {}
-                        answer => return answer,
-                    }
+                    return self.raft_stream(node)?.call(message).await;
                 }
                 self.call_unary(node, message, deadline).await
             };

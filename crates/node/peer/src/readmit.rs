@@ -62,10 +62,7 @@ async fn send_to_control_node(
     let call = client.readmit(with_deadline(request.clone(), READMIT_TIMEOUT));
     let reply = answer_within(READMIT_TIMEOUT, NodeId::default(), call).await;
     let reply = reply.map_err(|error| {
-        Refused::Unavailable(format!(
-            "`{address}` does not answer, or has an older version: {}",
-            door::reason(error)
-        ))
+        Refused::Unavailable(format!("`{address}` does not answer: {}", door::reason(error)))
     })?;
     match reply.outcome {
         Some(readmit_reply::Outcome::Certificate(der)) => Ok(CertificateDer::from(der)),

@@ -24,7 +24,7 @@ use crate::credentials::Credentials;
 use crate::trust::{Refusal, Trust};
 use crate::{CertificateInfo, JoinToken};
 
-/// The protocol by which a connection says that it is the journal's. It is HTTP/2 too, which older nodes choose instead.
+/// The protocol by which a connection says that it is the journal's. It is HTTP/2 too.
 const URGENT: &[u8] = b"windlass-journal";
 /// A protocol that control nodes offer and no server chooses. It only decides in which line the handshake waits.
 const OF_CONTROL_NODE: &[u8] = b"windlass-control";

@@ -16,7 +16,7 @@ use crate::view::View;
 pub fn nodes(view: &View) -> Vec<NodeStatus> {
     let works = |id: &NodeId| view.state.node(*id).is_some();
     let others = view.state.members().iter().filter(|(id, _)| !works(id));
-    let others = others.map(|(id, other)| member(id, other));
+    let others = others.map(|(id, other)| member(view, id, other));
     let working = view.state.nodes().iter().map(|(id, node)| status(view, *id, node));
     let mut nodes: Vec<NodeStatus> = working.chain(others).collect();
     nodes.sort_by_key(|node| node.id);
@@ -25,13 +25,18 @@ pub fn nodes(view: &View) -> Vec<NodeStatus> {
 
 /// The status of a member that never had the worker role. The view does not contain whether it
 /// responds.
-fn member(id: NodeId, member: &Member) -> NodeStatus {
+fn member(view: &View, id: NodeId, member: &Member) -> NodeStatus {
     let drain = member.drain.as_ref();
+    // A worker that the leader refuses has a connection, which says why.
+    let reason = match view.connections.get(&id) {
+        Some(connection) => connection.degraded.clone(),
+        None => drain.map(|drain| describe_drain(&drain.because)).unwrap_or_default(),
+    };
     NodeStatus {
         id,
         name: member.name.clone(),
         state: NodeState::Disconnected,
-        reason: drain.map(|drain| describe_drain(&drain.because)).unwrap_or_default(),
+        reason,
         capacity: Resources::default(),
         reserved: Resources::default(),
         counted: Counted::default(),
@@ -123,15 +128,4 @@ pub(crate) fn describe_drain(because: &Cause) -> String {
     let Cause { actor, reason } = because;
     let colon = if reason.is_empty() { "" } else { ": " };
     format!("drained by {actor}{colon}{reason}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn released_clients_depend_on_the_text_of_a_drain() {
-        let because = Cause::new(model::Actor::Drain, "new kernel".to_owned());
-        assert_eq!(describe_drain(&because), format!("drained by {}: new kernel", because.actor));
-    }
 }

@@ -116,7 +116,7 @@ fn limits(random: &Random, scenario: &Scenario) -> NodeLimits {
     let enforced = || if random.chance(700) { Controllers::ALL } else { Controllers::MEMORY };
     NodeLimits {
         tasks_max: if scenario.has(Setting::TaskLimit) { random.within(2, 3) } else { u64::MAX },
-        task_level: if is_old { level::LIMITS_AND_FILES } else { level::HIGHEST },
+        task_level: if is_old { level::PREVIOUS } else { level::HIGHEST },
         enforced: enforced(),
         enforced_by_engine: enforced(),
         foreign: Resources { cpu_milli: 1_000, memory_bytes: GIB }.times(is_busy.into()),

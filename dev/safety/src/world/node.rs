@@ -30,7 +30,7 @@ pub(super) struct Node {
     /// The incarnation of the cluster that it has joined.
     pub(super) incarnation: u16,
     pub(super) daemon: Option<Daemon>,
-    /// Its daemons are of a version that makes no offers, and its supervisors know no extensions.
+    /// Its daemons make no offers, which the protocol allows.
     pub(super) sends_no_offers: bool,
     /// The number of daemons started so far.
     pub(super) daemons: u64,

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
     Actor, Attempt, Extension, JobSpec, LEASE_MARGIN_MS, StopCause, lease_kill_ms, lease_term_ms,
-    level,
 };
 use proto::job::Extensions;
 use proto::record::{Batch, ConfirmOff, SetOutlastMax, command::Kind};
@@ -40,7 +39,7 @@ impl World {
                     Behaviour::simple((8 * SECOND, 30 * SECOND), OnSigterm::Ignores).command();
                 task.timeout_ms *= 5;
             }
-            if self.oracle.state.level() >= level::EXTENSIONS && self.rng.chance(500) {
+            if self.rng.chance(500) {
                 task.outlast_ms = Some(self.rng.below(2 * max_ms));
             }
         }
@@ -50,7 +49,7 @@ impl World {
     fn submit_long_task(&mut self) {
         let behaviour = Behaviour::simple((20 * SECOND, 40 * SECOND), OnSigterm::Ignores);
         let mut task = fields::task("long".to_owned(), behaviour.command());
-        if self.oracle.state.level() >= level::EXTENSIONS && self.rng.chance(700) {
+        if self.rng.chance(700) {
             task.outlast_ms = Some(2 * self.profile.outlast_max_ms);
         }
 
@@ -106,9 +105,6 @@ impl World {
 
     /// Gives a supervisor these extensions, unless it has later ones. Returns its version.
     pub(super) fn set_extensions(&mut self, node: usize, extensions: Extensions) -> u64 {
-        if self.nodes[node].sends_no_offers {
-            self.broken(format!("node {node} gets extensions, but has an older version"));
-        }
         let Some(supervisor) = &mut self.nodes[node].supervisor else { return 0 };
         if extensions.version <= supervisor.extended.version {
             return supervisor.extended.version;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{Actor, Attempt, Element, RunId, TaskSpec, TaskState, WhenFull, level};
+use model::{Actor, Attempt, Element, RunId, TaskSpec, TaskState, WhenFull};
 use state_machine::AttemptEnded;
 
 use super::clock::Moment;
@@ -204,7 +204,7 @@ impl Oracle {
             let begins = is_new || node.unavailable_since_ms > 0;
             if let Some(since) = earlier.get(&node.name) {
                 self.unavailable.insert(node.name.clone(), *since);
-            } else if begins && self.state.level() >= level::NODE_CONDITIONS {
+            } else if begins {
                 self.unavailable.insert(node.name.clone(), now);
             }
         }

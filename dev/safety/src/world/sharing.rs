@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Attempt, Element, Gang, JobSpec, NodeId, Placement, Quota, Resources, RunId};
-use model::{StopCause, TaskState, gpus, level};
+use model::{StopCause, TaskState, gpus};
 use proto::record::{self, Batch, command::Kind};
 use state_machine::{AttemptEnded, Event};
 
@@ -36,7 +36,6 @@ impl World {
         let (rng, name) =
             (&mut self.rng, |at: u64| OWNERS.get(at as usize).map_or("", |owner| owner).to_owned());
         let command = if rng.chance(500) {
-            let is_strict = self.oracle.state.level() >= level::STRICT_QUOTAS;
             let mut fork = rng.fork();
             let quota = Quota {
                 cpu_milli: rng.chance(800).then(|| rng.within(1, 6) * 1000),
@@ -48,8 +47,8 @@ impl World {
                     .collect(),
                 priority: rng.chance(100).then_some(50),
                 max_time_ms: rng.chance(300).then(|| rng.within(1_000, 8_000)),
-                tasks: (is_strict && fork.chance(250)).then(|| fork.within(1, 4)),
-                binds_memory: (is_strict && fork.chance(80)).then_some(true),
+                tasks: fork.chance(250).then(|| fork.within(1, 4)),
+                binds_memory: fork.chance(80).then_some(true),
             };
             let (owner, quota) = (name(rng.below(4)), Some(quota.into()));
             Kind::SetQuota(
@@ -69,15 +68,14 @@ impl World {
     }
 
     pub(super) fn lift_quota(&mut self, owner: &str) {
-        let is_strict = self.oracle.state.level() >= level::STRICT_QUOTAS;
         let all = Some(Quota::NO_LIMIT);
         let quota = Quota {
             cpu_milli: all,
             memory_bytes: all,
             runs: all,
             max_time_ms: all,
-            tasks: all.filter(|_| is_strict),
-            binds_memory: is_strict.then_some(false),
+            tasks: all,
+            binds_memory: Some(false),
             ..Quota::default()
         };
         let set = record::SetQuota {

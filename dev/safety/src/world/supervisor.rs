@@ -18,8 +18,6 @@ use super::outages::Extended;
 use super::task::Behaviour;
 use super::{MS, SECOND, World, note};
 
-const LEVEL_WITHOUT_EXTENSIONS: u32 = 6;
-
 #[derive(Debug)]
 pub(super) struct Supervisor {
     pub(super) id: SupervisorId,
@@ -113,7 +111,7 @@ impl Supervisor {
         self.unfollowed = self.held.keys().copied().collect();
     }
 
-    fn hello(&self, is_older: bool) -> Hello {
+    fn hello(&self) -> Hello {
         Hello {
             version: proto::SUPERVISOR_VERSION,
             supervisor_id: self.id.to_bytes(),
@@ -122,7 +120,7 @@ impl Supervisor {
             seen_seq: self.seen.seq,
             held: self.followed().map(|(attempt, _)| (*attempt).into()).collect(),
             lease: Some(self.lease),
-            level: if is_older { LEVEL_WITHOUT_EXTENSIONS } else { proto::SUPERVISOR_LEVEL },
+            level: model::level::HIGHEST,
             ..Hello::default()
         }
     }
@@ -172,7 +170,6 @@ impl World {
         connection: u64,
         message: ToSupervisor,
     ) {
-        let is_older = self.nodes[node].sends_no_offers;
         let Some(supervisor) = self.supervisor(node, id) else { return };
         match message.kind {
             // That executor has ended with its worker part.
@@ -186,7 +183,7 @@ impl World {
                 }
                 let capacity = greeting.capacity.unwrap_or_default();
                 supervisor.slots.set_capacity(capacity.into());
-                let hello = from_supervisor::Kind::Hello(supervisor.hello(is_older));
+                let hello = from_supervisor::Kind::Hello(supervisor.hello());
                 for kind in [hello].into_iter().chain(supervisor.replay()) {
                     self.send_to_daemon(node, connection, kind);
                 }

@@ -10,7 +10,7 @@ use reactor::control;
 use super::{World, note};
 
 /// The level of the older version.
-const OLDER: u32 = level::HIGHEST - 1;
+const OLDER: u32 = level::PREVIOUS;
 
 /// The state of an upgrade.
 #[derive(Debug, Default)]

@@ -20,7 +20,6 @@ pub use schedule::{
 pub use triggers::{IncomingWebhook, LOOK_LABEL, Watch};
 
 use crate::job::{Fault, JobSpec, SecretRef, TaskSpec, alerts};
-use crate::level;
 use references::Values;
 
 /// A job with its parameters and schedules.
@@ -172,30 +171,9 @@ impl JobDefinition {
         self.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
     }
 
-    /// Whether its alerts or its schedules need [`crate::level::ALERTS`].
-    pub fn needs_alerts_level(&self) -> bool {
-        let needs = |schedule: &ScheduleSpec| {
-            schedule.from_ms.or(schedule.until_ms).is_some()
-                || schedule.alerts.iter().any(Alert::needs_level)
-        };
-        !self.job.alerts.is_empty() || self.schedules.iter().any(needs)
-    }
-
     /// The level that every control node has to support to register it.
     pub fn level(&self) -> u32 {
-        let levels = [
-            (!self.upstream().is_empty(), level::TICK_STATES),
-            (self.needs_alerts_level(), level::ALERTS),
-            (self.has_triggers(), level::TRIGGERS),
-            (self.webhook.as_ref().is_some_and(|hook| hook.in_order), level::ORDERED_TRIGGERS),
-            (self.watch.as_ref().is_some_and(|watch| watch.in_order), level::ORDERED_TRIGGERS),
-            (!self.source.is_empty(), level::JOB_SOURCES),
-            (self.schedules.iter().any(|one| one.alert_after_failures > 0), level::MORE_ALERTS),
-        ];
-        levels
-            .into_iter()
-            .filter(|(is_needed, _)| *is_needed)
-            .fold(self.job.level(), |all, (_, one)| all.max(one))
+        self.job.level()
     }
 
     /// The jobs that its schedules wait for, each once. It may be among them itself.

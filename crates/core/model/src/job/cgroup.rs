@@ -3,7 +3,6 @@
 use std::fmt;
 
 use crate::controllers::Controllers;
-use crate::level;
 use crate::rare::shared_default;
 use crate::resources::Resources;
 use crate::text::{self, InvalidAmount};
@@ -74,13 +73,6 @@ impl Limits {
         let grown = u128::from(bytes) * u128::from(factor_milli) / 1000;
         let grown = grown.next_multiple_of(1 << 20).min(max_bytes.into()) as u64;
         (grown > bytes).then_some(grown)
-    }
-
-    /// The record level that they need. It names every field, since an older node would ignore a new one.
-    pub(super) fn level(&self) -> u32 {
-        let Self { memory_bytes: _, cpu_milli: _, pids: _, io: _, is_required: _, on_oom: _ } =
-            self;
-        level::LIMITS_AND_FILES
     }
 }
 

@@ -39,7 +39,6 @@ use std::sync::Arc;
 
 use crate::controllers::Controllers;
 use crate::counted::Counted;
-use crate::level;
 use crate::rare::{Rare, shared_default};
 use crate::resources::Resources;
 use crate::state::TaskState;
@@ -393,26 +392,24 @@ impl TaskSpec {
     /// What it requires of its node apart from free CPUs and memory; `None` for nothing, as
     /// for most tasks.
     pub fn requirements(&self) -> Option<Arc<Requirements>> {
-        let level = self.level();
-        (level > level::FIRST || !self.locks.is_empty()).then(|| {
-            let mut nodes = NodeSelection::clone(&self.nodes);
-            nodes.constraints.extend(Constraint::implied(&self.container, &self.checkpoint));
-            Arc::new(Requirements {
-                nodes,
-                counted: self.counted.clone(),
-                locks: self.locks.clone(),
-                level,
-                has_files: self.process.stdin.is_some()
-                    || self.has_own_files()
-                    || self.checkpoint.is_some(),
-                enforced: if self.limits.is_required {
-                    self.limits.controllers()
-                } else {
-                    Controllers::default()
-                },
-                is_enforced_by_engine: self.limits.is_required && !self.container.image.is_empty(),
-            })
-        })
+        let mut nodes = NodeSelection::clone(&self.nodes);
+        nodes.constraints.extend(Constraint::implied(&self.container, &self.checkpoint));
+        let requirements = Requirements {
+            nodes,
+            counted: self.counted.clone(),
+            locks: self.locks.clone(),
+            level: self.level(),
+            has_files: self.process.stdin.is_some()
+                || self.has_own_files()
+                || self.checkpoint.is_some(),
+            enforced: if self.limits.is_required {
+                self.limits.controllers()
+            } else {
+                Controllers::default()
+            },
+            is_enforced_by_engine: self.limits.is_required && !self.container.image.is_empty(),
+        };
+        (requirements != Requirements::default()).then(|| Arc::new(requirements))
     }
 
     /// What an element reserves whose limit of memory was raised to `raised_bytes`; 0 if it was not.

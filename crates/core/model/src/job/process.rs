@@ -4,7 +4,6 @@ use std::fmt;
 
 use super::output::OutputFiles;
 use super::slurm::SlurmJob;
-use crate::level;
 use crate::text::InvalidAmount;
 
 /// Options for the process of a task.
@@ -39,34 +38,6 @@ pub struct ProcessOptions {
 impl ProcessOptions {
     /// The name that stands in braces for the port of a task.
     pub const PORT: &str = "port";
-
-    /// The record level that they need. It names every field, since an older node would ignore a new one.
-    pub(super) fn level(&self) -> u32 {
-        let Self {
-            stdin: _,
-            merge_output: _,
-            umask: _,
-            nice: _,
-            ulimits: _,
-            replace: _,
-            raw_words: _,
-            output,
-            slurm,
-            terminal,
-            port,
-        } = self;
-        if *terminal {
-            level::TERMINALS
-        } else if slurm.as_ref().is_some_and(|job| job.numbers_elements) {
-            level::ELEMENT_NUMBERS
-        } else if *port {
-            level::PORTS
-        } else if *output != OutputFiles::default() || slurm.is_some() {
-            level::SLURM
-        } else {
-            level::PROCESS_OPTIONS
-        }
-    }
 }
 
 /// A word of the command that is not UTF-8, such as the name of a file.

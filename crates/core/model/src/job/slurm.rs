@@ -91,15 +91,6 @@ impl JobSpec {
         }
     }
 
-    /// Limits each task to the GPUs that it requests.
-    pub fn forgo_idle_gpus(&mut self) {
-        for task in self.tasks.iter_mut().filter(|task| task.takes_idle_gpus()) {
-            if let Some(slurm) = &mut task.process.slurm {
-                slurm.exclusive = false;
-            }
-        }
-    }
-
     /// Lets an array of `sbatch` have [`ElementNumbers`]; returns whether it is one.
     pub fn number_elements(&mut self) -> bool {
         let [task] = &mut self.tasks[..] else { return false };

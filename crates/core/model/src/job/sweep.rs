@@ -3,8 +3,6 @@
 //! A matrix is stored as its values, and an item is computed from its ordinal. So a million
 //! combinations cost what an array does.
 
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 
 use super::array::ArraySpec;
@@ -73,12 +71,6 @@ impl Sweep {
     /// The first of its names that stands in a text as `{NAME}`.
     pub fn name_in<'a>(&self, text: &'a str) -> Option<&'a str> {
         blanks(text).map(|(_, name)| name).find(|name| self.names().any(|own| own == *name))
-    }
-
-    /// Whether a control node of level 11 would give two of its names one variable.
-    pub(super) fn has_alike_names(&self) -> bool {
-        let variables = BTreeSet::from_iter(self.field_names().map(spelled_variable));
-        variables.len() < self.field_names().count()
     }
 
     /// The number of its values.

@@ -11,7 +11,7 @@ impl From<&Alert> for job::Alert {
         // What older versions can express keeps its encoding, and so its digest.
         let (target, secret) = match &alert.target {
             AlertTarget::Job(job) => (Target::Job(job.to_string()), None),
-            AlertTarget::Webhook(webhook) if !alert.needs_level() => {
+            AlertTarget::Webhook(webhook) if !alert.has_options() => {
                 (Target::Webhook(webhook.url.to_string()), webhook.secret.as_ref())
             }
             other => (Target::Receiver(other.into()), None),

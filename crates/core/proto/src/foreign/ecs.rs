@@ -27,8 +27,6 @@ pub(super) const GRACE: Bound = Bound {
 };
 
 pub(super) fn remote(ecs: &Ecs) -> Remote {
-    let has_later_options =
-        ecs.disk_bytes > 0 || !ecs.logs_endpoint.is_empty() || !ecs.capacity_provider.is_empty();
     Remote {
         driver: "ecs",
         capabilities: Capabilities::COMMANDS
@@ -41,6 +39,5 @@ pub(super) fn remote(ecs: &Ecs) -> Remote {
         takes: if ecs.overflow { Takes::Overflow } else { Takes::IfAsked },
         cloud: Some(Cloud { name: "ECS" }),
         level: level::CLOUD,
-        level_of_options: if has_later_options { level::CLOUD_OPTIONS } else { level::CLOUD },
     }
 }

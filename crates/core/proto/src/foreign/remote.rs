@@ -17,7 +17,6 @@ impl Processor {
                 takes: Takes::Any,
                 cloud: None,
                 level: level::PROCESSORS,
-                level_of_options: level::PROCESSORS,
             },
         }
     }

@@ -15,8 +15,6 @@ pub struct Remote {
     pub cloud: Option<Cloud>,
     /// The level from which it can be a node.
     pub level: u32,
-    /// The level from which all of its options are known.
-    pub level_of_options: u32,
 }
 
 /// Which tasks a node gets.

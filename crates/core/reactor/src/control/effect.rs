@@ -152,6 +152,8 @@ pub type Connections = imbl::OrdMap<NodeId, Connection>;
 pub struct Connection {
     /// The node is registered and its supervisor is running, so it takes work.
     pub ready: bool,
+    /// The node is refused for its version, which `degraded` says in words.
+    pub is_too_old: bool,
     /// Why the node is degraded. Empty if it is healthy.
     pub degraded: String,
     /// What the node has reported about itself.

@@ -366,10 +366,18 @@ impl Control {
         self.sessions.events(now, &self.state, &applied.events, effects);
         self.watch_prefetched(now, &applied.events);
         if level > 0 && self.state.level() > level {
-            // An upgrade is complete: nodes may offer what the former level did not know.
-            self.register_sessions(effects);
+            self.review_after_upgrade(effects);
         }
         applied.events
+    }
+
+    /// A migration may have changed the maximum for extensions, and nodes may have reported what
+    /// the former level did not store.
+    fn review_after_upgrade(&mut self, effects: &mut Vec<Effect>) {
+        if self.caught_up {
+            self.propose_default_outlast();
+        }
+        self.register_sessions(effects);
     }
 
     fn restored(&mut self, index: u64, mut state: State, effects: &mut Vec<Effect>) {
@@ -472,8 +480,7 @@ impl Control {
         let incarnation = self.state.cluster().map_or(0, |cluster| cluster.incarnation);
         let level = self.level();
         let time_ms = self.timekeeper.stamp(now, &self.state);
-        let clock =
-            (level >= level::CLOCKS).then(|| self.timekeeper.report(now, time_ms, &self.state));
+        let clock = Some(self.timekeeper.report(now, time_ms, &self.state));
 
         let may_place = self.may_place() && self.planning.is_none() && !self.batcher.has_plan();
         let inline_placement = |batch: &Batch| {
@@ -505,12 +512,14 @@ impl Control {
     }
 
     /// The level of the next batch: the highest one that every control node can apply, so that
-    /// older versions keep working during an upgrade. It never decreases. A new cluster starts with
+    /// the previous release keeps working during an upgrade. It never decreases. A new cluster starts with
     /// the level of the node that creates it.
     fn level(&self) -> u32 {
-        match self.state.cluster() {
-            None => self.config.level,
-            Some(_) => self.known_level.min(self.config.level).max(self.state.level()),
+        if self.state.cluster().is_none() {
+            return self.config.level;
         }
+        // A control node that has not answered may have the previous release, but no older one.
+        let of_all = self.known_level.max(level::PREVIOUS);
+        of_all.min(self.config.level).max(self.state.level())
     }
 }

@@ -4,7 +4,7 @@
 //! was corrected. Everything that matters is in the state: a new leader goes on from
 //! there, and the state machine ignores ticks that it has seen before.
 
-use model::{JobId, level};
+use model::JobId;
 use proto::record::{self, RecordTicks, RewindSchedules, ScheduleTicks, command::Kind};
 use state_machine::{RegisteredJob, State};
 use timetable::{Due, DueTick, Leadership, Progress, Timetable, Zones};
@@ -73,18 +73,7 @@ impl Ticker {
         let mut entries = 0;
         let mut bytes = 0;
         for (id, job, position) in state.jobs().due(now_ms) {
-            let mut ticks = self.ticks_of(id, job, position, leadership, now_ms);
-            if state.level() < level::ALERTS {
-                for tick in &mut ticks.ticks {
-                    tick.deadlines.clear();
-                }
-            }
-            if state.level() < level::TICK_STATES {
-                for tick in &mut ticks.ticks {
-                    tick.first_missed_ms = 0;
-                    tick.last_missed_ms = 0;
-                }
-            }
+            let ticks = self.ticks_of(id, job, position, leadership, now_ms);
             entries += 1 + ticks.ticks.iter().map(|tick| 1 + tick.deadlines.len()).sum::<usize>();
             bytes += job.current().bytes();
             schedules.push(ticks);

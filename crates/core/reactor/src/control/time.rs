@@ -59,7 +59,7 @@ impl Control {
         self.leases.end_recovery(&self.state, lease_ms, now.steady_ms, &mut self.batcher);
         // A clock that has just jumped may have been corrected, and a shift is not taken back.
         if self.wall_clock.is_settled()
-            && let Some(shift) = self.timekeeper.follow(now, stamp_ms, &self.state)
+            && let Some(shift) = self.timekeeper.follow(now, stamp_ms)
         {
             let _ = self.batcher.push(Origin::Internal, shift);
         }
@@ -68,7 +68,6 @@ impl Control {
             self.ticker.propose(&self.state, now, is_sole_voter, &mut self.batcher);
         }
         self.take_back_parked(now, stamp_ms, effects);
-        self.needs_plan |= self.sessions.renew_supervisors(now, &self.state);
         if !self.batcher.is_idle() {
             return; // This is called again when the batch is delivered.
         }
@@ -94,7 +93,6 @@ impl Control {
             next_timer_ms.map(|at_ms| self.timekeeper.steady_at(at_ms)),
             self.leases.due_ms(),
             ticks_ms,
-            self.sessions.renewal_look_ms(),
             self.parked_look_ms,
             self.plan_pace.held_until_ms(now.steady_ms),
         ];

@@ -4,7 +4,7 @@
 //! It never shifts the time back by itself. That would make expired credentials valid again, so it
 //! takes an admin.
 
-use model::{Actor, Cause, level};
+use model::{Actor, Cause};
 use proto::record::{LeaderClock, ShiftTime, command::Kind};
 use state_machine::State;
 use state_machine::cluster_time::{AGREEMENT_MS, KEEP_MS, LEAP_MS};
@@ -128,13 +128,12 @@ impl Timekeeper {
     pub(super) fn has_news(&self, now: Now, stamp_ms: u64, state: &State) -> bool {
         let report = self.report(now, stamp_ms, state);
         let known = state.cluster_time();
-        let has_changed = report.is_unset != known.is_clock_unset
-            || report.ahead_ms.abs_diff(known.clock_ahead_ms) > AGREEMENT_MS;
-        state.level() >= level::CLOCKS && has_changed
+        report.is_unset != known.is_clock_unset
+            || report.ahead_ms.abs_diff(known.clock_ahead_ms) > AGREEMENT_MS
     }
 
     /// The command that shifts the time forward to the wall clock, when that is due.
-    pub(super) fn follow(&mut self, now: Now, stamp_ms: u64, state: &State) -> Option<Kind> {
+    pub(super) fn follow(&mut self, now: Now, stamp_ms: u64) -> Option<Kind> {
         let lead_ms = now.unix_ms.saturating_sub(stamp_ms);
         if lead_ms <= AGREEMENT_MS {
             self.ahead_since_ms = None;
@@ -144,7 +143,7 @@ impl Timekeeper {
         let is_trusted = self.is_confirmed || self.may_be_behind() || lead_ms <= PLAUSIBLE_LEAD_MS;
         let wait_ms = if is_trusted { FOLLOW_AFTER_MS } else { KEEP_MS };
         let since_ms = *self.ahead_since_ms.get_or_insert(now.steady_ms);
-        if now.steady_ms - since_ms < wait_ms || state.level() < level::CLOCKS {
+        if now.steady_ms - since_ms < wait_ms {
             return None;
         }
 

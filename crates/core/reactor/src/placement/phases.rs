@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use model::{WhenFull, level};
+use model::WhenFull;
 use state_machine::queue::{QueuedTask, QueuedTasks};
 use state_machine::sharing::Reservation;
 use state_machine::{Shape, State};
@@ -168,7 +168,7 @@ impl<'a> PlanBuilder<'a> {
             let next = self.take_turn(turn.entry, turn.elements_max, phase);
             let placed = self.draft.placed_in_plan(turn.entry.task) - placed_before;
 
-            if placed > 0 && in_queue_order && self.state.level() >= level::GUESSES {
+            if placed > 0 && in_queue_order {
                 self.overtaken_at_lock.extend(turns.overtaken_at_lock(turn));
             }
             turns.finish(turn, placed, next);

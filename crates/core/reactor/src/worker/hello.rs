@@ -1,7 +1,7 @@
 //! What a worker says about itself: in the hello, and later in its condition.
 
 use model::job::limits::LABELS_MAX;
-use model::{Counted, gpus};
+use model::{Counted, gpus, level};
 use proto::job::{Crowding, Enforcement, Label, Unstored};
 use proto::released_texts::NodeFault;
 use proto::session::{Condition, Hello};
@@ -9,9 +9,6 @@ use task_variables::gpus::Gpu;
 
 use super::lease::LeaseRequest;
 use super::{Effect, Now, Worker, report, to_control};
-
-/// Supervisors of this level and later ones extend the leases of single attempts.
-const EXTENSIONS_SUPERVISOR_LEVEL: u32 = 7;
 
 impl Worker {
     /// Sends a hello if both the session and the supervisor are there.
@@ -48,15 +45,10 @@ impl Worker {
             number: self.last_hello,
             lease_ms: self.lease.claim_ms(),
             offers: true,
-            takes_extensions: supervisor.level >= EXTENSIONS_SUPERVISOR_LEVEL,
+            takes_extensions: true,
             leaving: self.leaving,
             tasks_max: config.tasks_max,
-            task_level: proto::task_level(supervisor.level),
-            next_task_level: if self.is_outdated {
-                proto::task_level(proto::SUPERVISOR_LEVEL)
-            } else {
-                0
-            },
+            task_level: supervisor.level.max(level::PREVIOUS),
             enforcement: (supervisor.enforcement.clone())
                 .map(|enforcement| Enforcement { engine: self.engine.clone(), ..enforcement }),
             load: self.load.map(Into::into),
@@ -124,7 +116,7 @@ impl Worker {
         }
     }
 
-    /// A node that is unhealthy takes no task, which leaders of any version understand.
+    /// A node that is unhealthy takes no task.
     fn crowding(&self) -> Option<Crowding> {
         match self.health_problem() {
             Some(why) => {

@@ -50,8 +50,6 @@ pub enum Event {
         /// The recovered ends.
         recovered: Vec<proto::job::AttemptEnd>,
     },
-    /// Whether the next supervisor to connect is of an older version, and is replaced once it is idle.
-    Outdated(bool),
     /// Which supervisors of the node have run on this machine, for all later hellos.
     Predecessors(Predecessors),
     /// The supervisor sent a message.
@@ -104,7 +102,6 @@ pub struct Worker {
     /// The hello of the supervisor, while it is running.
     supervisor: Option<supervisor::Hello>,
     supervisor_responds: bool,
-    is_outdated: bool,
     /// `None` while they are not known.
     predecessors: Option<Predecessors>,
     /// The attempts that the supervisor holds: waiting, running, or ended but not forgotten.
@@ -145,7 +142,6 @@ impl Worker {
             config,
             supervisor: None,
             supervisor_responds: true,
-            is_outdated: false,
             predecessors: None,
             held: BTreeSet::new(),
             recovered: Vec::new(),
@@ -244,7 +240,6 @@ impl Worker {
                 self.hello(now, effects);
             }
             Event::FromSupervisor(message) => self.on_supervisor_message(now, message, effects),
-            Event::Outdated(is_outdated) => self.is_outdated = is_outdated,
             Event::Predecessors(predecessors) => self.predecessors = Some(predecessors),
             Event::SupervisorResponds(responds) => {
                 self.supervisor_responds = responds;

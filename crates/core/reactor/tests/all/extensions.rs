@@ -40,6 +40,26 @@ impl World {
         world
     }
 
+    /// A cluster of the previous release without extensions, led by this version.
+    fn before_upgrade(default_ms: u64) -> World {
+        let config = |level| Config {
+            create_cluster: ClusterId::from_bytes(&[7; 16]),
+            lease_ms: LEASE_MS_DEFAULT,
+            sole_voter: None,
+            level,
+        };
+        let mut world = World { control: Control::new(config(level::PREVIOUS)), ..World::new() };
+        world.elect();
+        let state = world.state().clone();
+        assert_eq!((state.level(), state.outlast().max_ms), (level::PREVIOUS, 0));
+
+        world.control = Control::new(config(level::HIGHEST));
+        world.control.set_default_outlast_max_ms(default_ms);
+        world.handle(Event::Restored { index: world.index, leader: (world.term, 1), state });
+        world.elect();
+        world
+    }
+
     /// With a task that has run for this long on node 1.
     fn with(task: TaskSpec, age_s: u64) -> World {
         let mut world = World::new();
@@ -323,6 +343,22 @@ fn an_older_supervisor_gets_no_extension() {
     world.start(task());
     world.run_for(600);
     assert_eq!((world.outlast_s(1), world.wait_s()), (0, 32));
+}
+
+#[test]
+fn an_upgraded_cluster_gets_the_default_maximum_unless_somebody_has_chosen_another() {
+    let max_ms_after_upgrade = |default_ms, chosen_s: Option<u64>| {
+        let mut world = World::before_upgrade(default_ms);
+        if let Some(chosen_s) = chosen_s {
+            world.set_max(chosen_s);
+        }
+        world.handle(Event::KnownLevel(level::HIGHEST));
+        assert_eq!(world.state().level(), level::HIGHEST);
+        world.state().outlast().max_ms
+    };
+    assert_eq!(max_ms_after_upgrade(OUTLAST_MAX_MS_DEFAULT, None), OUTLAST_MAX_MS_DEFAULT);
+    assert_eq!(max_ms_after_upgrade(OUTLAST_MAX_MS_DEFAULT, Some(0)), 0);
+    assert_eq!(max_ms_after_upgrade(0, None), 0, "the leader has an explicit lease");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use proto::record::{AuditEntry, command::Kind};
 use reactor::Now;
 use reactor::control::{Config, Control, Effect, Event, LeaderId};
 
-const OLDER: u32 = level::HIGHEST - 1;
+const OLDER: u32 = level::PREVIOUS;
 
 /// A control node and its last applied entry.
 struct Node {
@@ -101,6 +101,12 @@ fn a_newer_leader_makes_batches_that_older_nodes_can_apply() {
         level::HIGHEST,
         "the level never falls: the state may need it"
     );
+}
+
+#[test]
+fn no_batch_is_written_below_the_level_of_the_previous_release() {
+    let (_, mut newer, _) = cluster(level::FIRST, level::HIGHEST);
+    assert_eq!(level(&newer.propose_entry()), level::PREVIOUS);
 }
 
 #[test]

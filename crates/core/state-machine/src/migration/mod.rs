@@ -3,6 +3,7 @@
 //! A migration here saves a branch on the level in each command. It must depend on nothing but the state, because
 //! every control node runs it by itself, and again whenever it replays the journal.
 
+use model::extension::OUTLAST_MAX_MS_DEFAULT;
 use model::level;
 
 use crate::state::State;
@@ -22,6 +23,9 @@ pub(crate) fn raise_level(state: &mut State, level: u32) {
     if reaches(level::ELEMENT_TIMEOUTS) {
         pending_timeout::start_missing(state);
     }
+    if reaches(level::SAFE_DEFAULTS) {
+        allow_extensions(state);
+    }
 
     state.level = former.max(level);
 }
@@ -32,5 +36,12 @@ fn limit_waiting_approvals(state: &mut State, level: u32) {
         for timer in timers::approvals(level, id, run) {
             state.timers.set(timer);
         }
+    }
+}
+
+/// Gives an upgraded cluster the maximum for extensions that a new one gets, unless an admin has chosen one.
+fn allow_extensions(state: &mut State) {
+    if state.cluster.is_some() && state.outlast.max_ms == 0 && !state.outlast.is_set_by_admin {
+        state.outlast.max_ms = OUTLAST_MAX_MS_DEFAULT;
     }
 }

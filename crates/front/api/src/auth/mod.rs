@@ -6,6 +6,7 @@
 //! behind the same checks, because they say something about the cluster.
 
 pub(crate) mod caller;
+mod client_version;
 pub(crate) mod credential;
 mod denied;
 pub(crate) mod etcd;
@@ -272,7 +273,9 @@ pub(crate) async fn authenticate(
         caller.address = address;
     }
 
-    if let Err(refusal) = job_routes::check(&caller, &request) {
+    let checked = client_version::check(request.headers())
+        .and_then(|()| job_routes::check(&caller, &request));
+    if let Err(refusal) = checked {
         return refused(&refusal, is_grpc(request.headers()));
     }
     caller.span = trace_parent::caller_span(request.headers());

@@ -37,7 +37,6 @@ impl Session {
         job: &model::JobSpec,
         idempotency_key: String,
     ) -> Result<Session, Failure> {
-        client.require_level(model::level::TERMINALS).await?;
         let mut job = job.clone();
         for task in
             job.tasks.iter_mut().filter(|task| task.grace_ms == model::TaskSpec::GRACE_MS_DEFAULT)

@@ -18,7 +18,7 @@ use client::failure::Failure;
 pub(crate) use flags::JobFlags;
 use model::job::slurm::{ENVIRONMENT, SlurmJob};
 use model::job::{Fault, TITLE};
-use model::{Gang, Indices, JobSpec, RawWord, Secret, TaskSpec, level};
+use model::{Gang, Indices, JobSpec, RawWord, Secret, TaskSpec};
 use proto::api::SubmitRequest;
 use rustix::fs::Mode;
 use shape::Shape;
@@ -102,7 +102,6 @@ pub(crate) async fn new(
     if let Some(begin) = &flags.begin {
         let begin = time::begin(begin, system::now_ms(), &context.zone)
             .map_err(|why| Failure::new(format!("--begin: {why}")))?;
-        let begin = begin.for_cluster(client).await?;
         job.graph.not_before_ms = begin.not_before_ms;
         job.graph.start_delay_ms = begin.delay_ms;
     }
@@ -249,7 +248,6 @@ pub(crate) fn with_flags(failure: Failure) -> Failure {
 /// Submits a job exactly once, and returns the number of its run.
 pub(crate) async fn submit(client: &mut Client, job: &JobSpec) -> Result<u64, Failure> {
     check(job)?;
-    client.require_level(level::SLURM).await?;
     let idempotency_key = format!("slurm-{}", uuid::Uuid::new_v4());
     let request =
         SubmitRequest { job: Some(proto::encode_job(job)), idempotency_key, registered: None };

@@ -2,7 +2,6 @@
 
 use model::NodeState;
 use proto::api::NodeStatus;
-use proto::released_texts;
 
 use crate::forms::amounts;
 use crate::forms::columns::Fields;
@@ -107,10 +106,7 @@ pub(crate) fn of_node(node: &NodeStatus, letter: char) -> Option<String> {
 
 /// Why a node is drained or degraded. Who has drained it is shown only if they gave no reason.
 fn reason(node: &NodeStatus) -> String {
-    let Some(degraded) = &node.degraded_reason else {
-        return released_texts::reason_without_actor(node).to_owned();
-    };
-
+    let degraded = node.degraded_reason();
     let because = node.drain.as_ref().and_then(|drain| drain.because.as_ref());
     match because.map_or("", |because| &because.reason) {
         "" => node.reason.clone(),

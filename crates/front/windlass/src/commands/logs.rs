@@ -2,7 +2,7 @@
 
 use client::retry::Retry;
 use client::{Client, Target};
-use model::{Actor, RunSelector, level};
+use model::{Actor, RunSelector};
 use proto::api::logs_request::Streams;
 use proto::api::{
     GetGraphRequest, GetRunRequest, ListRunsRequest, LogsRequest, RunFilter, RunSummary,
@@ -122,9 +122,6 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut request = args.request()?;
     let what = format!("show the output of `{}`", args.id);
     let mut client = Client::connect(&target).await?;
-    if args.grep.is_some() {
-        client.require_level(level::GREP).await?;
-    }
 
     let mut output = Output::new(OutputFormat::from_flags(args.json, args.raw));
     if args.timestamps {
@@ -329,8 +326,8 @@ async fn descendants(client: &mut Client, id: &str, what: &str) -> Result<Vec<u6
     let graph = loop {
         match client.rpc.get_graph(GetGraphRequest { id: id.to_owned() }).await {
             Ok(graph) => break graph.into_inner(),
-            // An older node has no children, and the run may have been deleted since.
-            Err(status) if matches!(status.code(), Code::Unimplemented | Code::NotFound) => {
+            // The run may have been deleted since.
+            Err(status) if status.code() == Code::NotFound => {
                 return Ok(Vec::new());
             }
             Err(status) => backoff.wait(client, what, &status).await?,

@@ -2,7 +2,6 @@
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use model::level;
 use proto::api::RequeueElementsRequest;
 
 use super::other_owners;
@@ -40,7 +39,6 @@ async fn requeue(args: Args, target: Target) -> Result<u8, Failure> {
     let Args { id, reason, json } = args;
     client::check_id(&id)?;
     let mut client = Client::connect(&target).await?;
-    client.require_level(level::SIGNALS).await?;
     let what = format!("requeue `{id}`");
     let answer = client
         .rpc

@@ -7,7 +7,7 @@ use client::retry::Retry;
 use client::{Client, Target};
 use json::Submitted;
 use model::selector::{Selector, TaskSelector};
-use model::{JobSpec, TaskSpec, Upload, level};
+use model::{JobSpec, TaskSpec, Upload};
 use proto::api::{GetRunRequest, RerunRequest};
 use proto::job::Variable;
 use uuid::Uuid;
@@ -95,11 +95,6 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     // Resolve `last` now: after the first attempt it would refer to the new run.
     let id = client.resolve_id(&id).await?;
     let changes = changes(&mut client, &args, &id).await?;
-    if changes.timeout_ms.is_some() {
-        client.require_level(level::TIMEOUTS_OF_RERUNS).await?;
-    } else if changes != RerunRequest::default() {
-        client.require_level(level::CORRECTIONS).await?;
-    }
 
     let key = args.idempotency_key.unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let request = RerunRequest {

@@ -2,7 +2,6 @@
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use model::level;
 use proto::api::SignalElementsRequest;
 
 use super::other_owners;
@@ -46,7 +45,6 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Args { id, signal, to, reason, json } = args;
     client::check_id(&id)?;
     let mut client = Client::connect(&target).await?;
-    client.require_level(level::SIGNALS).await?;
     let what = format!("signal `{id}`");
     let to = proto::job::SignalTarget::from(to.unwrap_or_default());
     let request = SignalElementsRequest {

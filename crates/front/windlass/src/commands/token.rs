@@ -1,12 +1,11 @@
 //! `windlass token`: manages API tokens and their roles.
 
 use client::{Client, Target};
-use model::{Details, Hinted, JobId, Role, level};
+use model::{Details, Hinted, JobId, Role};
 use proto::api::{
     CreateTokenRequest, CreateTokenResponse, ListTokensRequest, RevokeTokenRequest,
     RotateTokenRequest, Token,
 };
-use proto::released_texts;
 
 use crate::failure::Failure;
 use crate::show::table::{Align, Table};
@@ -147,9 +146,6 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
     let CreateArgs { name, role, expires, owner, run_as, allow_exec, jobs, details, reason, json } =
         args;
-    if !jobs.is_empty() || details == Some(Details::Own) {
-        client.require_level(level::NARROWING).await?;
-    }
     let request = CreateTokenRequest {
         name,
         role: role.to_string(),
@@ -166,9 +162,7 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
     let made = made.map_err(|status| client.failure("create a token", &status))?.into_inner();
     match made.warning.as_str() {
         "" => {}
-        warning if !released_texts::warns_of_root(&made) => {
-            out::note(format!("warning: {warning}"))
-        }
+        warning if !made.warns_of_root => out::note(format!("warning: {warning}")),
         warning => {
             out::note(Hinted::new(format!("WARNING: {warning}"), root_hint(&made)).to_string())
         }
@@ -229,9 +223,6 @@ fn root_hint(made: &CreateTokenResponse) -> String {
 
 async fn revoke(client: &mut Client, args: RevokeArgs) -> Result<u8, Failure> {
     let RevokeArgs { token, reason, dry_run, json } = args;
-    if dry_run {
-        client.require_level(level::NARROWING).await?;
-    }
     let what = format!("revoke `{token}`");
     let request = RevokeTokenRequest { token, reason, actor: user::actor(), dry_run };
     let gone = client.rpc.revoke_token(request).await;

@@ -38,7 +38,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 /// The response of the node, and its address.
 async fn server(target: &Target) -> Result<(GetServerResponse, String), Failure> {
-    let mut client = Client::connect(target).await?;
+    let mut client = Client::connect_to_any_version(target).await?;
     let answer = client.rpc.get_server(GetServerRequest {}).await;
     let answer = answer.map_err(|status| client.failure("ask for the version", &status))?;
     Ok((answer.into_inner(), client.addr))

@@ -107,7 +107,7 @@ async fn latest_titled(client: &mut Client, title: &str) -> Option<u64> {
     page.runs.iter().map(|run| run.run).max()
 }
 
-/// Says which alerts of the run have not arrived. An older node knows nothing of them.
+/// Says which alerts of the run have not arrived.
 async fn note_alerts(client: &Client, groups: &[Why]) {
     let Some(run) = groups.first().and_then(|why| why.id.split('/').next()?.parse::<u64>().ok())
     else {

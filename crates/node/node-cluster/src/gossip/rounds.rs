@@ -134,7 +134,6 @@ pub(super) async fn exchange(
             this_node.gossip.receive(node, answer);
             None
         }
-        // The member has an older version, without gossip.
         Ok(_) | Err(AskError::Refused(_)) => None,
         Err(AskError::NotDone | AskError::Unknown) => Some(node),
     }

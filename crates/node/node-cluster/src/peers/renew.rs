@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use model::text::duration_ms;
-use model::{Hinted, NodeId, Refused, level};
+use model::{Hinted, NodeId, Refused};
 use peer::returning::ReturningNode;
 use peer::service::Refused as ServiceRefusal;
 use peer::token::AdmissionRequest;
@@ -40,9 +40,7 @@ impl Joins<'_> {
             return Err(forbidden("the node is not a member of the cluster"));
         }
         let certificate = self.certify_member(known, key)?;
-        if view.state.level() >= level::MEMBER_KEYS {
-            self.commit_key(known.node, key, None).await?;
-        }
+        self.commit_key(known.node, key, None).await?;
         Ok(certificate)
     }
 
@@ -78,7 +76,6 @@ impl Joins<'_> {
             return Err(forbidden(CONNECTED));
         }
         let certificate = self.certify_member(identity, &returning.key)?;
-        self.committer.require_level(level::MEMBER_KEYS).await.map_err(unavailable)?;
 
         let after_expiry = match claim.why_token_is_needed(self.certificate_grace) {
             Some(why) => Some(use_token(&view, identity, &returning, now_s, &why)?),

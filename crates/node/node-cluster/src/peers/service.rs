@@ -238,8 +238,8 @@ impl PeerService {
             }
         }
 
-        let lacks_key = view.state.level() >= level::MEMBER_KEYS
-            && view.state.members().get(caller).is_some_and(|member| member.key_hash.is_none());
+        let lacks_key =
+            view.state.members().get(caller).is_some_and(|member| member.key_hash.is_none());
         response::Kind::Contacts(ContactList { members, removed, lacks_key })
     }
 
@@ -281,6 +281,7 @@ fn to_wire(node: NodeId, connection: &reactor::control::Connection) -> Connectio
     Connection {
         node_id: node.to_bytes(),
         ready: connection.ready,
+        is_too_old: connection.is_too_old,
         degraded: connection.degraded.clone(),
         tasks_max: Some(connection.limits.tasks_max).filter(|most| *most < u64::MAX),
         refused_sizes: connection.limits.refused_sizes.iter().map(Into::into).collect(),

@@ -9,8 +9,6 @@ use proto::peer::{Collection, Copies};
 #[derive(Clone, Debug)]
 pub(super) enum Answer {
     Report(Copies),
-    /// Its version neither reports nor restores copies.
-    Older,
     /// It seems to be there, but has not answered in time.
     Late,
     Down,
@@ -61,7 +59,7 @@ impl Holder {
         let source = self.source(other).unwrap_or(&none);
         let name = &other.name;
         // Whether anything is missing is unknown without an answer, and the status says that there is none.
-        let is_unknown = matches!(other.answer, Answer::Down | Answer::Older);
+        let is_unknown = matches!(other.answer, Answer::Down);
         if source.is_copied || (is_unknown && source.missing == 0) {
             return None;
         }
@@ -80,7 +78,6 @@ impl Holder {
         let why = match (&self.answer, self.source(other)) {
             _ if self.drained_since_ms.is_some() => "is drained too".to_owned(),
             (Answer::Down, _) => "does not answer".to_owned(),
-            (Answer::Older, _) => "runs an older version".to_owned(),
             (_, Some(Source { failure, .. })) if !failure.is_empty() => {
                 format!("cannot copy them: {failure}")
             }
@@ -113,10 +110,9 @@ impl Coverage {
         self.0.iter().flat_map(|holder| self.lacks(holder)).collect()
     }
 
-    /// How many control nodes have everything. Those of an older version count as they always did.
+    /// How many control nodes have everything.
     pub(crate) fn complete(&self) -> usize {
         let is_complete = |holder: &&Holder| match holder.answer {
-            Answer::Older => true,
             Answer::Down => false,
             Answer::Report(_) | Answer::Late => self.lacks(holder).is_empty(),
         };
@@ -129,9 +125,6 @@ impl Coverage {
         match &holder.answer {
             Answer::Down => Vec::new(),
             Answer::Late => vec![gap("has not reported in time which copies it has")],
-            Answer::Older => {
-                vec![gap("runs an older version, which does not restore copies")]
-            }
             Answer::Report(report) => {
                 let history = report.lacks_history.then(|| gap("lacks older history"));
                 let of_others = self.others(holder).filter_map(|other| holder.lacks_of(other));
@@ -155,7 +148,6 @@ impl Coverage {
         Handover::Impossible(match (&drained.answer, reasons.collect::<Option<Vec<_>>>()) {
             (_, Some(none)) if none.is_empty() => "there is no other control node".to_owned(),
             (Answer::Down, _) => "it does not answer".to_owned(),
-            (Answer::Older, _) => "it runs an older version".to_owned(),
             (_, Some(reasons)) => reasons.join("; "),
             (_, None) => return Handover::UnderWay,
         })

@@ -27,7 +27,7 @@ use coverage::{Answer, Holder};
 pub use coverage::{Coverage, Gap, Handover};
 use files::lists::Lists;
 use history::History;
-use model::{NodeId, Refused};
+use model::NodeId;
 use output_reader::OutputSources;
 use peer::journal_number;
 use peer::service::Refused as ServiceRefusal;
@@ -163,7 +163,6 @@ impl Repair {
         let asked = ask_node(&self.this_node.dialer, node, request::Kind::Copies(CopiesRequest {}));
         match tokio::time::timeout(REPORT_TIMEOUT, asked).await {
             Ok(Ok(response::Kind::Copies(report))) => Answer::Report(report),
-            Ok(Err(AskError::Refused(Refused::Invalid(_)))) => Answer::Older,
             Ok(Err(AskError::NotDone)) => Answer::Down,
             _ => Answer::Late,
         }

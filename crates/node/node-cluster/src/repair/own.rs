@@ -84,7 +84,7 @@ impl Repair {
             for (node, _) in self.this_node.contacts.all() {
                 match self.ask(node).await {
                     Answer::Report(theirs) if theirs.lacks_history => continue,
-                    Answer::Report(_) | Answer::Older => {
+                    Answer::Report(_) => {
                         copy();
                         pauses.failed();
                     }

@@ -46,7 +46,6 @@ impl Repair {
             let begun = Instant::now();
             let copied = match self.ask(node).await {
                 Answer::Report(theirs) => self.round(node, &theirs, &mut cursor).await,
-                Answer::Older => Ok(()),
                 Answer::Down | Answer::Late => {
                     Err(Error::Unavailable("it does not answer".to_owned()))
                 }

@@ -5,7 +5,7 @@ use std::io::Read;
 
 use files::lists::Fault;
 use files::{ChunkReader, Hash, Source, StoredTree};
-use model::{Items, ItemsKind, level};
+use model::{Items, ItemsKind};
 use prost::Message;
 use proto::record::SnapshotHistory;
 use state_machine::State;
@@ -33,7 +33,7 @@ pub struct Sources<'a> {
     pub chunks: Option<&'a dyn Source>,
 }
 
-/// Writes a snapshot that every version of its level can read. Blocks.
+/// Writes a snapshot. Blocks.
 pub fn write(
     head: &Head,
     state: &State,
@@ -41,7 +41,6 @@ pub fn write(
     sink: Sink<'_>,
 ) -> Result<(), Aborted> {
     let Sources { unsuccessful, history, lists, chunks } = sources;
-    let has_new_parts = head.level >= level::SNAPSHOT_FILES;
 
     sink(MAGIC.to_vec())?;
     let mut parts = Parts { sink, number: 0, seed: 0 };
@@ -55,11 +54,9 @@ pub fn write(
     }
 
     let mut trees = state.trees();
-    if has_new_parts {
-        let history =
-            history.inspect(|part| trees.extend(trees_of_attempts(part).map(|(_, tree)| tree)));
-        parts.history(history)?;
-    }
+    let history =
+        history.inspect(|part| trees.extend(trees_of_attempts(part).map(|(_, tree)| tree)));
+    parts.history(history)?;
 
     let mut end = End::default();
     for (blob, kind) in referenced_lists(state) {
@@ -73,7 +70,7 @@ pub fn write(
         }
     }
 
-    if has_new_parts && let Some(chunks) = chunks {
+    if let Some(chunks) = chunks {
         let mut written = HashSet::new();
         for tree in trees {
             if let Err(error) = parts.tree(chunks, tree, &mut written)? {

@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use model::NodeId;
+use model::{Hinted, NodeId, Refused, versions};
+use node_base::stopping::{self, StopReason};
 use peer::files::IdentityFiles;
 use peer::{Clock, Credentials, Lane, Trust};
 use proto::peer::{FailedCall, Vitals, request};
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 use super::reports::Reports;
 use crate::contacts;
 use crate::identity::NodeIdentity;
-use crate::leader::ask_node_on;
+use crate::leader::{AskError, ask_node_on};
 
 const INTERVAL_MS_MIN: u64 = 10_000;
 /// In a large cluster, this limits each control node to ten additional handshakes a second.
@@ -38,7 +39,12 @@ pub enum Destination {
     /// A control node keeps its own.
     Local(Arc<Reports>),
     /// A worker-only node sends them to the control node that it has its session with.
-    Session(watch::Receiver<Option<NodeId>>),
+    Session {
+        /// That control node.
+        control: watch::Receiver<Option<NodeId>>,
+        /// Stops this node if that one turns out to be too old.
+        stopped: watch::Sender<Option<StopReason>>,
+    },
 }
 
 /// Measures and reports until it is dropped.
@@ -60,12 +66,12 @@ pub async fn report(this_node: Arc<NodeIdentity>, data_dir: PathBuf, destination
 
         match &destination {
             Destination::Local(reports) => reports.keep(this_node.node(), vitals),
-            Destination::Session(session) => {
-                let control = *session.borrow();
-                if let Some(control) = control {
-                    // An older control node refuses it. The next report makes up for a lost one.
-                    let request = request::Kind::Vitals(vitals);
-                    let _ = ask_node_on(Lane::Session, &this_node.dialer, control, request).await;
+            Destination::Session { control, stopped } => {
+                let control = *control.borrow();
+                if let Some(control) = control
+                    && let Err(why) = send(&this_node, control, vitals).await
+                {
+                    stopping::stop(stopped, StopReason::Failed(why.into()));
                 }
             }
         }
@@ -75,6 +81,19 @@ pub async fn report(this_node: Arc<NodeIdentity>, data_dir: PathBuf, destination
             until_outdated(&this_node, &clock, &failed_calls, interval / LOOKS_PER_INTERVAL);
         let _ = tokio::time::timeout(interval, outdated).await;
         failed_calls = call_all(this_node.contacts.all(), &this_node.credentials).await;
+    }
+}
+
+/// Sends a report; the next one makes up for a lost one. Fails if the control node cannot read it,
+/// which is the only sign that a worker gets of a version before the previous release.
+async fn send(this_node: &NodeIdentity, control: NodeId, vitals: Vitals) -> Result<(), Hinted> {
+    let request = request::Kind::Vitals(vitals);
+    match ask_node_on(Lane::Session, &this_node.dialer, control, request).await {
+        Err(AskError::Refused(Refused::Invalid(_))) => {
+            let name = this_node.contacts.name(control);
+            Err(versions::cluster_too_old(&name, "0.2.0 or earlier"))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -12,7 +12,7 @@ use proto::peer::{Vitals, VitalsRequest, request, response};
 use tokio::time::Instant;
 
 use crate::identity::NodeIdentity;
-use crate::leader::{AskError, ask_node};
+use crate::leader::ask_node;
 
 /// Well below the difference from which a clock counts as wrong, since a delay adds to that.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -104,8 +104,6 @@ async fn ask(dialer: &Dialer, node: NodeId) -> Result<Vec<Vitals>, NodeId> {
     let asked = ask_node(dialer, node, request::Kind::ListVitals(VitalsRequest {}));
     match tokio::time::timeout(ANSWER_TIMEOUT, asked).await {
         Ok(Ok(response::Kind::Vitals(list))) => Ok(list.reports),
-        // It has an older version.
-        Ok(Err(AskError::Refused(_))) => Ok(Vec::new()),
         _ => Err(node),
     }
 }

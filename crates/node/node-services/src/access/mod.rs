@@ -9,7 +9,7 @@ mod work;
 
 use std::sync::Arc;
 
-use model::{Cause, Hinted, NodeId, Refused, level};
+use model::{Cause, Hinted, NodeId, Refused};
 use node_base::secrets::Secrets;
 use node_cluster::commit::{Committer, check_lengths};
 use node_cluster::read::StateReader;
@@ -80,7 +80,6 @@ impl Access<'_> {
         is_dry_run: bool,
     ) -> Result<Vec<String>, Refused> {
         check_lengths(&because)?;
-        self.committer.require_level(level::NARROWING).await?;
         let view = self.state.view().await?;
         let command = self.command(kind.clone(), because.clone());
         let mut paused = system::blocking::in_place(|| view.state.paused_by(&command));

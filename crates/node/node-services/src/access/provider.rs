@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use model::{Cause, Hinted, Refused, level};
+use model::{Cause, Hinted, Refused};
 use prost::Message;
 use proto::api::SetProviderResponse;
 use proto::job::{Secret, SignOnProvider};
@@ -51,9 +51,6 @@ impl Access<'_> {
         match provider {
             Some(provider) => {
                 let provider = checked(provider, client_secret)?;
-                if !provider.user_domain.is_empty() {
-                    self.committer.require_level(level::SIGN_ON_NAMES).await?;
-                }
                 let has_device_flow =
                     connect(&provider, client_secret.to_owned())?.has_device_flow().await;
                 if !has_device_flow.map_err(|error| Refused::invalid(format!("issuer: {error}")))? {

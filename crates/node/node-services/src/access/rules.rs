@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Hinted, Refused, Role, Subject, SubjectKind, level};
+use model::{Cause, Hinted, Refused, Role, Subject, SubjectKind};
 use proto::api::{ChangeRuleResponse, GetAccessResponse};
 use proto::job::AccessRule;
 use proto::record::Person;
@@ -57,10 +57,8 @@ impl Access<'_> {
             }
             RuleChange::Set(rule) => {
                 let (id, subject) = resolve(&view.state, subject)?;
-                let is_open_denial =
-                    rule.is_denied && subject.kind == SubjectKind::OidcUser && id.is_empty();
                 let denies_shown_name =
-                    is_open_denial && self.can_deny_shown_name(&view.state, &subject).await?;
+                    rule.is_denied && subject.kind == SubjectKind::OidcUser && id.is_empty();
                 let created_ms = system::now_ms();
                 let rule = AccessRule {
                     subject: subject.to_string(),
@@ -81,24 +79,6 @@ impl Access<'_> {
         answer.warnings.extend(new_owner(&view.state, &answer));
         answer.paused = self.change(kind, because, is_dry_run).await?;
         Ok(answer)
-    }
-
-    /// Whether all control nodes can deny a shown name. Until then, a denial that would miss its person is refused.
-    async fn can_deny_shown_name(&self, state: &State, subject: &Subject) -> Result<bool, Refused> {
-        match self.committer.require_level(level::SIGN_ON_NAMES).await {
-            Ok(()) => return Ok(true),
-            Err(away @ Refused::Unavailable(_)) => return Err(away),
-            Err(_) => {}
-        }
-        match subject_behind_unverified_name(state, &subject.to_string()) {
-            Some(sure) => Err(Refused::Conflict(Hinted::new(
-                format!(
-                    "`{subject}` cannot be denied by that name until all control nodes are upgraded"
-                ),
-                format!("deny `{sure}`, which is the same person"),
-            ))),
-            None => Ok(false),
-        }
     }
 
     /// A warning if a rule may match nobody, or not the intended person.

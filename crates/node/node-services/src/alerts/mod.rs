@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::job::alerts::{AlertState, AlertTarget};
 use model::job::is_simple_name;
-use model::{Cause, Hinted, Missing, Observer, Refused, level};
+use model::{Cause, Hinted, Missing, Observer, Refused};
 use node_base::random::random_bytes;
 use node_cluster::commit::Committer;
 use node_cluster::read::StateReader;
@@ -56,7 +56,6 @@ impl Alerts<'_> {
         is_operator: bool,
         because: Cause,
     ) -> Result<AlertStatus, Refused> {
-        self.committer.require_level(level::ALERTS).await?;
         let test = u64::from_le_bytes(random_bytes()?) | 1;
         let command = record::TestAlert {
             test,
@@ -100,9 +99,6 @@ impl Alerts<'_> {
         if target.is_none() {
             check_removal(&self.state.view().await?.state, &name)?;
         }
-        self.committer
-            .require_level(if for_cluster { level::MORE_ALERTS } else { level::ALERTS })
-            .await?;
         let set = record::SetReceiver {
             name,
             receiver: target.map(Into::into),
@@ -122,7 +118,6 @@ impl Alerts<'_> {
         let server = server.map(mail::completed).transpose().map_err(|faults| {
             Refused::invalid(Vec::from_iter(faults.iter().map(ToString::to_string)).join("; "))
         })?;
-        self.committer.require_level(level::ALERTS).await?;
         let set = record::SetMailServer {
             server,
             because: Some(because.into()),

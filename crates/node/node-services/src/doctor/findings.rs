@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::FindingKind;
 use model::job::alerts::Trouble;
-use model::{FindingKind, level};
 use proto::api::Finding;
 
 use super::evidence::Evidence;
@@ -75,9 +75,6 @@ impl Findings {
             if let Some(trouble) = kind.trouble() {
                 troubles.insert((trouble, subject), Err(finding.text().to_owned()));
             }
-        }
-        if state.level() < level::CLOCKS {
-            troubles.retain(|(trouble, _), _| *trouble != Trouble::ClockWrong);
         }
 
         let known: BTreeSet<&str> = evidence.names.values().map(String::as_str).collect();

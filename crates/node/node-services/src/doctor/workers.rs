@@ -32,14 +32,30 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
                 check_forwarding(&name, connection, found);
                 check_gpus(node, &name, found);
             }
+            Some(connection) if connection.is_too_old => {}
             _ if node.drain.is_some() || node.reboot.is_some() => {}
             _ => found.add(not_connected(evidence, node, &name)),
         }
     }
 
+    check_refused(evidence, found);
     check_drains(evidence, found);
     check_avoided(evidence, found);
     check_limits(evidence, found);
+}
+
+/// Names the workers that the leader does not register, also those of pools and those that it never has.
+fn check_refused(evidence: &Evidence, found: &mut Findings) {
+    let connections = evidence.view.connections.iter();
+    for (id, connection) in connections.filter(|(_, connection)| connection.is_too_old) {
+        let name = evidence.name(*id);
+        let summary = format!("node {name} is refused: {}", connection.degraded);
+        let repair =
+            "install the leader's version there, or in the image of its pool, and restart it";
+        found.add(
+            Finding::of_node(Kind::VersionsDiffer, &name, summary).with_repair(repair, RESTART),
+        );
+    }
 }
 
 fn not_connected(evidence: &Evidence, node: &Node, name: &str) -> Finding {

@@ -6,7 +6,7 @@ mod terminal;
 use std::time::Duration;
 
 use model::{
-    Attempt, Capabilities, Cause, Element, Fence, Hinted, NodeId, Parent, Refused, TaskState, level,
+    Attempt, Capabilities, Cause, Element, Fence, Hinted, NodeId, Parent, Refused, TaskState,
 };
 use proto::job::ExecCommand;
 use proto::peer::{OpenExecAt, request};
@@ -58,7 +58,7 @@ impl Execs<'_> {
         mut because: Cause,
     ) -> Result<ExecStreams, Refused> {
         check(&command)?;
-        let running = self.running(id, level::EXEC, "exec").await;
+        let running = self.running(id).await;
         if matches!(running, Err(Refused::NotRunning { .. })) {
             if member.is_some() {
                 self.require_ended(id).await?;
@@ -88,8 +88,8 @@ impl Execs<'_> {
             .await
     }
 
-    /// The only running attempt of `id`, if its node has the level for the command of this name.
-    async fn running(&self, id: &str, level: u32, command: &str) -> Result<Running, Refused> {
+    /// The only running attempt of `id`.
+    async fn running(&self, id: &str) -> Result<Running, Refused> {
         let element = self.only_running(id).await?;
         let view = self.state.view().await?;
         let live = view.state.run(element.element.run).and_then(|run| {
@@ -107,13 +107,6 @@ impl Execs<'_> {
                 "it runs on the processor {name}, whose protocol does not support this request"
             )));
         }
-        if view.limits(node).task_level < level {
-            return Err(Refused::conflict(format!(
-                "node {name}, or the supervisor of its tasks, has a version without `{command}`"
-            )));
-        }
-
-        self.committer.require_level(level).await?;
         Ok(Running { element, node, name, number, fence })
     }
 

@@ -3,11 +3,10 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use model::{Attempt, Cause, Refused, level};
+use model::{Attempt, Cause, Refused};
 use node_cluster::session::tickets::ExecStreams;
 use proto::api::ForwardOpened;
 use proto::job::exec_output::Kind;
-use proto::released_texts;
 use proto::session::{OpenExec, OpenPort};
 use state_machine::Action;
 use tokio::sync::Mutex;
@@ -30,18 +29,16 @@ impl Execs<'_> {
         port: OpenPort,
         mut because: Cause,
     ) -> Result<(ForwardOpened, ExecStreams), Refused> {
-        let Running { element, node, name, number, .. } =
-            self.running(id, level::PORTS, "port-forward").await?;
+        let Running { element, node, name, number, .. } = self.running(id).await?;
         let attempt = Attempt { element: element.element, number };
         let open =
             OpenExec { attempt: Some(attempt.into()), port: Some(port), ..OpenExec::default() };
 
         let mut streams = self.open(node, &name, open).await?;
         let first = streams.output.recv().await.unwrap_or_default();
-        let has_no_process = released_texts::has_no_process(&first);
         let port = match first.kind {
             Some(Kind::Opened(port)) => port,
-            Some(Kind::Error(why)) if !has_no_process => return Err(Refused::conflict(why)),
+            Some(Kind::Error(why)) if !first.has_no_process => return Err(Refused::conflict(why)),
             Some(_) => return Err(Refused::NoProcess),
             None => return Err(Refused::unavailable(format!("node {name} does not answer"))),
         };

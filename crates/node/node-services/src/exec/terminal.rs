@@ -5,7 +5,6 @@ use model::{Attempt, Element, Refused, RunId};
 use node_cluster::session::tickets::ExecStreams;
 use proto::job::ExecCommand;
 use proto::job::exec_output::Kind;
-use proto::released_texts;
 use proto::session::OpenExec;
 
 use super::Execs;
@@ -50,10 +49,9 @@ impl Execs<'_> {
             // A node that does not answer comes back, or loses the attempt.
             if let Ok(mut streams) = self.open(node, &name, open).await {
                 let first = streams.output.recv().await.unwrap_or_default();
-                let has_no_process = released_texts::has_no_process(&first);
                 match first.kind {
                     Some(Kind::Opened(_)) => return Ok(Some((name, streams))),
-                    Some(Kind::Error(why)) if !has_no_process => {
+                    Some(Kind::Error(why)) if !first.has_no_process => {
                         return Err(Refused::conflict(why));
                     }
                     _ => {}

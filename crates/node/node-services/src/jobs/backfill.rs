@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use history::History;
-use model::{Cause, Hinted, Moment, Refused, RunId, ScheduleId, Trigger, instant, level};
+use model::{Cause, Hinted, Moment, Refused, RunId, ScheduleId, Trigger, instant};
 use node_cluster::commit::unexpected;
 use proto::job::Variable;
 use proto::peer::DroppedTicks;
@@ -131,13 +131,6 @@ impl Schedules<'_> {
         params: Vec<Variable>,
         because: Cause,
     ) -> Result<(), Refused> {
-        if parallel > 1 {
-            self.committer.require_level(level::ALERTS).await?;
-        }
-        if !params.is_empty() {
-            self.committer.require_level(level::REPAIRS).await?;
-        }
-
         let command = self.backfill_command(found, position, because);
         let command = record::BackfillSchedule { ticks, parallel, params, ..command };
         match self.committer.commit(Kind::BackfillSchedule(command)).await? {

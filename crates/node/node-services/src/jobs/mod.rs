@@ -11,9 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::definition::{AlertTarget, Timing, limits};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{
-    Cause, Hinted, JobDefinition, JobId, JobSpec, Observer, Refused, SecretRef, Sight, level,
-};
+use model::{Cause, Hinted, JobDefinition, JobId, JobSpec, Observer, Refused, SecretRef, Sight};
 use proto::api;
 use proto::record::{self, command::Kind};
 use query::jobs::{self, FoundJob};
@@ -71,13 +69,10 @@ impl Jobs<'_> {
         let mut zones = Zones::default();
         self.check(&view, &jobs, &mut zones).await?;
         check_waits(&view, &jobs)?;
-        let levels = jobs.iter().map(|job| job.definition.level());
-        let level = levels.fold(level::REGISTERED_JOBS, u32::max);
-        committer.require_level(level).await?;
 
         if author.is_some() {
             admission.check_space(&view)?;
-            self.keep_files(&view, &mut jobs).await?;
+            self.keep_files(&mut jobs).await?;
         }
         let encoded = jobs.iter().map(|job| self.encode(job)).collect::<Result<Vec<_>, _>>()?;
         if encoded.iter().map(|job| job.definition.len()).sum::<usize>() > limits::BYTES_MAX {
@@ -93,7 +88,10 @@ impl Jobs<'_> {
                     view.state.next_version(&job.definition.id(), &encoded.digest)
                 })
                 .collect(),
-            Some(author) => self.commit_jobs(encoded, passed.clone(), author).await?,
+            Some(author) => {
+                let level = jobs.iter().map(|job| job.definition.level()).max().unwrap_or_default();
+                self.commit_jobs(encoded, level, passed.clone(), author).await?
+            }
         };
 
         let mut answers = Vec::new();
@@ -128,12 +126,12 @@ impl Jobs<'_> {
     }
 
     /// Keeps the uploads of the jobs, and removes from them the attributes that cannot be kept.
-    async fn keep_files(&self, view: &View, jobs: &mut [JobToApply]) -> Result<(), Refused> {
+    async fn keep_files(&self, jobs: &mut [JobToApply]) -> Result<(), Refused> {
         let files = super::files::FileService(self.submissions.files.clone());
         for (at, JobToApply { definition, .. }) in jobs.iter_mut().enumerate() {
             let tasks = TasksToRun::all(&definition.job);
             files.keep_uploads(tasks, &format!("jobs[{at}].")).await?;
-            let gone = files.keep_attributes(tasks, view.state.level()).await?;
+            let gone = files.keep_attributes(tasks).await?;
             definition.job.remove_attributes(|id| gone.contains(id));
         }
         Ok(())
@@ -143,11 +141,13 @@ impl Jobs<'_> {
     async fn commit_jobs(
         &self,
         jobs: Vec<record::JobToApply>,
+        level: u32,
         passed_ticks: Vec<record::PassedTick>,
         author: Author,
     ) -> Result<Vec<state_machine::AppliedJob>, Refused> {
         let committer = self.submissions.committer;
         let apply = record::ApplyJobs {
+            level,
             jobs,
             passed_ticks,
             is_operator: author.is_operator,

@@ -3,9 +3,7 @@
 use std::ops::RangeInclusive;
 
 use history::{History, Position, TickFilter};
-use model::{
-    Cause, Hinted, JobId, Moment, Refused, TickRecord, TickResult, TickState, Trigger, level,
-};
+use model::{Cause, Hinted, JobId, Moment, Refused, TickRecord, TickResult, TickState, Trigger};
 use node_cluster::commit::{Committer, unexpected};
 use node_cluster::read::StateReader;
 use proto::api;
@@ -218,7 +216,6 @@ impl Schedules<'_> {
         range: RangeInclusive<u64>,
         because: Cause,
     ) -> Result<Vec<api::TickSummary>, Refused> {
-        self.committer.require_level(level::TICK_STATES).await?;
         let view = self.state.view().await?;
         let position = found.position(name)?;
         let label = found.label(position);

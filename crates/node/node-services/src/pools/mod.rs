@@ -2,7 +2,7 @@
 
 mod check;
 
-use model::{Cause, Hinted, Missing, Refused, SecretRef, level};
+use model::{Cause, Hinted, Missing, Refused, SecretRef};
 use pool_provider::Provider;
 use proto::api::PoolStatus;
 use proto::job::{Pool, pool};
@@ -53,8 +53,6 @@ impl Pools<'_> {
             })?;
         }
 
-        let level = if pool.exit_when_alone_ms > 0 { level::CLOUD_OPTIONS } else { level::POOLS };
-        self.committer.require_level(level).await?;
         let name = pool.name.clone();
         let set = SetPool {
             pool: Some(pool),

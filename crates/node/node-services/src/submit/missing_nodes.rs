@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{JobSpec, level};
+use model::JobSpec;
 use state_machine::State;
 
 pub(crate) fn warnings(state: &State, job: &JobSpec) -> Vec<String> {
@@ -79,13 +79,9 @@ fn of_unknown_names(state: &State, job: &JobSpec) -> Vec<String> {
             continue;
         }
 
-        let result = if state.level() < level::BOUND_ELEMENTS {
-            "it is left out".to_owned()
-        } else {
-            let end = if each.allow_absent { "is skipped" } else { "fails" };
-            let wait = model::text::exact_duration_ms(each.wait_ms);
-            format!("its element {end} unless it joins within {wait} of the task's start")
-        };
+        let end = if each.allow_absent { "is skipped" } else { "fails" };
+        let wait = model::text::exact_duration_ms(each.wait_ms);
+        let result = format!("its element {end} unless it joins within {wait} of the task's start");
         warnings.push(format!("there is no worker `{}`: {result}", unknown.join("` or `")));
     }
     warnings
@@ -112,7 +108,8 @@ mod tests {
         for (incarnation, kind) in
             [(0, Kind::CreateCluster(create)), (1, Kind::RegisterNode(register))]
         {
-            let header = Some(Header { level: level::HIGHEST, incarnation, ..Default::default() });
+            let header =
+                Some(Header { level: model::level::HIGHEST, incarnation, ..Default::default() });
             let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
             _ = state.apply(state.applied() + 1, (0, 0), &batch);
         }

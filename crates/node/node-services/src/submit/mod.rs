@@ -14,7 +14,7 @@ use state_machine::Answer;
 use std::sync::Arc;
 
 use model::job::Fault;
-use model::{JobSpec, Refused, RunId, level};
+use model::{JobSpec, Refused, RunId};
 use prost::Message;
 use proto::record;
 use proto::record::command::Kind;
@@ -169,11 +169,6 @@ impl Submissions<'_> {
         origin: Origin<'_>,
     ) -> Result<Submitted, Refused> {
         let begun_us = self.is_traced.then(system::now_us);
-        // Until the upgrade is complete, such a job runs as it did before instead of being refused.
-        if self.state.applied_view().state.level() < level::EXCLUSIVE_GPUS {
-            spec.forgo_idle_gpus();
-        }
-
         let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
         let check = || (spec.faults(), spec.level(), proto::encode_job(&spec));
         let (mut faults, level, mut job) =
@@ -193,11 +188,10 @@ impl Submissions<'_> {
             return Err(Refused::InvalidJob(faults));
         }
 
-        self.committer.require_level(level).await?;
         let warnings = self.warnings(limited).await?;
         let files = FileService(self.files.clone());
         files.keep_uploads(tasks, "").await?;
-        let gone = files.keep_attributes(tasks, self.state.applied_view().state.level()).await?;
+        let gone = files.keep_attributes(tasks).await?;
 
         let has_secrets = secrets::has_unsealed(&spec);
         let keys = has_secrets.then_some(self.secrets);
@@ -231,6 +225,7 @@ impl Submissions<'_> {
             idempotency_key: key.to_owned(),
             payload_hash,
             rerun,
+            level,
             from: self.committer.source(),
             digest: links::findable_digest(self.state, self.history, &spec).await?,
             ..record::SubmitJob::default()
@@ -257,22 +252,10 @@ impl Submissions<'_> {
     fn complete(&self, spec: &mut JobSpec) -> bool {
         let view = self.state.applied_view();
         let is_lowered = view.state.lower_child_priorities(spec);
-        // An older node could not run it.
-        let knows_numbers = |(id, node): (&model::NodeId, &Arc<state_machine::Node>)| {
-            let is_worker =
-                !node.is_lost && node.capabilities().contains(model::Capabilities::SLURM);
-            !is_worker
-                || view
-                    .connections
-                    .get(id)
-                    .is_none_or(|own| own.limits.task_level >= level::ELEMENT_NUMBERS)
-        };
         let may_number = spec
             .tasks
             .first()
-            .is_some_and(|task| task.array.is_some() && task.process.slurm.is_some())
-            && view.state.level() >= level::ELEMENT_NUMBERS
-            && view.state.nodes().iter().all(knows_numbers);
+            .is_some_and(|task| task.array.is_some() && task.process.slurm.is_some());
         may_number && spec.number_elements() || is_lowered
     }
 
@@ -304,7 +287,6 @@ impl Submissions<'_> {
 
     /// Commits the tasks of a job in parts.
     async fn stage(&self, tasks: &Bytes) -> Result<record::StagedTasks, Refused> {
-        self.committer.require_level(level::GRAPHS).await?;
         let mut staged = record::StagedTasks { id: u64::from_le_bytes(random_bytes()?), parts: 0 };
         for part in tasks.chunks(PART_BYTES_MAX).map(|part| tasks.slice_ref(part)) {
             let stage = record::StageTasks { before: Some(staged), part };

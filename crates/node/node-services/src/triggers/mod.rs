@@ -2,7 +2,7 @@
 
 mod signature;
 
-use model::{Cause, Hinted, JobId, Refused, level};
+use model::{Cause, Hinted, JobId, Refused};
 use node_base::secrets::Secrets;
 use node_cluster::commit::{Committer, unexpected};
 use node_cluster::read::StateReader;
@@ -141,7 +141,6 @@ impl Triggers<'_> {
         } else if verb == Verb::Forget && found.definition.watch.is_none() {
             return Err(Refused::invalid(format!("`{}` has no watch", found.id)));
         }
-        self.committer.require_level(level::TRIGGERS).await?;
         let control = ControlTriggers {
             verb: verb.into(),
             owner: found.job.owner.to_string(),

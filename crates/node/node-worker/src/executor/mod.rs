@@ -7,7 +7,6 @@
 //! The worker part needs a [`Connector`] and the [`Connection`] that it makes, and no more. Nothing
 //! here may know of sessions with the control part, or decide what runs.
 
-mod cgroup_repair;
 mod in_process;
 mod socket;
 mod supervisor;
@@ -18,7 +17,7 @@ use std::io;
 pub use in_process::NoopConnector;
 pub use in_process::RemoteConnector;
 use proto::supervisor::{FromSupervisor, Hello, ToSupervisor};
-pub use supervisor::{SupervisorConnector, stop_former_supervisor};
+pub use supervisor::{SupervisorConnector, refuse_old_supervisor, stop_former_supervisor};
 
 /// Connects to an executor, as often as the worker part needs a new connection.
 pub trait Connector: Send + 'static {

@@ -12,7 +12,6 @@ use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
 
 use super::Connection;
-use super::cgroup_repair::CgroupRepair;
 
 /// How long the answer to a greeting may take.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,7 +28,6 @@ pub struct SocketConnection {
     unsent: Vec<u8>,
     pub(super) hello: Hello,
     pub(super) replaced_idle: bool,
-    pub(super) cgroup_repair: Option<CgroupRepair>,
 }
 
 impl SocketConnection {
@@ -45,7 +43,6 @@ impl SocketConnection {
             unsent: Vec::new(),
             hello: Hello::default(),
             replaced_idle: false,
-            cgroup_repair: None,
         };
         let greeting =
             Greeting { version: proto::SUPERVISOR_VERSION, capacity: Some(capacity.into()) };
@@ -97,10 +94,7 @@ impl Connection for SocketConnection {
     }
 
     async fn send(&mut self, messages: Vec<ToSupervisor>) -> io::Result<()> {
-        for mut message in messages {
-            if let Some(repair) = &self.cgroup_repair {
-                repair.before_send(&mut message);
-            }
+        for message in messages {
             frame::encode_into(&message, &mut self.unsent);
         }
         self.flush()
@@ -129,13 +123,7 @@ impl Connection for SocketConnection {
     }
 
     fn try_receive(&mut self) -> io::Result<Option<FromSupervisor>> {
-        let mut message = self.decoder.next_message().map_err(io::Error::other)?;
-        if let Some(repair) = &mut self.cgroup_repair
-            && let Some(message) = &mut message
-        {
-            repair.after_receive(message);
-        }
-        Ok(message)
+        self.decoder.next_message().map_err(io::Error::other)
     }
 }
 

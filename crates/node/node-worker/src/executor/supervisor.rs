@@ -7,14 +7,14 @@ use std::process::Child;
 use std::time::Duration;
 
 use backoff::Backoff;
-use model::{Hint, NodeId, Resources};
+use model::{Hint, Hinted, NodeId, Resources, level, versions};
+use proto::supervisor::Hello;
 use runner::client;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tokio::net::UnixStream;
 use tokio::time::Instant;
 
 use super::Connector;
-use super::cgroup_repair::CgroupRepair;
 use super::socket::SocketConnection;
 use node_base::error::StartError;
 
@@ -60,6 +60,8 @@ enum ConnectError {
         hint = Hint("end its tasks with `windlass down` of the version that started it")
     )]
     Version { theirs: u32, ours: u32 },
+    #[error("{0}")]
+    TooOld(Hinted),
     #[error(transparent)]
     Client(#[from] client::Error),
 }
@@ -72,6 +74,10 @@ const RELAUNCH_MS: u64 = 2_000;
 const SILENT_PERIOD: Duration = Duration::from_secs(9);
 /// A supervisor is killed after this many, because nobody renews its lease meanwhile.
 const SILENT_PERIODS_MAX: u32 = 2;
+/// What a supervisor of the previous release reports as its level.
+const PREVIOUS_SUPERVISOR_LEVEL: u32 = 7;
+/// How long a start waits to learn the version of a supervisor.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an idle supervisor gets to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a supervisor of a former incarnation gets to end its tasks, which have grace periods.
@@ -88,7 +94,7 @@ impl Connector for SupervisorConnector {
     fn should_replace(&self, connection: &SocketConnection) -> bool {
         self.old_supervisor != OldSupervisor::Stuck
             && connection.hello.version == proto::SUPERVISOR_VERSION
-            && connection.hello.level < proto::SUPERVISOR_LEVEL
+            && connection.hello.level < level::HIGHEST
     }
 
     async fn replace(&mut self, connection: SocketConnection) {
@@ -146,10 +152,9 @@ impl SupervisorConnector {
                     continue;
                 }
                 Ok(mut connection) if connection.hello.version == proto::SUPERVISOR_VERSION => {
+                    check_age(&connection.hello).map_err(ConnectError::TooOld)?;
                     self.launches = 0;
                     connection.replaced_idle = self.take_replaced();
-                    connection.cgroup_repair =
-                        CgroupRepair::begin(&self.data_dir, &connection.hello);
                     return Ok(connection);
                 }
                 Ok(connection) => {
@@ -218,6 +223,30 @@ impl SupervisorConnector {
         }
         greeted
     }
+}
+
+/// Fails if the supervisor of this directory is busy and too old. A start asks this before it changes
+/// any data, so that the former version can still see those tasks to their end.
+pub async fn refuse_old_supervisor(data_dir: &Path, capacity: Resources) -> Result<(), StartError> {
+    let Ok(stream) = client::connect(data_dir) else { return Ok(()) };
+    let Ok(stream) = UnixStream::from_std(stream) else { return Ok(()) };
+    match tokio::time::timeout(VERSION_TIMEOUT, SocketConnection::greet(stream, capacity)).await {
+        Ok(Ok(connection)) => check_age(&connection.hello).map_err(StartError::OldSupervisor),
+        // It is checked again when the worker part reaches it.
+        Ok(Err(_)) | Err(_) => Ok(()),
+    }
+}
+
+/// Refuses a supervisor from before the previous release, unless it is idle and can be replaced.
+fn check_age(hello: &Hello) -> Result<(), Hinted> {
+    if hello.level >= PREVIOUS_SUPERVISOR_LEVEL || hello.held.is_empty() {
+        return Ok(());
+    }
+    let version = if hello.level == PREVIOUS_SUPERVISOR_LEVEL - 1 { "0.2.0" } else { "0.1.0" };
+    Err(Hinted::new(
+        versions::too_old("the supervisor of this node's tasks", version, "this binary"),
+        "its tasks go on; start the former version again, run `windlass node drain`, and upgrade when they have ended",
+    ))
 }
 
 /// Kills the supervisor at the other end. Its guard then ends the tasks.

@@ -4,8 +4,7 @@
 //! A volume can be detached from a machine that has lost its network. The tasks there end when
 //! their lease expires, but no supervisor on this machine can confirm that. A disk can also be cloned
 //! while its machine goes on. So the node tells the leader which supervisors have run on this machine,
-//! and the leader registers it only once any other one is lost. A leader of 0.2.0 does not check that,
-//! so the supervisor's confirmation of its lease is also held back for the time of a lease.
+//! and the leader registers it only once any other one is lost.
 //!
 //! A restart or reboot of the same machine needs no such wait. Two machines must never be taken for
 //! the same one merely because nothing distinguishes them.
@@ -15,34 +14,25 @@ mod predecessors;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use model::{Hinted, LEASE_MARGIN_MS};
+use model::Hinted;
 use proto::session::Predecessors;
 use proto::session::not_admitted::Reason;
-use proto::supervisor::{Hello, Lease};
 use system::blocking::in_place;
 use system::durable;
-use tokio::time::Instant;
 
 /// The file in the data directory that identifies the machine it was last used on.
 const FILE: &str = "machine";
 
-/// Delays registration if the data directory may have been on another machine.
+/// Knows whether the data directory may have been on another machine.
 #[derive(Debug)]
 pub struct HostChangeGuard {
     dir: PathBuf,
     /// The fingerprint of this machine and this boot.
     current: String,
-    /// The directory may have been on another machine, and the node has not been registered since.
-    is_waiting: bool,
-    /// When the supervisor first confirmed a lease.
-    since: Option<Instant>,
-    /// The confirmation that is held back.
-    held_back: Option<Lease>,
     /// Whether the file may name this machine. Until the node is registered here, it names the other one.
     is_home: bool,
-    /// `None` from a first start, or one after an older version, until the node is registered.
+    /// `None` if the file names none, as at the first start, until the node is registered.
     predecessors: Option<Predecessors>,
     /// The id of the connected supervisor.
     supervisor: Vec<u8>,
@@ -58,9 +48,9 @@ impl HostChangeGuard {
     }
 
     fn with_previous(dir: &Path, previous: &str, current: String) -> HostChangeGuard {
-        let is_waiting = fingerprint::may_differ(previous, &current);
+        let may_have_moved = fingerprint::may_differ(previous, &current);
         let recorded = predecessors::parse(previous);
-        let predecessors = if !is_waiting {
+        let predecessors = if !may_have_moved {
             recorded
         } else if fingerprint::looks_alike(previous, &current) {
             Some(predecessors::only_presumed(recorded.unwrap_or_default()))
@@ -70,15 +60,12 @@ impl HostChangeGuard {
         let host_change = HostChangeGuard {
             dir: dir.to_owned(),
             current,
-            is_waiting,
-            since: None,
-            held_back: None,
-            is_home: !is_waiting,
+            is_home: !may_have_moved,
             predecessors,
             supervisor: Vec::new(),
             refusal: None,
         };
-        if !is_waiting && previous != host_change.text() {
+        if !may_have_moved && previous != host_change.text() {
             host_change.save();
         }
         host_change
@@ -138,39 +125,6 @@ impl HostChangeGuard {
         Ok(())
     }
 
-    /// Removes an existing lease from a supervisor's hello: it was granted before this wait began.
-    pub(crate) fn filter_hello(&self, hello: Hello) -> Hello {
-        if self.is_waiting { Hello { lease: None, ..hello } } else { hello }
-    }
-
-    /// Takes the supervisor's confirmation of a lease. Returns whether it is held back.
-    pub(crate) fn hold_back(&mut self, lease: Lease, now: Instant) -> bool {
-        if !self.is_waiting {
-            return false;
-        }
-        if self.since.is_none() {
-            tracing::warn!(
-                lease_ms = lease.lease_ms,
-                "this data directory may have been on another machine, where its tasks may still run; the node accepts work when their lease has expired"
-            );
-        }
-        self.since.get_or_insert(now);
-        self.held_back = Some(lease);
-        true
-    }
-
-    /// When the held-back confirmation may be released.
-    pub(crate) fn release_at(&self) -> Option<Instant> {
-        let lease = self.held_back.as_ref()?;
-        Some(self.since? + Duration::from_millis(lease.lease_ms + LEASE_MARGIN_MS))
-    }
-
-    /// Returns the held-back confirmation and ends the wait.
-    pub(crate) fn release(&mut self) -> Option<Lease> {
-        self.is_waiting = false;
-        self.held_back.take()
-    }
-
     /// The node is registered. What it ran elsewhere no longer counts, and from now on its tasks
     /// run on this machine. Returns what the node's hellos have to say, if that may have changed.
     pub(crate) fn confirm_registered(&mut self) -> Option<Predecessors> {
@@ -178,7 +132,6 @@ impl HostChangeGuard {
         if self.is_home && self.predecessors.is_some() {
             return None;
         }
-        self.release();
         self.is_home = true;
         predecessors::add(self.predecessors.get_or_insert_default(), &self.supervisor);
         self.save();
@@ -230,34 +183,20 @@ mod tests {
         let perhaps_rebooted = "start 4\nsystem x\n";
         assert_eq!(start(perhaps_rebooted, 5), Some((vec![5], vec![4])));
         fs::write(dir.path().join(FILE), perhaps_rebooted).unwrap();
-        assert_eq!(start(perhaps_rebooted, 6), None, "an older version has run meanwhile");
+        assert_eq!(start(perhaps_rebooted, 6), None, "the file names no supervisors");
     }
 
     #[tokio::test]
-    async fn a_lease_is_held_back_until_that_of_the_other_machine_has_expired() {
+    async fn the_file_names_the_other_machine_until_the_node_is_registered_here() {
         let dir = tempfile::tempdir().unwrap();
         let other = "start 2\nhardware x\n";
         fs::write(dir.path().join(FILE), other).unwrap();
         let saved = || fs::read_to_string(dir.path().join(FILE)).unwrap();
+
         let mut host_change = HostChangeGuard::with_previous(dir.path(), other, HERE.to_owned());
-        let lease = Lease { lease_ms: 5_000, deadline_ms: 1, term: 1 };
-        assert_eq!(
-            host_change.filter_hello(Hello { lease: Some(lease), ..Hello::default() }).lease,
-            None
-        );
-        let now = Instant::now();
-        assert!(host_change.hold_back(lease, now));
-        let again = Lease { deadline_ms: 2, ..lease };
-        assert!(host_change.hold_back(again, now + Duration::from_secs(3)));
-        assert_eq!(host_change.release_at(), Some(now + Duration::from_secs(7)));
-        assert_eq!(host_change.release(), Some(again));
-        assert!(!host_change.hold_back(again, now));
+        host_change.add_supervisor(&[1; 16]);
         assert_eq!(saved(), other, "a daemon that restarts now has to wait again");
         host_change.confirm_registered();
-        assert_eq!(saved(), HERE);
-        assert!(
-            !HostChangeGuard::with_previous(dir.path(), &saved(), HERE.to_owned())
-                .hold_back(lease, now)
-        );
+        assert!(saved().starts_with(HERE));
     }
 }

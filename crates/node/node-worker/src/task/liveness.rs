@@ -11,8 +11,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// A supervisor is unresponsive after this many checks without a message. Checks are counted instead of time, so that a
 /// pause of the daemon is not blamed on the supervisor.
 const SILENT_CHECKS_MAX: u32 = 3;
-/// Supervisors of this level and later ones answer the [`probe`].
-pub(super) const SUPERVISOR_LEVEL_MIN: u32 = 5;
 
 /// The result of a check that calls for an action.
 #[derive(Debug, PartialEq, Eq)]

@@ -15,7 +15,6 @@ use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_superv
 use segments::Store;
 use task_variables::gpus::Gpus;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 use super::assignments::AssignmentSource;
 use super::staging::Staging;
@@ -79,11 +78,6 @@ impl LocalTasks {
                 }
                 self.staging.disk_hangs.send_replace(condition.disk_hangs);
                 Some(message)
-            }
-            Some(from_supervisor::Kind::Lease(lease))
-                if self.host_change.hold_back(lease, Instant::now()) =>
-            {
-                None
             }
             _ => Some(message),
         }

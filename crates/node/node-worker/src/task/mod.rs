@@ -175,11 +175,10 @@ impl<C: Connector> Task<C> {
     /// Tells the reactor of a new supervisor, or of another connection to the same one. Returns the
     /// first messages to it.
     async fn supervisor_up(&mut self, connection: &C::Connection) -> Vec<ToSupervisor> {
-        let mut hello = connection.hello().clone();
+        let hello = connection.hello().clone();
         let mut recovered = Vec::new();
         if let Some(local) = &mut self.local {
             recovered = local.connected(connection, self.signals.down.clone()).await;
-            hello = local.host_change.filter_hello(hello);
             local.record_contact();
             let engine = local.staging.images.enforcement().borrow().clone();
             if let Some(predecessors) = local.host_change.add_supervisor(&hello.supervisor_id) {
@@ -188,7 +187,6 @@ impl<C: Connector> Task<C> {
             self.step(Event::EngineEnforces(engine), &mut Vec::new());
         }
         let mut out = Vec::new();
-        self.step(Event::Outdated(self.connector.should_replace(connection)), &mut out);
         self.step(Event::SupervisorUp { hello, recovered }, &mut out);
         out
     }
@@ -200,8 +198,7 @@ impl<C: Connector> Task<C> {
         let mut out = self.supervisor_up(&connection).await;
         let mut ended_at = None;
         let mut liveness = Liveness::new();
-        let answers_probes =
-            self.local.is_some() && connection.hello().level >= liveness::SUPERVISOR_LEVEL_MIN;
+        let answers_probes = self.local.is_some();
 
         loop {
             if !out.is_empty() && connection.send(std::mem::take(&mut out)).await.is_err() {
@@ -217,7 +214,6 @@ impl<C: Connector> Task<C> {
             }
 
             let wake = self.timer.unwrap_or_else(|| Instant::now() + Duration::from_secs(3600));
-            let release_at = self.local.as_ref().and_then(|local| local.host_change.release_at());
             let kill_at = self.worker.kill_supervisor_at_ms().map(|at_ms| self.clock.at(at_ms));
             let collecting = self.local.as_ref().map_or(0, |local| local.staging.collecting());
             let has_ended = is_down && self.worker.running() <= collecting;
@@ -272,11 +268,6 @@ impl<C: Connector> Task<C> {
                 () = tokio::time::sleep_until(wake), if self.timer.is_some() => {
                     self.timer = None;
                     Event::Timer
-                }
-                () = tokio::time::sleep_until(release_at.unwrap_or(wake)), if release_at.is_some() => {
-                    let released = self.local.as_mut().and_then(|local| local.host_change.release());
-                    let Some(lease) = released else { continue };
-                    from_supervisor(from_supervisor::Kind::Lease(lease))
                 }
             };
 

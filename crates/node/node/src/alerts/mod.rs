@@ -15,7 +15,6 @@ use std::time::Duration;
 use backoff::Backoff;
 use journal::{Leadership, while_leading};
 use model::job::alerts::AlertTarget;
-use model::level;
 use proto::record::{EndWebhook, FailWebhook, Webhook, command::Kind};
 use query::View;
 use system::now_ms;
@@ -203,9 +202,8 @@ impl Alerts {
 
     /// Commits that a request has failed, so that users see it. Returns whether it is committed.
     async fn report(&self, webhook: &Webhook, error: &str) -> bool {
-        let level = self.views.borrow().state.level();
         let fail = Kind::FailWebhook(FailWebhook { id: webhook.id, error: error.to_owned() });
-        level >= level::ALERTS && self.committer.commit(fail).await.is_ok()
+        self.committer.commit(fail).await.is_ok()
     }
 
     async fn send(

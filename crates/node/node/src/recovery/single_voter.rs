@@ -59,12 +59,13 @@ impl SingleVoterJournal {
         let header = Header {
             leader_term: self.leader.term,
             leader_node: self.leader.node,
-            // Other nodes may have an older version, and have to be able to join again.
-            level: self.state.level(),
+            // The migrations run first. An old snapshot does not know the maximum for extensions, so
+            // the recovery has to wait for that which its cluster may have got since.
+            level: model::level::HIGHEST,
             incarnation: self.state.cluster().map_or(0, |cluster| cluster.incarnation.into()),
             time_ms,
             number: 1,
-            clock: (self.state.level() >= model::level::CLOCKS).then_some(clock),
+            clock: Some(clock),
         };
         let commands = vec![Command { kind: Some(command) }];
         let batch = Batch { header: Some(header), commands };

@@ -79,6 +79,7 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     let data_dir = DataDir::open(&config.data_dir)?;
     node_base::twin::check_none(&data_dir.path).await?;
     recovery::check_finished(&data_dir.path)?;
+    node_worker::executor::refuse_old_supervisor(&data_dir.path, config.capacity).await?;
 
     // Only a node that needs a new certificate has to wait for the right time.
     if data_dir.identity()?.is_none() || config.local_api.certificate.is_some() {

@@ -91,7 +91,9 @@ pub(super) fn build_parts(
     let (views_tx, views) = watch::channel(Arc::new(View::default()));
     journal.track_applied(applied_index(views.clone()));
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
-    let (health, callers) = spawn_health_monitor(&this_node, &leader, &clock, &stores, &views);
+    let stopped = watch::Sender::new(None);
+    let (health, callers) =
+        spawn_health_monitor(&this_node, &leader, &clock, &stores, &views, &stopped);
     let (sessions, local_sessions) = session_server(&this_node, &leader, &inputs, &stores);
 
     let pace = Arc::new(Pace::default());
@@ -141,7 +143,7 @@ pub(super) fn build_parts(
         directory: users::Directory::with_group_names(),
         running: Arc::default(),
         down: watch::Sender::new(false),
-        stopped: watch::Sender::new(None),
+        stopped,
     };
 
     let publish = PublishSender { sender, pace };
@@ -265,6 +267,7 @@ fn spawn_health_monitor(
     clock: &Clock,
     stores: &Stores,
     views: &watch::Receiver<Arc<View>>,
+    stopped: &watch::Sender<Option<StopReason>>,
 ) -> (watch::Receiver<HealthReport>, Arc<Callers>) {
     let callers = Arc::new(Callers::default());
     let (report, health) = watch::channel(HealthReport::default());
@@ -278,6 +281,7 @@ fn spawn_health_monitor(
         callers: callers.clone(),
         views: views.clone(),
         report,
+        stopped: stopped.clone(),
     };
     background::Lasting.spawn("health monitor", monitor.run());
     (health, callers)

@@ -1,7 +1,6 @@
 //! Keeps a control node from encrypting secrets with a new key that another one cannot read yet.
 //!
-//! The leader decrypts what any control node has encrypted. Its key file may not have the new key
-//! yet, and a leader of 0.2.0 reads that file only when it starts.
+//! The leader decrypts what any control node has encrypted. Its key file may not have the new key yet.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -109,7 +109,7 @@ pub(super) async fn start(
         running: running.clone(),
         degraded: this_node.degraded.clone(),
         down: closed_rx,
-        stopped: stopped_tx,
+        stopped: stopped_tx.clone(),
     };
 
     let life = data_dir.next_life()?;
@@ -123,7 +123,7 @@ pub(super) async fn start(
         refresh_contacts(this_node.clone(), config.name.clone(), address, session.clone());
     let age_clock = AgeClock::open(&data_dir.path);
     let owners = OwnersClient::new(this_node.dialer.clone(), session.clone());
-    let destination = Destination::Session(session.clone());
+    let destination = Destination::Session { control: session.clone(), stopped: stopped_tx };
     let reporting = vitals::report(this_node.clone(), data_dir.path.clone(), destination);
     let mut tasks = vec![
         removal_watch,

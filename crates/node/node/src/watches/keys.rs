@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::definition::Watch;
-use model::{JobDefinition, Moment, level};
+use model::{JobDefinition, Moment};
 use proto::record::Look;
 use state_machine::triggers::{Hash, Triggers, hash};
 
@@ -15,21 +15,14 @@ const BOM: &[u8] = "\u{feff}".as_bytes();
 
 /// Splits the output of a successful look into commands of limited size. Returns them, and the
 /// command that ends the look.
-pub(super) fn parts(
-    output: &[u8],
-    known: &Triggers,
-    watch: &Watch,
-    level: u32,
-) -> (Vec<Look>, Look) {
+pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look>, Look) {
     let mut printed = BTreeSet::<Hash>::new();
     let mut new = Vec::new();
     let mut last = Look { is_last: true, ..Look::default() };
 
     let lines =
         output.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-    // An older leader would take the line with its mark for another key, and run it again.
-    let mark = if level >= level::KEYS_WITHOUT_BOM { BOM } else { &[] };
-    let lines = lines.map(|line| line.strip_prefix(mark).unwrap_or(line));
+    let lines = lines.map(|line| line.strip_prefix(BOM).unwrap_or(line));
     for (line, number) in lines.zip(1_u64..).filter(|(line, _)| !line.trim_ascii().is_empty()) {
         let is_valid = |key: &&str| key.len() <= Watch::KEY_BYTES_MAX && !key.contains('\0');
         let Some(key) = str::from_utf8(line).ok().filter(is_valid) else {
@@ -44,7 +37,7 @@ pub(super) fn parts(
         }
 
         // Older versions have stored the key with its mark.
-        let marked = hash(&[mark, line].concat());
+        let marked = hash(&[BOM, line].concat());
         if known.keys.contains(&marked) {
             printed.insert(marked);
         } else {
@@ -117,7 +110,6 @@ mod tests {
             b"old\r\nnew one\n\n\xff\nnew one\nlast",
             &knowing(&["old", "gone"]),
             &Watch::default(),
-            level::HIGHEST,
         );
         assert_eq!(
             sent,
@@ -131,13 +123,11 @@ mod tests {
         let mut known = knowing(&["\u{feff}old"]);
         known.watch.begun_ms = 5;
         known.watch.forget_from_ms = 5;
-        let sent =
-            |output: &str, level| parts(output.as_bytes(), &known, &Watch::default(), level).0;
+        let sent = |output: &str| parts(output.as_bytes(), &known, &Watch::default()).0;
         let starts = |key: &str| [Look { keys: vec![key.to_owned()], ..Look::default() }];
 
-        assert_eq!(sent("\u{feff}old\n\u{feff}\r\n", level::HIGHEST), []);
-        assert_eq!(sent("\u{feff}new\nold", level::HIGHEST), starts("new"));
-        assert_eq!(sent("\u{feff}old\n\u{feff}new", level::TRIGGERS), starts("\u{feff}new"));
+        assert_eq!(sent("\u{feff}old\n\u{feff}\r\n"), []);
+        assert_eq!(sent("\u{feff}new\nold"), starts("new"));
     }
 
     #[test]
@@ -145,19 +135,15 @@ mod tests {
         let watch = Watch { skip_existing: true, ..Watch::default() };
         let mut known = knowing(&["old", "gone"]);
         assert_eq!(
-            parts(b"old\nnew", &known, &watch, level::HIGHEST).0,
+            parts(b"old\nnew", &known, &watch).0,
             [Look { skipped: hash(b"new").into(), ..Look::default() }]
         );
         known.watch.has_succeeded = true;
         known.watch.begun_ms = 5;
         known.watch.forget_from_ms = 6;
-        assert_eq!(
-            parts(b"old", &known, &watch, level::HIGHEST).0,
-            [],
-            "it has begun before that was asked for"
-        );
+        assert_eq!(parts(b"old", &known, &watch).0, [], "it has begun before that was asked for");
         known.watch.forget_from_ms = 5;
-        let (sent, _) = parts(b"old\nnew", &known, &watch, level::HIGHEST);
+        let (sent, _) = parts(b"old\nnew", &known, &watch);
         assert_eq!(
             (&sent[0].forgotten[..], &sent[1].keys[..]),
             (&hash(b"gone")[..], &["new".to_owned()][..])

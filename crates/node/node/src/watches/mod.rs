@@ -123,9 +123,8 @@ impl Watches {
         let known = self.triggers_of(id).await?;
         let job = self.handle.jobs().find(id, None).await?;
         let watch = job.definition.watch.clone().unwrap_or_default();
-        let level = self.views.borrow().state.level();
         let (parts, mut last) = match output {
-            Ok(output) => in_place(|| keys::parts(&output, &known, &watch, level)),
+            Ok(output) => in_place(|| keys::parts(&output, &known, &watch)),
             Err(error) => (Vec::new(), Look { is_last: true, error, ..Look::default() }),
         };
 

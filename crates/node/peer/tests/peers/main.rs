@@ -8,7 +8,6 @@ mod crowd;
 mod door;
 mod group;
 mod no_node;
-mod older;
 mod output;
 mod refusals;
 mod support;

@@ -108,10 +108,8 @@ impl Ticks<'_> {
 
     /// Ticks as the commands for backfills and marks need them.
     pub fn messages(&self, ticks: &[Moment]) -> Vec<DueTick> {
-        let has_states = self.view.state.level() >= model::level::TICK_STATES;
         let message = |&Moment { at_ms, offset_s }: &Moment| {
-            let Neighbors { previous_ms, next_ms } =
-                if has_states { self.neighbors(at_ms) } else { Neighbors::default() };
+            let Neighbors { previous_ms, next_ms } = self.neighbors(at_ms);
             let trigger = Trigger::Backfill.to_string();
             DueTick { at_ms, offset_s, trigger, previous_ms, next_ms, ..DueTick::default() }
         };

@@ -219,7 +219,7 @@ impl Context<'_> {
                 ReasonCode::NodeTooOld,
                 format!("node {name} has an older version, which lacks an option of this task"),
                 format!(
-                    "upgrade the node; if its tasks then run for more than 30 s, `windlass node drain {name}` and `windlass node resume {name}`"
+                    "upgrade the node; if it is never idle, `windlass node drain {name}` and `windlass node resume {name}`"
                 ),
             ),
             Misfit::NotEnforced(_) => self.not_enforced(node.id, task),

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use model::{Artifacts, Attempt, Element, Fence, JobSpec, Resources, RunId, TaskSpec, gpus, level};
+use model::{Artifacts, Attempt, Element, Fence, JobSpec, Resources, RunId, TaskSpec, gpus};
 use proto::supervisor::Start;
 
 use crate::world::World;
-use crate::world::node::Node;
 
 /// What a supervisor was told about an attempt.
 #[derive(Clone)]
@@ -106,7 +105,7 @@ impl World {
 
         let per_node_max = task.gang.map_or(1, |gang| gang.per_node_max());
         let seats = self.originals().map(|node| {
-            let count = self.usable_gpus(node);
+            let count = node.gpus;
             let on_gpus = match gpus::WHOLE / milli {
                 0 => count * gpus::WHOLE / milli,
                 per_device => count * per_device,
@@ -117,17 +116,6 @@ impl World {
             (1..=on_gpus.min(per_node_max)).filter(fits).count() as u64
         });
         seats.sum::<u64>() < task.at_once() || self.gpu_quota(&job.owner) < milli * task.at_once()
-    }
-
-    /// Until its upgrade is complete, a cluster uses only the GPUs before the first missing one.
-    fn usable_gpus(&self, node: &Node) -> u64 {
-        let state = &self.oracle.state;
-        match state.node(node.id) {
-            Some(known) if state.level() < level::GPU_IDENTITIES => {
-                known.counted.get(gpus::NAME) / gpus::WHOLE
-            }
-            _ => node.gpus,
-        }
     }
 
     /// The thousandths of GPUs that an owner may hold.

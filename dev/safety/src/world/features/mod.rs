@@ -10,7 +10,7 @@ mod verbs;
 use std::collections::BTreeMap;
 
 use model::job::slurm::SlurmJob;
-use model::{Attempt, Checkpoint, Counted, Fence, JobSpec, Rare, gpus, level};
+use model::{Attempt, Checkpoint, Counted, Fence, JobSpec, Rare, gpus};
 
 pub(super) use checks::Committed;
 
@@ -84,7 +84,6 @@ impl World {
 
         if has.gpus
             && !self.profile.processors
-            && self.oracle.state.level() >= level::EXCLUSIVE_GPUS
             && let [task] = &mut job.tasks[..]
             && !task.graph.children
             && self.rng.fork().chance(200)

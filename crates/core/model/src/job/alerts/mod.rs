@@ -74,8 +74,8 @@ impl Alert {
         Alert { on, target, author: AlertAuthor::default() }
     }
 
-    /// Whether it needs [`crate::level::ALERTS`] even in a schedule.
-    pub fn needs_level(&self) -> bool {
+    /// Whether it is more than the plain webhook or job for a failure that the first alerts could express.
+    pub fn has_options(&self) -> bool {
         self.on == AlertKind::Succeeded
             || match &self.target {
                 AlertTarget::Webhook(webhook) => !webhook.is_plain(),

@@ -96,7 +96,6 @@ fn is_word(text: &str, marks: &str) -> bool {
 mod tests {
     use super::*;
     use crate::job::Volume;
-    use crate::level;
 
     fn faulty(change: impl FnOnce(&mut Container)) -> Vec<String> {
         let mut task = TaskSpec::new(Vec::new());
@@ -131,7 +130,7 @@ mod tests {
             task.files.has_directory = has_directory;
             let volume = Volume::parse(&format!("$WINDLASS_WORKDIR/{part}:/a")).unwrap();
             task.container.volumes.push(volume);
-            assert_eq!(task.level(), level::MOUNTED_PARTS);
+            assert!(task.container.mounts_parts());
             let mut faults = Faults::default();
             faults.container(&task);
             faults.is_empty()

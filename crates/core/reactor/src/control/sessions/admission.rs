@@ -33,7 +33,7 @@ pub(super) fn obstacle(state: &State, node: NodeId, hello: &Hello) -> Option<Rea
     if is_same_machine || registered.lease_ms == 0 {
         return None;
     }
-    // This also holds for a machine that names no predecessors, which waits for only one lease by itself.
+    // This also holds for a machine that names no predecessors.
     if !registered.extensions.is_empty() {
         return Some(if registered.is_lost { Reason::Extensions } else { Reason::Lease });
     }
@@ -72,7 +72,7 @@ impl Sessions {
         self.forget_session(id);
         self.applicants.entry(id).or_insert(Applicant { node, since_ms: now_ms });
         context.effects.push(not_admitted(id, reason));
-        // A machine also waits by itself, from its first lease on. The two waits should overlap.
+        // The previous release also waits by itself, from its first lease on. The two waits should overlap.
         if lacks_lease(hello, self.lease_ms) {
             context.effects.push(request_hello(id, self.lease_ms));
         }
@@ -97,8 +97,7 @@ impl Sessions {
     /// Asks for a hello with a number above `last`, which the previous machine has reached.
     pub(super) fn request_higher_hello(&self, id: SessionId, last: u64, context: &mut Context<'_>) {
         let Some(session) = self.by_id.get(&id) else { return };
-        // An older worker would not raise its number, and so would be asked for ever.
-        if session.hello.predecessors.is_some() && session.hello.number < last {
+        if session.hello.number < last {
             let lease_ms = self.lease_ms(context.state, session.node);
             let request = RequestHello { lease_ms, number_above: last };
             context.effects.push(send(id, to_worker::Kind::RequestHello(request)));

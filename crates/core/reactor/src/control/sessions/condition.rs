@@ -1,9 +1,8 @@
 //! Commits what a node reports about its health, so that all decisions find it in the state.
 //!
-//! A worker says that it takes no work with a limit of zero tasks, which leaders of any version
-//! obey. That limit also keeps work away until the command is applied.
+//! A worker says that it takes no work with a limit of zero tasks.
+//! That limit also keeps work away until the command is applied.
 
-use model::level;
 use proto::record::{SetNodeCondition, command::Kind};
 use proto::session::Condition;
 use state_machine::{Node, State};
@@ -44,18 +43,15 @@ impl Session {
         }
     }
 
-    /// Whether the state agrees with the node's last report, as far as its level allows.
+    /// Whether the state agrees with the node's last report.
     pub(super) fn is_condition_committed(&self, state: &State) -> bool {
         let committed = state.node(self.node).and_then(|node| node.degraded.as_deref());
-        state.level() < level::NODE_CONDITIONS || committed.unwrap_or_default() == self.fault(state)
+        committed.unwrap_or_default() == self.fault(state)
     }
 
     /// Does nothing before the registration, which includes the condition.
     pub(super) fn propose_condition(&self, state: &State, batcher: &mut Batcher) {
         let Some(epoch) = self.epoch else { return };
-        if state.level() < level::NODE_CONDITIONS {
-            return;
-        }
         let degraded = self.fault(state).to_owned();
         let set = SetNodeCondition { node_id: self.node.to_bytes(), epoch, degraded };
         let _ = batcher.push(Origin::Internal, Kind::SetNodeCondition(set));

@@ -1,13 +1,12 @@
 //! The connections of the nodes, for readers of the cluster's state. They follow from the sessions.
 
-use super::renewal::Renewal;
+use model::versions;
+
 use super::{Session, Sessions};
 use crate::control::effect::{Connection, Connections};
 
 /// Shown to users as the reason why a node is not ready.
 const LEAVING: &str = "it is being taken down";
-const RENEWING: &str =
-    "it takes no new work for up to 30 s, to replace the supervisor of an older version";
 
 impl Sessions {
     /// Returns the connections if they have changed since the last call.
@@ -22,14 +21,10 @@ impl Sessions {
 
 impl Session {
     pub(super) fn connection(&self) -> Connection {
-        let degraded = match self.renewal {
-            _ if self.leaving => LEAVING,
-            Renewal::Paused { .. } => RENEWING,
-            Renewal::NotNeeded | Renewal::Failed { .. } => &self.degraded,
-        };
         Connection {
             ready: self.epoch.is_some(),
-            degraded: degraded.to_owned(),
+            is_too_old: versions::is_too_old(&self.hello.version),
+            degraded: self.reason(),
             limits: self.limits(),
             enforcement: self.hello.enforcement.clone().unwrap_or_default(),
             load: self.hello.load.map(Into::into),
@@ -38,5 +33,15 @@ impl Session {
             crowding: self.hello.crowding.iter().map(|now| now.why.as_str()).collect(),
             forwarding: self.hello.forwarding.clone(),
         }
+    }
+
+    /// Why the node is not ready, as far as its session tells.
+    fn reason(&self) -> String {
+        let version = &self.hello.version;
+        if versions::is_too_old(version) {
+            let why = versions::too_old("it", version, "the leader");
+            return format!("{why}; upgrade it");
+        }
+        if self.leaving { LEAVING.to_owned() } else { self.degraded.clone() }
     }
 }

@@ -14,11 +14,10 @@ mod extensions;
 mod gang;
 mod messages;
 mod placement_input;
-mod renewal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Attempt, Capabilities, Counted, Ending, NodeId, NotStarted, Outcome, gpus, level};
+use model::{Attempt, Capabilities, Counted, Ending, NodeId, NotStarted, Outcome, gpus, versions};
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, LeaseAck, ReportAck, ToControl, Welcome, to_control, to_worker};
 use state_machine::{Answer, Refusal, State};
@@ -31,7 +30,6 @@ use crate::Now;
 use admission::Applicant;
 use availability::AvailabilityCache;
 use messages::{Placed, assign, assignments, record_report, request_hello, send, stop, withdraw};
-use renewal::Renewal;
 
 /// What a session needs to react to a message.
 pub(super) struct Context<'a> {
@@ -57,8 +55,6 @@ pub(super) struct Sessions {
     connections: Connections,
     published: Connections,
     availability_cache: AvailabilityCache,
-    /// When to look at the nodes with an outdated supervisor, on the monotonic clock.
-    renewal_look_ms: Option<u64>,
     /// The nodes whose attempts may need other extensions.
     to_review: BTreeSet<NodeId>,
 }
@@ -82,7 +78,6 @@ struct Session {
     /// The node is shutting down.
     leaving: bool,
     supervisor_lost: bool,
-    renewal: Renewal,
     end_rate: EndRate,
     /// The node has made an offer and has been given nothing since.
     has_offer: bool,
@@ -91,18 +86,20 @@ struct Session {
 }
 
 impl Session {
-    /// The resources that the node offers. Older control nodes do not know counted resources.
-    fn capacity(&self, level: u32) -> proto::job::Resources {
-        let mut capacity = self.hello.capacity.clone().unwrap_or_default();
-        if level < level::HOLD {
-            capacity.counted.clear();
+    /// The resources that the node offers.
+    fn capacity(&self) -> proto::job::Resources {
+        let capacity = self.hello.capacity.clone().unwrap_or_default();
+        if self.hello.gpus_after_gap == 0 {
+            return capacity;
         }
-        if level >= level::GPU_IDENTITIES && self.hello.gpus_after_gap > 0 {
-            let mut counted = Counted::from(&capacity);
-            counted.add(&Counted::of_gpus(self.hello.gpus_after_gap.min(gpus::MAX) * gpus::WHOLE));
-            return proto::resources(capacity.into(), &counted);
-        }
-        capacity
+        let mut counted = Counted::from(&capacity);
+        counted.add(&Counted::of_gpus(self.hello.gpus_after_gap.min(gpus::MAX) * gpus::WHOLE));
+        proto::resources(capacity.into(), &counted)
+    }
+
+    /// Whether work may be placed on its node.
+    fn takes_work(&self) -> bool {
+        self.epoch.is_some() && !self.leaving
     }
 
     /// Registers the node, together with the recovered ends of its former supervisor. If its
@@ -110,6 +107,10 @@ impl Session {
     fn register(&self, id: SessionId, lease_ms: u64, context: &mut Context<'_>) {
         let Some(batcher) = &mut context.batcher else { return };
         let hello = &self.hello;
+        // Its session stays open, so that its connection can tell users why.
+        if versions::is_too_old(&hello.version) {
+            return;
+        }
         let is_admitted = admission::obstacle(context.state, self.node, hello).is_none();
         if !is_admitted || admission::lacks_lease(hello, lease_ms) {
             context.effects.push(request_hello(id, lease_ms));
@@ -118,7 +119,7 @@ impl Session {
         let register = record::RegisterNode {
             node_id: hello.node_id.clone(),
             name: hello.name.clone(),
-            capacity: Some(self.capacity(context.state.level())),
+            capacity: Some(self.capacity()),
             labels: hello.labels.clone(),
             supervisor_id: hello.supervisor_id.clone(),
             version: hello.version.clone(),
@@ -148,7 +149,6 @@ impl Sessions {
             connections: Connections::new(),
             published: Connections::new(),
             availability_cache: AvailabilityCache::default(),
-            renewal_look_ms: None,
             to_review: BTreeSet::new(),
         }
     }
@@ -276,15 +276,11 @@ impl Sessions {
             sent_seq: 0,
             extensions_held: 0,
             supervisor_lost: false,
-            renewal: Renewal::default(),
             end_rate,
             has_offer: false,
             foreign: model::Resources::default(),
         };
         session.note_load(context.state);
-        if session.is_outdated() {
-            self.renewal_look_ms = Some(now.steady_ms);
-        }
 
         session.register(id, self.lease_ms(context.state, node), context);
         self.connections.insert(node, session.connection());
@@ -300,23 +296,14 @@ impl Sessions {
             let lease_ms = self.lease_ms(context.state, session.node);
             let node = context.state.node(session.node);
             let held_ms = node.map(|node| node.lease_ms);
-            let capacity = session.capacity(context.state.level());
-            let has_host = |node: &state_machine::Node| {
-                node.host == session.hello.host || context.state.level() < level::SHARING
-            };
-            let has_boot_id = |node: &state_machine::Node| {
-                node.boot_id == session.hello.boot_id || context.state.level() < level::REBOOTS
-            };
-            let has_gpus = |node: &state_machine::Node| {
-                let reported = (session.hello.missing_gpus, session.hello.gpu_slices);
-                (node.missing_gpus.0, node.gpu_slices.0) == reported
-                    || context.state.level() < level::GPU_IDENTITIES
-            };
+            let capacity = session.capacity();
+            let hello = &session.hello;
             let is_complete = node.is_none_or(|node| {
                 node.counted == Counted::from(&capacity)
-                    && has_host(node)
-                    && has_boot_id(node)
-                    && has_gpus(node)
+                    && node.host == hello.host
+                    && node.boot_id == hello.boot_id
+                    && node.missing_gpus.0 == hello.missing_gpus
+                    && node.gpu_slices.0 == hello.gpu_slices
             });
             if session.supervisor_lost {
                 continue;

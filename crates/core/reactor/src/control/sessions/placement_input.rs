@@ -1,7 +1,7 @@
 //! Collects for the planner what may be placed on each registered node.
 
 use imbl::OrdMap;
-use model::{Load, NodeId, Resources, level};
+use model::{Load, NodeId, Resources};
 use proto::job::Enforcement;
 use proto::session::{ToControl, to_control};
 use state_machine::{NodeLimits, State};
@@ -75,7 +75,7 @@ impl Session {
         NodeLimits {
             tasks_max: self.hello.tasks_max.unwrap_or(u64::MAX).min(crowded),
             refused_sizes: refused_sizes.map(Resources::from).collect(),
-            task_level: self.hello.task_level.max(level::FIRST),
+            task_level: self.hello.task_level,
             enforced,
             enforced_by_engine,
             foreign: self.foreign,

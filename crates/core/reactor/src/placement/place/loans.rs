@@ -9,7 +9,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{NodeId, RunId, TaskPosition, level};
+use model::{NodeId, RunId, TaskPosition};
 use proto::record::{Pick, Range};
 use state_machine::queue::timeout_ms;
 use state_machine::{Run, State};
@@ -159,13 +159,6 @@ impl<'a> Loans<'a> {
         state: &State,
         entry: QueueEntry<'_>,
     ) -> Option<PossibleLoan> {
-        if entry.shape.each_node.is_some() && state.level() < level::BOUND_ELEMENTS {
-            return None;
-        }
-        if entry.shape.gang.is_some() && state.level() < level::LOANS_TO_GANGS {
-            return None;
-        }
-
         let (run_id, _) = entry.task;
         let parent = state.runs().get_if_decoded(run_id)?.spec.graph.parent?;
         let lender = state.lender(parent)?;

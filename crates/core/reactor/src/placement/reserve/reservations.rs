@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use model::{Resources, level};
+use model::Resources;
 use proto::record::Reserve;
 use state_machine::queue::QueuedTask;
 use state_machine::sharing::Reservation;
@@ -195,21 +195,13 @@ impl<'a> Reservations<'a> {
             draft.candidates.reserved.add(slot, reserved);
         }
 
-        if task.stored_reservation(draft) != Some(reservation) && self.can_store_latest(draft.state)
-        {
+        if task.stored_reservation(draft) != Some(reservation) {
             self.commands.push(reservation.to_message());
         }
     }
 
     fn has_budget(&self) -> bool {
         self.competitors.count() < RESERVATIONS_MAX && self.forecast_cost < FORECAST_COST_MAX
-    }
-
-    /// Whether all control nodes can store the reservation that was just granted. Older versions
-    /// store only one reservation, or none.
-    fn can_store_latest(&self, state: &State) -> bool {
-        let is_first = self.competitors.count() == 1;
-        state.level() >= if is_first { level::SHARING } else { level::GUESSES }
     }
 }
 

@@ -15,8 +15,8 @@ mod admission;
 mod clocks;
 mod condition;
 mod graphs;
-mod renewal;
 mod ticks;
+mod versions;
 
 const LEADER: LeaderId = (1, 1);
 const LEASE_MS: u64 = 10_000;

@@ -34,7 +34,7 @@ pub(crate) struct World {
     scheduled: u64,
     /// How long each task runs, by its index.
     lasts_us: fn(u32) -> u64,
-    /// The nodes make no offers, like those of older versions.
+    /// The nodes make no offers.
     sends_no_offers: bool,
     /// The start time and the node of each element.
     pub(crate) started: BTreeMap<Element, (u64, usize)>,

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use model::{Attempt, Element, NotStarted, Outcome, Resources, RunId, StopCause};
+use proto::SUPERVISOR_VERSION;
 use proto::job::{Enforcement, OnLost, Task};
 use proto::supervisor::{
     Ended, Hello, Output, Staged, Start, Started, ToSupervisor, from_supervisor::Kind as Event,
     to_supervisor::Kind as Request,
 };
-use proto::{SUPERVISOR_LEVEL, SUPERVISOR_VERSION};
 use segments::Written;
 
 use super::EventLoop;
@@ -116,7 +116,7 @@ impl EventLoop {
             degraded: self.degraded_reason(),
             crowding: self.health.crowding(),
             lease: Some(self.lease.current()),
-            level: SUPERVISOR_LEVEL,
+            level: model::level::HIGHEST,
         };
 
         if !self.daemon.greeted(version == SUPERVISOR_VERSION) {

@@ -83,9 +83,6 @@ pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
         AlertTarget::Mail { output, .. } => *output = !no_output,
         AlertTarget::Receiver(_) | AlertTarget::Job(_) => {}
     }
-    if cluster {
-        client.require_level(model::level::MORE_ALERTS).await?;
-    }
     let also = if cluster { ", also for alerts about the cluster" } else { "" };
     let done = format!("{0}: set{also}; `windlass alert test {0}` tries it", named.name);
     change(client, named, Some(receiver), cluster, done).await

@@ -20,11 +20,10 @@ From two minutes of age, an attempt keeps running through an outage of half its
 age, up to the maximum. If its node has really failed, the cluster waits at most
 twice its age before it starts the task elsewhere.
 
-The maximum of a new cluster is 30m. In an upgraded one, and with `up --lease`,
-it is 0 until you set it: all attempts then end with the lease of their node.";
+The maximum is 30m by default. With `up --lease` it is 0 until you set it: all
+attempts then end with the lease of their node.";
 
 const RAISED: &str = "warning: older snapshots do not know this maximum, so switch off all old machines before you restore one; `windlass cluster snapshot save` takes a new one";
-const OLD_NODES: &str = "a node from version 0.2 keeps the old rule until it is upgraded and has once been idle; `windlass cluster outlast` shows the times of the running tasks";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -56,7 +55,6 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let outlast = answer.into_inner();
     if outlast.is_raised {
         out::note(RAISED);
-        out::note(OLD_NODES);
     }
     if args.json {
         out::json(&outlast)?;

@@ -59,7 +59,7 @@ pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failur
         target.node = ready::address(&dir)?;
         target.token_file.get_or_insert_with(|| dir.join("token"));
     }
-    let mut client = Client::connect(&target).await?;
+    let mut client = Client::connect_to_any_version(&target).await?;
     let fail = |client: &Client, status| client.failure("end the node", &status);
     let server = client.rpc.get_server(GetServerRequest {}).await;
     let server = server.map_err(|status| fail(&client, status))?.into_inner();

@@ -212,7 +212,6 @@ async fn pause(client: &Client, report: &Report) -> Result<(), Failure> {
 pub(super) async fn mail_domains(client: &Client) -> Result<Vec<String>, Failure> {
     match client.jobs().get_alert_settings(proto::api::GetAlertSettingsRequest {}).await {
         Ok(settings) => Ok(settings.into_inner().mail_server.unwrap_or_default().domains),
-        Err(status) if status.code() == Code::Unimplemented => Ok(Vec::new()),
         Err(status) => Err(client.failure("ask for the mail server", &status)),
     }
 }

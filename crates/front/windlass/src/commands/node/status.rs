@@ -106,13 +106,13 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
         facts.push(("drain", drained(drain, node, now_ms)));
     }
     if has_worker(node) {
-        facts.extend(worker_facts(node, now_ms));
+        facts.extend(worker_facts(node));
     }
     facts
 }
 
 /// The facts that only a node that runs tasks has.
-fn worker_facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
+fn worker_facts(node: &NodeStatus) -> Vec<(&'static str, String)> {
     let mut facts = Vec::new();
     if let Some(processor) = &node.processor {
         facts.push(("url", printable(&processor.url)));
@@ -132,7 +132,7 @@ fn worker_facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
 
     let attempts = format!("{} running, {} waiting for room", node.running, node.waiting);
     facts.push(("attempts", attempts));
-    facts.extend(node.reservation.iter().map(|one| ("keeps room", reservation(one, now_ms))));
+    facts.extend(node.reservation.iter().map(|one| ("keeps room", reservation(one))));
 
     facts.push(("containment", printable(&node.containment)));
     if let Some(enforcement) = &node.enforcement {
@@ -154,10 +154,8 @@ fn worker_facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
     facts
 }
 
-fn reservation(kept: &proto::api::Reservation, now_ms: u64) -> String {
-    let when = text::expected_start(kept.expected_ms.saturating_sub(now_ms), kept.is_certain);
-    // An older node does not say what that rests on.
-    let when = if kept.text.is_empty() { when } else { printable(&kept.text) };
+fn reservation(kept: &proto::api::Reservation) -> String {
+    let when = printable(&kept.text);
     format!("for {}/{}, which is expected to start {when}", kept.run, printable(&kept.task))
 }
 

@@ -33,7 +33,7 @@ use client::retry::Retry;
 use client::{Client, StartTime, Target};
 use json::Submitted;
 use model::job::Fault;
-use model::{JobSpec, TaskSpec, level};
+use model::{JobSpec, TaskSpec};
 use proto::api::{RegisteredRun, SubmitRequest};
 use proto::job::Variable;
 use stdin::StdinWarning;
@@ -260,7 +260,7 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
         args.idempotency_key.clone().unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let mut request = SubmitRequest { idempotency_key, ..SubmitRequest::default() };
     let after = after::resolve(&mut client, &args.after).await?;
-    let start_time = args.not_before.unwrap_or_default().for_cluster(&mut client).await?;
+    let start_time = args.not_before.unwrap_or_default();
 
     let mut bar_wanted = false;
     match work {
@@ -271,7 +271,6 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
                 job.graph.start_delay_ms = start_time.delay_ms;
             }
             job.graph.starts_held |= args.hold;
-            client.require_level(job.level()).await?;
             outlast::warn_above_max(&mut client, &job).await;
 
             if args.terminal.is_set() {
@@ -290,9 +289,6 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
         Work::Registered(mut run) => {
             run.not_before_ms = start_time.not_before_ms;
             run.start_delay_ms = start_time.delay_ms;
-            if !run.alerts.is_empty() || run.starts_held || run.not_before_ms > 0 {
-                client.require_level(level::ALERTS).await?;
-            }
             let after = after.iter().map(Into::into).collect();
             request.registered = Some(RegisteredRun { after, ..run });
         }

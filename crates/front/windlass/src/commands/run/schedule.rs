@@ -119,7 +119,6 @@ pub(super) async fn register(
     definition: JobDefinition,
     json: bool,
 ) -> Result<u8, Failure> {
-    client.require_level(definition.level()).await?;
     let words = in_words(&definition);
     let tied = jobfile::tied_task_warning(&definition, "add `--pending-timeout TIME`");
 

@@ -3,7 +3,6 @@
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use model::level;
 use proto::api::{BackfillScheduleRequest, BackfillScheduleResponse, DownstreamBackfill};
 use proto::job::Variable;
 
@@ -79,7 +78,6 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     let Args { missed, failed, unfinished, downstream, dry_run, cancel, .. } = args;
     let name = &args.schedule;
     let client = Client::connect(target).await?;
-    client.require_level(needed_level(&args)).await?;
 
     let (range, zone) =
         range::read(&client, name, args.from.as_deref(), args.to.as_deref()).await?;
@@ -138,19 +136,6 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         out::note(format!("{schedule}: {} left out, already waiting or running", count(*left_out)));
     }
     Ok(0)
-}
-
-/// The level of the oldest node that knows all of these flags. An older one would ignore some.
-fn needed_level(args: &Args) -> u32 {
-    if args.unfinished || args.downstream {
-        level::TICK_STATES
-    } else if args.failed || !args.params.is_empty() {
-        level::REPAIRS
-    } else if args.missed || args.parallel.is_some() {
-        level::CORRECTIONS
-    } else {
-        level::REGISTERED_JOBS
-    }
 }
 
 async fn send(

@@ -2,7 +2,6 @@
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use model::level;
 use proto::api::{MarkTicksRequest, TickSummary};
 
 use super::range;
@@ -41,7 +40,6 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
     let Args { schedule: name, from, to, reason, json } = args;
     let client = Client::connect(target).await?;
-    client.require_level(level::TICK_STATES).await?;
 
     let to = to.as_deref().unwrap_or(&from);
     let (range, _) = range::read(&client, &name, Some(&from), Some(to)).await?;

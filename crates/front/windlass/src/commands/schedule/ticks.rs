@@ -2,8 +2,8 @@
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
+use model::TickResult;
 use model::instant::rfc3339_local;
-use model::{TickResult, level};
 use proto::api::{ListTickStatesRequest, TickSummary};
 
 use super::range;
@@ -36,7 +36,6 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
     let Args { schedule, from, to, limit, json } = args;
     let client = Client::connect(target).await?;
-    client.require_level(level::TICK_STATES).await?;
 
     let (range, _) = range::read(&client, &schedule, from.as_deref(), to.as_deref()).await?;
     let what = format!("list the ticks of `{schedule}`");

@@ -1,6 +1,5 @@
 //! The last lines that a failed element wrote to stderr, which usually explain the failure.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use client::Client;
@@ -46,13 +45,13 @@ fn has_failed(element: &ElementStatus) -> bool {
 }
 
 /// The last lines of an attempt. Errors are ignored, since this is additional information.
-async fn read(client: &Client, id: &str, attempt: u32, most: usize) -> VecDeque<String> {
+async fn read(client: &Client, id: &str, attempt: u32, most: usize) -> Vec<String> {
     let mut rpc = client.rpc.clone();
     let streams = Streams::Stderr as i32;
     let tail = Some(most as u32);
     let id = format!("{id}#{attempt}");
     let request = LogsRequest { id, streams, tail, ..LogsRequest::default() };
-    let mut last = TailBuffer { most, ..TailBuffer::default() };
+    let mut last = LineBuffer::default();
     if let Ok(answer) = rpc.logs(request).await {
         let mut chunks = answer.into_inner();
         while let Ok(Some(chunk)) = chunks.message().await {
@@ -62,15 +61,14 @@ async fn read(client: &Client, id: &str, attempt: u32, most: usize) -> VecDeque<
     last.lines()
 }
 
-/// Keeps the last lines of a text, since nodes of version 0.1.0 send all of it.
+/// Collects lines, and only the beginning of long ones.
 #[derive(Default)]
-struct TailBuffer {
-    most: usize,
-    complete: VecDeque<Vec<u8>>,
+struct LineBuffer {
+    complete: Vec<Vec<u8>>,
     partial: Vec<u8>,
 }
 
-impl TailBuffer {
+impl LineBuffer {
     fn add(&mut self, data: &[u8]) {
         for piece in data.split_inclusive(|byte| *byte == b'\n') {
             let room = LINE_BYTES_MAX.saturating_sub(self.partial.len());
@@ -82,14 +80,11 @@ impl TailBuffer {
     }
 
     fn close(&mut self) {
-        self.complete.push_back(std::mem::take(&mut self.partial));
-        if self.complete.len() > self.most {
-            self.complete.pop_front();
-        }
+        self.complete.push(std::mem::take(&mut self.partial));
     }
 
     /// The lines as a terminal would show them: the last state of a progress bar, and no trailing empty lines.
-    fn lines(mut self) -> VecDeque<String> {
+    fn lines(mut self) -> Vec<String> {
         if !self.partial.is_empty() {
             self.close();
         }
@@ -97,9 +92,9 @@ impl TailBuffer {
             let line = String::from_utf8_lossy(&line).trim_end().to_owned();
             line.rsplit('\r').next().unwrap_or_default().to_owned()
         };
-        let mut lines: VecDeque<String> = self.complete.into_iter().map(text).collect();
-        while lines.back().is_some_and(String::is_empty) {
-            lines.pop_back();
+        let mut lines: Vec<String> = self.complete.into_iter().map(text).collect();
+        while lines.last().is_some_and(String::is_empty) {
+            lines.pop();
         }
         lines
     }
@@ -110,16 +105,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_lines_are_kept() {
+    fn pieces_become_lines_as_a_terminal_shows_them() {
         let check = |pieces: &[&str], expected: &[&str]| {
-            let mut last = TailBuffer { most: 3, ..TailBuffer::default() };
+            let mut last = LineBuffer::default();
             for piece in pieces {
                 last.add(piece.as_bytes());
             }
             assert_eq!(last.lines(), expected, "{pieces:?}");
         };
-        check(&["a\nb", "c\n", "d\ne"], &["bc", "d", "e"]);
-        check(&["a\nb\nc\nd\n"], &["b", "c", "d"]);
+        check(&["a\nb", "c\n", "d\ne"], &["a", "bc", "d", "e"]);
         check(&["5%\r100%\r\n\n"], &["100%"]);
         check(&[], &[]);
         let long = "x".repeat(3 * LINE_BYTES_MAX);

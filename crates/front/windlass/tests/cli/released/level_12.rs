@@ -33,8 +33,8 @@ fn a_journal_of_ac4cc3a4_in_etcd_can_be_opened() {
     goes_on(home, expected, &["--journal", &etcd.address("sample")]);
 }
 
-/// Compares what a node tells, and then uses what it has stored.
-fn goes_on(home: Home, mut expected: Value, more: &[&str]) {
+/// Compares what a node tells, and then uses what it has stored. The sample of level 13 has all of this too.
+pub(super) fn goes_on(home: Home, mut expected: Value, more: &[&str]) -> Node {
     let forward = format!("file://{}", home.path().join("forwarded").display());
     let health = format!("test ! -e {}", home.path().join("sick").display());
     let flags = ["--files-keep", "36500d", "--forward", &forward];
@@ -59,6 +59,7 @@ fn goes_on(home: Home, mut expected: Value, more: &[&str]) {
     triggers_go_on(&node);
     waiting_work_goes_on(&node);
     until_recovery_is_reported(&hook);
+    node
 }
 
 /// What the node tells now, in the format of `expected.json`.
@@ -173,7 +174,7 @@ fn until_recovery_is_reported(hook: &Hook) {
 }
 
 #[track_caller]
-fn assert_prints(node: &Node, run: &str, printed: &str) {
+pub(super) fn assert_prints(node: &Node, run: &str, printed: &str) {
     done(node.windlass(&["wait", run]));
     let logs = done(node.windlass(&["logs", run]));
     assert!(logs.contains(printed), "{logs}");

@@ -4,10 +4,11 @@
 mod clock_ahead;
 mod level_11;
 mod level_12;
+mod level_13;
+mod supervisors;
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
@@ -183,54 +184,4 @@ fn a_snapshot_of_08c88e83_can_be_restored() {
     done(node.windlass(&["approve", "gated"]));
     done(node.windlass(&["wait", "gated"]));
     assert_eq!(done(node.windlass(&["logs", "--raw", "gated/sum"])), "[2,4,6] made\n");
-}
-
-/// Behaves like an idle supervisor of 0.1.0, which exits when requested.
-const SUPERVISOR: &str = r#"
-import os, socket, struct, sys
-server = socket.socket(socket.AF_UNIX)
-server.bind(sys.argv[1])
-server.listen()
-print("listens", flush=True)
-VERSION, ID, CONTAINMENT = b"\x08\x02", b"\x12\x10" + b"\x07" * 16, b"\x2a\x04weak"
-hello = VERSION + ID + CONTAINMENT
-hello = b"\x0a" + bytes([len(hello)]) + hello
-SHUTDOWN = 5 << 3 | 2
-def serve(daemon):
-    """Whether it is told to leave; a daemon that is interrupted connects again."""
-    daemon.sendall(struct.pack("<I", len(hello)) + hello)
-    while length := daemon.recv(4, socket.MSG_WAITALL):
-        if daemon.recv(*struct.unpack("<I", length), socket.MSG_WAITALL)[0] == SHUTDOWN:
-            os.unlink(sys.argv[1])
-            print("leaves", flush=True)  # Its process is killed as soon as the connection ends.
-            return True
-def is_left():
-    try:
-        return serve(server.accept()[0])
-    except ConnectionError:
-        return False
-while not is_left():
-    pass
-"#;
-
-#[test]
-fn an_idle_supervisor_of_0_1_0_is_replaced() {
-    let mut node = Home::new().up();
-    node.windlass(&["down"]);
-    node.ended();
-    let home = node.into_home();
-    let socket = home.path().join("data/supervisor.sock");
-    let mut older = testkit::needs::command("python3");
-    older.args(["-c", SUPERVISOR]).arg(socket).stdout(Stdio::piped());
-    let mut older = older.spawn().unwrap();
-    let mut says = BufReader::new(older.stdout.take().unwrap()).lines();
-    assert_eq!(says.next().unwrap().unwrap(), "listens");
-
-    let node = home.up();
-    assert_eq!(
-        node.windlass(&["run", "--", "echo", "by another one"]).stdout(),
-        "by another one\n"
-    );
-    assert_eq!(says.next().unwrap().unwrap(), "leaves");
-    older.wait().unwrap();
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use files::{CHUNK_BYTES, Entry, Hash, Source, Tree};
+use model::TaskSpec;
 use model::job::Upload;
-use model::{TaskSpec, level};
 
 use super::{head, state_with, written};
-use crate::snapshot::{Fault, Head, Sources, check};
+use crate::snapshot::{Fault, Sources, check};
 
 #[derive(Default)]
 struct Chunks(BTreeMap<Hash, Bytes>);
@@ -40,7 +40,7 @@ impl Chunks {
     }
 }
 
-fn snapshot(tasks: &[TaskSpec], chunks: Option<&Chunks>, level: u32) -> Vec<u8> {
+fn snapshot(tasks: &[TaskSpec], chunks: Option<&Chunks>) -> Vec<u8> {
     let state = state_with(tasks.to_vec());
     let sources = Sources {
         unsuccessful: &|_, _| None,
@@ -48,12 +48,12 @@ fn snapshot(tasks: &[TaskSpec], chunks: Option<&Chunks>, level: u32) -> Vec<u8> 
         lists: &|_| Err(::files::lists::Fault::Missing),
         chunks: chunks.map(|chunks| chunks as &dyn Source),
     };
-    written(&Head { level, ..head(&state) }, &state, sources)
+    written(&head(&state), &state, sources)
 }
 
 /// The size of the files in a snapshot, and the runs that lack some.
-fn content(tasks: &[TaskSpec], chunks: Option<&Chunks>, level: u32) -> (u64, Vec<u64>) {
-    let checked = check(&snapshot(tasks, chunks, level)[..]).unwrap();
+fn content(tasks: &[TaskSpec], chunks: Option<&Chunks>) -> (u64, Vec<u64>) {
+    let checked = check(&snapshot(tasks, chunks)[..]).unwrap();
     (checked.file_bytes, checked.incomplete.runs.iter().map(|(run, _)| run.0).collect())
 }
 
@@ -63,7 +63,7 @@ fn equal_content_is_stored_once() {
     let large = vec![7; CHUNK_BYTES + 1];
     let tasks =
         [chunks.task(&[&large, b"", &large]), chunks.task(&[b"ab", &large]), chunks.task(&[])];
-    assert_eq!(content(&tasks, Some(&chunks), level::HIGHEST), (large.len() as u64 + 2, vec![]));
+    assert_eq!(content(&tasks, Some(&chunks)), (large.len() as u64 + 2, vec![]));
 }
 
 #[test]
@@ -71,22 +71,16 @@ fn the_runs_whose_files_are_missing_are_named() {
     let mut chunks = Chunks::default();
     let plain = TaskSpec::new(vec!["true".into()]);
     let tasks = [chunks.task(&[b"a", b"b"]), plain, chunks.task(&[b"a"]), chunks.task(&[b"c"])];
-    assert_eq!(content(&tasks, None, level::HIGHEST), (0, vec![1, 3, 4]));
-    assert_eq!(
-        content(&tasks, Some(&chunks), 10),
-        (0, vec![1, 3, 4]),
-        "older versions can read it"
-    );
+    assert_eq!(content(&tasks, None), (0, vec![1, 3, 4]));
     chunks.0.remove(&files::hash(b"b"));
     chunks.0.remove(&tasks[3].files.uploads[0].tree.unwrap());
-    assert_eq!(content(&tasks, Some(&chunks), level::HIGHEST), (1, vec![1, 4]));
+    assert_eq!(content(&tasks, Some(&chunks)), (1, vec![1, 4]));
 }
 
 #[test]
 fn a_warning_names_the_first_runs() {
     let tasks = vec![Chunks::default().task(&[b"a"]); 23];
-    let warning =
-        check(&snapshot(&tasks, None, level::HIGHEST)[..]).unwrap().incomplete.to_string();
+    let warning = check(&snapshot(&tasks, None)[..]).unwrap().incomplete.to_string();
     assert!(warning.ends_with("run 19, run 20 and 3 more"), "{warning}");
 }
 
@@ -94,7 +88,7 @@ fn a_warning_names_the_first_runs() {
 fn damage_among_the_files_is_detected() {
     let mut chunks = Chunks::default();
     let tasks = [chunks.task(&[b"one", b"two"])];
-    let bytes = snapshot(&tasks, Some(&chunks), level::HIGHEST);
+    let bytes = snapshot(&tasks, Some(&chunks));
     for at in 8..bytes.len() {
         assert!(matches!(check(&bytes[..at]), Err(Fault::Truncated { .. })), "cut at {at}");
         let mut flipped = bytes.clone();

@@ -2,7 +2,6 @@
 
 use model::level;
 
-use super::super::support::node_id;
 use super::*;
 
 /// Lets everything run for ten seconds, again and again. Returns how many elements each run has got.
@@ -147,39 +146,4 @@ fn a_passed_task_that_cannot_run_keeps_no_lock_from_others() {
     assert_eq!(world.end(bob), [bob]);
     world.apply(Kind::HoldRun(record::HoldRun { run: ann, ..Default::default() }));
     assert_eq!(world.end(bob), [bob]);
-}
-
-#[test]
-fn a_passed_task_is_not_marked_at_a_level_that_has_no_such_mark() {
-    let marks = |level| {
-        let found = record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 };
-        let node = record::RegisterNode {
-            node_id: node_id(0).to_bytes(),
-            capacity: Some(model::Resources { cpu_milli: 8_000, memory_bytes: 8 << 30 }.into()),
-            supervisor_id: vec![2; 16],
-            ..Default::default()
-        };
-        let jobs = [("ann", task(4)), ("ann", with_db(1)), ("bob", with_db(1))];
-        let submits = jobs.map(|(owner, task)| {
-            let job = JobSpec { owner: owner.to_owned(), tasks: vec![task], ..JobSpec::default() };
-            Kind::SubmitJob(record::SubmitJob {
-                job: proto::encode_job(&job),
-                ..Default::default()
-            })
-        });
-        let mut world = World { state: State::new(), ..World::new(&[8]) };
-        let kinds = [Kind::CreateCluster(found), Kind::RegisterNode(node)];
-        for (index, kind) in (1..).zip(kinds.into_iter().chain(submits)) {
-            let incarnation = u32::from(index > 1);
-            let header =
-                record::Header { level, incarnation, time_ms: NOW_MS, ..Default::default() };
-            let commands = vec![record::Command { kind: Some(kind) }];
-            world.state.apply(index, (0, 0), &record::Batch { header: Some(header), commands });
-        }
-        let plan = world.plan();
-        let picks = plan.places.iter().flat_map(|place| &place.picks);
-        assert_eq!(Vec::from_iter(picks.map(|pick| pick.run)), [1, 3]);
-        plan.reserve.iter().filter(|reserve| reserve.node_ids.is_empty()).count()
-    };
-    assert_eq!([level::GUESSES - 1, level::GUESSES].map(marks), [0, 1]);
 }

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use client::{Client, Target};
-use model::level;
 use node::cluster_snapshot::{Fault, SnapshotSummary, check};
 use proto::api::{SnapshotPiece, TakeSnapshotRequest};
 
@@ -50,11 +49,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Some(checked) = checked else { return Ok(0) };
     warn_of_missing_files(&checked);
     if !checked.incomplete.is_empty() && !args.no_files {
-        out::note(if checked.head.level < level::SNAPSHOT_FILES {
-            "snapshots have files once every control node has been upgraded"
-        } else {
-            "no node that answered has those files; see `windlass cluster status`"
-        });
+        out::note("no node that answered has those files; see `windlass cluster status`");
     }
     let head = &checked.head;
     let runs = checked.runs;
