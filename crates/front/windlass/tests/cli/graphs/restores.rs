@@ -80,7 +80,9 @@ fn without_its_files_a_snapshot_names_the_jobs() {
     assert_eq!(checked["jobs_without_files"], serde_json::json!(["nightly"]));
     assert_eq!(checked["runs_without_files"], serde_json::json!([1]));
     // Now they are wanted, but no node has them.
-    let saved = node.windlass(&["cluster", "snapshot", "save", "c.snap"]).to_string();
+    let saved = node.windlass(&["cluster", "snapshot", "save", "c.snap"]);
+    assert_eq!(saved.0.status.code(), Some(1), "{saved}");
+    let saved = saved.to_string();
     assert!(saved.contains(WARNING) && saved.contains("no node that answered"), "{saved}");
 }
 

@@ -24,7 +24,8 @@ The snapshot includes everything that was acknowledged before, and does not
 interrupt work. It contains registered jobs and unfinished runs with their files,
 idempotency keys, tokens (as hashes) and nodes, but no history, output or
 encryption keys: keep DATA_DIR/secrets.key with it, or the secrets of its jobs
-are lost. FILE appears only when it is complete.";
+are lost. FILE appears only when it has been verified. If files are missing that
+it should have, the exit code is 1.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -48,9 +49,14 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     destination.finish()?;
     let Some(checked) = checked else { return Ok(0) };
     warn_of_missing_files(&checked);
-    if !checked.incomplete.is_empty() && !args.no_files {
-        out::note("no node that answered has those files; see `windlass cluster status`");
+    let lacks_files = !checked.incomplete.is_empty() && !args.no_files;
+    if lacks_files || !checked.lists_missing.is_empty() {
+        return Err(Failure::new(
+            "the snapshot is saved, but no node that answered has all of its files",
+        )
+        .hint("see `windlass cluster status`, or apply or submit those jobs again"));
     }
+
     let head = &checked.head;
     let runs = checked.runs;
     let s = if runs == 1 { "" } else { "s" };
