@@ -1,7 +1,7 @@
 //! Shares and quotas, and what the cluster was used for.
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Quota, Refused, RunId, counted, gpus};
+use model::{Cause, Hinted, Quota, Refused, RunId, SubjectKind, counted, gpus};
 use node_cluster::commit::Committer;
 use node_cluster::output_owners::OutputOwners;
 use node_cluster::read::StateReader;
@@ -44,6 +44,7 @@ impl Sharing<'_> {
                 "weights: an owner has 1 to 200 bytes of text",
             )?;
             check((1..=WEIGHT_MAX).contains(weight), "weights: each must be 1 to 1,000,000")?;
+            self.refuse_subject(owner)?;
         }
         let set = SetShares { because: Some(because.into()), from: self.committer.source(), ..set };
         self.committer.commit_done(Kind::SetShares(set)).await?;
@@ -70,6 +71,9 @@ impl Sharing<'_> {
             "nothing is to be changed: give a limit, or reset the quota",
         )?;
         check(is_owner(&owner), "owner: must be at most 200 bytes without control characters")?;
+        if quota != Quota::default() {
+            self.refuse_subject(&owner)?;
+        }
         check(quota.priority.is_none_or(|highest| highest <= 100), "priority: must be 0 to 100")?;
 
         if let Some(whole) = quota.counted.remove(gpus::SHORT_NAME) {
@@ -120,6 +124,19 @@ impl Sharing<'_> {
                 query::sharing::storage(&output, &self.files.bytes_by_owner(), &history);
         }
         Ok(report)
+    }
+
+    /// Refuses the subject of a rule in place of an owner, since the setting would apply to nobody.
+    fn refuse_subject(&self, owner: &str) -> Result<(), Refused> {
+        let view = self.state.applied_view();
+        let mut known = view.state.owners().chain(view.state.sharing().owners());
+        if SubjectKind::split(owner).is_none() || known.any(|name| name == owner) {
+            return Ok(());
+        }
+        Err(Refused::Invalid(Hinted::new(
+            format!("`{owner}` is a subject as in rules, but this is set for an owner"),
+            "`windlass whoami` shows each person's owner name",
+        )))
     }
 
     /// A page of the runs that were submitted since a time.

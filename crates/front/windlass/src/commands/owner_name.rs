@@ -1,19 +1,13 @@
-//! Warnings about the name of an owner. No name is refused, because a quota may be set before its owner's first run.
+//! Warns of a misspelled owner. An unknown name is not refused, because a quota may be set before its owner's first run.
 
 use client::Client;
 use proto::api::GetUsageRequest;
 
 use crate::show::out;
 
-/// Warns of a name that looks like the subject of a rule, or like a misspelled owner with recent runs.
+/// Warns of a name that looks like a misspelled owner with recent runs.
 pub(crate) async fn warn_of_mistake(client: &Client, owner: Option<&String>) {
     let Some(owner) = owner else { return };
-    if model::SubjectKind::split(owner).is_some() {
-        out::note(format!(
-            "warning: this is for the owner `{owner}`, and not for a subject as in rules; `windlass whoami` shows each person's owner name"
-        ));
-        return;
-    }
 
     // If the node cannot answer, the change itself reports why.
     let Ok(usage) = client.sharing().get_usage(GetUsageRequest::default()).await else { return };

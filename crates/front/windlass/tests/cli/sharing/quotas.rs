@@ -52,7 +52,8 @@ fn a_name_that_resembles_another_owner_gets_a_warning() {
         let newcomer = set("bob");
         assert!(!newcomer.to_string().contains("warning"), "{newcomer}");
         assert!(done(newcomer).contains("mraio"), "the change is made all the same");
-        assert!(set("user:bob").to_string().contains("not for a subject"));
+        let subject = set("user:bob");
+        assert!(!subject.0.status.success() && subject.to_string().contains("is a subject"));
     }
 }
 
