@@ -116,6 +116,13 @@ def test_a_name_selects_the_own_run_and_canceling_another_says_whose_it_is(clien
     other.wait()
 
 
+def test_a_name_that_only_a_colleague_has_used_is_refused(client):
+    other = client.submit({"name": "theirs", "owner": "colleague", "tasks": [{"command": ["true"]}]})
+    with pytest.raises(WindlassError, match=f"run {other.id} of `colleague`"):
+        client.run("theirs")
+    other.wait()
+
+
 def test_a_timeout_is_changed_with_the_warnings_of_the_node(client, until, monkeypatch):
     run = client.submit(["sleep", "600"])
     until(lambda: run.why()[0]["reasons"][0]["code"] == "runs")

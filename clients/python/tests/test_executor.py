@@ -141,7 +141,8 @@ def test_a_future_is_picked_up_in_another_process_by_its_owner_alone(pool, windl
     script = "import windlass; print(windlass.Executor().submit(lambda: 6 * 7).id)"
     future_id = subprocess.check_output([sys.executable, "-c", script], text=True).strip()
     assert pool.attach(future_id).result(60) == 42
-    stranger = Client(token=windlass("token", "create", "eve", "--role", "submitter"))
+    token = windlass("token", "create", "eve", "--role=submitter", "--run-as=@node", "--details=all")
+    stranger = Client(token=token)
     with pytest.raises(WindlassError, match="is not unpickled"):
         Executor(stranger).attach(future_id)
 

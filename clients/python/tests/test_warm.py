@@ -384,7 +384,7 @@ def test_a_client_unpickles_nothing_from_a_program_that_has_taken_the_port(tmp_p
 
 
 def test_a_submitter_needs_no_other_right_and_keeps_her_secrets(windlass):
-    ann = Client(token=windlass("token", "create", "ann", "--role", "submitter"))
+    ann = Client(token=windlass("token", "create", "ann", "--role", "submitter", "--run-as=@node"))
     ann._transport.post("/secrets/db", {"value": "hunter2"})
     for secrets in (["PASSWORD=db"], {"PASSWORD": "hunter2"}):
         with Executor(ann, max_workers=1, secrets=secrets) as pool:

@@ -12,8 +12,16 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     let (node, calls) = (harness.node("people", &[])?, harness.scaled(CALLS));
     let me = node.ask(&["whoami"])?;
     node.run(&["access", "allow", me.lines().next().unwrap_or_default(), "--role", "submitter"])?;
-    let token =
-        node.ask(&["token", "create", "bench", "--role", "submitter", "--details", "own"])?;
+    let token = node.ask(&[
+        "token",
+        "create",
+        "bench",
+        "--role",
+        "submitter",
+        "--run-as=@node",
+        "--details",
+        "own",
+    ])?;
     let call = |token: &str| {
         let mut ps = node.node_client().client(&["ps"]);
         ps.env("XDG_STATE_HOME", harness.directory.join("no-tokens"))

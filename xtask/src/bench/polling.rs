@@ -26,7 +26,16 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     let runs = harness.scaled(RUNS).to_string();
     node.load(&["submit", "--clients", "64", "--jobs", &runs])?;
     node.load(&["drain"])?;
-    let token = node.ask(&["token", "create", "ann", "--role", "submitter", "--owner", "ann"])?;
+    let token = node.ask(&[
+        "token",
+        "create",
+        "ann",
+        "--role",
+        "submitter",
+        "--run-as=@node",
+        "--owner",
+        "ann",
+    ])?;
 
     let mut quiet = Vec::new();
     let mut polled = Vec::new();

@@ -49,7 +49,8 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     let (begun, tasks) = (Instant::now(), jobs * ELEMENTS);
     let noop = ["--runner", "noop", "--owners", "100", "--clients", "100", "--array", &array];
     controls[1].load(&[&["submit", "--jobs", &jobs.to_string()], &noop[..]].concat())?;
-    for command in [&["ps"][..], &["why", "last"], &["node", "ls"]] {
+    let latest = jobs.to_string();
+    for command in [&["ps"][..], &["why", &latest], &["node", "ls"]] {
         let begun = Instant::now();
         controls[1].run(command)?;
         let seconds = begun.elapsed().as_secs_f64();

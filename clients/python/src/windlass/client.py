@@ -82,7 +82,7 @@ class Client:
         path = f"/runs/{urllib.parse.quote(str(run), safe='')}"
         # Only the token of a data directory needs the owner. Headers are sent as Latin-1, and read as UTF-8.
         headers = {"windlass-owner": _login().encode(errors="replace").decode("latin-1")}
-        found = self._transport.call(Request("GET", path, headers=headers), json.load)
+        found = self._transport.call(Request("GET", path, {"purpose": "depend"}, headers), json.load)
         return Run(self._transport, found["run"]["run"], self._actor)
 
     def ticks(

@@ -78,6 +78,8 @@ named_enum! {
         VersionsDiffer = "versions_differ",
         /// Nodes lack cgroups for some limits.
         LimitsNotEnforced = "limits_not_enforced",
+        /// The tasks of a token run as root or as a node's user, so its role does not limit it.
+        TokenExceedsRole = "token_exceeds_role",
         /// A cluster of several machines depends on one of them.
         SingleVoter = "single_voter",
     }
@@ -95,6 +97,7 @@ impl FindingKind {
                 | FindingKind::TicksMissing
                 | FindingKind::VersionsDiffer
                 | FindingKind::LimitsNotEnforced
+                | FindingKind::TokenExceedsRole
                 | FindingKind::SingleVoter
         )
     }

@@ -92,7 +92,7 @@ pub use resources::Resources;
 pub use results::{Artifacts, ItemList, Results};
 pub use role::Role;
 pub use roles::Roles;
-pub use selector::{RunSelector, Selector};
+pub use selector::{Purpose, RunSelector, Selector};
 pub use state::TaskState;
 pub use subject::{Subject, SubjectKind};
 pub use tick::{TickOutcome, TickRecord, TickResult, TickState, Trigger};

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+/// Stands for the user of whichever node runs a task, among the users of a token.
+pub const NODE_USER: &str = "@node";
+
 /// A role. Each one includes the permissions of all before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {

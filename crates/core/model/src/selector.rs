@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use crate::ids::{Element, RunId};
 use crate::job::is_name;
+use crate::named_enum;
 use crate::ranges::RangeSet;
 
 /// A parsed selector that has not been resolved yet.
@@ -31,6 +32,18 @@ pub enum RunSelector {
     Last,
     /// The latest run of the job with this name.
     Name(String),
+}
+
+named_enum! {
+    /// What somebody will do with a run. It decides whether a name may select a colleague's.
+    Purpose {
+        /// Read its state or its output.
+        Look = "look",
+        /// Wait for it, or let another run wait for it.
+        Depend = "depend",
+        /// Change it, repeat it, or enter its tasks.
+        Change = "change",
+    }
 }
 
 /// How the task is given.

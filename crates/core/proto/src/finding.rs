@@ -1,7 +1,7 @@
 //! Builds the findings of `doctor`.
 //!
 //! All fields but `detail` may be published. So they must only ever contain fixed words, numbers,
-//! versions, and the names and ids of nodes and schedules. Any other text goes through
+//! versions, and the names and ids of nodes, schedules and tokens. Any other text goes through
 //! [`Finding::quoting`].
 
 use model::FindingKind;

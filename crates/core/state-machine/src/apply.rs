@@ -53,10 +53,12 @@ impl State {
             return refuse(BatchRefusal::Incarnation);
         }
 
+        let former_level = self.level;
         migration::raise_level(self, header.level);
         self.advance_time(&header);
         let mut context =
             Context { index, level: header.level, now_ms: self.time_ms, ..Context::default() };
+        migration::finish(self, &mut context, former_level);
         self.staged.remove_expired(context.now_ms);
         fire::due(self, &mut context);
         graph::settle(self, &mut context);

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
+use model::role::NODE_USER;
 use model::{Narrowing, Role};
 use proto::record::Rotation;
 
@@ -54,6 +55,15 @@ impl Token {
     /// Whether its jobs may run as this user. An empty name is the node's own user.
     pub(crate) fn allows_user(&self, user: &str) -> bool {
         self.run_as.iter().any(|own| own == user) || (self.run_as.is_empty() && user.is_empty())
+    }
+
+    /// The users that its own commands may run as, with a name for the node's own.
+    pub fn users(&self) -> Vec<String> {
+        let submits_commands = self.role >= Role::Submitter && !self.narrowing.is_only_jobs;
+        if submits_commands && self.run_as.is_empty() {
+            return vec![NODE_USER.to_owned()];
+        }
+        self.run_as.clone()
     }
 
     /// The number of its current text, from 0.

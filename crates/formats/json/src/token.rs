@@ -32,7 +32,7 @@ pub struct Token {
     pub role: String,
     /// The owner of the runs that are submitted with it.
     pub owner: String,
-    /// The users that jobs may run as; if empty, only the node's own user.
+    /// The users that jobs may run as; `@node` is the user of the node that runs a task.
     pub run_as: Vec<String>,
     /// Whether it may run commands inside of tasks. Responses leave it out if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -113,14 +113,15 @@ pub struct CreateToken {
     pub role: String,
     /// The owner of the runs that are submitted with it; `null` for the token's name.
     pub owner: Option<String>,
-    /// The users that jobs may run as; if empty, only the node's own user, which is often root.
+    /// The users that jobs may run as; the first is the default. `@node`, which stands alone, is the
+    /// user of the node that runs a task. Required, except for a viewer and with `jobs`.
     pub run_as: Vec<String>,
     /// Whether it may run commands inside of tasks. Responses leave it out if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_exec: bool,
     /// It may only start these registered jobs as they are, and follow and cancel the runs. For a submitter.
     pub jobs: Vec<String>,
-    /// Whose commands, variables, output and results it sees: `own`, or `all` by default.
+    /// Whose commands, variables, output and results it sees: `own`, the default for a submitter, or `all`.
     pub details: Option<String>,
     /// How long it is valid, in milliseconds; `null` if it never expires.
     pub lasts_ms: Option<u64>,

@@ -26,8 +26,9 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use model::job::Fault;
-use model::selector::{RunSelector, Selector};
+use model::selector::{Purpose, RunSelector, Selector};
 use model::{Missing, RunId};
+use proto::api::GetRunRequest;
 use proto::api::access_client::AccessClient;
 use proto::api::exec_client::ExecClient;
 use proto::api::files_client::FilesClient;
@@ -37,7 +38,6 @@ use proto::api::pools_client::PoolsClient;
 use proto::api::processors_client::ProcessorsClient;
 use proto::api::sharing_client::SharingClient;
 use proto::api::windlass_client::WindlassClient;
-use proto::api::{GetJobRequest, GetRunRequest, RunSummary, WhoAmIRequest};
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 use tonic_types::{FieldViolation, StatusExt};
@@ -238,40 +238,18 @@ impl Client {
     }
 
     /// Resolves an id to one with a run number, so that `last` and names keep their meaning in later calls.
-    pub async fn resolve_id(&mut self, id: &str) -> Result<String, Failure> {
+    pub async fn resolve_id(&mut self, id: &str, purpose: Purpose) -> Result<String, Failure> {
         let selector = check_id(id)?;
         if matches!(selector.run, RunSelector::Id(_)) {
             return Ok(id.to_owned());
         }
-        let answer = self
-            .rpc
-            .get_run(GetRunRequest { id: id.to_owned(), limit: 1, ..Default::default() })
-            .await;
+
+        let purpose = purpose.to_string();
+        let request = GetRunRequest { id: id.to_owned(), limit: 1, purpose, ..Default::default() };
+        let answer = self.rpc.get_run(request).await;
         let answer = answer.map_err(|status| self.failure(&format!("find `{id}`"), &status))?;
-        let answer = answer.into_inner();
-        let run = answer.run.unwrap_or_default();
-
-        if matches!(selector.run, RunSelector::Name(_))
-            && answer.job.is_some_and(|job| job.source.is_none())
-            && let Some(warning) = self.namesake_warning(&run).await
-        {
-            self.note(&warning);
-        }
-        Ok(Selector { run: RunSelector::Id(RunId(run.run)), ..selector }.to_string())
-    }
-
-    /// A warning if this ad-hoc run is a colleague's and has the name of a registered job. A name
-    /// selects such a run until the job has had its first.
-    async fn namesake_warning(&self, run: &RunSummary) -> Option<String> {
-        let RunSummary { run, name, owner, .. } = run;
-        self.jobs().get_job(GetJobRequest { job: name.clone() }).await.ok()?;
-
-        let actor =
-            self.target.user.as_ref().map(|user| format!("user:{user}")).unwrap_or_default();
-        let me = self.access().who_am_i(WhoAmIRequest { actor }).await.ok()?.into_inner();
-        (me.owner != *owner).then(|| {
-            format!("warning: `{name}` selects run {run} of `{owner}`, which is not a run of the registered job")
-        })
+        let run = answer.into_inner().run.unwrap_or_default().run;
+        Ok(Selector { run: RunSelector::Id(RunId(run)), ..selector }.to_string())
     }
 
     /// Turns an error status into a failure; `what` names the attempted action: `cancel 812`.

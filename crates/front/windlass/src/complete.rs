@@ -70,7 +70,7 @@ pub(crate) fn runs() -> Vec<CompletionCandidate> {
     names.sort();
     names.dedup();
     let named = names.into_iter().map(|name| candidate(name, "the latest run of the name".into()));
-    let last = (!runs.is_empty()).then(|| candidate("last".into(), "the latest run".into()));
+    let last = (!runs.is_empty()).then(|| candidate("last".into(), "your latest run".into()));
     numbers.chain(named).chain(last).collect()
 }
 

@@ -3,8 +3,10 @@
 //! The request returns once this node has deleted them; other nodes follow when they apply the
 //! entry.
 
+use std::collections::BTreeSet;
+
 use history::{Purged, RunFilter};
-use model::{Cause, Refused};
+use model::{Cause, Hinted, Observer, Refused};
 
 use crate::run_filter::to_record;
 use node_base::history_writer::HistoryWriter;
@@ -39,6 +41,31 @@ impl Purges<'_> {
             self.count(filter).await?;
         }
         Ok(purged)
+    }
+
+    /// Refuses a filter with a name and no owner if it matches runs of a colleague, who may have used
+    /// the name for something else. The owner of the registered job is no such colleague.
+    pub async fn check_name(&self, filter: &RunFilter, caller: &Observer) -> Result<(), Refused> {
+        let (Some(name), None) = (&filter.name, &filter.owner) else { return Ok(()) };
+        let mut owners: BTreeSet<String> = caller.owners().map(str::to_owned).collect();
+        let view = self.state.view().await?;
+        let registered = view.state.jobs().iter().filter(|(id, _)| id.name() == name);
+        owners.extend(registered.map(|(_, job)| job.owner.to_string()));
+
+        let mut of_colleagues = self.count(filter.clone()).await?.runs;
+        for owner in owners {
+            let meant = self.count(RunFilter { owner: Some(owner), ..filter.clone() }).await?;
+            of_colleagues = of_colleagues.saturating_sub(meant.runs);
+        }
+        if of_colleagues == 0 {
+            return Ok(());
+        }
+        Err(Refused::Conflict(Hinted::new(
+            format!("other owners have runs named `{name}`"),
+            format!(
+                "say whose runs you mean, with `--me` or `--owner NAME`; `windlass ps --all --name {name}` shows the owners"
+            ),
+        )))
     }
 
     async fn count(&self, filter: RunFilter) -> Result<Purged, Refused> {

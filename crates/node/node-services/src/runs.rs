@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use model::{
-    Hinted, JobSpec, Observer, Parent, Refused, RunId, RunSelector, Selector, Sight, TaskState,
+    Hinted, JobSpec, Observer, Parent, Purpose, Refused, RunId, RunSelector, Selector, TaskState,
 };
 use node_base::disk::Disk;
 use node_base::stopping::StopReason;
@@ -13,8 +13,8 @@ use output_reader::OutputSources;
 use output_reader::logs::{self, Logs, LogsRequest, ReaderContext};
 use proto::api::{RunEnd, RunOwner};
 use query::{
-    ElementPage, ElementPosition, HistoryReader, NamedRuns, NodeConditions, Progress, RunDetail,
-    RunFilter, RunPage, Watchers, Why,
+    ElementPage, ElementPosition, HistoryReader, NodeConditions, Progress, RunDetail, RunFilter,
+    RunPage, Watchers, Why,
 };
 use tokio::sync::watch;
 
@@ -130,15 +130,6 @@ impl Runs<'_> {
         Ok(self.history.resolve(&view, id).await?.spec)
     }
 
-    /// The job of the run that `id` refers to, and an ID that goes on referring to that run, as a
-    /// name or `last` does not.
-    pub async fn pinned(&self, id: &str) -> Result<(Arc<JobSpec>, String), Refused> {
-        let view = self.state.view().await?;
-        let resolved = self.history.resolve(&view, id).await?;
-        let run = RunSelector::Id(resolved.run);
-        Ok((resolved.spec, Selector { run, ..Selector::parse(id)? }.to_string()))
-    }
-
     /// The runs that are not the observer's own, among those that these ids refer to. An id without
     /// a run is left out, since the change that follows reports that.
     pub async fn other_owners(
@@ -158,40 +149,22 @@ impl Runs<'_> {
         Ok(others)
     }
 
-    /// Replaces a name in `id` by the number of the latest run that is the observer's own or the
-    /// registered job's. Without such a run the name stays, and means the latest run of anybody.
-    pub async fn resolve_name(&self, observer: &Observer, id: &str) -> Result<String, Refused> {
-        let mut selector = Selector::parse(id)?;
-        let RunSelector::Name(name) = &selector.run else { return Ok(id.to_owned()) };
-
-        self.history.require_complete()?;
-        let latest = self
-            .read(|view, history| Ok(NamedRuns::of_name(view, history, observer, name).latest()))
-            .await?;
-        let Some(run) = latest else { return Ok(id.to_owned()) };
-        selector.run = RunSelector::Id(run);
-        Ok(selector.to_string())
-    }
-
-    /// What an observer who is narrowed sees of the run that `id` refers to, and an ID with the number of that run.
-    /// `last` is the latest of their own.
-    pub async fn locate(&self, observer: &Observer, id: &str) -> Result<(Sight, String), Refused> {
-        let view = self.state.view().await?;
+    /// Replaces `last` or a name in `id` by the number of the run that it means to the observer.
+    pub async fn locate(
+        &self,
+        observer: &Observer,
+        id: &str,
+        purpose: Purpose,
+    ) -> Result<String, Refused> {
         let selector = Selector::parse(id)?;
-        let run = match &selector.run {
-            RunSelector::Id(run) => *run,
-            wanted => {
-                self.history.require_complete()?;
-                self.history
-                    .read(|history| query::latest_of(&view, history, observer, wanted))
-                    .await?
-            }
-        };
-        let spec = self.history.resolve(&view, &run.to_string()).await?.spec;
-        Ok((
-            query::sight_of(observer, &spec),
-            Selector { run: RunSelector::Id(run), ..selector }.to_string(),
-        ))
+        if matches!(selector.run, RunSelector::Id(_)) {
+            return Ok(id.to_owned());
+        }
+
+        let run = self
+            .read(|view, history| query::latest_of(view, history, observer, &selector.run, purpose))
+            .await?;
+        Ok(Selector { run: RunSelector::Id(run), ..selector }.to_string())
     }
 
     /// The progress of what `id` refers to.

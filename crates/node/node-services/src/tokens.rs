@@ -8,7 +8,8 @@ use std::hint::black_box;
 use std::sync::Arc;
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Details, Missing, Narrowing, Refused, Role};
+use model::role::NODE_USER;
+use model::{Cause, Details, Hinted, Missing, Narrowing, Refused, Role};
 use node_base::random::random_bytes;
 use node_base::secrets::Secrets;
 use node_base::task_token;
@@ -60,7 +61,7 @@ pub struct NewToken {
     pub role: Role,
     /// The owner of runs submitted with it; the token's name if empty.
     pub owner: String,
-    /// The users a job may run as; only the node's own user if empty.
+    /// The users a job may run as, or only [`NODE_USER`].
     pub run_as: Vec<String>,
     /// Whether it may run commands inside of tasks.
     pub allow_exec: bool,
@@ -91,6 +92,8 @@ impl Tokens<'_> {
         let narrowing = narrowing.hides_any().then(|| Box::new((&narrowing).into()));
 
         let owner = if owner.is_empty() { name.clone() } else { owner };
+        // Like a job, a stored token has no name for the node's user.
+        let run_as = if run_as == [NODE_USER] { Vec::new() } else { run_as };
         let id = hex::encode(random_bytes::<ID_BYTES>()?);
         let text = self.new_text(&id)?;
         let token = record::Token {
@@ -266,7 +269,7 @@ impl Tokens<'_> {
             name: token.name.clone(),
             role: token.role.to_string(),
             owner: token.owner.clone(),
-            run_as: token.run_as.clone(),
+            run_as: token.users(),
             allow_exec: token.allow_exec,
             created_ms: token.created_ms,
             expires_ms: token.expires_ms,
@@ -307,7 +310,35 @@ fn check(new: &NewToken, because: &Cause) -> Result<(), Refused> {
         return Err(Refused::invalid(format!("name: takes 1 to {NAME_BYTES_MAX} {LETTERS}")));
     }
     check_names(&new.owner, &new.run_as)?;
+    check_users(new)?;
     check_lengths(because)
+}
+
+/// Refuses a token that can submit commands, unless its creator has said as whom they run.
+fn check_users(new: &NewToken) -> Result<(), Refused> {
+    let submits_commands = new.role >= Role::Submitter && !new.narrowing.is_only_jobs;
+    if submits_commands && new.run_as.is_empty() {
+        return Err(Refused::Invalid(Hinted::new(
+            format!("run_as: a token with the role {} needs a user for its tasks", new.role),
+            format!(
+                "name one, as in `--run-as nobody`, if the nodes run as root; `--run-as {NODE_USER}` is each node's own user, who can read its admin token"
+            ),
+        )));
+    }
+    if new.run_as.len() > 1 && new.run_as.iter().any(|user| user == NODE_USER) {
+        return Err(Refused::invalid(format!(
+            "run_as: `{NODE_USER}` cannot be combined with other users"
+        )));
+    }
+    Ok(())
+}
+
+/// The first of a token's users who can read all files of a node: root, or the user of a node.
+pub fn privileged_user(users: &[String]) -> Option<&str> {
+    let own = users::Key::own().in_files().map(|user| user.name);
+    let is_privileged =
+        |user: &&str| ["root", NODE_USER].contains(user) || own.as_deref() == Some(*user);
+    users.iter().map(String::as_str).find(is_privileged)
 }
 
 /// Checks the owner and the users of a token or a rule.
@@ -367,5 +398,29 @@ mod tests {
         }
         let many = NewToken { run_as: vec!["bob".into(); RUN_AS_MAX + 1], ..new("ci") };
         assert!(check(&many, &because).is_err());
+    }
+
+    #[test]
+    fn a_token_that_submits_commands_needs_a_user() {
+        let is_valid = |role, users: &[&str], is_only_jobs| {
+            let run_as = users.iter().map(|user| (*user).to_owned()).collect();
+            let narrowing = Narrowing { is_only_jobs, ..Narrowing::default() };
+            check_users(&NewToken { role, run_as, narrowing, ..NewToken::default() }).is_ok()
+        };
+        for role in [Role::Submitter, Role::Operator, Role::Admin] {
+            assert!(!is_valid(role, &[], false), "{role}");
+            assert!(is_valid(role, &["bob"], false) && is_valid(role, &[NODE_USER], false));
+            assert!(!is_valid(role, &["bob", NODE_USER], false));
+        }
+        assert!(is_valid(Role::Viewer, &[], false) && is_valid(Role::Submitter, &[], true));
+    }
+
+    #[test]
+    fn root_and_the_user_of_the_node_are_privileged() {
+        let own = users::Key::own().in_files().map(|user| user.name);
+        for user in ["root", NODE_USER].into_iter().chain(own.as_deref()) {
+            assert_eq!(privileged_user(&["ci-bot".into(), user.into()]), Some(user));
+        }
+        assert_eq!(privileged_user(&["ci-bot".into()]), None);
     }
 }

@@ -55,7 +55,7 @@ impl HistoryReader {
     /// Resolves a selector.
     pub async fn resolve(&self, view: &View, id: &str) -> Result<Resolved, Refused> {
         let in_memory = |run| view.state.runs().contains(run) || self.history.is_in_memory(run);
-        if run_number(view, id).is_some_and(in_memory) {
+        if run_number(id).is_some_and(in_memory) {
             resolve(view, &self.history, id)
         } else {
             self.read(|history| resolve(view, history, id)).await

@@ -1,36 +1,168 @@
-//! What `last` and names mean to somebody who is narrowed.
+//! What `last` and names mean to a caller.
+//!
+//! Neither shows whose run it selects, so neither may lead a caller to act on a colleague's run by mistake.
 
-use history::{History, RunFilter};
-use model::{Missing, Observer, Refused, RunId, RunSelector};
+use history::{History, Lookup, RunFilter};
+use model::definition::LOOK_LABEL;
+use model::{Hinted, Missing, Observer, Purpose, Refused, RunId, RunSelector, Sight};
+use prost::Message;
 
-use crate::{NamedRuns, View, list, listed_run, resolve};
+use crate::resolve::{copy_pending_error, damaged, no_run_named};
+use crate::{NamedRuns, View, resolve};
 
-/// The runs that are looked at in one step.
-const PAGE: usize = 100;
+/// The most ended runs that are fetched in one step.
+const PAGE_MAX: usize = 1_000;
 
-/// The run that `wanted` means to the observer. `last` is their own latest run.
+/// The run that `wanted` means to the observer.
 pub fn latest_of(
     view: &View,
     history: &History,
     observer: &Observer,
     wanted: &RunSelector,
+    purpose: Purpose,
 ) -> Result<RunId, Refused> {
-    if let RunSelector::Name(name) = wanted {
-        return match NamedRuns::of_name(view, history, observer, name).latest() {
-            Some(run) => Ok(run),
-            None => Ok(resolve(view, history, name)?.run),
-        };
+    match wanted {
+        RunSelector::Id(run) => Ok(*run),
+        RunSelector::Last => last_run(view, history, observer),
+        RunSelector::Name(name) => named_run(view, history, observer, name, purpose),
+    }
+}
+
+fn named_run(
+    view: &View,
+    history: &History,
+    observer: &Observer,
+    name: &str,
+    purpose: Purpose,
+) -> Result<RunId, Refused> {
+    if history.is_copy_pending() {
+        return Err(copy_pending_error());
     }
 
-    let filter = RunFilter { owner: Some(observer.owner.clone()), ..RunFilter::default() };
-    let mut before = Some(RunId(u64::MAX));
-    while let Some(page) =
-        before.map(|before| list::runs(view, history, &filter, true, before, PAGE))
-    {
-        if let Some(run) = page.runs.into_iter().find_map(|run| listed_run(observer, run)) {
-            return Ok(RunId(run.run));
-        }
-        before = page.next;
+    let named = NamedRuns::of_name(view, history, observer, name);
+    let run = match named.latest() {
+        Some(run) => run,
+        None if named.has_job() => return Err(no_run_named(name)),
+        None => resolve(view, history, name)?.run,
+    };
+    // Somebody who may only start given jobs must not learn whose the other runs are.
+    if purpose == Purpose::Look || observer.narrowing.is_only_jobs {
+        return Ok(run);
     }
-    Err(Refused::not_found(Missing::Run, format!("`{}` has no run yet", observer.owner)))
+
+    let job = resolve(view, history, &run.to_string())?.spec;
+    if observer.owners().any(|own| own == job.owner) {
+        return Ok(run);
+    }
+
+    let selected = format!("the latest run named `{name}` is run {run} of `{}`", job.owner);
+    if !named.has_job() {
+        return Err(Refused::Conflict(Hinted::new(
+            format!("{selected}, and you have none"),
+            format!("if you mean that run, give its number, `{run}`"),
+        )));
+    }
+
+    // The run is one of the registered job, which is meant unless the caller may mean their own.
+    let own = named.only_own();
+    let own = if purpose == Purpose::Change { own.latest() } else { own.latest_active() };
+    match own {
+        None => Ok(run),
+        Some(own) => Err(Refused::Conflict(Hinted::new(
+            format!("{selected}, but yours is run {own}"),
+            format!("give the number of the run that you mean, `{own}` or `{run}`"),
+        ))),
+    }
+}
+
+/// The observer's own latest run.
+fn last_run(view: &View, history: &History, observer: &Observer) -> Result<RunId, Refused> {
+    let newest = view.state.last_run();
+    let mut latest = last_active(view, observer);
+    if latest == Some(newest) {
+        return Ok(newest);
+    }
+    // It may be the observer's, and an earlier run must not pass for it.
+    if view.state.run(newest).is_none() && matches!(history.head(newest), Lookup::Damaged) {
+        return Err(damaged(newest));
+    }
+
+    for owner in observer.owners() {
+        latest = latest.max(last_ended(history, observer, owner, latest.unwrap_or(RunId(0)))?);
+    }
+    if latest != Some(newest) && history.is_copy_pending() {
+        return Err(copy_pending_error());
+    }
+    latest.ok_or_else(|| {
+        Refused::not_found(Missing::Run, format!("`{}` has no run yet", observer.owner))
+    })
+}
+
+fn last_active(view: &View, observer: &Observer) -> Option<RunId> {
+    // A colleague may have queued very many, and each would have to be decoded.
+    if observer.owners().all(|owner| view.state.owner_run_count(owner) == 0) {
+        return None;
+    }
+
+    view.state.runs().ids().rev().find(|id| {
+        view.state.run(*id).is_some_and(|run| {
+            let job = &run.spec;
+            observer.owners().any(|own| own == job.owner)
+                && observer.of_run(&job.owner, &job.namespace, &job.name) != Sight::Nothing
+                && !is_look(&job.labels)
+                && !observer.is_colleague(&job.actor)
+        })
+    })
+}
+
+/// The observer's latest run with this owner in history, if it is later than `after`.
+fn last_ended(
+    history: &History,
+    observer: &Observer,
+    owner: &str,
+    after: RunId,
+) -> Result<Option<RunId>, Refused> {
+    let filter = RunFilter { owner: Some(owner.to_owned()), ..RunFilter::default() };
+
+    // The first run is usually the right one, so the pages begin small and double.
+    let mut page_size = 1;
+    let mut before = RunId::MAX;
+    while before > after {
+        let page = history.list(&filter, before, page_size);
+        for head in page.heads.iter().take_while(|head| head.run > after) {
+            let job = &head.profile;
+            if observer.of_run(owner, &job.namespace, &job.name) != Sight::Nothing
+                && !is_look(&job.labels)
+                && !is_by_colleague(history, observer, head.run)?
+            {
+                return Ok(Some(head.run));
+            }
+        }
+
+        let Some(next) = page.next else { break };
+        before = next;
+        page_size = (2 * page_size).min(PAGE_MAX);
+    }
+    Ok(None)
+}
+
+/// The looks of watches come and go.
+fn is_look(labels: &[(String, String)]) -> bool {
+    labels.iter().any(|(key, _)| key == LOOK_LABEL)
+}
+
+/// The field `actor` of an encoded job. Decoding this skips the tasks, of which there may be 100,000.
+#[derive(Message)]
+struct ActorOfJob {
+    #[prost(string, tag = "4")]
+    actor: String,
+}
+
+fn is_by_colleague(history: &History, observer: &Observer, run: RunId) -> Result<bool, Refused> {
+    if observer.actor.is_none() {
+        return Ok(false);
+    }
+    let Lookup::Found(job) = history.job(run) else { return Err(damaged(run)) };
+    let job = ActorOfJob::decode(&*job).map_err(|_| damaged(run))?;
+    Ok(observer.is_colleague(&job.actor))
 }

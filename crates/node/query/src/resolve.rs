@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use history::{History, Lookup, RunFilter, RunHead};
-use model::definition::LOOK_LABEL;
 use model::job::slurm::ElementNumbers;
 use model::selector::{RunSelector, TaskSelector};
 use model::{Hinted, JobSpec, Missing, RangeSet, Refused, RunId, Selector, TaskPosition};
@@ -82,7 +81,8 @@ impl Resolved {
     }
 }
 
-/// Resolves a selector. A name is anybody's latest run, so requests ask `NamedRuns` first.
+/// Resolves a selector for no caller: a name is anybody's latest run, and `last` is refused. So requests
+/// ask [`crate::latest_of`] first.
 pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, Refused> {
     let selector = Selector::parse(text)?;
     let run = find_run(view, history, &selector)?;
@@ -134,13 +134,10 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
 }
 
 /// The run that a selector refers to, if no search is needed to find it.
-pub(crate) fn run_number(view: &View, text: &str) -> Option<RunId> {
+pub(crate) fn run_number(text: &str) -> Option<RunId> {
     match Selector::parse(text).ok()?.run {
         RunSelector::Id(run) => Some(run),
-        RunSelector::Last => {
-            Some(view.state.last_run()).filter(|run| view.state.runs().contains(*run))
-        }
-        RunSelector::Name(_) => None,
+        RunSelector::Last | RunSelector::Name(_) => None,
     }
 }
 
@@ -217,7 +214,7 @@ pub(crate) fn job(history: &History, run: RunId) -> Result<Arc<JobSpec>, Refused
     }
 }
 
-fn damaged(run: RunId) -> Refused {
+pub(crate) fn damaged(run: RunId) -> Refused {
     Refused::failed(format!(
         "run {run} cannot be shown: the part of history that may contain it is damaged; `ps --all` lists the intact runs"
     ))
@@ -226,43 +223,18 @@ fn damaged(run: RunId) -> Refused {
 fn find_run(view: &View, history: &History, selector: &Selector) -> Result<RunId, Refused> {
     match &selector.run {
         RunSelector::Id(run) => Ok(*run),
-        RunSelector::Last => last_run(view, history),
+        RunSelector::Last => Err(Refused::invalid("`last` cannot be used here; give a number")),
         RunSelector::Name(_) if history.is_copy_pending() => Err(copy_pending_error()),
         RunSelector::Name(name) => {
             let live = view.state.latest_named(name);
             let ended = history.latest_named(name);
-            live.max(ended).ok_or_else(|| {
-                Refused::not_found(Missing::Run, format!("no run of a job named `{name}`"))
-            })
+            live.max(ended).ok_or_else(|| no_run_named(name))
         }
     }
 }
 
-/// The latest existing run. The last assigned number may not exist: a restore skips numbers, and a
-/// purge deletes runs.
-fn last_run(view: &View, history: &History) -> Result<RunId, Refused> {
-    let last = view.state.last_run();
-    // The looks of watches come and go.
-    let has_looks = !view.state.triggers().is_empty();
-    if !has_looks
-        && (view.state.run(last).is_some() || !matches!(history.head(last), Lookup::NotFound))
-    {
-        return Ok(last);
-    }
-    if history.is_copy_pending() {
-        return Err(copy_pending_error());
-    }
-    let is_look = |labels: &[(String, String)]| labels.iter().any(|(key, _)| key == LOOK_LABEL);
-    let live = view
-        .state
-        .runs()
-        .ids()
-        .rev()
-        .find(|id| view.state.run(*id).is_some_and(|run| !is_look(&run.spec.labels)));
-    let ended =
-        history.list(&RunFilter::default(), RunId(u64::MAX), 1 + 2 * view.state.triggers().len());
-    let ended = ended.heads.iter().find(|head| !is_look(&head.profile.labels)).map(|head| head.run);
-    live.max(ended).ok_or_else(|| Refused::not_found(Missing::Run, "there is no run yet"))
+pub(crate) fn no_run_named(name: &str) -> Refused {
+    Refused::not_found(Missing::Run, format!("no run of a job named `{name}`"))
 }
 
 fn find_tasks(

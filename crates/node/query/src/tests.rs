@@ -438,7 +438,10 @@ fn a_snapshot_of_the_first_release_contains_one_failure() {
 fn last_resolves_to_the_latest_existing_run() {
     let mut world = World::new();
     let last = |world: &World| {
-        resolve(&world.view(), &world.history, "last").map(|resolved| resolved.run.0).ok()
+        let owner = model::Observer { owner: spec(1).owner, ..Default::default() };
+        let wanted = model::RunSelector::Last;
+        let found = latest_of(&world.view(), &world.history, &owner, &wanted, model::Purpose::Look);
+        found.map(|run| run.0).ok()
     };
     assert_eq!(last(&world), None);
     world.submit(&spec(1));

@@ -71,6 +71,8 @@ pub struct Observer {
     pub owner: String,
     /// Another owner whose runs a name selects for them, if it is not known which of the two they are.
     pub second_owner: Option<String>,
+    /// Their name as the author of a run, if colleagues may submit with the same owner.
+    pub actor: Option<String>,
     /// What is kept from them.
     pub narrowing: Narrowing,
 }
@@ -79,6 +81,17 @@ impl Observer {
     /// The owners whose runs count as theirs when they select a run by name.
     pub fn owners(&self) -> impl Iterator<Item = &str> {
         std::iter::once(self.owner.as_str()).chain(self.second_owner.as_deref())
+    }
+
+    /// Whether the author of a run with their owner is another person or token. The user after whom
+    /// the owner is named is nobody else: she may well submit with a token too.
+    pub fn is_colleague(&self, actor: &str) -> bool {
+        let Some(own) = &self.actor else { return false };
+        match actor.split_once(':') {
+            Some(("user", user)) if user == self.owner => false,
+            Some(("user" | "oidc" | "token", _)) => actor != own,
+            _ => false,
+        }
     }
 
     /// What they see of a run.
@@ -128,7 +141,7 @@ mod tests {
                 is_own_details,
                 ..Narrowing::default()
             };
-            let ann = Observer { owner: "ann".into(), second_owner: None, narrowing };
+            let ann = Observer { owner: "ann".into(), narrowing, ..Observer::default() };
             assert_eq!(
                 cases.map(|(owner, job)| ann.of_run(owner, job.namespace(), job.name())),
                 runs

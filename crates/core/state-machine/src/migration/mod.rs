@@ -3,9 +3,12 @@
 //! A migration here saves a branch on the level in each command. It must depend on nothing but the state, because
 //! every control node runs it by itself, and again whenever it replays the journal.
 
+mod denials;
+
 use model::extension::OUTLAST_MAX_MS_DEFAULT;
 use model::level;
 
+use crate::context::Context;
 use crate::state::State;
 use crate::{pending_timeout, timers};
 
@@ -25,9 +28,17 @@ pub(crate) fn raise_level(state: &mut State, level: u32) {
     }
     if reaches(level::SAFE_DEFAULTS) {
         allow_extensions(state);
+        denials::match_shown_names(state);
     }
 
     state.level = former.max(level);
+}
+
+/// Runs the steps of those migrations that have events, and so need the context of the batch.
+pub(crate) fn finish(state: &mut State, context: &mut Context, former_level: u32) {
+    if former_level < level::SAFE_DEFAULTS && state.level >= level::SAFE_DEFAULTS {
+        denials::pause_schedules(state, context);
+    }
 }
 
 /// Gives their time limits to the tasks that already wait for an approval.

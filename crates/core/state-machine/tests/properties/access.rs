@@ -1,6 +1,7 @@
 //! Rules, people and logins in the state.
 
-use model::level;
+use model::definition::Timing;
+use model::{JobDefinition, JobSpec, ScheduleSpec, TaskSpec, level};
 use proto::job::{AccessRule, SignOnProvider};
 use proto::record::change_access::Kind as Change;
 use proto::record::command::Kind;
@@ -124,6 +125,48 @@ fn a_batch_that_older_nodes_apply_stores_no_field_that_they_lack() {
         apply(&mut state, level::SIGN_ON_NAMES - 1, command(one));
     }
     assert_eq!(state.access(), State::new().access());
+}
+
+/// Registers a job with a schedule in the name of the person `oidc:1`.
+fn apply_nightly(state: &mut State, level: u32) {
+    let mut definition = JobDefinition::new(JobSpec {
+        name: "nightly".into(),
+        namespace: "default".into(),
+        owner: "ann".into(),
+        run_as: "ci".into(),
+        tasks: vec![TaskSpec::new(vec!["true".into()])],
+        ..JobSpec::default()
+    });
+    definition.schedules = vec![ScheduleSpec::new(Timing::Every(1_000))];
+    let definition = proto::encode_definition(&definition);
+    let jobs = vec![record::JobToApply { definition, digest: vec![0; 16], if_version: None }];
+    let from = Some(record::RequestSource { token: "oidc:1".into(), ..Default::default() });
+    apply(state, level, Kind::ApplyJobs(record::ApplyJobs { jobs, from, ..Default::default() }));
+}
+
+#[test]
+fn an_old_denial_of_an_unverified_address_takes_effect_at_level_14() {
+    let old = level::SIGN_ON_NAMES - 1;
+    let Change::SetRule(allowed) = rule() else { unreachable!() };
+    let Change::SetPerson(person) = ann(10, "ops") else { unreachable!() };
+    let subject = "oidc-user:ann@example.org".to_owned();
+    let mut state = founded(old);
+    for one in [
+        provider("https://id"),
+        Change::SetRule(AccessRule { run_as: "ci".into(), ..allowed }),
+        Change::SetPerson(Person { name: "ann@example.org".into(), ..person }),
+        Change::SetRule(AccessRule { subject, is_denied: true, ..Default::default() }),
+    ] {
+        apply(&mut state, old, command(one));
+    }
+    apply_nightly(&mut state, old);
+
+    for (level, is_denied) in [(level::SAFE_DEFAULTS - 1, false), (level::SAFE_DEFAULTS, true)] {
+        apply(&mut state, level, command(Change::EndLogin("none".into())));
+        assert_eq!(state.access().rights_by_id("oidc:1").is_none(), is_denied);
+        let (_, job) = state.jobs().iter().next().unwrap();
+        assert_eq!(job.schedules[0].paused.is_some(), is_denied);
+    }
 }
 
 #[test]

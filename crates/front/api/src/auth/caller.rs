@@ -9,6 +9,7 @@ use std::sync::{Arc, LazyLock};
 
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
+use model::role::NODE_USER;
 use model::{Actor, Cause, Hinted, JobSpec, Narrowing, Observer, Parent, Role};
 use node_services::traces::SpanRef;
 use node_services::{Handle, Refused, TaskCaller, TokenText};
@@ -21,7 +22,7 @@ use crate::account::Account;
 const LOG_TARGET: &str = "api::caller";
 
 /// The user that this node runs as, unless only a directory knows the name.
-static NODE_USER: LazyLock<Option<String>> =
+static OWN_USER: LazyLock<Option<String>> =
     LazyLock::new(|| users::Key::own().in_files().map(|user| user.name));
 
 /// The caller of a request.
@@ -122,6 +123,18 @@ impl Caller {
         }
     }
 
+    /// The users that its own commands may run as, with a name for the node's own. Empty for the data
+    /// directory's token, which allows all.
+    pub(crate) fn users(&self) -> Vec<String> {
+        let has_token = self.token.is_some() && self.person.is_none();
+        let submits_commands =
+            self.task.is_some() || (self.role >= Role::Submitter && !self.narrowing.is_only_jobs);
+        if has_token && submits_commands && self.run_as.is_empty() {
+            return vec![NODE_USER.to_owned()];
+        }
+        self.run_as.clone()
+    }
+
     /// On whose account its requests are counted.
     pub(crate) fn account(&self) -> Account {
         match &self.token {
@@ -135,18 +148,25 @@ impl Caller {
     pub(crate) fn observer(&self) -> Observer {
         let owner = self.resolve_owner(self.claimed_owner.as_deref().unwrap_or_default());
         let narrowing = self.narrowing.clone();
+        let actor = match &self.person {
+            Some(person) if person.owner != owner => Some(self.name.clone()),
+            None if self.token.is_some() && self.task.is_none() => {
+                Some(format!("token:{}", self.name))
+            }
+            _ => None,
+        };
 
         // Released clients name their user when they submit, but not when they read. With the data
         // directory's token that is usually the node's own user.
         let is_unnamed =
             self.token.is_none() && self.login.is_none() && self.claimed_owner.is_none();
         if is_unnamed
-            && let Some(user) = NODE_USER.as_ref()
+            && let Some(user) = OWN_USER.as_ref()
             && *user != owner
         {
-            return Observer { owner: user.clone(), second_owner: Some(owner), narrowing };
+            return Observer { owner: user.clone(), second_owner: Some(owner), actor, narrowing };
         }
-        Observer { owner, second_owner: None, narrowing }
+        Observer { owner, second_owner: None, actor, narrowing }
     }
 
     /// The caller of a request that names its actor, which counts only with the data directory's token.
@@ -383,9 +403,14 @@ impl Caller {
         if self.resolve_run_as(run_as)? == run_as {
             Ok(())
         } else {
-            Err(Refused::forbidden(format!(
-                "{what} runs as the node's own user, which {} does not allow",
-                self.rights_name()
+            Err(Refused::Forbidden(Hinted::new(
+                format!(
+                    "{what} runs as the node's own user, which {} does not allow",
+                    self.rights_name()
+                ),
+                format!(
+                    "give the job one of your users with `run_as`, or ask an admin for a token with `--run-as {NODE_USER}`"
+                ),
             )))
         }
     }
@@ -462,7 +487,7 @@ mod tests {
 
         let unnamed = owners(Caller::from_data_directory().acting_as(""));
         assert!(unnamed.iter().any(|owner| owner == "api"));
-        assert!(NODE_USER.iter().all(|user| unnamed.contains(user)));
+        assert!(OWN_USER.iter().all(|user| unnamed.contains(user)));
     }
 
     #[test]

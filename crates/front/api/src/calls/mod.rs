@@ -8,12 +8,12 @@ pub(crate) mod cluster;
 pub(crate) mod convert;
 pub(crate) mod jobs;
 pub(crate) mod paging;
-mod runs;
+pub(crate) mod runs;
 pub(crate) mod transfer;
 pub(crate) mod unary;
 pub(crate) mod watch;
 
-use model::{JobSpec, Role, Selector};
+use model::{JobSpec, Purpose, Role, Selector};
 use node_services::SnapshotStream;
 use node_services::query::{NamedRuns, Outline, Purged, RunDetail};
 use node_services::{Handle, Refused, Submitted};
@@ -122,8 +122,10 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         // Without a cause, the purge only counts the runs.
         let cause = (!dry_run).then_some(cause);
-        let purged =
-            self.handle_for(caller).purges().purge(filter::runs(filter)?, what, cause).await?;
+        let filter = filter::runs(filter)?;
+        let handle = self.handle_for(caller);
+        handle.purges().check_name(&filter, &caller.acting_as(&actor).observer()).await?;
+        let purged = handle.purges().purge(filter, what, cause).await?;
         let Purged { runs, elements, bytes, kept } = purged;
         Ok(PurgeResponse { runs, elements, bytes, kept })
     }
@@ -163,24 +165,26 @@ impl Service {
         caller: &Caller,
         request: GetRunRequest,
     ) -> Result<GetRunResponse, Refused> {
-        let GetRunRequest { id, limit, states } = request;
-        Ok(convert::detail(self.run_detail(caller, &id, &states, limit).await?))
+        let GetRunRequest { id, limit, states, purpose } = request;
+        let purpose = filter::purpose(&purpose)?;
+        Ok(convert::detail(self.run_detail(caller, &id, purpose, &states, limit).await?))
     }
 
     /// A run with its first element. Its job still has the sealed values of its secrets.
     pub(crate) async fn find_run(&self, caller: &Caller, id: &str) -> Result<RunDetail, Refused> {
-        self.run_detail(caller, id, &[], 1).await
+        self.run_detail(caller, id, Purpose::Look, &[], 1).await
     }
 
-    async fn run_detail(
+    pub(crate) async fn run_detail(
         &self,
         caller: &Caller,
         id: &str,
+        purpose: Purpose,
         states: &[String],
         limit: u32,
     ) -> Result<RunDetail, Refused> {
         caller.require_role(Role::Viewer, "look at a run")?;
-        let (sight, id) = self.locate(caller, id).await?;
+        let (sight, id) = self.locate_for(caller, id, purpose).await?;
         Ok(self
             .handle
             .runs()
@@ -222,11 +226,11 @@ impl Service {
 
     /// The id to go on with, if the caller may cancel its run. A task may cancel only the children of its own.
     async fn locate_to_cancel(&self, caller: &Caller, id: &str) -> Result<String, Refused> {
-        let (_, found) = self.locate(caller, id).await?;
+        let (_, found) = self.locate_for(caller, id, Purpose::Change).await?;
         if caller.may_change_all() {
             return Ok(found);
         }
-        let (job, found) = self.handle.runs().pinned(&found).await?;
+        let job = self.handle.runs().job_spec(&found).await?;
         if caller.owner != job.owner && self.waits_for(caller, &found).await {
             return Ok(found);
         }

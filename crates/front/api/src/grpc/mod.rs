@@ -3,7 +3,7 @@
 mod follow;
 pub(crate) mod shutdown_progress;
 
-use model::Role;
+use model::{Purpose, Role};
 use prost::Message;
 use proto::api::windlass_server::Windlass;
 use proto::api::*;
@@ -115,7 +115,8 @@ impl Windlass for Service {
         require_role(&caller, Role::Viewer, "wait for a run")?;
         let mut ids = checked_ids(request.ids).map_err(|refused| status(&refused))?;
         for id in &mut ids {
-            (_, *id) = self.locate(&caller, id).await.map_err(|refused| status(&refused))?;
+            let located = self.locate_for(&caller, id, Purpose::Depend).await;
+            (_, *id) = located.map_err(|refused| status(&refused))?;
         }
         let handle = self.handle.clone();
         Ok(stream_response(|responses| wait(handle, caller, ids, responses)))

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::{CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH, LINK};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use json::{Ended, Job, Run, RunDetail, RunList, Waited};
-use model::{Role, TaskState};
+use model::{Purpose, Role, TaskState};
 use node_services::query;
 use proto::{api, job};
 use serde::Deserialize;
@@ -20,6 +20,7 @@ use super::request::{Id, Params};
 use super::state::Rest;
 use super::{cursor, negotiate};
 use crate::auth::caller::Caller;
+use crate::calls::runs::filter;
 use crate::reply::problem::Problem;
 
 /// Queries to the node for one page: each of them looks at a limited number of runs.
@@ -131,11 +132,22 @@ pub(super) async fn list(
     Ok((headers, Json(list)).into_response())
 }
 
+/// Why a run is asked for.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct GetRun {
+    /// What you will do with the run: `look` (the default), `depend` or `change`. For the last two,
+    /// a name is refused if it may select a colleague's run by mistake.
+    #[param(example = "depend")]
+    purpose: Option<String>,
+}
+
 /// Show a run
 ///
 /// Its `ETag` changes whenever the response does.
 #[utoipa::path(get, path = "/v1/runs/{id}", tag = "runs", operation_id = "get_run",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name"),
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name"), GetRun,
         ("If-None-Match" = Option<String>, Header, description = "The `ETag` of a previous response")),
     responses((status = 200, description = "The run", body = RunDetail,
             headers(("ETag" = String, description = "The `ETag` of the response"))),
@@ -144,9 +156,11 @@ pub(super) async fn get(
     State(rest): State<Rest>,
     caller: Caller,
     id: Id,
+    Params(params): Params<GetRun>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let (body, etag) = render_run(&rest, &caller, &id.0).await?;
+    let purpose = filter::purpose(&params.purpose.unwrap_or_default())?;
+    let (body, etag) = render_run(&rest, &caller, &id.0, purpose).await?;
     let known = has_etag(&headers, IF_NONE_MATCH, &etag).unwrap_or(false);
     let etag = HeaderValue::from_str(&etag).expect("hexadecimal digits are valid in a header");
     let tag = [(ETAG, etag)];
@@ -158,8 +172,13 @@ pub(super) async fn get(
 }
 
 /// The JSON of a run, and its `ETag`.
-async fn render_run(rest: &Rest, caller: &Caller, id: &str) -> Result<(Vec<u8>, String), Problem> {
-    let detail = detail(rest.service.find_run(caller, id).await?);
+async fn render_run(
+    rest: &Rest,
+    caller: &Caller,
+    id: &str,
+    purpose: Purpose,
+) -> Result<(Vec<u8>, String), Problem> {
+    let detail = detail(rest.service.run_detail(caller, id, purpose, &[], 1).await?);
     let body = serde_json::to_vec(&detail).expect("the value is valid JSON");
     let etag = format!("\"{}\"", hex::encode(&Sha256::digest(&body)[..16]));
     Ok((body, etag))
@@ -189,7 +208,7 @@ pub(super) async fn check_etag(
     if !headers.contains_key(IF_MATCH) {
         return Ok(());
     }
-    let (_, etag) = render_run(rest, caller, id).await?;
+    let (_, etag) = render_run(rest, caller, id, Purpose::Look).await?;
     if has_etag(headers, IF_MATCH, &etag) == Some(true) {
         return Ok(());
     }
@@ -241,7 +260,8 @@ pub(super) async fn wait(
     if seconds > WAIT_MAX_S {
         return Err(Problem::parameter("timeout", format!("{seconds} is not 0 to {WAIT_MAX_S}")));
     }
-    let (_, id) = rest.service.locate(&caller, &id.select(params.select.as_deref())).await?;
+    let id = id.select(params.select.as_deref());
+    let (_, id) = rest.service.locate_for(&caller, &id, Purpose::Depend).await?;
     let handle = &rest.service.handle;
     let mut progress = handle.runs().progress(&id).await?;
     // If it has already ended, the result is returned even with a timeout of 0.

@@ -10,8 +10,9 @@ import { html, useState } from "../vendor/preact.js";
 const ROLES = ["viewer", "submitter", "operator", "admin"].map((role) => [role, role]);
 
 const DETAILS = [
-  ["all", "all runs"],
+  ["", "its own runs if a submitter, otherwise all"],
   ["own", "its own runs"],
+  ["all", "all runs"],
 ];
 
 const revoke = ({
@@ -26,9 +27,10 @@ const revoke = ({
 const COLUMNS = [
   ["Token", ({ name }) => html`<b>${name}</b>`],
   ["Role", ({ role, allow_exec }) => role + (allow_exec ? ", exec" : "")],
-  ["Only", ({ jobs, details }) => (jobs ? `starts ${jobs.join(", ")}` : details === "own" && "own details")],
+  ["Only", ({ jobs }) => jobs && `starts ${jobs.join(", ")}`],
   ["Owner", ({ owner }) => owner],
-  ["Runs as", ({ run_as, jobs }) => run_as.join(", ") || (jobs ? "the job's user" : "the node's user")],
+  ["Runs as", ({ run_as, jobs }) => (jobs ? "the job's user" : run_as.join(", "))],
+  ["Details", ({ details, jobs }) => !jobs && details],
   ["Expires", ({ expires_at }) => (expires_at ? html`<${Ago} at=${expires_at} />` : "never")],
   ["Used", ({ used_at }) => html`<${Ago} at=${used_at} />`],
   ["Action", revoke, "tight"],
@@ -53,7 +55,7 @@ export default function Tokens() {
         <${Field} label="Name" name="name" required wide />
         <${Field} label="Role" name="role" choices=${ROLES} wide />
         <${Field} label="Owner" name="owner" hint="Of its runs. Without one, its name." wide />
-        <${Field} label="Runs as" name="run_as" hint="Users for its jobs. Without any, the node's own." wide />
+        <${Field} label="Runs as" name="run_as" hint="Users for its jobs, unless it only views or starts given jobs. @node is each node's own." wide />
         <${Field} label="Only jobs" name="jobs" hint="It may then only start these, and follow and cancel the runs." wide />
         <${Field} label="Sees details of" name="details" choices=${DETAILS} wide />
         <${Field} label="Expires in" name="expires" placeholder="90d" wide />

@@ -153,7 +153,7 @@ async fn elements(
     run: &RunSummary,
 ) -> Result<Option<Vec<ElementStatus>>, Failure> {
     let request =
-        GetRunRequest { id: run.run.to_string(), limit: ELEMENTS_MAX, states: Vec::new() };
+        GetRunRequest { id: run.run.to_string(), limit: ELEMENTS_MAX, ..Default::default() };
     match client.rpc.get_run(request).await {
         Ok(detail) => Ok(Some(detail.into_inner().elements)),
         Err(status) if status.code() == tonic::Code::NotFound => Ok(None),

@@ -31,6 +31,13 @@ const FAILURES_MAX: u32 = 6;
 pub(crate) struct Args {}
 
 pub(crate) async fn log_in(target: Target) -> Result<u8, Failure> {
+    let has_token = target.token_file.is_some()
+        || std::env::var_os("WINDLASS_TOKEN").is_some_and(|token| !token.is_empty());
+    if has_token {
+        return Err(Failure::usage("commands would go on using your token, and not the login")
+            .hint("unset WINDLASS_TOKEN, and remove `token-file` from your flags and settings"));
+    }
+
     let path = path(&target)?;
     let client = without_token(&target).await?;
     let begun = client.logins().begin_login(BeginLoginRequest::default()).await;
@@ -57,14 +64,6 @@ pub(crate) async fn log_in(target: Target) -> Result<u8, Failure> {
         me.role,
         time::human_utc_ms(ends_ms)
     ))?;
-
-    if target.token_file.is_some()
-        || std::env::var_os("WINDLASS_TOKEN").is_some_and(|token| !token.is_empty())
-    {
-        out::note(
-            "warning: the token in WINDLASS_TOKEN or `token-file` is used instead, for as long as it is set",
-        );
-    }
     Ok(0)
 }
 

@@ -2,7 +2,7 @@
 
 use client::retry::Retry;
 use client::{Client, Target};
-use model::{Actor, RunSelector};
+use model::{Actor, Purpose, RunSelector};
 use proto::api::logs_request::Streams;
 use proto::api::{
     GetGraphRequest, GetRunRequest, ListRunsRequest, LogsRequest, RunFilter, RunSummary,
@@ -20,7 +20,7 @@ const RUNS_MAX: usize = 1_000;
 
 const EXAMPLES: &str = "\
 Examples:
-  windlass logs last                all output of the latest run
+  windlass logs last                all output of your latest run
   windlass logs -f 812              follow it until it has ended
   windlass logs 812/main[3,7-9]     some elements of an array
   windlass logs --stderr 812#2      stderr of the second attempts
@@ -151,7 +151,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Ok(0);
     }
 
-    request.id = client.resolve_id(&request.id).await?;
+    request.id = client.resolve_id(&request.id, Purpose::Look).await?;
     if args.raw && is_one(&mut client, &request.id, &what).await? {
         output.set_single_element();
     }
@@ -236,7 +236,7 @@ async fn all_ids(
         runs.pop();
         out::note("only the latest 1,000 runs are read");
     } else if runs.is_empty() {
-        client.resolve_id(name).await?;
+        client.resolve_id(name, Purpose::Look).await?;
     }
 
     let mut ids = Vec::new();

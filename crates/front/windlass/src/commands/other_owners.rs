@@ -1,4 +1,4 @@
-//! Tells the user that a command has changed somebody else's run, which a name or `last` does not show.
+//! Tells the user that a command has changed somebody else's run, which its id does not show.
 
 use proto::api::RunOwner;
 

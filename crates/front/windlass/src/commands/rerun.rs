@@ -7,7 +7,7 @@ use client::retry::Retry;
 use client::{Client, Target};
 use json::Submitted;
 use model::selector::{Selector, TaskSelector};
-use model::{JobSpec, TaskSpec, Upload};
+use model::{JobSpec, Purpose, TaskSpec, Upload};
 use proto::api::{GetRunRequest, RerunRequest};
 use proto::job::Variable;
 use uuid::Uuid;
@@ -93,7 +93,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
     let mut client = Client::connect(&target).await?;
     // Resolve `last` now: after the first attempt it would refer to the new run.
-    let id = client.resolve_id(&id).await?;
+    let id = client.resolve_id(&id, Purpose::Change).await?;
     let changes = changes(&mut client, &args, &id).await?;
 
     let key = args.idempotency_key.unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
@@ -160,7 +160,7 @@ async fn changes(client: &mut Client, args: &Args, id: &str) -> Result<RerunRequ
 }
 
 async fn job_of_run(client: &mut Client, id: &str) -> Result<JobSpec, Failure> {
-    let request = GetRunRequest { id: id.to_owned(), limit: 1, states: Vec::new() };
+    let request = GetRunRequest { id: id.to_owned(), limit: 1, ..Default::default() };
     let answer = client.rpc.get_run(request).await;
     let answer = answer.map_err(|status| client.failure(&format!("repeat `{id}`"), &status))?;
     Ok(answer.into_inner().job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default())

@@ -64,9 +64,10 @@ struct CreateArgs {
     /// Owner of the runs submitted with it (default: its name)
     #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
     owner: String,
-    /// Let jobs run as USER (default: the node's own user)
+    /// Let jobs run as USER (required, except for a viewer and with `--job`)
     ///
     /// The flag can be repeated; jobs then run as the first USER unless they choose another.
+    /// `@node` is the user of the node that runs a task, who can read that node's token.
     #[arg(long, value_name = "USER")]
     run_as: Vec<String>,
     /// Allow running commands inside of tasks, with `windlass exec`
@@ -79,7 +80,7 @@ struct CreateArgs {
     #[arg(long = "job", value_name = "JOB")]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::jobs))]
     jobs: Vec<JobId>,
-    /// Visible commands, variables and output: `own` or `all` (default)
+    /// Visible commands, variables and output: `own` (default for a submitter) or `all`
     #[arg(long, value_name = "WHOSE", value_parser = details)]
     details: Option<Details>,
     /// Record a reason in the audit log
@@ -160,13 +161,6 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
     };
     let made = client.rpc.create_token(request).await;
     let made = made.map_err(|status| client.failure("create a token", &status))?.into_inner();
-    match made.warning.as_str() {
-        "" => {}
-        warning if !made.warns_of_root => out::note(format!("warning: {warning}")),
-        warning => {
-            out::note(Hinted::new(format!("WARNING: {warning}"), root_hint(&made)).to_string())
-        }
-    }
     print_text(made, json)
 }
 
@@ -182,13 +176,13 @@ async fn rotate(client: &mut Client, args: RotateArgs) -> Result<u8, Failure> {
     };
     let made = client.rpc.rotate_token(request).await;
     let made = made.map_err(|status| client.failure(&what, &status))?.into_inner();
-    if !made.warning.is_empty() {
-        out::note(format!("warning: {}", made.warning));
-    }
     print_text(made, json)
 }
 
 fn print_text(made: CreateTokenResponse, json: bool) -> Result<u8, Failure> {
+    if !made.warning.is_empty() {
+        out::note(format!("warning: {}", made.warning));
+    }
     if json {
         out::json(&json::CreatedToken::from(&made))?;
         return Ok(0);
@@ -210,15 +204,6 @@ fn print_text(made: CreateTokenResponse, json: bool) -> Result<u8, Failure> {
         ));
     }
     Ok(0)
-}
-
-/// A hint for tokens that allow jobs to run as root.
-fn root_hint(made: &CreateTokenResponse) -> String {
-    let name = made.token.as_ref().map_or("", |token| &token.name);
-    let revoke = model::words::shell_line(["windlass", "token", "revoke", name]);
-    format!(
-        "if this is not intended, run `{revoke}` and create it again with `--run-as USER`; the setting `run-as` in the section `token: create` provides a default for new tokens"
-    )
 }
 
 async fn revoke(client: &mut Client, args: RevokeArgs) -> Result<u8, Failure> {
@@ -280,6 +265,7 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
         ("ROLE", Align::Left),
         ("OWNER", Align::Left),
         ("RUNS AS", Align::Left),
+        ("DETAILS", Align::Left),
         ("EXPIRES", Align::Left),
         ("USED", Align::Left),
         ("BY", Align::Left),
@@ -292,6 +278,7 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
             if token.allow_exec { format!("{}+exec", token.role) } else { token.role.clone() },
             token.owner.clone(),
             token.run_as.join(","),
+            if token.jobs.is_empty() { token.details.clone() } else { String::new() },
             match token.expires_ms {
                 0 => "never".to_owned(),
                 at_ms if at_ms <= now_ms => "expired".to_owned(),
@@ -306,7 +293,7 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
     }
 
     let only = |token: &Token| match &token.jobs[..] {
-        [] => (token.details == Details::Own).then(|| "own details".to_owned()),
+        [] => None,
         jobs => Some(format!("job {}", jobs.join(","))),
     };
     table.insert_column(3, "ONLY", tokens.iter().map(only).collect());
@@ -334,6 +321,7 @@ mod tests {
             role: "submitter".into(),
             owner: "bob".into(),
             run_as: vec!["bob".into(), "eve".into()],
+            details: "own".into(),
             created_ms: 1,
             expires_ms,
             creator: "user:ann".into(),
@@ -342,9 +330,9 @@ mod tests {
         };
         let tokens = [token("ci", 0, 0), token("team", 90_000_000, 880_000)];
         insta::assert_snapshot!(table(&tokens, 1_000_000), @r"
-        NAME  ID          ROLE       OWNER  RUNS AS  EXPIRES  USED  BY
-        ci    0123456789  submitter  bob    bob,eve  never          user:ann
-        team  0123456789  submitter  bob    bob,eve  in 1d    2m    user:ann
+        NAME  ID          ROLE       OWNER  RUNS AS  DETAILS  EXPIRES  USED  BY
+        ci    0123456789  submitter  bob    bob,eve  own      never          user:ann
+        team  0123456789  submitter  bob    bob,eve  own      in 1d    2m    user:ann
         ");
     }
 

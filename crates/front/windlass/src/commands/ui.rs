@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
+use model::Purpose;
 use proto::api::CreateTicketRequest;
 use system::private_file::{make_private_dir, write_atomic};
 
@@ -42,7 +43,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let screen = match &args.id {
         Some(id) => {
-            let id = client.resolve_id(id).await?;
+            let id = client.resolve_id(id, Purpose::Look).await?;
             format!("runs/{}", id.split(['/', '[', '#']).next().unwrap_or_default())
         }
         None => String::new(),

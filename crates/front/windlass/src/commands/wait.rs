@@ -3,7 +3,7 @@
 use client::retry::Retry;
 use client::{Client, Target};
 use json::{EndedOf, Ends};
-use model::Selector;
+use model::{Purpose, Selector};
 use proto::api::{ListRunsRequest, RunEnd, WaitEvent, WaitRequest, wait_event::Kind};
 use proto::released_texts;
 use tonic::{Code, Status};
@@ -54,7 +54,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let mut ids = if args.all { unfinished(&mut client).await? } else { Vec::new() };
     for id in &args.ids {
-        ids.push(client.resolve_id(id).await?);
+        ids.push(client.resolve_id(id, Purpose::Depend).await?);
     }
     let mut ends = Vec::new();
     for some in ids.chunks(IDS_MAX) {

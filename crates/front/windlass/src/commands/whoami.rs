@@ -45,8 +45,8 @@ pub(crate) async fn owner_if(me: bool, client: &Client) -> Result<String, Failur
 fn lines(me: &WhoAmIResponse) -> Vec<String> {
     let (known_by, runs_as) = match me.known_by.as_str() {
         "data-directory" => ("the token of the node's data directory", "any user"),
-        "token" => ("a token", "the node's own user"),
-        "task" => ("the token of a task", "the node's own user"),
+        "token" => ("a token", ""),
+        "task" => ("the token of a task", ""),
         "socket" => ("the node's socket", ""),
         _ => ("single sign-on", "nobody, so you can submit no commands"),
     };

@@ -28,7 +28,16 @@ fn listed_changes(node: &Node, args: &[&str]) -> Vec<String> {
 #[test]
 fn every_change_is_listed_once_with_actor_and_reason() {
     let node = Home::new().up_at(unique_addr());
-    let ci = node.windlass(&["token", "create", "ci", "--role", "operator", "--reason", "for CI"]);
+    let ci = node.windlass(&[
+        "token",
+        "create",
+        "ci",
+        "--role",
+        "operator",
+        "--run-as=@node",
+        "--reason",
+        "for CI",
+    ]);
     let ci = ci.stdout().trim().to_owned();
     let id = ci.split('_').nth(1).unwrap().to_owned();
     let with_ci = |node: &Node, args: &[&str]| {
@@ -186,7 +195,8 @@ fn the_audit_can_be_followed_across_a_restart() {
     let ahead = Call::get(&node, "/v1/audit/events?after=999999999").answer().with(422);
     assert!(ahead["detail"].as_str().unwrap().contains("does not exist yet"), "{ahead}");
 
-    let viewer = node.windlass(&["token", "create", "v", "--role", "operator"]).stdout();
+    let viewer =
+        node.windlass(&["token", "create", "v", "--role", "operator", "--run-as=@node"]).stdout();
     let bearer = format!("Bearer {}", viewer.trim());
     let refused = Call::get(&node, path).header("authorization", bearer.as_str()).answer();
     assert_eq!(refused.with(403)["type"], "urn:windlass:problem:forbidden");

@@ -196,7 +196,8 @@ fn what_cannot_move_is_refused() {
     done(run(&node, "-d", "true"));
     refused(node.windlass(&["move", "3"]), "nothing of it that has checkpoints is running");
     for role in ["viewer", "submitter"] {
-        write(&node, "token", &done(node.windlass(&["token", "create", role, "--role", role])));
+        let create = ["token", "create", role, "--role", role, "--run-as=nobody"];
+        write(&node, "token", &done(node.windlass(&create)));
         refused(node.windlass(&["move", "2", "--token-file", "token"]), "move a task");
     }
     done(node.windlass(&["hold", "2"]));

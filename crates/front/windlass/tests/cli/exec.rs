@@ -89,9 +89,12 @@ fn it_is_a_right_of_its_own_and_audited() {
         let mut command = node.command(&["exec", "1", "--", "echo", "a b"]);
         CommandOutput(command.env("WINDLASS_TOKEN", token.trim()).output().unwrap())
     };
-    refused(attempt("plain", &["--role=operator"]), "--allow-exec");
-    refused(attempt("other", &["--role=submitter", "--allow-exec"]), "another user's task");
-    assert_eq!(done(attempt("ops", &["--role=admin", "--allow-exec"])), "a b\n");
+    refused(attempt("plain", &["--role=operator", "--run-as=@node"]), "--allow-exec");
+    refused(
+        attempt("other", &["--role=submitter", "--run-as=@node", "--allow-exec"]),
+        "another user's task",
+    );
+    assert_eq!(done(attempt("ops", &["--role=admin", "--run-as=@node", "--allow-exec"])), "a b\n");
     let entry = node.windlass(&["audit", "--json"]).json()["changes"][0].take();
     let said = ["action", "actor", "on", "reason"].map(|field| entry[field].as_str().unwrap());
     assert_eq!(said, ["exec", "token:ops", "1/main#1", "echo 'a b'"]);

@@ -58,7 +58,7 @@ fn a_shell_completes_numbers_names_and_commands() {
 fn zsh_and_fish_get_values_with_descriptions() {
     let node = Home::new().up();
     node.windlass(&["run", "--name", "nightly", "--", "true"]);
-    node.windlass(&["token", "create", "ci", "--role", "submitter"]);
+    node.windlass(&["token", "create", "ci", "--role", "submitter", "--run-as=@node"]);
     let given = |shell: &str, words: &[&str]| {
         let mut command = node.command(&["--", "windlass"]);
         command.args(words).env("WINDLASS_COMPLETE", shell);
@@ -88,7 +88,7 @@ fn zsh_and_fish_get_values_with_descriptions() {
 fn the_tab_key_completes_in_bash() {
     let node = Home::new().up();
     node.windlass(&["run", "--name", "nightly", "--", "true"]);
-    node.windlass(&["token", "create", "deploy", "--role", "submitter"]);
+    node.windlass(&["token", "create", "deploy", "--role", "submitter", "--run-as=@node"]);
     let windlass = node.command(&[]);
     let mut bash = Command::new("bash");
     bash.args(["--norc", "--noprofile", "-i"]).current_dir(node.home().path());

@@ -62,7 +62,8 @@ fn a_restored_cluster_continues_from_the_snapshot() {
     assert_eq!(note(&node, &file, "1-60", "0.3"), "2\n");
     let keyed = ["run", "-d", "--idempotency-key", "k", "--cwd", "/", "--", "sleep", "600"];
     assert_eq!(done(node.windlass(&keyed)), "3\n");
-    let token = done(node.windlass(&["token", "create", "ci", "--role", "submitter"]));
+    let token =
+        done(node.windlass(&["token", "create", "ci", "--role", "submitter", "--run-as=@node"]));
     node.until(&["status", "--json", "2"], |run| {
         run["run"]["counts"]["succeeded"].as_u64() > Some(8)
     });
@@ -152,7 +153,8 @@ fn only_admins_can_take_snapshots() {
         std::fs::write(node.home().path().join(name), bytes).unwrap();
         done(node.windlass(&["cluster", "snapshot", "check", name]));
     }
-    let token = done(node.windlass(&["token", "create", "op", "--role", "operator"]));
+    let token =
+        done(node.windlass(&["token", "create", "op", "--role", "operator", "--run-as=@node"]));
     let mut save = node.command(&["cluster", "snapshot", "save", "c.snap"]);
     let save = CommandOutput(save.env("WINDLASS_TOKEN", token.trim()).output().unwrap());
     refused(&save, &["the role admin is required"]);

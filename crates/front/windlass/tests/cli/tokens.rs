@@ -6,9 +6,12 @@ use std::time::{Duration, Instant};
 
 use crate::node::{CommandOutput, Home, Node, unique_addr};
 
-/// Creates a token named after its role.
+/// Creates a token named after its role. Its tasks run as the node's user unless `more` names one.
 fn token(node: &Node, role: &str, more: &[&str]) -> String {
-    let args = [&["token", "create", role, "--role", role][..], more].concat();
+    let mut args = [&["token", "create", role, "--role", role][..], more].concat();
+    if role != "viewer" && !more.contains(&"--run-as") {
+        args.push("--run-as=@node");
+    }
     let shown = node.windlass(&args);
     assert!(shown.0.status.success(), "{shown}");
     shown.stdout().trim().to_owned()
@@ -76,7 +79,7 @@ fn each_role_has_exactly_its_permissions() {
     may_not(
         &node,
         &operator,
-        &["token", "create", "x", "--role", "admin"],
+        &["token", "create", "x", "--role", "admin", "--run-as=@node"],
         "the role admin is required",
     );
 
@@ -103,11 +106,11 @@ fn jobs_only_run_as_users_of_the_token() {
     may_not(&node, &listed, &run(&["--run-as", "root"]), "it may as nobody");
     // They may change runs of the node's own user, but not repeat them.
     assert!(node.windlass(&run(&[])).0.status.success());
-    may_not(&node, &listed, &["rerun", "last"], "which the token `operator` does not allow");
+    may_not(&node, &listed, &["rerun", "3"], "which the token `operator` does not allow");
 }
 
 #[test]
-fn tokens_that_allow_root_cause_a_warning() {
+fn a_token_gets_the_nodes_user_only_if_that_is_named() {
     let node = Home::new().up();
     let create = |name, more: &[&str]| {
         let args = ["token", "create", name, "--role", "submitter", "--json"];
@@ -115,16 +118,13 @@ fn tokens_that_allow_root_cause_a_warning() {
         command.env("WINDLASS_CONFIG", "settings.yaml");
         CommandOutput(command.output().unwrap())
     };
-    let is_root = rustix::process::geteuid().is_root();
     let settings = node.home().path().join("settings.yaml");
     std::fs::write(&settings, "").unwrap();
     let plain = create("plain", &[]);
-    assert_eq!(
-        plain.to_string().contains("WARNING: anyone who has this token"),
-        is_root,
-        "{plain}"
-    );
-    assert_eq!(plain.json()["warning"].is_string(), is_root, "{plain}");
+    assert!(!plain.0.status.success() && plain.to_string().contains("--run-as nobody"), "{plain}");
+    let named = create("named", &["--run-as", "@node"]);
+    assert!(named.to_string().contains("warning: anyone who has this token"), "{named}");
+    assert!(named.json()["warning"].is_string(), "{named}");
     let quiet = create("bob", &["--run-as", "nobody"]);
     assert!(quiet.0.stderr.is_empty() && quiet.json().get("warning").is_none(), "{quiet}");
     // The configuration installed by the package: a default user for new tokens.
@@ -135,8 +135,13 @@ fn tokens_that_allow_root_cause_a_warning() {
     let created = create("said", &["--run-as", "daemon"]).json();
     assert_eq!(created["token"]["run_as"], serde_json::json!(["daemon"]));
     let tokens = node.windlass(&["token", "ls", "--json"]).json();
-    let of_plain = tokens["tokens"].as_array().unwrap().iter().find(|one| one["name"] == "plain");
-    assert_eq!(of_plain.unwrap()["run_as"], serde_json::json!([]), "it keeps its permissions");
+    let of_named = tokens["tokens"].as_array().unwrap().iter().find(|one| one["name"] == "named");
+    assert_eq!(of_named.unwrap()["run_as"], serde_json::json!(["@node"]));
+
+    let found = node.windlass(&["doctor"]).stdout();
+    assert!(found.contains("token named reaches more") && !found.contains("token bob"), "{found}");
+    let viewer = token(&node, "viewer", &[]);
+    assert!(!with(&node, &viewer, &["doctor"]).stdout().contains("token named"));
 }
 
 #[test]

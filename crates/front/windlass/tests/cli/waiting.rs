@@ -170,7 +170,8 @@ fn a_run_waits_for_its_turn_while_its_owner_has_too_many_clients() {
     // With so few files, an owner may have 77 waiting clients.
     let beta = crate::node::join(&alpha, "ulimit -n 256", "worker", &[]);
     let [ann, bob] = ["ann", "bob"].map(|name| {
-        let create = ["token", "create", name, "--role", "submitter", "--owner", name];
+        let create =
+            ["token", "create", name, "--role", "submitter", "--run-as=@node", "--owner", name];
         alpha.windlass(&create).stdout().trim().to_owned()
     });
     let api = beta.api();

@@ -10,7 +10,8 @@ pub(crate) fn every_node_reaches_a_task_on_every_other() {
     let harness = Harness::new();
     let [a, b, c] = harness.three();
     let worker = harness.join("w", &a, "worker");
-    let token = harness.ask(&a, &["token", "create", "ops", "--role=admin", "--allow-exec"]);
+    let token = harness
+        .ask(&a, &["token", "create", "ops", "--role=admin", "--run-as=@node", "--allow-exec"]);
     std::fs::write(harness.path("token"), token.stdout).unwrap();
     let token = format!("--token-file={}", harness.path("token").display());
     for on in ["a", "b", "w"] {

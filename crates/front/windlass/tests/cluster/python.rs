@@ -50,7 +50,9 @@ fn the_call_of_a_lost_warm_worker_fails_or_is_repeated_and_the_others_go_on() {
     for name in ["a", "entry"] {
         until("it is drained", || harness.json(&a, &["node", "drain", name]));
     }
-    let token = harness.ask(&a, &["token", "create", "ann", "--role", "submitter"]).stdout;
+    let token = harness
+        .ask(&a, &["token", "create", "ann", "--role", "submitter", "--run-as=@node"])
+        .stdout;
     let mut python = python(&harness, entry.api(), "through_loss.py");
     python.env("WINDLASS_TOKEN", testkit::text(&token).trim());
     let shown = shown_around(python, || {

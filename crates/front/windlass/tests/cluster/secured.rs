@@ -44,7 +44,8 @@ pub(crate) fn one_ca_file_is_valid_for_all_nodes() {
     let file = harness.path("cluster.crt");
     std::fs::write(&file, &ca.stdout).unwrap();
     let file = file.to_str().unwrap();
-    let made = harness.ask(&b, &["token", "create", "laptop", "--role", "submitter"]);
+    let made =
+        harness.ask(&b, &["token", "create", "laptop", "--role", "submitter", "--run-as=@node"]);
     let token = text(&made.stdout).trim().to_owned();
 
     for node in [&a, &b] {

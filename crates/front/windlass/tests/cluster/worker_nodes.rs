@@ -10,7 +10,8 @@ use crate::harness::{Harness, LEASE, Node};
 
 /// Creates an API token and writes it to a file.
 fn create_token(harness: &Harness, at: &Node, name: &str, role: &str) -> PathBuf {
-    let create_token = harness.ask(at, &["token", "create", name, "--role", role]);
+    let create_token =
+        harness.ask(at, &["token", "create", name, "--role", role, "--run-as=@node"]);
     assert!(create_token.status.success(), "{}", text(&create_token.stderr));
     let file = harness.path(&format!("{name}.token"));
     std::fs::write(&file, create_token.stdout).unwrap();

@@ -104,7 +104,7 @@ impl RetryingClient {
 
     /// Fetches a run with all elements.
     pub(crate) fn run(&self, run: u64) -> GetRunResponse {
-        let request = GetRunRequest { id: run.to_string(), limit: 10_000, states: vec![] };
+        let request = GetRunRequest { id: run.to_string(), limit: 10_000, ..Default::default() };
         let get = |mut rpc: Rpc| {
             let request = request.clone();
             async move { rpc.get_run(request).await }

@@ -69,7 +69,10 @@ impl Access<'_> {
                     ..*rule
                 };
                 answer.removed = access.replaced_by(&rule).cloned().collect();
-                answer.warnings.extend(self.mismatch_warning(&view.state, &subject, &rule).await);
+                if let Some(mismatch) = self.mismatch_warning(&view.state, &subject, &rule).await {
+                    refuse_missed_denial(&view.state, &subject, &rule, &mismatch)?;
+                    answer.warnings.push(mismatch);
+                }
                 answer.warnings.extend(impersonators(&view.state, &subject, &rule));
                 answer.rule = Some(rule.clone());
                 Kind::SetRule(rule)
@@ -120,12 +123,7 @@ impl Access<'_> {
 
     /// A warning if the tasks of a token would run as somebody whom a rule admits.
     pub async fn admitted_among(&self, users: &[String]) -> Option<String> {
-        let mut keys: Vec<Key> = users.iter().cloned().map(Key::Name).collect();
-        if keys.is_empty() {
-            keys.push(Key::own());
-        }
-
-        for key in keys {
+        for key in users.iter().cloned().map(Key::Name) {
             let view = self.state.applied_view();
             // Without rules nobody is admitted.
             view.state.access().rules().next()?;
@@ -168,6 +166,29 @@ fn resolve(state: &State, subject: Subject) -> Result<(String, Subject), Refused
         }
         _ => Ok((String::new(), subject)),
     }
+}
+
+/// Refuses to deny a Unix user or group that this node does not find, because whoever was meant would keep
+/// access. One that has a rule or has been admitted is no typo, and may just have left the directory.
+fn refuse_missed_denial(
+    state: &State,
+    subject: &Subject,
+    rule: &AccessRule,
+    mismatch: &str,
+) -> Result<(), Refused> {
+    if !rule.is_denied || subject.kind.is_oidc() {
+        return Ok(());
+    }
+
+    let access = state.access();
+    let was_admitted = access.people().any(|person| is_named_by(person, &rule.subject));
+    if was_admitted || access.rules_of(&rule.subject).next().is_some() {
+        return Ok(());
+    }
+    Err(Refused::Conflict(Hinted::new(
+        format!("denying `{subject}` would keep nobody out: {mismatch}"),
+        "check the spelling with `getent passwd NAME` or `getent group NAME`",
+    )))
 }
 
 /// Those who have logged in at the current provider.

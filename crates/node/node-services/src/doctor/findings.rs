@@ -37,10 +37,15 @@ pub(super) struct Findings {
 impl Findings {
     /// Keeps the first finding of each kind for each subject.
     pub(super) fn add(&mut self, finding: Finding) {
-        let kind: FindingKind = finding.kind.parse().expect("a finding is made from its kind");
         let subject = finding.node.as_deref().or(finding.schedule.as_deref()).unwrap_or(CLUSTER);
-        let key = (kind, subject.to_owned());
-        self.open.entry(key).or_insert(finding);
+        let subject = subject.to_owned();
+        self.add_about(&subject, finding);
+    }
+
+    /// The same for a subject that is no field of the finding.
+    pub(super) fn add_about(&mut self, subject: &str, finding: Finding) {
+        let kind: FindingKind = finding.kind.parse().expect("a finding is made from its kind");
+        self.open.entry((kind, subject.to_owned())).or_insert(finding);
     }
 
     /// Notes that a subject does not have a trouble, with the words that end its alert.

@@ -10,6 +10,7 @@ mod cluster;
 mod machine;
 mod network;
 mod schedules;
+mod tokens;
 mod vitals;
 mod workers;
 
@@ -129,6 +130,7 @@ fn examine(evidence: &Evidence) -> Findings {
     if evidence.leader.is_some() {
         workers::check(evidence, &mut found);
         schedules::check(evidence, &mut found);
+        tokens::check(evidence, &mut found);
     }
     cluster::check(evidence, &mut found);
     vitals::check(evidence, &mut found);

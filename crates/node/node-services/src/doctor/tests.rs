@@ -10,7 +10,8 @@ use proto::api::Diagnosis;
 use proto::job::Forwarding;
 use proto::peer::{FailedCall, Vitals};
 use proto::record::{
-    Batch, Command, CreateCluster, DrainNode, Header, RegisterNode, command::Kind,
+    Batch, Command, CreateCluster, CreateToken, DrainNode, Header, RegisterNode, Token,
+    command::Kind,
 };
 use proto::released_texts::NodeFault;
 use query::{Heard, View};
@@ -179,6 +180,33 @@ fn a_single_voter_is_named_only_among_several_nodes() {
 
     evidence.members.truncate(1);
     assert_finds(&evidence, &[]);
+}
+
+#[test]
+fn each_token_that_reaches_more_than_its_role_is_named() {
+    let mut evidence = healthy();
+    for (name, role, users) in [
+        ("a-plain", "submitter", &[][..]),
+        ("b-root", "operator", &["ci-bot", "root"]),
+        ("confined", "submitter", &["ci-bot"]),
+        ("reader", "viewer", &[]),
+        ("boss", "admin", &[]),
+    ] {
+        let token = Token {
+            id: name.to_owned(),
+            name: name.to_owned(),
+            role: role.to_owned(),
+            run_as: users.iter().map(|user| (*user).to_owned()).collect(),
+            hash: vec![7; 32],
+            ..Token::default()
+        };
+        let create = CreateToken { token: Some(token), ..CreateToken::default() };
+        apply(Arc::make_mut(&mut evidence.view), 1, Kind::CreateToken(create));
+    }
+
+    assert_finds(&evidence, &["token_exceeds_role"; 2]);
+    let found = examine(&evidence).into_list();
+    assert!(found[0].summary.contains("a-plain") && found[1].summary.contains("b-root"));
 }
 
 #[test]

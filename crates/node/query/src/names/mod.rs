@@ -1,8 +1,8 @@
 //! Which runs a name stands for.
 //!
 //! Anybody can give a run any name. So that a colleague's run does not pass for another, a name
-//! stands for the caller's own runs and those of the registered job. Only if there are neither does
-//! it stand for everybody's.
+//! stands for the caller's own runs and those of the registered job. Only if there is no such run
+//! and no such job does it stand for everybody's.
 
 #[cfg(test)]
 mod tests;
@@ -70,19 +70,34 @@ impl<'a> NamedRuns<'a> {
 
     /// The latest of them.
     pub fn latest(&self) -> Option<RunId> {
-        let active = self.active().next().map(|(run, _)| run);
+        let active = self.latest_active();
         let ended = self.ended(1, active.unwrap_or(RunId(0)));
         active.max(ended.first().map(|head| head.run))
     }
 
-    /// Removes all others from a list of runs with the name, unless there are only others.
+    /// The latest of them that has not ended.
+    pub(crate) fn latest_active(&self) -> Option<RunId> {
+        self.active().next().map(|(run, _)| run)
+    }
+
+    /// Whether a job is registered under the name.
+    pub(crate) fn has_job(&self) -> bool {
+        !self.jobs.is_empty()
+    }
+
+    /// Only the observer's own among them.
+    pub(crate) fn only_own(self) -> NamedRuns<'a> {
+        NamedRuns { jobs: Vec::new(), ..self }
+    }
+
+    /// Removes all others from a list of runs with the name, unless the name stands for everybody's.
     pub fn narrow(&self, runs: &mut Vec<RunSummary>) {
-        if self.latest().is_some() {
+        if self.has_job() || self.latest().is_some() {
             runs.retain(|run| self.contains(RunId(run.run), &run.owner, &run.namespace));
         }
     }
 
-    /// Up to `limit` of them, latest first. If there are none, it returns everybody's.
+    /// Up to `limit` of them, latest first. With neither a run nor a job, it returns everybody's.
     pub(crate) fn summaries(self, limit: usize) -> Vec<RunSummary> {
         let active = self.active().take(limit);
         let mut runs: BTreeMap<_, _> =
@@ -90,7 +105,8 @@ impl<'a> NamedRuns<'a> {
         // History is newer than the state: if it contains a run, that has ended.
         runs.extend(self.ended(limit, RunId(0)).iter().map(|head| (head.run, ended_summary(head))));
 
-        if runs.is_empty() && !self.is_everybodys && !self.observer.narrowing.is_only_jobs {
+        let is_unclaimed = runs.is_empty() && !self.has_job();
+        if is_unclaimed && !self.is_everybodys && !self.observer.narrowing.is_only_jobs {
             return NamedRuns { is_everybodys: true, ..self }.summaries(limit);
         }
         runs.into_values().rev().take(limit).collect()

@@ -1,6 +1,6 @@
-//! Tests of names that several owners use.
+//! Tests of `last` and of names, where several owners submit.
 
-use model::{JobDefinition, JobSpec, Narrowing, Source, TaskSpec};
+use model::{JobDefinition, JobSpec, Narrowing, Purpose, RunSelector, Source, TaskSpec};
 
 use super::*;
 use crate::summary;
@@ -149,4 +149,57 @@ fn a_colleagues_success_hides_no_failure_in_the_overview() {
         let failing = day.failing.iter().map(|job| (job.latest.run, job.is_registered));
         assert_eq!(Vec::from_iter(failing), expected);
     }
+}
+
+/// The run that an id selects for looking at it, for depending on it and for changing it.
+fn by_purpose(world: &World, observer: &Observer, wanted: &RunSelector) -> [Option<u64>; 3] {
+    [Purpose::Look, Purpose::Depend, Purpose::Change].map(|purpose| {
+        let found = crate::latest_of(&world.view(), &world.history, observer, wanted, purpose);
+        found.ok().map(|run| run.0)
+    })
+}
+
+#[test]
+fn last_is_the_own_run_also_with_a_shared_owner() {
+    let mut world = World::new();
+    for (owner, actor) in
+        [("ann", "user:ann"), ("lab", "token:bob"), ("lab", "user:cy"), ("dan", "token:dan")]
+    {
+        world.submit(&JobSpec { actor: actor.into(), ..ad_hoc(owner) });
+    }
+
+    // The answers stay the same while the runs move to history.
+    for run in [3, 1, 4, 2] {
+        finish(&mut world, run, 0);
+        for (owner, actor, expected) in [
+            ("ann", None, Some(1)),
+            ("ann", Some("token:laptop"), Some(1)),
+            ("lab", Some("token:bob"), Some(2)),
+            ("lab", Some("user:cy"), Some(3)),
+            ("lab", Some("oidc:eve"), None),
+            ("fay", None, None),
+        ] {
+            let observer = Observer { actor: actor.map(str::to_owned), ..observer(owner) };
+            assert_eq!(by_purpose(&world, &observer, &RunSelector::Last), [expected; 3]);
+        }
+    }
+}
+
+#[test]
+fn a_name_selects_a_colleagues_run_only_where_no_mistake_is_likely() {
+    let name = RunSelector::Name("backup".into());
+    let of = |world: &World, owner| by_purpose(world, &observer(owner), &name);
+    let mut world = World::new();
+    world.submit(&ad_hoc("bob"));
+    assert_eq!(of(&world, "bob"), [Some(1); 3]);
+    assert_eq!(of(&world, "cy"), [Some(1), None, None]);
+
+    register(&mut world, ad_hoc("ann"));
+    assert_eq!(of(&world, "cy"), [None; 3]);
+
+    world.submit(&of_job("ann"));
+    assert_eq!(of(&world, "cy"), [Some(2); 3]);
+    assert_eq!(of(&world, "bob"), [Some(2), None, None]);
+    finish(&mut world, 1, 0);
+    assert_eq!(of(&world, "bob"), [Some(2), Some(2), None]);
 }

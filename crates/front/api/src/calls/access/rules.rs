@@ -1,5 +1,6 @@
 //! The calls about the rules for access, and `whoami`.
 
+use model::role::NODE_USER;
 use model::{Details, Hinted, Role, Subject, SubjectKind};
 use node_services::Refused;
 use node_services::access::RuleChange;
@@ -86,7 +87,7 @@ impl Service {
             actor,
             known_by: caller.credential.kind().to_owned(),
             role: caller.role.to_string(),
-            run_as: caller.run_as.clone(),
+            run_as: caller.users(),
             allow_exec: caller.allow_exec,
             details: Details::of(caller.narrowing.is_own_details).to_string(),
             jobs: caller.narrowing.jobs.iter().map(ToString::to_string).collect(),
@@ -154,11 +155,12 @@ fn allowing_rule(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<Acces
     if *map_user && !run_as.is_empty() {
         return Err(invalid("`run_as` and `map_user` exclude each other"));
     }
+    if run_as == NODE_USER {
+        return Err(invalid(format!("run_as: `{NODE_USER}` is for tokens; name a user")));
+    }
 
     let users = if run_as.is_empty() { Vec::new() } else { vec![run_as.clone()] };
     check_names(owner, &users)?;
-    let details =
-        if details.is_empty() && role == Role::Submitter { Details::Own.name() } else { details };
     let narrowing = narrowing(role, jobs, details, *allow_exec, &users)?;
 
     Ok(AccessRule {

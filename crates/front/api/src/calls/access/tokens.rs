@@ -3,17 +3,15 @@
 use std::collections::BTreeSet;
 
 use model::job::narrowing::JOBS_MAX;
-use model::{Details, JobId, Narrowing, Role};
+use model::role::NODE_USER;
+use model::{Details, Hinted, JobId, Narrowing, Role};
+use node_services::tokens::privileged_user;
 use node_services::{NewToken, Refused};
 use proto::api::*;
 
 use crate::auth::caller::Caller;
 use crate::calls::Service;
 use crate::reply::refusal::invalid;
-
-/// The warning for tokens that allow running jobs as root.
-const ROOT_WARNING: &str =
-    "anyone who has this token has full control of the nodes: jobs run as root with it";
 
 impl Service {
     pub(crate) async fn create_token(
@@ -45,11 +43,14 @@ impl Service {
         let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms, narrowing };
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
 
-        let warns_of_root = token.jobs.is_empty() && runs_as_root(role, &token.run_as);
+        let privileged = privileged_user(&token.run_as).filter(|_| role >= Role::Submitter);
+        let warns_of_root = privileged.is_some();
         let warning = if !token.jobs.is_empty() {
             self.missing_jobs(&token.jobs)
-        } else if warns_of_root {
-            Some(ROOT_WARNING.to_owned())
+        } else if let Some(user) = privileged {
+            Some(format!(
+                "anyone who has this token has full control of the nodes: jobs run as {user} with it"
+            ))
         } else if role < Role::Submitter {
             allow_exec.then(|| "`exec` also requires the role submitter".to_owned())
         } else {
@@ -82,7 +83,7 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let handle = self.handle_for(caller);
         let old = handle.tokens().named(&token).await?;
-        require_rights(caller, &old.run_as, old.allow_exec)?;
+        require_rights(caller, &old.users(), old.allow_exec)?;
         let (text, token) = handle.tokens().rotate(&old.id, overlap_ms, lasts_ms, cause).await?;
         let time_ms = handle.state().applied_view().state.time_at(system::now_ms());
         let had_two = old.hash_of(old.generation().wrapping_sub(1), time_ms).is_some();
@@ -123,9 +124,16 @@ pub(super) fn require_rights(
     run_as: &[String],
     allow_exec: bool,
 ) -> Result<(), Refused> {
-    if caller.token.is_some() && run_as.iter().any(|user| !caller.run_as.contains(user)) {
-        let may = "the users that your own token lists";
-        return Err(Refused::forbidden(format!("run_as: a token may list no more than {may}")));
+    let own = caller.users();
+    let may_be_anybody =
+        caller.token.is_none() || own.iter().any(|user| user == "root" || user == NODE_USER);
+    if !may_be_anybody && let Some(user) = run_as.iter().find(|user| !own.contains(user)) {
+        return Err(Refused::Forbidden(Hinted::new(
+            format!(
+                "run_as: you may grant no more than the users that your own token lists, and `{user}` is not among them"
+            ),
+            "use the token of a control node's data directory",
+        )));
     }
     if allow_exec && !caller.allow_exec {
         return Err(Refused::forbidden("allow_exec: your own token does not have that permission"));
@@ -143,7 +151,7 @@ pub(super) fn narrowing(
 ) -> Result<Narrowing, Refused> {
     let is_own_details = match details.parse::<Details>() {
         Ok(details) => details == Details::Own,
-        Err(()) if details.is_empty() => false,
+        Err(()) if details.is_empty() => role == Role::Submitter,
         Err(()) => return Err(invalid(format!("details: `{details}` is neither `own` nor `all`"))),
     };
 
@@ -180,34 +188,35 @@ pub(super) fn roles() -> String {
     Role::ALL.map(Role::name).join(", ")
 }
 
-/// Whether jobs submitted with a token run as root, as far as this node knows. Without an explicit user, a job runs as
-/// the node's own user.
-fn runs_as_root(role: Role, run_as: &[String]) -> bool {
-    let as_root = match run_as {
-        [] => rustix::process::geteuid().is_root(),
-        users => users.iter().any(|user| user == "root"),
-    };
-    role >= Role::Submitter && as_root
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn jobs_run_as_the_user_of_the_node_by_default() {
-        let own = rustix::process::geteuid().is_root();
-        let of = |role, run_as: &[&str]| {
-            let run_as: Vec<_> = run_as.iter().map(|user| (*user).to_owned()).collect();
-            runs_as_root(role, &run_as)
-        };
-        assert_eq!([Role::Submitter, Role::Admin].map(|role| of(role, &[])), [own, own]);
-        assert!(!of(Role::Viewer, &[]) && !of(Role::Submitter, &["bob", "eve"]));
-        assert!(of(Role::Submitter, &["bob", "root"]));
+    fn only_a_submitter_sees_just_its_own_details_by_default() {
+        let is_own =
+            |role, details| narrowing(role, &[], details, false, &[]).unwrap().is_own_details;
+        assert_eq!(Role::ALL.map(|role| is_own(role, "")), [false, true, false, false]);
+        assert!(!is_own(Role::Submitter, "all"));
     }
 
     #[test]
-    fn released_clients_depend_on_the_words_of_the_root_warning() {
-        assert!(ROOT_WARNING.contains("as root"));
+    fn an_admin_grants_no_user_that_it_cannot_become() {
+        let may_grant = |own: &[&str], user: &str| {
+            let run_as = own.iter().map(|user| (*user).to_owned()).collect();
+            let token = Some("id".to_owned());
+            let admin = Caller { role: Role::Admin, token, run_as, ..Caller::default() };
+            require_rights(&admin, &[user.to_owned()], false).is_ok()
+        };
+        for user in [NODE_USER, "root", "eve"] {
+            assert!(!may_grant(&["bob"], user), "{user}");
+            assert!(may_grant(&["root"], user) && may_grant(&[], user), "{user}");
+        }
+        assert!(may_grant(&["bob"], "bob"));
+
+        let person = Some(std::sync::Arc::default());
+        let token = Some("oidc:1".to_owned());
+        let without_user = Caller { role: Role::Admin, token, person, ..Caller::default() };
+        assert!(require_rights(&without_user, &[NODE_USER.to_owned()], false).is_err());
     }
 }

@@ -26,6 +26,10 @@ impl Service {
     ) -> Result<Diagnosis, Refused> {
         caller.require_role(Role::Viewer, "examine the cluster")?;
         let mut diagnosis = self.handle.doctor().diagnose().await;
+        // Only an admin may list tokens.
+        if caller.role < Role::Admin {
+            diagnosis.findings.retain(|found| found.kind != model::FindingKind::TokenExceedsRole);
+        }
         if !request.details {
             diagnosis.remove_details();
         }

@@ -21,6 +21,7 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let handle = self.handle_for(caller);
 
+        // Approvers are meant to act on the runs of others, so a name may select one for them.
         let (_, located) = self.locate(caller, &id).await?;
         let found = handle.run_control().find_approval(&located).await;
 
@@ -41,8 +42,13 @@ impl Service {
                 )));
             }
         } else {
-            let pinned = found.as_ref().map_or(id, |found| found.run.to_string());
-            self.locate_own(caller, &pinned, "approve a task of another user's run").await?;
+            let own = self.locate_own(caller, &id, "approve a task of another user's run").await?;
+            if own != located {
+                return Err(Refused::Conflict(Hinted::new(
+                    format!("`{id}` has just come to mean another run"),
+                    "give the number of the run",
+                )));
+            }
         }
 
         let found = found?;

@@ -1,6 +1,6 @@
 //! Parses the filters for runs and elements.
 
-use model::TaskState;
+use model::{Purpose, TaskState};
 use node_services::Refused;
 use node_services::query::RunFilter;
 use proto::api;
@@ -73,6 +73,14 @@ pub(crate) fn describe(filter: &api::RunFilter) -> String {
     let mut words = if words.is_empty() { "all".to_owned() } else { words.join(", ") };
     words.truncate(words.floor_char_boundary(DESCRIPTION_BYTES_MAX));
     words
+}
+
+/// What a caller says that it will do with a run.
+pub(crate) fn purpose(name: &str) -> Result<Purpose, Refused> {
+    if name.is_empty() {
+        return Ok(Purpose::Look);
+    }
+    name.parse().map_err(|()| invalid(format!("purpose: `{name}` is not look, depend or change")))
 }
 
 /// The states to filter by.

@@ -1,6 +1,6 @@
 //! The call that repeats a run, with the same job or with a corrected one.
 
-use model::{Hinted, JobId, JobSpec, Role, Source, TaskFiles, Upload};
+use model::{Hinted, JobId, JobSpec, Purpose, Role, Source, TaskFiles, Upload};
 use node_services::Refused;
 use node_services::rerun::Changes;
 use proto::api::{RerunRequest, RunOwner, SubmitResponse};
@@ -23,9 +23,8 @@ impl Service {
         let actor = caller.resolve_actor(&request.actor)?;
         let states = filter::rerun_states(request.failed, &request.states)?;
 
-        let (_, id) = self.locate(caller, &request.id).await?;
-        // A name or `last` may refer to another run by the time it is repeated.
-        let (old, id) = self.handle.runs().pinned(&id).await?;
+        let (_, id) = self.locate_for(caller, &request.id, Purpose::Change).await?;
+        let old = self.handle.runs().job_spec(&id).await?;
         caller.require_run_of(&old, "rerun another user's run")?;
 
         let wants_other_instance = request.latest || !request.params.is_empty();

@@ -1,8 +1,8 @@
 //! The one check for a request that has found its run, and the one filter for lists.
 //!
-//! A caller who is not narrowed passes both without a lookup, except that of a name.
+//! A caller who is not narrowed passes both without a lookup, except that of a name or `last`.
 
-use model::{Hinted, Role, Sight};
+use model::{Hinted, Purpose, Role, Selector, Sight};
 use node_services::Refused;
 use node_services::query::{self, Outline};
 use proto::api::{RunEnd, RunOwner, RunSummary};
@@ -11,19 +11,34 @@ use crate::auth::caller::Caller;
 use crate::calls::Service;
 
 impl Service {
-    /// How much the caller sees of the run that `id` refers to, and the id to go on with.
+    /// How much the caller sees of the run that `id` refers to, and the id to look at it with.
     pub(crate) async fn locate(
         &self,
         caller: &Caller,
         id: &str,
     ) -> Result<(Sight, String), Refused> {
+        self.locate_for(caller, id, Purpose::Look).await
+    }
+
+    /// The same for any purpose. The id has the number of the run, so it goes on referring to it.
+    pub(crate) async fn locate_for(
+        &self,
+        caller: &Caller,
+        id: &str,
+        purpose: Purpose,
+    ) -> Result<(Sight, String), Refused> {
+        let observer = caller.observer();
+        let id = self.handle.runs().locate(&observer, id, purpose).await?;
         if !caller.narrowing.hides_any() {
-            let id = self.handle.runs().resolve_name(&caller.observer(), id).await?;
             return Ok((Sight::Details, id));
         }
-        match self.handle.runs().locate(&caller.observer(), id).await? {
-            (Sight::Nothing, _) => Err(caller.only_its_jobs()),
-            found => Ok(found),
+
+        // Whether a part of the run exists must not show before the run may be seen.
+        let whole = Selector { task: None, indices: None, attempt: None, ..Selector::parse(&id)? };
+        let job = self.handle.runs().job_spec(&whole.to_string()).await?;
+        match query::sight_of(&observer, &job) {
+            Sight::Nothing => Err(caller.only_its_jobs()),
+            sight => Ok((sight, id)),
         }
     }
 
@@ -49,12 +64,11 @@ impl Service {
         id: &str,
         what: &str,
     ) -> Result<String, Refused> {
-        let (_, id) = self.locate(caller, id).await?;
+        let (_, id) = self.locate_for(caller, id, Purpose::Change).await?;
         if caller.may_change_all() {
             return Ok(id);
         }
-        // A name or `last` could mean another run a moment later.
-        let (job, id) = self.handle.runs().pinned(&id).await?;
+        let job = self.handle.runs().job_spec(&id).await?;
         caller.require_run_of(&job, what).map(|()| id)
     }
 

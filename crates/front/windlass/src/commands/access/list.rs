@@ -19,7 +19,6 @@ pub(super) struct Args {
 pub(super) async fn execute(client: &Client, args: &Args) -> Result<u8, Failure> {
     let access = client.access().get_access(GetAccessRequest {}).await;
     let access = access.map_err(|status| client.failure("list the rules", &status))?.into_inner();
-    access.rules.iter().filter_map(old_denial_warning).for_each(out::note);
 
     let access = json::Access::from(&access);
     if args.json {
@@ -44,19 +43,6 @@ pub(super) async fn execute(client: &Client, args: &Args) -> Result<u8, Failure>
         );
     }
     Ok(0)
-}
-
-/// A warning about a denial of an address that was stored before denials matched the shown name.
-fn old_denial_warning(rule: &proto::job::AccessRule) -> Option<String> {
-    let subject = &rule.subject;
-    let is_address =
-        subject.starts_with("oidc-user:") && subject.contains('@') && rule.id.is_empty();
-    if !is_address || !rule.is_denied || rule.denies_shown_name {
-        return None;
-    }
-    Some(format!(
-        "warning: the denial of `{subject}` is from before 0.3.0, and denies nobody unless the provider has verified that address; repeat `windlass access deny {subject}` once all control nodes are upgraded"
-    ))
 }
 
 /// Describes a rule in words that complete the sentence "`SUBJECT` is".
@@ -87,28 +73,4 @@ pub(super) fn describe(rule: &AccessRule) -> String {
         parts.push("maps to Unix users".to_owned());
     }
     parts.join(", ")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_an_old_denial_of_an_address_gets_a_warning() {
-        let warns = |subject: &str, is_denied, denies_shown_name| {
-            let subject = subject.to_owned();
-            let rule = proto::job::AccessRule {
-                subject,
-                is_denied,
-                denies_shown_name,
-                ..Default::default()
-            };
-            old_denial_warning(&rule).is_some()
-        };
-        assert!(warns("oidc-user:ann@example.org", true, false));
-        assert!(!warns("oidc-user:ann@example.org", true, true));
-        assert!(!warns("oidc-user:ann@example.org", false, false));
-        assert!(!warns("oidc-user:ann", true, false));
-        assert!(!warns("user:ann@example.org", true, false));
-    }
 }

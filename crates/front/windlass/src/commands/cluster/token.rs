@@ -58,8 +58,10 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let nodes = made.uses_max;
     let until = time::human_utc_ms(made.expires_ms);
     let nodes = if nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
-    // If the token goes to a file or a program, stderr often goes to a log.
-    let token = if std::io::stdout().is_terminal() { &made.text } else { "@FILE" };
+    // If the token goes to a file or a program, stderr often goes to a log. And all users of a machine
+    // can read a command line, so it must have no token that admits further nodes.
+    let is_shown = std::io::stdout().is_terminal() && made.uses_max == 1;
+    let token = if is_shown { &made.text } else { "@FILE" };
     out::note(format!(
         "it allows {nodes} to join as {} until {until}; on the new machine, run:\n  windlass join {} --token {token}",
         made.roles, made.address

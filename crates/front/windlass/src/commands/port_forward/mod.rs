@@ -10,7 +10,7 @@ use clap_complete::ArgValueCandidates;
 use client::retry::Retry;
 use client::{Client, Target};
 use connection::Connection;
-use model::TaskState;
+use model::{Purpose, TaskState};
 use proto::api::{ForwardOpened, ForwardStart, GetRunRequest};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -84,7 +84,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
     let mut client = Client::connect(&target).await?;
     client.discover_other_nodes();
-    let id = client.resolve_id(&args.id).await?;
+    let id = client.resolve_id(&args.id, Purpose::Change).await?;
     let start =
         ForwardStart { id, port: remote.into(), is_probe: !args.stdio, actor: user::actor() };
 

@@ -4,7 +4,7 @@ mod print;
 mod sheet;
 
 use client::{Client, Target};
-use model::TaskState;
+use model::{Purpose, TaskState};
 use proto::api::ListElementsRequest;
 
 use super::filter;
@@ -79,7 +79,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 async fn fetch(client: &mut Client, args: &Args) -> Result<Vec<Row>, Failure> {
     // `last` could be another run for the next page.
-    let id = client.resolve_id(&args.id).await?;
+    let id = client.resolve_id(&args.id, Purpose::Look).await?;
     // Sorting needs all rows, whatever the limit.
     let wanted = if args.sort.is_some() { u32::MAX } else { args.limit.unwrap_or(u32::MAX) };
 

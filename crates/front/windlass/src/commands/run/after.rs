@@ -1,9 +1,9 @@
 //! `run --after` and `--not-before`: the runs and the time that a new run waits for.
 
 use client::{Client, StartTime};
-use model::Rule;
 use model::job::limits::DURATION_MS_MAX;
 use model::selector::RunSelector;
+use model::{Purpose, Rule};
 
 use crate::failure::Failure;
 
@@ -39,7 +39,8 @@ pub(super) async fn resolve(
 ) -> Result<Vec<model::After>, Failure> {
     let mut resolved = Vec::new();
     for After { id, rule, or_start } in given {
-        let RunSelector::Id(run) = client::check_id(&client.resolve_id(id).await?)?.run else {
+        let id = client.resolve_id(id, Purpose::Depend).await?;
+        let RunSelector::Id(run) = client::check_id(&id)?.run else {
             unreachable!("a resolved id has the number of its run")
         };
         resolved.push(model::After { run, rule: *rule, or_start: *or_start });

@@ -29,7 +29,8 @@ pub(super) async fn fetch(
     limit: u32,
     states: &[String],
 ) -> Result<GetRunResponse, Failure> {
-    let request = GetRunRequest { id: id.to_owned(), limit, states: states.to_vec() };
+    let request =
+        GetRunRequest { id: id.to_owned(), limit, states: states.to_vec(), ..Default::default() };
     let answer = client.rpc.get_run(request).await;
     Ok(answer.map_err(|status| client.failure(&format!("show `{id}`"), &status))?.into_inner())
 }

@@ -25,7 +25,7 @@ use crate::show::{color, command, item, out, time};
 
 const EXAMPLES: &str = "\
 Examples:
-  windlass status last              the latest run
+  windlass status last              your latest run
   windlass status nightly           the latest run of that name
   windlass status 812/main[3-5]     some elements of an array
   windlass status 812 --state failed -n 5

@@ -154,12 +154,12 @@ fn it_is_for_the_owner_and_for_those_who_may_exec_and_ends_with_that_right() {
     let token = |name: &str, flags: &[&str]| {
         done(node.windlass(&[&["token", "create", name], flags].concat()))
     };
-    let own = token("own", &["--role=submitter"]);
+    let own = token("own", &["--role=submitter", "--run-as=@node"]);
     done(CommandOutput(with_token(&node, &own, &RUN_ECHO).output().unwrap()));
     for (name, flags, why) in [
         ("viewer", &["--role=viewer", "--owner=own"][..], "the role submitter is required"),
-        ("other", &["--role=submitter", "--allow-exec"], "another user's task"),
-        ("ops", &["--role=operator"], "--allow-exec"),
+        ("other", &["--role=submitter", "--run-as=@node", "--allow-exec"], "another user's task"),
+        ("ops", &["--role=operator", "--run-as=@node"], "--allow-exec"),
         ("as-other", &["--role=submitter", "--owner=own", "--run-as=nobody"], "node's own user"),
     ] {
         refused(
@@ -169,7 +169,7 @@ fn it_is_for_the_owner_and_for_those_who_may_exec_and_ends_with_that_right() {
             why,
         );
     }
-    let admin = token("root", &["--role=operator", "--allow-exec"]);
+    let admin = token("root", &["--role=operator", "--run-as=@node", "--allow-exec"]);
     Forward::start(with_token(&node, &admin, &["port-forward", "1"])).until_it_echoes();
     let mut forward = Forward::start(with_token(&node, &own, &["port-forward", "1"]));
     let (mut open, mut byte) = (TcpStream::connect(&forward.address).unwrap(), [0]);
@@ -182,7 +182,9 @@ fn it_is_for_the_owner_and_for_those_who_may_exec_and_ends_with_that_right() {
 #[test]
 fn a_request_of_rest_is_a_connection_for_the_owner() {
     let node = Home::new().up();
-    let token = |name| done(node.windlass(&["token", "create", name, "--role", "submitter"]));
+    let token = |name| {
+        done(node.windlass(&["token", "create", name, "--role", "submitter", "--run-as=@node"]))
+    };
     let (ann, bob) = (token("ann"), token("bob"));
     done(CommandOutput(with_token(&node, &ann, &RUN_ECHO).output().unwrap()));
     let send = |token: &str| {

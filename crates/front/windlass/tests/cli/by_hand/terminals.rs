@@ -72,7 +72,8 @@ fn it_says_why_it_waits_and_is_canceled_if_its_caller_leaves() {
 #[test]
 fn it_needs_no_right_to_exec_and_ends_with_its_token() {
     let node = Home::new().up();
-    let token = done(node.windlass(&["token", "create", "ann", "--role", "submitter"]));
+    let token =
+        done(node.windlass(&["token", "create", "ann", "--role", "submitter", "--run-as=@node"]));
     let mut command = node.command(&["run", "-it", "--", "sh"]);
     let mut terminal = Terminal::start(command.env("WINDLASS_TOKEN", token.trim()));
     terminal.press_until_shown("echo in$((1+1))\n", "in2");

@@ -79,7 +79,9 @@ fn the_token_of_a_task_is_for_its_own_children_and_ends_with_its_attempt() {
     let node = Home::new().up();
     done(node.windlass(&["run", "-d", "--", "sleep", "1000"]));
     refused(parent(&node, &[], "windlass cancel 1"), "is not a child of");
-    for command in ["token create t --role admin", "secret set s --file /etc/hostname", "down"] {
+    for command in
+        ["token create t --role admin --run-as @node", "secret set s --file /etc/hostname", "down"]
+    {
         refused(
             parent(&node, &[], &format!("windlass {command}")),
             "a task may submit and cancel children, but not",

@@ -89,7 +89,8 @@ fn a_webhook_survives_a_crash() {
 #[test]
 fn a_submitter_cannot_reach_the_machine_of_the_leader() {
     let (node, hook) = (Home::new().up(), Hook::new());
-    let token = done(node.windlass(&["token", "create", "ci", "--role", "submitter"]));
+    let token =
+        done(node.windlass(&["token", "create", "ci", "--role", "submitter", "--run-as=@node"]));
     write(&node, "job.yaml", &job_with(&format!("{{failed: {{webhook: '{}'}}}}", hook.url)));
     let applied = node.command(&["apply", "job.yaml"]).env("WINDLASS_TOKEN", token.trim()).output();
     assert!(applied.unwrap().status.success());

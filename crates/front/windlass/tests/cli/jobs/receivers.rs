@@ -183,7 +183,7 @@ fn with_a_schedule_alerts_cover_its_ticks_unless_they_say_all() {
 #[test]
 fn operators_name_receivers_and_anybody_uses_them() {
     let (node, hook) = (Home::new().up(), Hook::new());
-    let submitter = caller(&node, "ci --role submitter");
+    let submitter = caller(&node, "ci --role submitter --run-as @node");
     let set = format!("alert set ops {}", hook.url);
     refused(submitter(&set), "the role operator is required");
     refused(

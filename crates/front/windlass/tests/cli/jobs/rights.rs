@@ -20,10 +20,10 @@ fn job(more: &str) -> String {
 #[test]
 fn a_submitter_changes_only_its_own_jobs_and_secrets() {
     let node = Home::new().up();
-    let [own, other] =
-        ["own", "other"].map(|name| caller(&node, &format!("{name} --role submitter")));
+    let [own, other] = ["own", "other"]
+        .map(|name| caller(&node, &format!("{name} --role submitter --run-as @node")));
     let viewer = caller(&node, "viewer --role viewer");
-    let operator = caller(&node, "operator --role operator");
+    let operator = caller(&node, "operator --role operator --run-as @node");
     write(&node, "job.yaml", &job(""));
     done(own("apply job.yaml"));
     done(own("secret set key --file job.yaml"));
@@ -56,8 +56,9 @@ fn a_submitter_changes_only_its_own_jobs_and_secrets() {
 #[test]
 fn only_those_who_may_change_a_job_see_its_webhooks() {
     let node = Home::new().up();
-    let [own, other] =
-        ["own", "other"].map(|name| caller(&node, &format!("{name} --role submitter")));
+    let [own, other] = ["own", "other"].map(|name| {
+        caller(&node, &format!("{name} --role submitter --run-as @node --details all"))
+    });
     write(&node, "job.yaml", &job("on: {failed: {webhook: 'http://127.0.0.1/credential'}}"));
     done(own("apply job.yaml"));
     assert!(done(own("job show j")).contains("credential"));
@@ -68,14 +69,14 @@ fn only_those_who_may_change_a_job_see_its_webhooks() {
 fn starting_a_job_needs_the_right_to_its_user() {
     testkit::needs::root();
     let node = Home::new().up();
-    let plain = caller(&node, "plain --role operator");
-    let listed = caller(&node, "listed --role submitter --run-as nobody");
+    let plain = caller(&node, "plain --role operator --run-as @node");
+    let listed = caller(&node, "listed --role submitter --run-as nobody --details all");
     write(&node, "job.yaml", &job("run_as: nobody"));
     refused(plain("apply job.yaml"), "`nobody`");
     apply(&node, &job("run_as: nobody"));
     refused(plain("run j"), "`nobody`");
     assert_eq!(done(listed("run j")), "nobody\n");
-    assert_eq!(node.windlass(&["status", "last", "--json"]).json()["job"]["owner"], "listed");
+    assert_eq!(node.windlass(&["status", "j", "--json"]).json()["job"]["owner"], "listed");
 }
 
 #[test]
@@ -86,7 +87,7 @@ fn a_schedule_has_the_rights_of_its_author_while_the_token_is_valid() {
     write(&node, "job.yaml", &job(""));
     done(author("apply job.yaml"));
     done(run_tick(&node, "j"));
-    assert_eq!(done(node.windlass(&["logs", "last"])), "nobody\n");
+    assert_eq!(done(node.windlass(&["logs", "j"])), "nobody\n");
 
     done(node.windlass(&["token", "revoke", "author"]));
     let listed = done(node.windlass(&["schedule", "ls"]));
@@ -123,7 +124,7 @@ fn what_an_admin_adds_to_a_job_is_out_of_its_owners_reach() {
         }
         let run = done(bob("schedule run j"));
         node.windlass(&["wait", run.trim()]);
-        assert_eq!(node.windlass(&["status", "last", "--json"]).json()["job"]["name"], "j");
+        assert_eq!(bob("status last --json").json()["job"]["name"], "j");
         let events = done(node.windlass(&["events", "--kind", "alert_undelivered", "--json"]));
         assert!(events.contains(why), "{events}");
     }
@@ -132,7 +133,8 @@ fn what_an_admin_adds_to_a_job_is_out_of_its_owners_reach() {
 #[test]
 fn waiting_for_a_job_gives_neither_owner_rights_over_the_other() {
     let node = Home::new().up();
-    let [ann, bob] = ["ann", "bob"].map(|name| caller(&node, &format!("{name} --role submitter")));
+    let [ann, bob] = ["ann", "bob"]
+        .map(|name| caller(&node, &format!("{name} --role submitter --run-as @node")));
     for (owner, name, awaited) in [(&ann, "load", ""), (&bob, "report", "load")] {
         let schedule = format!("{{cron: '@daily', until: 2026-02-01, wait_for: [{awaited}]}}");
         write(

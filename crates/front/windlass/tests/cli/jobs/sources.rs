@@ -25,7 +25,7 @@ fn only_the_jobs_of_that_source_and_owner_are_removed() {
     done(line(&node, "apply jobs --source git"));
     apply(&node, &job("by-hand"));
     write(&node, "bobs.yaml", &job("bobs"));
-    let token = done(line(&node, "token create bob --role submitter"));
+    let token = done(line(&node, "token create bob --role submitter --run-as @node"));
     let mut as_bob = node.command(&["apply", "bobs.yaml", "--source", "git"]);
     assert!(as_bob.env("WINDLASS_TOKEN", token.trim()).output().unwrap().status.success());
     assert!(done(line(&node, "apply jobs/b.yaml")).contains("unchanged"), "it keeps its source");

@@ -143,7 +143,7 @@ fn a_watch_goes_on_through_a_change_of_leader_on_etcd() {
     let flags = ["--peer", "127.0.0.1:0", "--journal", &journal, "--journal-lock", "2s"];
     let alpha = up(&flags);
     let beta: Daemon = join(&alpha, "true", "control,worker", &[&KEYSPACE[..], &flags].concat());
-    let token = windlass(&alpha, "token create runs --role admin");
+    let token = windlass(&alpha, "token create runs --role admin --run-as @node");
     let ctl = Etcdctl::with(&beta, Some(token.trim()));
     until(|| windlass(&alpha, "cluster status").contains("the loss of any one control node"));
     let (first, revision) = ctl.get("--prefix /");

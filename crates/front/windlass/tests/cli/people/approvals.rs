@@ -17,7 +17,7 @@ fn with_run(job: &str) -> Node {
     let node = Home::new().up();
     for (name, role) in [("ann", "submitter"), ("bob", "submitter --details own"), ("eve", "admin")]
     {
-        token(&node, name, &format!("--role {role}"));
+        token(&node, name, &format!("--role {role} --run-as @node"));
     }
     write(&node, "job.yaml", job);
     done(with(&node, "ann", "run -d --file job.yaml", ""));
@@ -43,7 +43,7 @@ fn only_those_who_are_named_approve_and_a_rerun_asks_again() {
         );
     }
     assert!(done(with(&node, "bob", "why 1 --json", "")).contains("Ship it?"));
-    token(&node, "dan", "--role submitter --details own");
+    token(&node, "dan", "--role submitter --run-as @node --details own");
     assert!(!done(with(&node, "dan", "why 1 --json", "")).contains("Ship it?"));
     let bob = crate::jobs::read(&node, "bob");
     let asked = &crate::dashboard::call(node.api(), &bob, "/v1/overview", None).1["approvals"][0];

@@ -57,7 +57,7 @@ fn its_run_can_be_canceled_but_not_changed_by_its_owner() {
     let node = Home::new().up();
     apply_with(&node, "data/token", "{name: deploy, tasks: [{approval: true, script: 'true'}]}");
     token(&node, "support", "--role submitter --job deploy");
-    token(&node, "wider", "--role submitter --owner support --allow-exec");
+    token(&node, "wider", "--role submitter --run-as @node --owner support --allow-exec");
     done(with(&node, "support", "run -d deploy", ""));
     refused(with(&node, "support", "approve last", ""), "may only start");
     for line in ["approve 1", "hold 1", "exec 1 -- id"] {
@@ -70,7 +70,7 @@ fn its_run_can_be_canceled_but_not_changed_by_its_owner() {
 #[test]
 fn a_job_whose_author_has_lost_its_rights_is_not_started_for_others() {
     let node = Home::new().up();
-    token(&node, "ci", "--role submitter");
+    token(&node, "ci", "--role submitter --run-as @node");
     apply_with(&node, "ci", &nightly("backup"));
     token(&node, "support", "--role submitter --job backup");
     admin(&node, "token revoke ci", "");
@@ -80,7 +80,7 @@ fn a_job_whose_author_has_lost_its_rights_is_not_started_for_others() {
 #[test]
 fn last_is_ones_own_and_tasks_inherit_the_narrowing() {
     let node = Home::new().up();
-    token(&node, "bob", "--role submitter --details own");
+    token(&node, "bob", "--role submitter --run-as @node");
     refused(with(&node, "bob", "logs last", ""), "`bob` has no run yet");
     done(with(&node, "bob", "run --name train", "echo mine"));
     let other = admin(&node, "run -d --name train", "echo private");
@@ -92,7 +92,7 @@ fn last_is_ones_own_and_tasks_inherit_the_narrowing() {
     let printed = |run: String| {
         said(node.windlass(&["logs", "--follow", run.split_whitespace().next().unwrap()]))
     };
-    assert!(printed(admin(&node, "rerun last", "")).contains("only the details of its own"));
+    assert!(printed(admin(&node, "rerun 3", "")).contains("only the details of its own"));
     apply_with(
         &node,
         "bob",
@@ -139,7 +139,7 @@ fn all_variables_are_passed_on_sealed_or_with_a_warning() {
 fn lists_show_owners_if_there_are_several_and_me_selects_ones_own() {
     let node = Home::new().up();
     for (name, run) in [("ann", "1"), ("bob", "2")] {
-        token(&node, name, "--role submitter");
+        token(&node, name, "--role submitter --run-as @node");
         done(with(&node, name, "run -d --cpus 0.1", "echo up; sleep 600"));
         testkit::until("it runs", || admin(&node, &format!("logs {run}"), "") == "up");
     }

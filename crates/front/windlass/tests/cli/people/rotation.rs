@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn a_rotation_keeps_the_schedules_and_ends_the_old_text_in_time() {
     let node = Home::new().up();
-    token(&node, "ci", "--role submitter");
+    token(&node, "ci", "--role submitter --run-as @node");
     apply_with(&node, "ci", &nightly("backup"));
     let works = |file| with(&node, file, "ps", "").0.status.success();
 
@@ -32,7 +32,7 @@ fn a_rotation_keeps_the_schedules_and_ends_the_old_text_in_time() {
 fn apply_and_revoke_name_what_hangs_on_a_token() {
     let node = Home::new().up();
     for name in ["old", "new"] {
-        token(&node, name, "--role submitter --owner ops");
+        token(&node, name, "--role submitter --run-as @node --owner ops");
     }
     assert!(!apply_with(&node, "old", &nightly("backup")).contains("warning"));
     assert!(!apply_with(&node, "old", &nightly("backup")).contains("warning"));
@@ -57,7 +57,7 @@ fn apply_and_revoke_name_what_hangs_on_a_token() {
 #[test]
 fn a_token_that_expires_soon_under_a_schedule_needs_a_person() {
     let node = Home::new().up();
-    token(&node, "ci", "--role submitter --expires 3d");
+    token(&node, "ci", "--role submitter --run-as @node --expires 3d");
     apply_with(&node, "ci", &nightly("backup"));
     assert!(admin(&node, "schedule ls", "").contains("when the token `ci` expires"));
     assert!(said(node.windlass(&["token", "ls"])).contains("the schedules of backup pause"));
@@ -72,7 +72,14 @@ fn an_admin_cannot_get_at_other_users_by_a_rotation() {
     let node = Home::new().up();
     token(&node, "limited", "--role admin --run-as nobody");
     token(&node, "mighty", "--role submitter --run-as root");
-    refused(with(&node, "limited", "token rotate mighty", ""), "no more than the users");
+    token(&node, "local", "--role submitter --run-as @node");
+    for line in [
+        "token rotate mighty",
+        "token rotate local",
+        "token create new --role admin --run-as @node",
+    ] {
+        refused(with(&node, "limited", line, ""), "no more than the users");
+    }
 }
 
 #[test]

@@ -30,8 +30,8 @@ fn goes_on(home: Home, mut expected: Value, more: &[&str]) {
         weights.map(|one| (one["owner"].as_str().unwrap(), one["weight"].clone())).collect();
     check(&expected, &now);
     for (run, printed) in [("counter", "goes on from 7"), ("6", "batch sealed-value")] {
-        done(node.windlass(&["release", run]));
-        done(node.windlass(&["wait", run]));
+        done(by_root(&node, &format!("release {run}")));
+        done(by_root(&node, &format!("wait {run}")));
         let logs = done(node.windlass(&["logs", run]));
         assert!(logs.contains(printed), "{logs}");
     }

@@ -7,7 +7,7 @@ use testkit::etcd::Etcd;
 use super::*;
 use crate::jobs::hook::Hook;
 use crate::jobs::{line, read, set_secret};
-use crate::node::{CommandOutput, until};
+use crate::node::until;
 use crate::rest::client::Call;
 
 /// The keys of `expected.json` that are not the words of a command.
@@ -155,7 +155,7 @@ fn waiting_work_goes_on(node: &Node) {
         ("everywhere", "on sample"),
         (&batch.to_string(), &last_element),
     ] {
-        done(node.windlass(&["release", run]));
+        done(by_root(node, &format!("release {run}")));
         assert_prints(node, run, printed);
     }
     assert_prints(node, "behind", "behind sealed-value");
@@ -175,7 +175,7 @@ fn until_recovery_is_reported(hook: &Hook) {
 
 #[track_caller]
 pub(super) fn assert_prints(node: &Node, run: &str, printed: &str) {
-    done(node.windlass(&["wait", run]));
+    done(by_root(node, &format!("wait {run}")));
     let logs = done(node.windlass(&["logs", run]));
     assert!(logs.contains(printed), "{logs}");
 }

@@ -13,7 +13,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::jobs::done;
-use crate::node::{Home, Node};
+use crate::node::{CommandOutput, Home, Node};
 
 /// Disables all retention limits for the old data.
 const FOR_EVER: [&str; 4] =
@@ -30,8 +30,30 @@ fn unpack(archive: &str) -> (Home, Value) {
         .status();
     assert!(tar.unwrap().success());
     let path = home.path().join("expected.json");
-    let expected: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    let mut expected: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    name_the_nodes_user(&mut expected);
     (home, expected)
+}
+
+/// The archives show no user for a token whose tasks run as the node's.
+fn name_the_nodes_user(expected: &mut Value) {
+    for list in ["/tokens/tokens", "/token ls/tokens"] {
+        let Some(tokens) = expected.pointer_mut(list).and_then(Value::as_array_mut) else {
+            continue;
+        };
+        for token in tokens {
+            let submits_commands = token["role"] != "viewer" && token["jobs"].is_null();
+            if submits_commands && token["run_as"] == json!([]) {
+                token["run_as"] = json!(["@node"]);
+            }
+        }
+    }
+}
+
+/// Runs a command as the owner of the runs in the archives, so that their names select them.
+fn by_root(node: &Node, words: &str) -> CommandOutput {
+    let mut command = node.command(&Vec::from_iter(words.split(' ')));
+    CommandOutput(command.env("USER", "root").output().unwrap())
 }
 
 /// Everything a node reports about its runs and tokens, in the format of the archives.
@@ -131,7 +153,7 @@ fn a_snapshot_of_0_1_0_can_be_restored() {
     let why = node.windlass(&["why", "4"]).stdout();
     assert!(why.contains("before the cluster was restored; failed: exit code 7"), "{why}");
     assert!(why.contains("node beta has not joined") && !why.contains("held by"), "{why}");
-    assert_eq!(node.windlass(&["status", "--json", "last"]).json()["run"]["run"], 6);
+    assert_eq!(by_root(&node, "status --json last").json()["run"]["run"], 6);
 }
 
 /// Starts the node of `08c88e83-directory.tar.gz`, or one in its place.
@@ -159,8 +181,8 @@ fn a_data_directory_of_08c88e83_can_be_opened() {
     let ticks = now["ledger"]["ticks"].as_array().unwrap().iter();
     now["ledger"] = ticks.filter(|tick| tick["outcome"] == "ran").cloned().collect();
     check(&expected, &now);
-    done(node.windlass(&["approve", "gated"]));
-    done(node.windlass(&["wait", "after"]));
+    done(by_root(&node, "approve gated"));
+    done(by_root(&node, "wait after"));
     assert_eq!(done(node.windlass(&["logs", "--raw", "gated/sum"])), "[2,4,6] made\n");
     let report = done(node.windlass(&["run", "report"]));
     assert_eq!(report, "from an uploaded script, 2026-12-24, 92841016\n");
@@ -178,10 +200,10 @@ fn a_snapshot_of_08c88e83_can_be_restored() {
     // The files are copied by hand. The results are only in the state of the snapshot.
     std::fs::rename(old.join("files"), new.join("files")).unwrap();
     let node = up_as_sample(home);
-    done(node.windlass(&["cancel", "gated/gate"]));
-    node.windlass(&["wait", "gated"]);
-    done(node.windlass(&["rerun", "--failed", "gated"]));
-    done(node.windlass(&["approve", "gated"]));
-    done(node.windlass(&["wait", "gated"]));
+    done(by_root(&node, "cancel gated/gate"));
+    by_root(&node, "wait gated");
+    done(by_root(&node, "rerun --failed gated"));
+    done(by_root(&node, "approve gated"));
+    done(by_root(&node, "wait gated"));
     assert_eq!(done(node.windlass(&["logs", "--raw", "gated/sum"])), "[2,4,6] made\n");
 }

@@ -227,8 +227,12 @@ fn nodes_and_the_cluster_are_shown() {
 #[test]
 fn tokens_are_created_used_revoked_and_audited() {
     let node = Home::new().up();
-    let body = json!({ "name": "ci", "role": "submitter" });
+    let mut body = json!({ "name": "ci", "role": "submitter" });
+    let refusal = Call::post(&node, "/v1/tokens", &body).answer().with(422);
+    assert!(refusal.to_string().contains("needs a user"), "{refusal}");
+    body["run_as"] = json!(["@node"]);
     let made = Call::post(&node, "/v1/tokens", &body).answer().with(201);
+    assert_eq!(made["token"]["details"], "own");
     let bearer = format!("Bearer {}", made["text"].as_str().unwrap());
     let job = json!({ "tasks": [{ "command": ["true"] }] });
     let submit = || Call::post(&node, "/v1/runs", &job).header("authorization", bearer.as_str());

@@ -21,7 +21,8 @@ struct Owner<'a> {
 
 impl<'a> Owner<'a> {
     fn new(node: &'a Node, name: &str) -> Owner<'a> {
-        let token = done(line(node, &format!("token create {name} --role submitter")));
+        let token =
+            done(line(node, &format!("token create {name} --role submitter --run-as @node")));
         Owner { node, token: token.trim().to_owned() }
     }
 

@@ -25,7 +25,7 @@ fn one_upload_does_not_fail_the_artifacts_of_others_and_usage_shows_both() {
         is_counted.then_some(()).ok_or(rows.to_string())
     });
 
-    let token = done(line(&node, "token create cy --role submitter --details own"));
+    let token = done(line(&node, "token create cy --role submitter --run-as @node --details own"));
     let cy = Owner { node: &node, token: token.trim().to_owned() };
     assert_eq!(cy.line("usage --json").json()["storage"], serde_json::json!([]));
 }

@@ -42,7 +42,8 @@ fn a_rerun_gets_the_current_time_of_the_quota_unless_it_names_a_timeout() {
 #[test]
 fn owners_shorten_a_timeout_and_operators_raise_it_also_while_it_runs() {
     let node = Home::new().up();
-    let token = done(node.windlass(&["token", "create", "bob", "--role=submitter"]));
+    let token =
+        done(node.windlass(&["token", "create", "bob", "--role=submitter", "--run-as=@node"]));
     let as_bob = |words: &[&str]| {
         CommandOutput(node.command(words).env("WINDLASS_TOKEN", token.trim()).output().unwrap())
     };

@@ -7,7 +7,7 @@ use crate::node::CommandOutput;
 #[test]
 fn a_job_acts_for_its_owner_during_its_attempt_and_for_nobody_else() {
     let site = Site::new();
-    let token = done(line(&site, "token create bob --role operator"));
+    let token = done(line(&site, "token create bob --role operator --run-as @node"));
     let with = |token: &str, script: &str| {
         CommandOutput(site.shell(script).env("WINDLASS_TOKEN", token.trim()).output().unwrap())
     };
@@ -70,7 +70,7 @@ fn a_job_of_another_user_reads_its_script_and_starts_steps() {
 #[test]
 fn a_change_of_another_owners_job_is_pointed_out_only_at_a_terminal() {
     let site = Site::new();
-    let token = done(line(&site, "token create bob --role submitter"));
+    let token = done(line(&site, "token create bob --role submitter --run-as @node"));
     site.out(&format!("WINDLASS_TOKEN={} sbatch -Q -H --wrap true", token.trim()));
     assert_eq!(site.out("scontrol hold 1"), "");
     for command in ["scontrol hold 1", "scontrol update job 1 TimeLimit=5", "scancel 1"] {

@@ -183,8 +183,11 @@ fn only_an_admin_adds_a_pool_and_only_one_that_can_work() {
         "`--replace` changes them",
     );
 
-    fs::write(harness.path("token"), done(&harness, &a, "token create bob --role operator"))
-        .unwrap();
+    fs::write(
+        harness.path("token"),
+        done(&harness, &a, "token create bob --role operator --run-as @node"),
+    )
+    .unwrap();
     refused(
         &harness,
         &a,

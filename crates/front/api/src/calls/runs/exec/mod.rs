@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use model::{Hinted, Role};
+use model::{Hinted, Purpose, Role};
 use node_services::{ExecStreams, Refused};
 use proto::api::exec_request::Kind;
 use proto::api::exec_server::Exec;
@@ -48,9 +48,8 @@ impl Service {
         }
 
         require_exec(caller)?;
-        let (_, id) = self.locate(caller, &id).await?;
-        // A name or `last` could mean another run a moment later.
-        let (spec, id) = self.handle.runs().pinned(&id).await?;
+        let (_, id) = self.locate_for(caller, &id, Purpose::Change).await?;
+        let spec = self.handle.runs().job_spec(&id).await?;
         caller.require_run_of(&spec, "run a command inside of another user's task")?;
         if caller.token.is_some() {
             caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-use model::{Hinted, Refused, Role};
+use model::{Hinted, Purpose, Refused, Role};
 use node_services::ExecStreams;
 use proto::api::forward_response::Kind;
 use proto::api::{ForwardOpened, ForwardRequest, ForwardResponse, ForwardStart, forward_request};
@@ -50,8 +50,8 @@ impl Service {
             return Err(invalid("port: must be at most 65535"));
         }
 
-        let (_, id) = self.locate(caller, &id).await?;
-        let (spec, id) = self.handle.runs().pinned(&id).await?;
+        let (_, id) = self.locate_for(caller, &id, Purpose::Change).await?;
+        let spec = self.handle.runs().job_spec(&id).await?;
         caller.require_run_of(&spec, "forward a port of another user's task")?;
         // Whoever may submit any command as that owner and user could reach the port anyway.
         if !caller.allow_exec && spec.owner != caller.owner {

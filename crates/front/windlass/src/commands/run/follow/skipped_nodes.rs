@@ -32,8 +32,12 @@ pub(super) async fn report(client: &mut Client, end: &RunEnd) {
 }
 
 async fn skipped(client: &mut Client, id: String) -> GetRunResponse {
-    let request =
-        GetRunRequest { id, limit: NODES_MAX, states: vec![TaskState::Skipped.to_string()] };
+    let request = GetRunRequest {
+        id,
+        limit: NODES_MAX,
+        states: vec![TaskState::Skipped.to_string()],
+        ..Default::default()
+    };
     client.rpc.get_run(request).await.map(tonic::Response::into_inner).unwrap_or_default()
 }
 

@@ -39,7 +39,7 @@ tasks:
 fn with_work_of_bob() -> (Node, Vec<String>) {
     let node = Home::new().up();
     let bob = |line: &str, script| drop(with(&node, "bob", line, script));
-    token(&node, "bob", "--role submitter");
+    token(&node, "bob", "--role submitter --run-as @node");
     write(&node, "MARKER.txt", "MARKER");
     write(&node, "job.yaml", WORK);
     done(with(&node, "bob", "apply job.yaml --reason MARKER", ""));
@@ -77,8 +77,13 @@ fn with_work_of_bob() -> (Node, Vec<String>) {
 
 fn tokens(node: &Node) -> [String; 7] {
     apply_with(node, "data/token", &nightly("restart"));
-    let flags =
-        ["viewer", "submitter", "operator", "submitter --details own", "submitter --job restart"];
+    let flags = [
+        "viewer",
+        "submitter --run-as @node --details all",
+        "operator --run-as @node",
+        "submitter --run-as @node",
+        "submitter --job restart",
+    ];
     for (name, flags) in CALLERS.iter().zip(flags) {
         token(node, name, &format!("--role {flags}"));
     }
