@@ -44,7 +44,7 @@ impl Answer {
 pub struct Call<'a> {
     method: &'a str,
     path: String,
-    header: Option<(&'a str, &'a str)>,
+    headers: Vec<(&'a str, &'a str)>,
     accept: &'a str,
     /// With its media type.
     body: Option<(&'a str, String)>,
@@ -82,9 +82,10 @@ impl<'a> Call<'a> {
         self.header("idempotency-key", key)
     }
 
-    /// Sets its one additional header.
-    pub fn header(self, name: &'a str, value: &'a str) -> Call<'a> {
-        Call { header: Some((name, value)), ..self }
+    /// Adds a header.
+    pub fn header(mut self, name: &'a str, value: &'a str) -> Call<'a> {
+        self.headers.push((name, value));
+        self
     }
 
     /// Sends the request to a node once; an error says why there is no response.
@@ -109,10 +110,10 @@ impl<'a> Call<'a> {
         let request = request.uri(format!("http://{API}{}", self.path));
         let request = request.header("authorization", format!("Bearer {token}"));
         let request = request.header("accept", self.accept);
-        let request = match self.header {
-            Some((name, value)) => request.header(name, value),
-            None => request,
-        };
+        let request = self
+            .headers
+            .iter()
+            .fold(request, |request, (name, value)| request.header(*name, *value));
         let mut answer = match &self.body {
             None => agent.run(request.body(()).unwrap())?,
             Some((media_type, body)) => agent

@@ -39,10 +39,10 @@ pub(crate) fn run_process(fleet: &Fleet, machine: &Machine, client: &Machine) {
     let (node, timeout_s) = (machine.node_id().unwrap(), TIMEOUT.as_secs());
     let printed = client.try_run(&format!(
         "WORD=unsealed timeout {timeout_s} windlass run --on {node} --cpus 0.1 --secret-env WORD -- \
-         sh -c 'echo $WORD $(cat /proc/sys/kernel/random/boot_id)'"
+         sh -c 'echo $(echo $WORD | tr a-z A-Z) $(cat /proc/sys/kernel/random/boot_id)'"
     ));
 
-    let expected = format!("unsealed {}", machine.boot_id());
+    let expected = format!("UNSEALED {}", machine.boot_id());
     // An attempt that was lost with the event may have printed something before.
     if printed.as_ref().is_ok_and(|printed| printed.lines().last() == Some(&expected)) {
         return;

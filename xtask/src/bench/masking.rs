@@ -20,8 +20,8 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     let (node, bytes) = (harness.node("masking", &[])?, harness.scaled(BYTES));
     let file = harness.directory.join("secret").display().to_string();
     fs::write(&file, VALUE).with_context(|| format!("writing {file}"))?;
-    node.ask(&["secret", "set", "masked", "--mask", "--file", &file])?;
-    node.ask(&["secret", "set", "plain", "--file", &file])?;
+    node.ask(&["secret", "set", "masked", "--file", &file])?;
+    node.ask(&["secret", "set", "plain", "--no-mask", "--file", &file])?;
     let shown = node.ask(&["run", "--secret", "A=masked", "--", "printenv", "A"])?;
     ensure!(shown.trim() == "***", "nothing is masked");
     let script = format!("yes '{LINE}' | head -c {bytes}; echo \"$A\"");

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use serde_json::value::RawValue;
 
+use crate::job::graph::condition::Value;
+
 /// What an attempt has left in `$WINDLASS_RESULT`, in `$WINDLASS_ITEMS` and in its directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Results {
@@ -61,8 +63,8 @@ impl Results {
 
 /// The part of a result in JSON that a path such as `.files.0` names. Strings lose their quotes, and
 /// everything else stays as it was written. An empty path names the whole result, whatever it is.
-pub fn select(result: &str, path: &str) -> Option<String> {
-    let Some(path) = path.strip_prefix('.') else { return Some(result.to_owned()) };
+pub fn select(result: &str, path: &str) -> Option<Value> {
+    let Some(path) = path.strip_prefix('.') else { return Some(Value::word(result.to_owned())) };
     let mut value: &RawValue = serde_json::from_str(result).ok()?;
     for key in path.split('.') {
         value = match serde_json::from_str::<BTreeMap<String, &RawValue>>(value.get()) {
@@ -70,7 +72,7 @@ pub fn select(result: &str, path: &str) -> Option<String> {
             Err(_) => elements(value.get())?.get(key.parse::<usize>().ok()?)?,
         };
     }
-    Some(unquoted(value))
+    Some(Value { text: unquoted(value), is_string: value.get().starts_with('"') })
 }
 
 /// The fields of a JSON object in their order, with values as [`select`] gives them; `None` for any other text.
@@ -200,9 +202,11 @@ mod tests {
             (".sizes.2", None),
             (".path.x", None),
         ] {
-            assert_eq!(select(result, path).as_deref(), expected, "{path}");
+            assert_eq!(select(result, path).map(|part| part.text).as_deref(), expected, "{path}");
         }
         assert_eq!(select("plain", ".x"), None);
+        let is_string = |path| select(result, path).unwrap().is_string;
+        assert_eq!([".path", ".sizes.0", ""].map(is_string), [true, false, false]);
     }
 
     #[test]

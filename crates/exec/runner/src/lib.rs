@@ -14,5 +14,6 @@ pub mod supervisor;
 pub mod bare;
 
 pub mod containment;
+mod mask;
 pub mod spawn;
 pub mod user;

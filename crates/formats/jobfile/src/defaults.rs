@@ -4,6 +4,7 @@
 //! after short spellings are expanded, so that `timeout_ms` of a task replaces a default `timeout`.
 
 use document::Node;
+use model::Secret;
 use serde_json::{Map, Value};
 
 use crate::env_file::{self, ReadFile};
@@ -22,6 +23,8 @@ pub(crate) const HAS_SCRIPT: &str = "has script";
 #[derive(Default)]
 pub(crate) struct Defaults {
     fields: Map<String, Value>,
+    /// The variables of `env_file`, which often has passwords.
+    pub(crate) sealed: Option<Secret>,
     /// The size of the texts that each task may get.
     pub(crate) bytes: usize,
 }
@@ -44,8 +47,8 @@ impl Defaults {
         if fields.remove("name").is_some() {
             faults.add("defaults.name", "cannot be a default: each task has a name of its own");
         }
-        let mut variables = env_file::read(&env_file, read_file, faults);
-        variables.extend(into_map(env));
+        let sealed = env_file::read(&env_file, read_file, faults);
+        let mut variables = into_map(env);
         variables.extend(fields.remove("env").map(into_map).unwrap_or_default());
         let names_bytes: usize = variables.keys().map(String::len).sum();
         if !variables.is_empty() {
@@ -59,7 +62,10 @@ impl Defaults {
                 None => _ = fields.insert("shell".to_owned(), shell.into()),
             }
         }
-        Defaults { bytes: names_bytes + fields.values().map(text_bytes).sum::<usize>(), fields }
+
+        let sealed_bytes = sealed.as_ref().map_or(0, |secret| secret.value.len());
+        let bytes = names_bytes + sealed_bytes + fields.values().map(text_bytes).sum::<usize>();
+        Defaults { fields, sealed, bytes }
     }
 
     /// Completes the converted task at a path, and gives its script to its shell.

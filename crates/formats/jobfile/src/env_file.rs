@@ -3,6 +3,7 @@
 //! These programs disagree about `$` and much else. What they would expand or run is refused, since it
 //! could only be guessed what is meant. No fault quotes a value, which may be a password.
 
+use model::Secret;
 use serde_json::{Map, Value};
 
 use crate::faults::Faults;
@@ -13,17 +14,14 @@ pub(crate) type ReadFile<'a> = &'a dyn Fn(&str) -> Result<String, String>;
 /// The most files of a job.
 const FILES_MAX: usize = 16;
 
-/// The variables in the files that the value of `env_file` names. Later ones replace earlier ones.
-pub(crate) fn read(
-    paths: &Value,
-    read_file: ReadFile<'_>,
-    faults: &mut Faults,
-) -> Map<String, Value> {
+/// The variables in the files that the value of `env_file` names, as one secret; `None` if there are
+/// none. Later ones replace earlier ones.
+pub(crate) fn read(paths: &Value, read_file: ReadFile<'_>, faults: &mut Faults) -> Option<Secret> {
     let paths = paths.as_array().map_or(std::slice::from_ref(paths), Vec::as_slice);
     let mut all = Map::new();
     if paths.len() > FILES_MAX {
         faults.add("env_file", "has more than 16 files");
-        return all;
+        return None;
     }
     for (at, path) in paths.iter().filter_map(Value::as_str).enumerate() {
         let in_file = |(line, problem)| format!("line {line} of `{path}` {problem}");
@@ -32,7 +30,11 @@ pub(crate) fn read(
             Err(problem) => faults.add(&format!("env_file[{at}]"), &problem),
         }
     }
-    all
+    if all.is_empty() {
+        return None;
+    }
+    let variables = all.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)));
+    Some(Secret::environment(variables))
 }
 
 /// The variables of a file, or the number of its first faulty line and what is wrong with it.
@@ -46,6 +48,12 @@ fn parse(text: &str) -> Result<Map<String, Value>, (usize, &'static str)> {
             first_line(rest).1
         } else {
             let (name, value, after) = assignment(rest).map_err(line)?;
+            if name.starts_with("WINDLASS_") {
+                return Err(line("has a name that begins with WINDLASS_, which is reserved"));
+            }
+            if value.contains('\0') {
+                return Err(line("has a NUL byte"));
+            }
             variables.insert(name.to_owned(), value.into());
             after
         };
@@ -140,9 +148,18 @@ mod tests {
 
     #[test]
     fn what_would_have_to_be_guessed_is_refused_with_its_line() {
-        for line in
-            ["A", "A: b", "=b", "set A=b", "A=$B/c", "A=\"${B}\"", "A=`b`", "A='b", "A=\"b\"c"]
-        {
+        for line in [
+            "A",
+            "A: b",
+            "=b",
+            "set A=b",
+            "A=$B/c",
+            "A=\"${B}\"",
+            "A=`b`",
+            "A='b",
+            "A=\"b\"c",
+            "A=b\0C=d",
+        ] {
             assert_eq!(parse(&format!("Y=y\n\n{line}\nZ=z")).map_err(|(line, _)| line), Err(3));
         }
     }

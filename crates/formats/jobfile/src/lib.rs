@@ -6,10 +6,9 @@
 //!
 //! This crate must never read a file or the environment, or write the value of a secret.
 
-mod advice;
+mod mistakes;
 mod read;
 mod warnings;
-mod webhook_warnings;
 mod write;
 
 mod api_types;
@@ -37,7 +36,6 @@ mod zone;
 
 mod options;
 
-pub use advice::advice;
 pub use options::Options;
 pub use read::{first_unset, locate, read, read_while, read_with_files};
 pub use schema::schema;

@@ -38,7 +38,7 @@ pub(crate) fn find<'a>(top: &Place<'a>, field: &str) -> Place<'a> {
     if !place.exists && is_of_task && !inner.is_empty() && !top.has_own(field, inner) {
         let mut shared = vec![format!("defaults.{inner}")];
         if strip_path(inner, "env").is_some() {
-            shared.extend([inner, "env_file"].map(str::to_owned));
+            shared.push(inner.to_owned());
         }
         let mut places = shared.iter().map(|path| top.clone().descend(path));
         if let Some(shared) = places.find(|shared| shared.exists) {

@@ -23,8 +23,11 @@ pub(crate) fn find(text: &str) -> impl Iterator<Item = (&str, &'static str)> {
 /// The variable that a shell would expand a placeholder as, if it would.
 pub(crate) fn variable(written: &str) -> Option<&str> {
     let name = written.strip_prefix('$')?;
-    let name = name.strip_prefix('{').and_then(|name| name.strip_suffix('}')).unwrap_or(name);
-    (first_name(name) == name).then_some(name)
+    let Some(inside) = name.strip_prefix('{') else { return Some(name) };
+    // An operator such as `:-` or `%` may follow the name.
+    let name = first_name(inside);
+    let is_path = name.is_empty() || inside[name.len()..].starts_with('.');
+    (!is_path).then_some(name)
 }
 
 fn at_start(text: &str) -> Option<(&str, &'static str)> {

@@ -20,7 +20,7 @@ use crate::faults::{Faults, Noted};
 use crate::locate::{Place, find};
 use crate::options::Options;
 use crate::tasks::Tasks;
-use crate::{convert, params, schedules, triggers};
+use crate::{convert, mistakes, params, schedules, triggers};
 
 const LIMITS: Limits = Limits { bytes_max: JOB_BYTES_MAX, values_max: PART_VALUES_MAX };
 
@@ -72,7 +72,10 @@ fn read_all(
     if let Some(definition) = definition {
         unplaced.extend(timetable::faults(&definition, &mut Zones::default()));
         if noted.is_empty() && unplaced.is_empty() {
-            return Ok(definition);
+            unplaced = mistakes::find(&definition);
+            if unplaced.is_empty() {
+                return Ok(definition);
+            }
         }
     }
 

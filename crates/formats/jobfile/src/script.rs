@@ -3,12 +3,22 @@
 //! The choice is made when the file is read, and the result is an ordinary command. So a stored job
 //! never changes its meaning, and nodes of any version, containers and processors can run it. The
 //! script is always within the argument of a shell's `-c`, where references are refused.
+//!
+//! A shell stops at the first command that fails, unless its options say otherwise.
 
+use model::job::launcher::PIPEFAIL;
 use model::job::script_position;
 use model::words::shell_line;
 use serde_json::Value;
 
+use crate::shell_code::{is_errexit, needs_pipefail};
+
 const SHELL: &str = "/bin/sh";
+/// The `shell` of a script that goes on after a failed command, as that of a crontab does.
+pub(crate) const GOES_ON: &str = "/bin/sh +e";
+/// The shells that have `-e`, and those of them that always have `pipefail` too.
+const WITH_ERREXIT: [&str; 7] = ["sh", "dash", "ash", "bash", "ksh", "mksh", "zsh"];
+const WITH_PIPEFAIL: [&str; 5] = ["ash", "bash", "ksh", "mksh", "zsh"];
 /// Ends the here-document with the script, unless that contains it.
 const END: &str = "END_OF_SCRIPT";
 
@@ -36,11 +46,57 @@ pub(crate) fn give_to(shell: &str, command: &mut Value) -> Result<(), &'static s
     let words: Vec<String> = serde_json::from_value(command.clone()).unwrap_or_default();
     let script = of(&words).filter(|script| interpreter(script).is_none());
     let script = script.ok_or("cannot be used together with a `#!` line, which sets the same")?;
-    *command = command_of(shell.split_whitespace().collect(), script).into();
+    *command = if shell == GOES_ON {
+        [SHELL, "-c", script].to_vec().into()
+    } else {
+        command_of(shell.split_whitespace().collect(), script).into()
+    };
     Ok(())
 }
 
+/// The script of a command that has the shell [`GOES_ON`].
+pub(crate) fn that_goes_on(words: &[String]) -> Option<&str> {
+    let [shell, option, script] = words else { return None };
+    let is_plain = shell == SHELL && option == "-c" && !script.trim_start().starts_with("#!");
+    is_plain.then_some(script.as_str())
+}
+
+/// The command that runs a script, and stops at its first failure if it is one for a shell.
 fn command_of(mut interpreter: Vec<&str>, script: &str) -> Vec<String> {
+    let Some(shell) = shell_without_choice(&interpreter) else {
+        return plain_command(interpreter, script);
+    };
+    interpreter.retain(|word| !["-", "--"].contains(word));
+    interpreter.push("-e");
+
+    let mut command = Vec::new();
+    if needs_pipefail(script) {
+        if WITH_PIPEFAIL.contains(&shell) {
+            interpreter.extend(["-o", "pipefail"]);
+        } else if ["sh", SHELL].contains(&interpreter[0]) {
+            command.extend(PIPEFAIL.map(str::to_owned));
+        }
+    }
+    command.extend(plain_command(interpreter, script));
+    command
+}
+
+/// The name of the shell among these words, if only options follow it, and none is `-e` or `+e`.
+fn shell_without_choice<'a>(interpreter: &[&'a str]) -> Option<&'a str> {
+    let words = Vec::from_iter(interpreter.iter().flat_map(|&word| word.split_whitespace()));
+    let name = |word: &'a str| word.rsplit('/').next().unwrap_or(word);
+    let shell = words.iter().position(|word| WITH_ERREXIT.contains(&name(word)))?;
+
+    let is_option =
+        |pair: &[&str]| pair[1].starts_with(['-', '+']) || pair[0].ends_with(['o', 'O']);
+    let has_choice = words[shell..].iter().any(|word| is_errexit(word));
+    if has_choice || !words[shell..].windows(2).all(is_option) {
+        return None;
+    }
+    Some(name(words[shell]))
+}
+
+fn plain_command(mut interpreter: Vec<&str>, script: &str) -> Vec<String> {
     let shell_command = |shell: &[&str], text: &str| -> Vec<String> {
         shell.iter().copied().chain(["-c", text]).map(str::to_owned).collect()
     };
@@ -117,11 +173,52 @@ mod tests {
         assert_eq!(output(&script), script);
     }
 
-    /// The hash behind an idempotency key depends on it.
     #[test]
-    fn a_script_for_sh_keeps_its_command() {
-        for script in ["echo a", "#!/bin/sh\necho a", "#!!! generated\necho a", "#!", "exec a\nb"] {
-            assert_eq!(command(script), [SHELL, "-c", script]);
+    fn a_shell_stops_at_the_first_failure() {
+        for line in [
+            "",
+            "#!/bin/sh",
+            "#!/bin/bash -u",
+            "#!/bin/bash -",
+            "#!/usr/bin/env bash",
+            "#!/usr/bin/env -S bash -u",
+        ] {
+            for failure in ["false", "false | cat", "x=\"$(false | cat)\""] {
+                assert_eq!(output(&format!("{line}\necho a\n{failure}\necho b")), "a\n", "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_script_can_choose_to_go_on() {
+        for start in ["set +e\nfalse", "#!/bin/bash +e\nfalse", "false || true", "false | cat || :"]
+        {
+            assert_eq!(output(&format!("{start}\necho b")), "b\n", "{start}");
+        }
+    }
+
+    #[test]
+    fn a_reader_that_stops_early_is_no_failure() {
+        assert_eq!(output("yes | head -n 1\necho b"), "y\nb\n");
+        assert_eq!(output("if yes | grep -Fq y; then echo b; fi"), "b\n");
+    }
+
+    #[test]
+    fn a_pipe_does_not_change_what_echo_prints() {
+        let script = "echo -n a; echo 'b\\nc'";
+        assert_eq!(output(&format!("{script} | cat")), output(script));
+    }
+
+    #[test]
+    fn a_script_with_a_pipe_is_found_behind_its_launcher() {
+        let words = command("a | b");
+        assert_eq!(script_position(&words), Some(words.len() - 1));
+    }
+
+    #[test]
+    fn a_script_for_sh_needs_no_other_program() {
+        for script in ["a || b", "#!/bin/sh\necho a", "#!!! generated\necho a", "#!", "exec a\nb"] {
+            assert_eq!(command(script), [SHELL, "-e", "-c", script]);
             assert_eq!(of(&command(script)), Some(script));
         }
     }

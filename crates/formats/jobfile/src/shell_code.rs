@@ -1,6 +1,7 @@
-//! Looks at the scripts of shells, just closely enough for warnings.
+//! Looks at the scripts of shells, just closely enough to choose options and to find mistakes.
 
 use model::TaskSpec;
+use model::job::launcher::without_launcher;
 use model::job::script_position;
 
 /// Commands of bash that `sh` lacks on Debian, Ubuntu and Alpine, or on some of them.
@@ -10,6 +11,34 @@ const BASH_COMMANDS: [&str; 9] =
 const BASH_SIGNS: [&str; 5] = ["<<<", "<(", "&>", "=(", "pipefail"];
 /// Words after which a command begins.
 const KEYWORDS: [&str; 9] = ["!", "{", "if", "then", "elif", "else", "while", "until", "do"];
+
+/// Whether an option of a shell says what happens after a failure: `-eu`, `+e`, or `errexit` after `-o`.
+pub(crate) fn is_errexit(word: &str) -> bool {
+    let letters = word.strip_prefix(['-', '+']).filter(|rest| !rest.starts_with('-'));
+    word == "errexit" || letters.is_some_and(|letters| letters.contains('e'))
+}
+
+/// Whether a script has pipes, and none into a reader that stops early. The writer of such a pipe
+/// ends with SIGPIPE, so with `pipefail`, `if a | grep -q b` could be false although `b` is there.
+pub(crate) fn needs_pipefail(script: &str) -> bool {
+    let mut readers = script.split("||").flat_map(|part| part.split('|').skip(1)).peekable();
+    readers.peek().is_some() && !readers.any(stops_early)
+}
+
+/// Whether the command at the start of a text is `head`, `grep -q` or `grep -m`.
+fn stops_early(text: &str) -> bool {
+    let command = text.trim_start().split(['\n', ';', '&', ')', '`']).next().unwrap_or_default();
+    let mut words = command.split_whitespace();
+    let is_early = |word: &str| match word.strip_prefix("--") {
+        Some(long) => ["quiet", "silent", "max-count"].iter().any(|name| long.starts_with(name)),
+        None => word.starts_with('-') && word.contains(['q', 'm']),
+    };
+    match words.next().and_then(|program| program.rsplit('/').next()) {
+        Some("head") => true,
+        Some("grep" | "egrep" | "fgrep") => words.any(is_early),
+        _ => false,
+    }
+}
 
 /// The script of a task.
 pub(crate) struct ShellScript<'a> {
@@ -23,7 +52,8 @@ pub(crate) struct ShellScript<'a> {
 impl ShellScript<'_> {
     /// The script of a task that runs one.
     pub(crate) fn of(task: &TaskSpec) -> Option<ShellScript<'_>> {
-        let (before, script) = task.command.split_at(script_position(&task.command)?);
+        let command = without_launcher(&task.command);
+        let (before, script) = command.split_at(script_position(command)?);
         let at = before.iter().position(|word| word.ends_with("sh"))?;
         let shell = before[at].rsplit('/').next()?;
         Some(ShellScript { shell, options: &before[at + 1..], code: code(&script[0]) })
@@ -40,19 +70,9 @@ impl ShellScript<'_> {
         command.or_else(|| BASH_SIGNS.into_iter().find(|sign| self.code.contains(sign)))
     }
 
-    /// Whether a line runs after an earlier one has failed, and the script does not say that it should.
-    pub(crate) fn goes_on_after_failure(&self) -> bool {
-        let is_errexit = |word: &str| {
-            let letters = word.strip_prefix(['-', '+']).filter(|rest| !rest.starts_with('-'));
-            word == "errexit" || letters.is_some_and(|letters| letters.contains('e'))
-        };
-        let has_chosen = self.options.iter().any(|option| is_errexit(option))
-            || self
-                .commands()
-                .any(|mut words| words.next() == Some("set") && words.any(is_errexit));
-        let lines = self.code.lines().map(str::trim).filter(|line| !line.is_empty());
-        let is_checked = |line: &str| line.contains("||") || line.ends_with(['&', '|']);
-        !has_chosen && self.shell != "fish" && !lines.rev().skip(1).all(is_checked)
+    /// Whether the shell has `-e`, as it has for a `script`. A line of a crontab lacks it.
+    pub(crate) fn stops_at_failure(&self) -> bool {
+        self.options.iter().any(|option| option.starts_with('-') && is_errexit(option))
     }
 
     /// The words of each command.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use model::definition::escape;
 use model::job::limits::{FAULTS_MAX, JOB_BYTES_MAX};
+use model::job::slurm::ENVIRONMENT;
 use model::job::{Fault, Tally};
 use model::{Counted, JobSpec, TaskSpec};
 use serde::Serialize;
@@ -89,6 +90,9 @@ impl<'a> Tasks<'a> {
         let spec = spec(task, at, faults);
         self.lacks_one |= spec.is_none();
         let spec = self.specs.push_mut(spec.unwrap_or_else(|| TaskSpec::new(Vec::new())));
+        if !self.are_too_large {
+            spec.secrets.extend(self.defaults.sealed.clone());
+        }
         add_options(spec, self.options);
         spec
     }
@@ -238,9 +242,12 @@ fn remove_secrets_without_value(
     let Some(secrets) = task.get_mut("secrets").and_then(Value::as_object_mut) else { return };
     secrets.retain(|name, value| {
         if value.is_null() && !options.secrets.iter().any(|secret| secret.name == *name) {
-            let hint = format!(
-                "give the value again, or refer to a named secret with `secrets: [{name}]`"
-            );
+            let hint = if name == ENVIRONMENT {
+                "it stands for sealed variables; remove it, and name their file in `env_file`"
+                    .to_owned()
+            } else {
+                format!("give the value again, or refer to a named secret with `secrets: [{name}]`")
+            };
             faults.add_with_hint(&format!("{at}.secrets.{name}"), "has no value", Some(hint));
         }
         !value.is_null()

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use similar::{Algorithm, TextDiff};
 
 use crate::schema::{self, alternatives};
-use crate::{alerts, params, schedules, spelling, tasks, triggers, yaml};
+use crate::{alerts, params, schedules, script, spelling, tasks, triggers, yaml};
 
 /// A job file with short spellings and without defaults. Who submitted or owns the job is left
 /// out, and the values of secrets are `null`.
@@ -59,6 +59,11 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
             task.max_parallel = task.array.take().map_or(task.max_parallel, |all| all.parallel_max);
         }
 
+        let goes_on = script::that_goes_on(&task.command).map(str::to_owned);
+        if goes_on.is_some() {
+            task.command.clear();
+        }
+
         let mut fields = Value::from_iter([
             ("name", Value::from(take(&mut task.name))),
             ("command", take(&mut task.command).into()),
@@ -79,6 +84,10 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
         });
 
         simplify(&mut fields, schema);
+        if let Some(text) = goes_on {
+            fields["shell"] = script::GOES_ON.into();
+            fields["script"] = text.into();
+        }
         for (key, value) in rest.as_object().into_iter().flatten() {
             fields[key] = value.clone();
         }

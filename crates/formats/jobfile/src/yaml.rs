@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 /// The order of keys. Those that are not listed stand in the place of `*`, alphabetically.
 const ORDER: &str = "name namespace type default choices description run_as labels cron seconds every \
-    at from until zone container image rootfs command script cwd files path tree artifacts optional_artifacts env secrets named_secrets array items matrix cpus memory resources policy \
+    at from until zone container image rootfs command shell script cwd files path tree artifacts optional_artifacts env secrets named_secrets array items matrix cpus memory resources policy \
     attempts backoff base factor webhook slack discord teams ntfy mail receiver signal soft success params schedule * on not_on missed late \
     failed recovered succeeded tasks";
 /// Maps whose keys are chosen by users, and so are only sorted.

@@ -64,7 +64,7 @@ pub struct SetSecret {
     #[serde(deserialize_with = "value")]
     pub value: Option<String>,
     /// Whether the value is replaced by `***` in the output and the results of tasks that get it. It
-    /// must have from 4 bytes to 8 KiB then. With `null`, the secret stays masked if it was.
+    /// must have at least 4 bytes then. With `null`, a new secret is masked, and another keeps its setting.
     pub mask: Option<bool>,
     /// The owner of a new secret; `null` for the caller. Only operators may name another.
     pub owner: Option<String>,

@@ -1,6 +1,5 @@
 //! Job files on this machine: reads them, and shows faults at the line that they are in.
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read};
@@ -20,7 +19,6 @@ pub(crate) struct JobFile {
     name: String,
     text: String,
     definition: JobDefinition,
-    has_env_file: bool,
     /// Where the relative paths of its `files` start.
     pub(crate) directory: PathBuf,
 }
@@ -68,31 +66,17 @@ impl JobFile {
         });
         let directory = without_dots(&working_dir::directory(parent)?);
         let options = jobfile::Options { directory: Some(directory.clone()), secrets, needs_name };
-        let has_env_file = Cell::new(false);
         let read_file = |path: &str| {
-            has_env_file.set(true);
             let read = read_text(&Path::new(&directory).join(path), COMMAND_BYTES_MAX);
             read.map(|(_, text)| text).map_err(|failure| failure.message)
         };
         let definition = jobfile::read_with_files(&text, &options, &read_file)
             .map_err(|faults| failure(faults.iter().map(|fault| fault.show(&name, &text))))?;
-        let has_env_file = has_env_file.get();
-        let file = JobFile { name, text, definition, has_env_file, directory: directory.into() };
+        let file = JobFile { name, text, definition, directory: directory.into() };
         let mut warnings = jobfile::warnings(file.definition(), system::now_ms());
         warnings.extend(left_behind::in_file(&file.definition.job, &file.directory));
         file.warn(&warnings);
         Ok(file)
-    }
-
-    /// Warns of what may well be meant, so that only `plan` mentions it.
-    pub(crate) fn advise(&self) {
-        let mut advice = jobfile::advice(&self.definition.job);
-        if self.has_env_file {
-            let problem = "its variables become part of the job, where every viewer can see them; \
-                keep passwords in `windlass secret set NAME --mask`, and list them in `secrets`";
-            advice.push(Fault::new("env_file", problem));
-        }
-        self.warn(&advice);
     }
 
     /// Prints the first of these warnings whose field the file leaves to its default.

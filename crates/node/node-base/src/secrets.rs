@@ -17,6 +17,7 @@ use std::{fs, io};
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hmac::{Hmac, Mac};
+use model::job::slurm::ENVIRONMENT;
 use model::{JobSpec, Refused};
 use proto::job;
 use proto::session::{ToWorker, to_worker};
@@ -169,7 +170,9 @@ impl Secrets {
             }
             for secret in spec.secrets.iter_mut().filter(|secret| secret.key != 0) {
                 match self.unseal(secret) {
-                    Ok(variable) if secret.is_masked => secret.masked_value = variable.value,
+                    Ok(variable) if is_masked(secret, &variable.value) => {
+                        secret.masked_value = variable.value
+                    }
                     Ok(variable) => (secret.value, secret.key) = (variable.value.into_bytes(), 0),
                     Err(error) => {
                         tracing::error!(run = assignment.run, %error, "a task cannot be started");
@@ -245,6 +248,14 @@ impl Secrets {
 /// Whether a job has a plaintext secret.
 pub fn has_unsealed(spec: &JobSpec) -> bool {
     spec.tasks.iter().flat_map(|task| &task.secrets).any(|secret| secret.key == 0)
+}
+
+/// Whether the supervisor replaces this value in output. A whole environment is mostly settings, so
+/// the supervisor picks the credentials from that.
+fn is_masked(secret: &job::Secret, value: &str) -> bool {
+    let is_named = !secret.from.is_empty();
+    let is_wanted = if is_named { secret.is_masked } else { secret.name != ENVIRONMENT };
+    is_wanted && model::Secret::can_be_masked(value.as_bytes())
 }
 
 /// No variable has a NUL in its name, so this differs from the context of every secret in a job.
@@ -327,6 +338,22 @@ mod tests {
         let mut sent = message(masked.clone());
         secrets.unseal_for_worker(&mut sent);
         assert_eq!(sent, message(job::Secret { masked_value: "hidden".into(), ..masked }));
+    }
+
+    #[test]
+    fn only_short_values_whole_environments_and_named_exceptions_are_not_masked() {
+        let secret = |name: &str, from: &str, is_masked| job::Secret {
+            name: name.into(),
+            from: from.into(),
+            is_masked,
+            ..job::Secret::default()
+        };
+        assert!(is_masked(&secret("KEY", "", false), "four"));
+        assert!(is_masked(&secret("KEY", "db", true), "four"));
+        assert!(!is_masked(&secret("KEY", "db", false), "four"));
+        assert!(!is_masked(&secret("KEY", "db", true), " 1  "));
+        assert!(!is_masked(&secret("KEY", "", false), ""));
+        assert!(!is_masked(&secret(ENVIRONMENT, "", false), "LANG=C\0"));
     }
 
     #[test]

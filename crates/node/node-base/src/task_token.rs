@@ -32,18 +32,20 @@ pub struct TaskCaller {
     pub narrowing: model::Narrowing,
 }
 
-/// Gives each assignment that asks for it its token, as a secret.
+/// Gives each assignment that asks for it its token, as a masked secret.
 pub fn issue(secrets: &Secrets, message: &mut ToWorker) {
     let Some(to_worker::Kind::Assign(assign)) = &mut message.kind else { return };
     for assignment in &mut assign.assignments {
         if let Some(token) = assignment.token.take()
             && let Some(spec) = &mut assignment.spec
         {
-            let value = text(secrets, &token.encode_to_vec()).into_bytes();
+            let masked_value = text(secrets, &token.encode_to_vec());
             spec.secrets.push(Secret {
                 name: if token.is_for_gang { Gang::TOKEN_VARIABLE } else { task_variables::TOKEN }
                     .to_owned(),
-                value,
+                // Any key but 0 leaves the secret to the supervisor.
+                key: 1,
+                masked_value,
                 ..Secret::default()
             });
         }

@@ -1,8 +1,8 @@
 //! Named secrets: they are sealed here, and no request returns a value.
 
 use model::job::is_simple_name;
-use model::job::limits::{MASKED_SECRET_BYTES, NAMED_SECRET_BYTES_MAX};
-use model::{Cause, Hinted, Refused};
+use model::job::limits::NAMED_SECRET_BYTES_MAX;
+use model::{Cause, Hinted, Refused, Secret};
 use proto::record::{self, NamedSecret, command::Kind};
 use system::blocking::in_place;
 
@@ -20,7 +20,7 @@ pub struct NamedSecrets<'a> {
 
 impl NamedSecrets<'_> {
     /// Sets a secret that is new or has this owner. Attempts that are assigned from now on get it.
-    /// Without `mask` it stays masked if it was, so that a new value does not appear in output.
+    /// Without `mask` a new secret is masked, and another keeps its setting.
     pub async fn set(
         &self,
         name: &str,
@@ -46,12 +46,13 @@ impl NamedSecrets<'_> {
         }
 
         let view = self.state.view().await?;
-        let was_masked = view.state.secrets().get(name).is_some_and(|secret| secret.is_masked);
+        let was_masked = view.state.secrets().get(name).is_none_or(|secret| secret.is_masked);
         let is_masked = mask.unwrap_or(was_masked);
-        let (least, most) = MASKED_SECRET_BYTES;
-        if is_masked && (value.trim_ascii().len() < least || value.len() > most) {
+        if is_masked && !Secret::can_be_masked(value) {
             return invalid(Hinted::new(
-                format!("to be masked, the value of `{name}` must have from 4 bytes to 8 KiB"),
+                format!(
+                    "the value of `{name}` has fewer than 4 bytes, too few to be masked in output"
+                ),
                 "`--no-mask` sets it without masking",
             ));
         }

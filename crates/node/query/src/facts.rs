@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd, Fact, Profile, RunFact, RunHead};
+use model::job::launcher::without_launcher;
 use model::{JobSpec, RunId, StopCause, TaskState, level};
 use prost::Message;
 use proto::record::{EndedChildren, EndedFailureSite, EndedResults};
@@ -108,7 +109,7 @@ pub(crate) fn profile(
 
 /// The command of the first task as a shell line, truncated with `…` if it is too long.
 pub(crate) fn command(spec: &JobSpec) -> String {
-    let words = spec.tasks.first().map_or(&[][..], |task| &task.command);
+    let words = spec.tasks.first().map_or(&[][..], |task| without_launcher(&task.command));
     // A single argument may be as long as a job, so read no further than necessary.
     let mut room = COMMAND_CHARS_MAX + 1;
     let begins = words.iter().map_while(|word| {

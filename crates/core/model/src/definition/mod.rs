@@ -19,6 +19,7 @@ pub use schedule::{
 };
 pub use triggers::{IncomingWebhook, LOOK_LABEL, Watch};
 
+use crate::job::graph::condition::Edition;
 use crate::job::{Fault, JobSpec, SecretRef, TaskSpec, alerts};
 use references::Values;
 
@@ -48,6 +49,16 @@ pub struct Moment {
     pub offset_s: i32,
 }
 
+impl ScheduleSpec {
+    /// The values that it gives to parameters for a tick.
+    pub fn params_at(&self, tick: Moment) -> Vec<(String, String)> {
+        let values = Values { params: &[], moment: tick, numbers: Vec::new() };
+        let filled =
+            |(name, value): &(String, String)| (name.clone(), references::fill(value, &values));
+        self.params.iter().map(filled).collect()
+    }
+}
+
 impl JobDefinition {
     /// A definition without parameters and schedules.
     pub fn new(job: JobSpec) -> JobDefinition {
@@ -60,11 +71,21 @@ impl JobDefinition {
     }
 
     /// The job for these values of its parameters.
+    pub fn instantiate(
+        &self,
+        given: &[(String, String)],
+        moment: Moment,
+    ) -> Result<JobSpec, Vec<Fault>> {
+        self.instantiate_as(Edition::Current, given, moment)
+    }
+
+    /// The same, with the conditions of an edition.
     ///
     /// The state machine calls this for each tick, so the result for a given input must never
     /// change without a new level.
-    pub fn instantiate(
+    pub fn instantiate_as(
         &self,
+        edition: Edition,
         given: &[(String, String)],
         moment: Moment,
     ) -> Result<JobSpec, Vec<Fault>> {
@@ -72,7 +93,8 @@ impl JobDefinition {
         let mut job = self.job.clone();
         job.tasks.retain(|task| !Watch::is_look(self.watch.as_deref(), task));
         if self.has_blanks() {
-            references::fill_job(&mut job, &Values { params: &params, moment })?;
+            let numbers = references::numbers(&self.params, edition);
+            references::fill_job(&mut job, &Values { params: &params, moment, numbers })?;
         }
         Ok(job)
     }
@@ -87,7 +109,8 @@ impl JobDefinition {
         let has_blanks = self.has_blanks();
         self.job.tasks.retain(|task| !Watch::is_look(self.watch.as_deref(), task));
         if has_blanks {
-            references::fill_job(&mut self.job, &Values { params: &params, moment })?;
+            let numbers = references::numbers(&self.params, Edition::Current);
+            references::fill_job(&mut self.job, &Values { params: &params, moment, numbers })?;
         }
         Ok(self.job)
     }
@@ -106,10 +129,7 @@ impl JobDefinition {
         schedule: &ScheduleSpec,
         tick: Moment,
     ) -> Result<JobSpec, Vec<Fault>> {
-        let values = Values { params: &[], moment: tick };
-        let filled =
-            |(name, value): &(String, String)| (name.clone(), references::fill(value, &values));
-        self.instantiate(&schedule.params.iter().map(filled).collect::<Vec<_>>(), tick)
+        self.instantiate(&schedule.params_at(tick), tick)
     }
 
     /// The values that its parameters have in a run, which may be of another version.

@@ -5,9 +5,10 @@
 //!
 //! References to tasks are filled in later, so a text that may have some is escaped for that step.
 
-use super::Moment;
+use super::{Moment, ParamSpec, ParamType};
 use crate::instant;
-use crate::job::graph::{condition, reference};
+use crate::job::graph::condition::{self, Edition, Value};
+use crate::job::graph::reference;
 use crate::job::limits::JOB_BYTES_MAX;
 use crate::job::{Fault, JobSpec, TaskSpec};
 
@@ -33,6 +34,18 @@ pub(super) enum Piece<'a> {
 pub(super) struct Values<'a> {
     pub(super) params: &'a [(String, String)],
     pub(super) moment: Moment,
+    /// The parameters that are numbers in a condition.
+    pub(super) numbers: Vec<&'a str>,
+}
+
+/// The names of the parameters that are numbers in a condition.
+pub(super) fn numbers(params: &[ParamSpec], edition: Edition) -> Vec<&str> {
+    if edition != Edition::Current {
+        return Vec::new();
+    }
+    let is_number =
+        |param: &&ParamSpec| matches!(param.kind, ParamType::Integer | ParamType::Number);
+    params.iter().filter(is_number).map(|param| param.name.as_str()).collect()
 }
 
 fn begins_reference(text: &str) -> bool {
@@ -88,11 +101,14 @@ impl Values<'_> {
     }
 
     /// The value of a reference in a condition.
-    fn get(&self, reference: &str) -> Option<String> {
+    fn get(&self, reference: &str) -> Option<Value> {
         match reference.strip_prefix("params.") {
-            Some(name) => self.param(name).map(str::to_owned),
+            Some(name) => {
+                let text = self.param(name)?.to_owned();
+                Some(Value { text, is_string: !self.numbers.contains(&name) })
+            }
             None if reference == "schedule.tick" => {
-                Some(instant::rfc3339_seconds(self.moment.at_ms))
+                Some(Value::string(instant::rfc3339_seconds(self.moment.at_ms)))
             }
             None => None,
         }

@@ -30,6 +30,19 @@ fn fields(faults: Vec<Fault>) -> Vec<String> {
 }
 
 #[test]
+fn only_a_number_is_filled_into_a_condition_without_quotes() {
+    let mut definition = definition(&["true"]);
+    definition.params.push(param("n", ParamType::Number, Some("1.10")));
+    definition.job.tasks[0].graph.condition = "${params.text} == 1.1 or${params.n} == 1.1".into();
+    let filled = |edition| {
+        let job = definition.instantiate_as(edition, &pairs(&[("text", "1.10")]), TICK).unwrap();
+        job.tasks[0].graph.condition.clone()
+    };
+    assert_eq!(filled(Edition::Current), r#""1.10" == 1.1 or 1.10  == 1.1"#);
+    assert_eq!(filled(Edition::Untyped), r#""1.10" == 1.1 or"1.10" == 1.1"#);
+}
+
+#[test]
 fn a_reference_fills_one_argument_and_is_not_read_again() {
     let check = |word: &str, text: &str, expected: &str| {
         let definition = definition(&["echo", word]);

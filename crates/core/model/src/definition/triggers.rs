@@ -6,7 +6,8 @@ use serde_json::value::RawValue;
 
 use super::references::{self, Values};
 use super::{JobDefinition, Moment, params};
-use crate::job::graph::condition::{self, EmptyOrder, Truth};
+use crate::job::graph::condition::{self, Edition, Truth, Value};
+use crate::job::graph::mistakes;
 use crate::job::{Fault, Faults, JobSpec, SecretRef, TITLE, TaskSpec};
 
 /// The label of the run of a look, whose value is the id of the job. No submitted job can have it.
@@ -80,7 +81,7 @@ fn fill(
 }
 
 /// The value at a path, as it was sent: a number keeps its digits. `None` if it is missing or `null`.
-fn field(root: &RawValue, path: &str) -> Option<String> {
+fn field(root: &RawValue, path: &str) -> Option<Value> {
     let found = path.split('.').try_fold(root.get(), |value, step| {
         let member = serde_json::from_str::<BTreeMap<String, &RawValue>>(value)
             .map(|mut map| map.remove(step));
@@ -92,7 +93,10 @@ fn field(root: &RawValue, path: &str) -> Option<String> {
         };
         member.unwrap_or_else(|_| item()).map(RawValue::get)
     })?;
-    serde_json::from_str(found).unwrap_or_else(|_| Some(found.to_owned()))
+    match serde_json::from_str::<Option<String>>(found) {
+        Ok(string) => string.map(Value::string),
+        Err(_) => Some(Value::word(found.to_owned())),
+    }
 }
 
 impl IncomingWebhook {
@@ -106,8 +110,8 @@ impl IncomingWebhook {
         let without_bom = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
         let json = std::cell::LazyCell::new(|| serde_json::from_slice::<&RawValue>(without_bom));
         let value = |reference: &str| match Place::parse(reference)? {
-            Place::Header(name) => Ok(header(name)),
-            Place::Body("") => Ok(Some(String::from_utf8_lossy(body).into_owned())),
+            Place::Header(name) => Ok(header(name).map(Value::string)),
+            Place::Body("") => Ok(Some(Value::word(String::from_utf8_lossy(body).into_owned()))),
             Place::Body(path) => {
                 let root = json.as_ref().map_err(
                     |_| "the body is no JSON; set the sender's content type to `application/json`",
@@ -119,7 +123,7 @@ impl IncomingWebhook {
         if !self.condition.is_empty() {
             let text = |reference: &str| value(reference).map(Option::unwrap_or_default);
             let Truth { holds, doubt, .. } =
-                condition::evaluate(&self.condition, EmptyOrder::False, text)?;
+                condition::evaluate(&self.condition, Edition::Current, text)?;
             if let Some(why) = doubt {
                 return Err(format!("the condition cannot be decided: {why}"));
             }
@@ -128,10 +132,11 @@ impl IncomingWebhook {
             }
         }
 
+        let text = |reference: &str| Ok(value(reference)?.map(|found| found.text));
         let mut params = Vec::new();
         for (name, template) in &self.params {
-            if let Some(text) = fill(template, value)? {
-                params.push((name.clone(), text));
+            if let Some(filled) = fill(template, text)? {
+                params.push((name.clone(), filled));
             }
         }
         Ok(Some(params))
@@ -176,7 +181,7 @@ impl JobDefinition {
         let with_defaults =
             Vec::from_iter(self.params.iter().filter(|param| param.default.is_some()).cloned());
         let params = params::resolve(&with_defaults, &[], moment)?;
-        references::fill_job(&mut job, &Values { params: &params, moment })?;
+        references::fill_job(&mut job, &Values { params: &params, moment, numbers: Vec::new() })?;
         job.labels = vec![
             (LOOK_LABEL.to_owned(), self.id().to_string()),
             (TITLE.to_owned(), format!("watch of {}", self.id())),
@@ -191,6 +196,28 @@ impl JobDefinition {
         }
         Ok(job)
     }
+}
+
+/// Refuses a reference that finds nothing in any request.
+fn check_reference(reference: &str) -> Result<(), String> {
+    let is_in_header = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    match Place::parse(reference)? {
+        Place::Header(name) if !name.chars().all(is_in_header) => {
+            Err(format!("`{name}` is not the name of a header"))
+        }
+        _ => mistakes::of_reference(reference).map_or(Ok(()), Err),
+    }
+}
+
+fn check_param(text: &str) -> Result<(), String> {
+    fill(text, |reference| check_reference(reference).map(|()| None))?;
+    mistakes::of_request_path(text.trim_matches(['{', '}', ' '])).map_or(Ok(()), Err)
+}
+
+fn check_condition(text: &str) -> Result<(), String> {
+    let value = |reference: &str| check_reference(reference).map(|()| Value::default());
+    condition::evaluate(text, Edition::Current, value)?;
+    mistakes::of_webhook(text).map_or(Ok(()), Err)
 }
 
 impl Faults {
@@ -227,15 +254,14 @@ impl Faults {
             "webhook.params",
             &Vec::from_iter(webhook.params.iter().map(|(name, _)| name.as_str())),
         );
-        let known = |reference: &str| Place::parse(reference).map(|_| "0".to_owned());
         for (name, text) in &webhook.params {
-            if let Err(problem) = fill(text, |reference| known(reference).map(Some)) {
+            if let Err(problem) = check_param(text) {
                 self.add(&format!("webhook.params.{name}"), &problem);
             }
         }
 
         if !webhook.condition.is_empty()
-            && let Err(problem) = condition::evaluate(&webhook.condition, EmptyOrder::False, known)
+            && let Err(problem) = check_condition(&webhook.condition)
         {
             self.add("webhook.if", &problem);
         }
@@ -315,6 +341,24 @@ mod tests {
         );
         assert!(read("\u{feff}{\"ref\": \"main\"}").unwrap().is_some());
         assert!(read("payload=%7B%7D").unwrap_err().contains("application/json"));
+    }
+
+    #[test]
+    fn a_string_in_the_body_is_no_number() {
+        let condition = "${body.version} == 1.1".to_owned();
+        let webhook = IncomingWebhook { condition, ..IncomingWebhook::default() };
+        let matches = |body: &str| webhook.read(body.as_bytes(), |_| None).unwrap().is_some();
+        assert!(matches(r#"{"version": "1.1"}"#) && matches(r#"{"version": 1.10}"#));
+        assert!(!matches(r#"{"version": "1.10"}"#));
+    }
+
+    #[test]
+    fn what_finds_nothing_in_any_request_is_refused() {
+        for text in ["v${body.all[0]}", "body.after", "{{ body.after }}", "${header.X Event}"] {
+            assert!(check_param(text).is_err(), "{text}");
+        }
+        assert_eq!(check_param("${body.a b}-${header.X-Event}"), Ok(()));
+        assert!(check_condition("body.ref == main").is_err());
     }
 
     fn watching() -> JobDefinition {

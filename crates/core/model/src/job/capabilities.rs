@@ -82,7 +82,7 @@ impl Capabilities {
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
-        (Self::SEALED_VARIABLES, "`--secret-env-all`"),
+        (Self::SEALED_VARIABLES, "`env_file` or `--env-all`"),
         (Self::FILES, "files"),
         (Self::STDIN, "standard input"),
         (Self::CONTAINERS, "containers"),

@@ -42,9 +42,9 @@ pub const LOCKS_MAX: usize = 16;
 pub const LOCK_SIZE_MAX: u64 = 1_000_000;
 /// The maximum size of a named secret, in bytes. Linux allows 128 KiB for one variable.
 pub const NAMED_SECRET_BYTES_MAX: usize = 64 << 10;
-/// The least and the greatest size of a secret that is masked, in bytes. A shorter one would be
-/// found in any text, and could be guessed from what is left of that.
-pub const MASKED_SECRET_BYTES: (usize, usize) = (4, 8 << 10);
+/// The least size of a secret that is masked, in bytes. A shorter one would be found in any text,
+/// and could be guessed from what is left of that.
+pub const MASKED_SECRET_BYTES_MIN: usize = 4;
 /// The maximum length of a description, in bytes.
 pub const DESCRIPTION_BYTES_MAX: usize = 4 << 10;
 /// The maximum number of retries per element.

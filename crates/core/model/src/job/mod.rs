@@ -18,6 +18,7 @@ pub mod graph;
 pub(crate) mod id;
 mod indices;
 mod items;
+pub mod launcher;
 mod levels;
 pub mod limits;
 mod locks;

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use super::limits::MASKED_SECRET_BYTES_MIN;
+use super::slurm::ENVIRONMENT;
 use super::{JobSpec, TaskSpec, task_field};
 
 /// An environment variable whose value is never stored in plain text.
@@ -13,6 +15,19 @@ pub struct Secret {
     pub key: u32,
     /// The value, sealed unless `key` is 0.
     pub value: Vec<u8>,
+}
+
+impl Secret {
+    /// The one secret with many variables. The task's own variables take precedence over them.
+    pub fn environment<'a>(variables: impl Iterator<Item = (&'a str, &'a str)>) -> Secret {
+        let value: String = variables.flat_map(|(name, value)| [name, "=", value, "\0"]).collect();
+        Secret { name: ENVIRONMENT.to_owned(), key: 0, value: value.into() }
+    }
+
+    /// Whether a value is long enough to be replaced in output.
+    pub fn can_be_masked(value: &[u8]) -> bool {
+        value.trim_ascii().len() >= MASKED_SECRET_BYTES_MIN
+    }
 }
 
 /// Refers to a named secret of the cluster.

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use model::job::graph::condition::EmptyOrder;
+use model::job::graph::condition::Edition;
 use model::job::graph::{Decision, Edge, Tally};
 use model::{Actor, Cause, ParentEnd, RangeSet, Rule, TaskPosition, TaskState, level};
 
@@ -162,8 +162,7 @@ pub(super) fn give_up(decision: Decision, rule: Rule, parent: &str, end: ParentE
 /// which `any_success` allows.
 fn once_rule_holds(run: &Run, task: TaskPosition, ordinal: u32, level: u32) -> Option<Outcome> {
     let spec = &run.spec.tasks[task as usize];
-    let empty = if level >= level::EMPTY_ORDER { EmptyOrder::False } else { EmptyOrder::AsText };
-    let condition = run.condition(task, ordinal, empty)?;
+    let condition = run.condition(task, ordinal, Edition::at(level))?;
     if level >= level::STRICT_ORDER
         && let Some(doubt) = condition.doubt
     {

@@ -4,6 +4,7 @@
 //! every control node runs it by itself, and again whenever it replays the journal.
 
 mod denials;
+mod masks;
 
 use model::extension::OUTLAST_MAX_MS_DEFAULT;
 use model::level;
@@ -29,6 +30,7 @@ pub(crate) fn raise_level(state: &mut State, level: u32) {
     if reaches(level::SAFE_DEFAULTS) {
         allow_extensions(state);
         denials::match_shown_names(state);
+        masks::mask_all(state);
     }
 
     state.level = former.max(level);

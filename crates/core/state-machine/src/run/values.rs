@@ -2,7 +2,7 @@
 //!
 //! A value is only taken from what has ended, so it is the same whenever the task is sent to a node.
 
-use model::job::graph::condition::{self, Truth};
+use model::job::graph::condition::{self, Edition, Truth, Value};
 use model::job::graph::reference::{self, Part};
 use model::job::limits::COMMAND_BYTES_MAX;
 use model::{ItemList, TaskPosition, TaskSpec, TaskState, results};
@@ -31,7 +31,7 @@ impl Run {
         let texts = spec.command.iter_mut().chain(values).chain([&mut spec.cwd]);
         for text in texts.filter(|text| text.contains(reference::OPENING)) {
             *text = reference::fill(text, |reference| {
-                let value = self.value(task, ordinal, reference)?;
+                let value = self.value(task, ordinal, reference)?.text;
                 room = room
                     .checked_sub(value.len())
                     .ok_or_else(|| never("its references have more than 1 MiB together"))?;
@@ -56,14 +56,14 @@ impl Run {
         &self,
         task: TaskPosition,
         ordinal: u32,
-        empty: condition::EmptyOrder,
+        edition: Edition,
     ) -> Option<Truth> {
         let text = &self.spec.tasks[task as usize].graph.condition;
         if text.is_empty() {
             return Some(Truth::plain(true));
         }
         let mut is_pending = false;
-        let truth = condition::evaluate(text, empty, |reference| {
+        let truth = condition::evaluate(text, edition, |reference| {
             let value =
                 self.value(task, ordinal, reference.strip_prefix("tasks.").unwrap_or(reference));
             is_pending |= value == Err(NoValue::Pending);
@@ -103,7 +103,7 @@ impl Run {
             && parents.any(|edge| edge.task == parent && edge.is_element_wise)
     }
 
-    fn value(&self, task: TaskPosition, ordinal: u32, reference: &str) -> Result<String, NoValue> {
+    fn value(&self, task: TaskPosition, ordinal: u32, reference: &str) -> Result<Value, NoValue> {
         let never =
             |why: &str| NoValue::Never(format!("`${{tasks.{reference}}}` has no value: {why}"));
         let found = self.graph.as_ref().and_then(|graph| graph.topology.resolve(reference));
@@ -119,7 +119,7 @@ impl Run {
             source_task.has_ended().then(|| TaskState::overall(source_task.ended.keys().copied()))
         };
         let state = state.ok_or(NoValue::Pending)?;
-        let Part::Result(path) = part else { return Ok(state.to_string()) };
+        let Part::Result(path) = part else { return Ok(Value::word(state.to_string())) };
 
         let result = |ordinal| Some(&**source_task.results.as_ref()?.results.get(&ordinal)?);
         let whole = if is_paired {

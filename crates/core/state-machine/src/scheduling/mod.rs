@@ -26,6 +26,7 @@ mod waits;
 use std::sync::Arc;
 
 use model::definition::AlertKind;
+use model::job::graph::condition::Edition;
 use model::{
     Actor, JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
     TickRecord, TickResult, Trigger, instant, level,
@@ -136,13 +137,15 @@ impl Scheduler<'_> {
 
     /// The job with the parameters for a tick.
     fn instantiate(&self, pending: PendingTick) -> Result<JobSpec, String> {
-        let job = match pending.trigger {
-            Trigger::Backfill => {
-                let spec = self.spec().with_params(self.schedule.backfill_params.iter());
-                self.definition.instantiate_tick(&spec, pending.tick)
-            }
-            _ => self.definition.instantiate_tick(self.spec(), pending.tick),
+        let params = match pending.trigger {
+            Trigger::Backfill => self
+                .spec()
+                .with_params(self.schedule.backfill_params.iter())
+                .params_at(pending.tick),
+            _ => self.spec().params_at(pending.tick),
         };
+        let job =
+            self.definition.instantiate_as(Edition::at(self.context.level), &params, pending.tick);
         job.map_err(|faults| faults.first().map(ToString::to_string).unwrap_or_default())
     }
 

@@ -9,6 +9,7 @@ mod watch;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use model::job::graph::condition::Edition;
 use model::{Actor, Cause, JobDefinition, JobId, JobSpec, Moment, RunId, Source};
 use proto::record::change_triggers::Kind;
 use proto::record::control_triggers::Verb;
@@ -68,7 +69,8 @@ pub(crate) fn apply(
         return Err(Refusal::NotNow(format!("`{id}` has no webhook and no watch")));
     }
     let now = Moment { at_ms: context.now_ms, offset_s: change.offset_s };
-    let job = Job { definition: version.definition(), id, version, now };
+    let edition = Edition::at(context.level);
+    let job = Job { definition: version.definition(), id, version, now, edition };
     match proto::required(change.kind.as_ref(), "kind")? {
         Kind::Delivery(delivery) => delivery::apply(state, context, &job, delivery),
         Kind::StartLook(_) => Ok(watch::start_look(state, context, &job)),
@@ -117,11 +119,13 @@ struct Job {
     definition: JobDefinition,
     /// In the time zone of the job.
     now: Moment,
+    edition: Edition,
 }
 
 impl Job {
     fn instance(&self, params: &[(String, String)], in_order: bool) -> Result<JobSpec, String> {
-        let mut job = self.definition.instantiate(params, self.now).map_err(first)?;
+        let mut job =
+            self.definition.instantiate_as(self.edition, params, self.now).map_err(first)?;
         if in_order {
             job.graph.in_order = true;
         }

@@ -15,6 +15,7 @@ use rustix::stdio::{dup2_stderr, dup2_stdout};
 
 use super::file_writer::{FileWriter, Named};
 use super::notice::{self, COPIER, Notices, WAITING_COPIER};
+use crate::mask::Masks;
 
 /// How often a write that has not finished is looked at.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -25,12 +26,16 @@ struct Copier {
     files: FileWriter,
     /// Whether output goes only to the supervisor from now on.
     skips_files: bool,
+    /// For the files. The supervisor masks its own copy.
+    masks: Option<Box<Masks>>,
 }
 
 struct Stream {
     /// `None` after its end.
     from: Option<PipeReader>,
     supervisor: File,
+    /// What has been read and may be the beginning of a masked secret.
+    held_back: Vec<u8>,
 }
 
 /// Replaces the streams of this process that have a file by pipes to a new copier. Without a file of
@@ -40,6 +45,7 @@ pub(super) fn start(
     mut error: Option<Named>,
     is_merged: bool,
     notices: Option<Notices>,
+    masks: Option<Box<Masks>>,
 ) -> io::Result<()> {
     if !is_merged
         && error.is_none()
@@ -56,7 +62,11 @@ pub(super) fn start(
     for ((file, original), writer) in [output, error].into_iter().zip(originals).zip(&mut writers) {
         if let Some(file) = file {
             let (from, to) = io::pipe()?;
-            streams.push(Stream { from: Some(from), supervisor: original.into() });
+            streams.push(Stream {
+                from: Some(from),
+                supervisor: original.into(),
+                held_back: Vec::new(),
+            });
             files.push(file);
             *writer = Some(to);
         }
@@ -70,7 +80,7 @@ pub(super) fn start(
     if fork_beside()? {
         drop(writers);
         let _ = rustix::thread::set_name(COPIER);
-        let copier = Copier { streams, files: FileWriter::new(files), skips_files: false };
+        let copier = Copier { streams, files: FileWriter::new(files), skips_files: false, masks };
         copier.run(&signals, notices.as_ref());
         std::process::exit(0);
     }
@@ -161,7 +171,18 @@ impl Copier {
     fn copy_some(&mut self, at: usize, buffer: &mut [u8]) {
         match self.streams[at].from.as_mut().map(|from| from.read(buffer)) {
             Some(Ok(length @ 1..)) => self.write(at, &buffer[..length]),
-            _ => self.streams[at].from = None,
+            _ => self.close(at),
+        }
+    }
+
+    fn close(&mut self, at: usize) {
+        let stream = &mut self.streams[at];
+        stream.from = None;
+        if let Some(masks) = &self.masks
+            && !stream.held_back.is_empty()
+            && !self.skips_files
+        {
+            self.files.write(at, &masks.apply_to_last(&stream.held_back));
         }
     }
 
@@ -173,9 +194,15 @@ impl Copier {
     }
 
     fn write(&mut self, at: usize, bytes: &[u8]) {
-        let _ = self.streams[at].supervisor.write_all(bytes);
-        if !self.skips_files {
-            self.files.write(at, bytes);
+        let stream = &mut self.streams[at];
+        let _ = stream.supervisor.write_all(bytes);
+        if self.skips_files {
+            return;
+        }
+
+        match &self.masks {
+            Some(masks) => self.files.write(at, &masks.apply(&mut stream.held_back, bytes)),
+            None => self.files.write(at, bytes),
         }
     }
 }

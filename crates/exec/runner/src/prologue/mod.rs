@@ -23,6 +23,7 @@ use prost::Message;
 use proto::job::Array;
 use proto::supervisor::Prologue;
 
+use crate::mask::Masks;
 use crate::spawn::StdinFile;
 
 /// Its exit code if it fails. The reason is then beside the result of the attempt, for `why`.
@@ -83,7 +84,8 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     let notices = order
         .is_slurm
         .then(|| notice::Notices::new(values.id, values.node, order.has_memory_limit));
-    copier::start(output, error, order.merge_output, notices)?;
+    let masks = Masks::new(order.masked.iter().map(|secret| secret.masked_value.as_str()));
+    copier::start(output, error, order.merge_output, notices, masks.map_err(io::Error::other)?)?;
 
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = if order.is_slurm {

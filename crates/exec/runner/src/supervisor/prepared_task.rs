@@ -12,12 +12,12 @@ use proto::supervisor::{ClosedGpus, Launch, Prologue, Staged, Start};
 use sha2::{Digest, Sha256};
 
 use super::contained::ContainerTask;
-use super::mask::Masks;
 use super::port::Port;
 use super::result_dirs::{ResultDirs, SharedFile, UserDir};
 use super::stdin_files::StdinFiles;
-use super::{hostfile, prologue};
+use super::{hostfile, prologue, secrets};
 use crate::containment::Settings;
+use crate::mask::Masks;
 use crate::spawn::ProcessTemplate;
 use crate::user::{self, User};
 
@@ -81,8 +81,9 @@ impl PreparedTask {
         host: &Host,
         stdin_files: &mut StdinFiles,
     ) -> Result<PreparedTask, NotStarted> {
+        let masked = secrets::masked_values(&start);
         let mut spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
-        let masks = masks(&spec)?;
+        let masks = masks(&spec, &masked)?;
         let noop = spec.runner() == Runner::Noop;
         let found = staged.user.take().or(start.user);
         let (user, is_other_user) =
@@ -97,7 +98,7 @@ impl PreparedTask {
         }
         let has_script = options.slurm.as_ref().is_some_and(|job| !job.script.is_empty());
         let script_dir = has_script.then(|| host.script_dirs.dir(is_other_user.then_some(&user)));
-        let order = prologue::order(&spec, &mut options, &user, script_dir.as_ref())
+        let order = prologue::order(&spec, &mut options, &user, script_dir.as_ref(), masked)
             .map(|order| Prologue { task: start.task, ..order });
         let hostfile = hostfile::add(&mut spec, &host.script_dirs, is_other_user);
 
@@ -238,9 +239,9 @@ fn pairs(variables: Vec<Variable>) -> impl Iterator<Item = (String, String)> {
 }
 
 /// The masks for a task, unless it lacks a secret.
-fn masks(spec: &Task) -> Result<Option<Box<Masks>>, NotStarted> {
+fn masks(spec: &Task, values: &[String]) -> Result<Option<Box<Masks>>, NotStarted> {
     check_secrets(spec)?;
-    Masks::new(spec.secrets.iter().map(|secret| secret.masked_value.as_str())).map_err(refused)
+    Masks::new(values.iter().map(String::as_str)).map_err(refused)
 }
 
 /// The daemon has moved those to the variables that it could open, unless they are masked.

@@ -2,7 +2,7 @@
 
 use model::job::slurm::{ENVIRONMENT, exported};
 use model::{Attempt, Ending, Outcome, ProcessOptions, Results};
-use proto::job::{Task, Variable};
+use proto::job::{Secret, Task, Variable};
 use proto::supervisor::Prologue;
 
 use super::result_dirs::UserDir;
@@ -16,6 +16,7 @@ pub(super) fn order(
     options: &mut ProcessOptions,
     user: &User,
     script_dir: Option<&UserDir>,
+    mut masked: Vec<String>,
 ) -> Option<Prologue> {
     let files = std::mem::take(&mut options.output);
     let slurm = options.slurm.take();
@@ -33,7 +34,15 @@ pub(super) fn order(
         String::new()
     };
 
+    // Programs read the files of a batch job, and expect what Slurm writes.
+    if slurm.is_some() {
+        masked.clear();
+    }
+    let masked =
+        masked.into_iter().map(|masked_value| Secret { masked_value, ..Secret::default() });
+
     Some(Prologue {
+        masked: masked.collect(),
         output: files.stdout,
         error: files.stderr,
         append: files.append,
@@ -53,7 +62,7 @@ pub(super) fn order(
     })
 }
 
-/// Takes the variables of `sbatch` or `--secret-env-all` out of the one secret that they have come in.
+/// Takes the variables of `sbatch`, `--env-all` or `env_file` out of the one secret that they have come in.
 pub(super) fn take_exported(variables: &mut Vec<Variable>) -> Vec<(String, String)> {
     let Some(at) = variables.iter().position(|variable| variable.name == ENVIRONMENT) else {
         return Vec::new();

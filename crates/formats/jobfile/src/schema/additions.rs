@@ -175,15 +175,16 @@ fn defaults(types: &mut Value) {
         shell["examples"] = json!(["bash -euo pipefail"]);
         shell
     };
-    types["Task"]["properties"]["shell"] =
-        shell("The program that runs its `script`, with its options; `/bin/sh` if omitted.");
+    types["Task"]["properties"]["shell"] = shell(
+        "The program that runs its `script`, with its options; `/bin/sh` if omitted. A shell stops at the first failure.",
+    );
     let env = types["Task"]["properties"]["env"].clone();
     let job = &mut types["Job"]["properties"];
     job["defaults"] = described(reference("Task"), "Default values for the fields of all tasks.");
     job["env"] = described(env, "Environment variables for every task.");
     job["env_file"] = one_or_list(
         json!({ "title": "path", "type": "string" }),
-        "Files with lines of `NAME=VALUE`, which the command line adds to `env`.",
+        "Files with lines of `NAME=VALUE`, which the command line adds to each task as a secret.",
     );
     job["shell"] = shell("The `shell` of each script that has none of its own, and no `#!` line.");
 }

@@ -57,8 +57,10 @@ fn maps_are_completed() {
 fn the_closest_value_of_a_variable_counts() {
     let text = "env_file: [a.env, b.env]\nenv: {C: job, D: job, E: job}\ndefaults: {env: {D: default}}\n\
         tasks: [{script: a, env: {E: own}}]";
-    let expected = read(&task("env: {A: a, B: b, C: job, D: default, E: own}"));
-    assert_eq!(with_files(text).unwrap().job.tasks[0].env, expected.job.tasks[0].env);
+    let expected = read(&task("env: {C: job, D: default, E: own}"));
+    let found = with_files(text).unwrap().job.tasks.remove(0);
+    assert_eq!(found.env, expected.job.tasks[0].env);
+    assert_eq!(found.secrets[0].value, b"A=a\0B=b\0C=b\0D=a\0E=a\0");
     check("env: {A: a, B: b}", "script: a, secrets: [A]", "script: a, secrets: [A], env: {B: b}");
     check("env: {A: a}\ndefaults: {secrets: [A]}", "script: a", "script: a, secrets: [A]");
 }
@@ -67,11 +69,14 @@ fn the_closest_value_of_a_variable_counts() {
 fn a_script_is_run_by_the_closest_shell() {
     let top = "shell: bash -euo pipefail";
     check(top, "script: a", "command: [bash, -euo, pipefail, -c, a]");
-    check(top, "script: a, shell: zsh", "command: [zsh, -c, a]");
+    check(top, "script: a, shell: zsh", "command: [zsh, -e, -c, a]");
+    check(top, "script: a, shell: /bin/sh +e", "command: [/bin/sh, -c, a]");
+    check("shell: bash", "script: a | b", "command: [bash, -e, -o, pipefail, -c, a | b]");
+    check("shell: bash +e", "script: a | b", "command: [bash, +e, -c, a | b]");
     check(
         "shell: zsh\ndefaults: {shell: ksh, script: a}",
         "priority: 1",
-        "command: [ksh, -c, a], priority: 1",
+        "command: [ksh, -e, -c, a], priority: 1",
     );
     for own in ["command: [/bin/sh, -c, a]", r##"script: "#!/bin/zsh\na""##] {
         check(&format!("{top}\ndefaults: {{script: b}}"), own, own);
@@ -105,7 +110,10 @@ fn a_fault_in_what_all_tasks_get_is_reported_once_where_it_is() {
         ("defaults: {cwd: data}", "2 defaults.cwd: must be an absolute path"),
         ("defaults: {name: c}", "2 defaults.name: cannot be a default"),
         ("env: {WINDLASS_A: a}", "2 env: `WINDLASS_A`"),
-        ("env_file: own.env", "2 env_file: `WINDLASS_A`"),
+        (
+            "env_file: own.env",
+            "2 env_file: line 1 of `own.env` has a name that begins with WINDLASS_",
+        ),
         ("env_file: bad.env", "2 env_file: line 2 of `bad.env` is not `NAME=VALUE`"),
         ("env_file: [a.env, c.env]", "2 env_file[1]: it is missing"),
     ] {

@@ -38,7 +38,7 @@ fn short_and_long_spellings_of_a_task_mean_the_same() {
     ] {
         assert_eq!(read(&task(short)), read(&task(long)), "{short}");
     }
-    assert_eq!(read("tasks: [{script: a b}]"), read("tasks: [{command: [/bin/sh, -c, a b]}]"));
+    assert_eq!(read("tasks: [{script: a b}]"), read("tasks: [{command: [/bin/sh, -e, -c, a b]}]"));
 }
 
 #[test]

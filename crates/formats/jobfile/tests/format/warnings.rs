@@ -1,12 +1,25 @@
-//! What is valid, but probably not meant.
+//! What a node would run, but is not meant: mistakes, which are refused, and warnings.
 
 use crate::helpers::{NIGHTLY, job, read};
 
 const NOW_MS: u64 = 1_800_000_000_000;
 
+/// Checks the faults for which a file is refused. One without any has no warning either.
 #[track_caller]
 fn check(text: &str, expected: &[&str]) {
-    let found = jobfile::locate(text, &jobfile::warnings(&read(text), NOW_MS));
+    match jobfile::read(text, &jobfile::Options::default()) {
+        Ok(_) if expected.is_empty() => warns(text, &[]),
+        read => compare(text, read.err().unwrap_or_default(), expected),
+    }
+}
+
+#[track_caller]
+fn warns(text: &str, expected: &[&str]) {
+    compare(text, jobfile::locate(text, &jobfile::warnings(&read(text), NOW_MS)), expected);
+}
+
+#[track_caller]
+fn compare(text: &str, found: Vec<document::Fault>, expected: &[&str]) {
     let found = Vec::from_iter(found.into_iter().map(|fault| fault.message()));
     let good =
         found.len() == expected.len() && found.iter().zip(expected).all(|(a, b)| a.contains(b));
@@ -49,25 +62,13 @@ fn references_in_the_spelling_of_other_programs() {
 }
 
 #[test]
-fn webhooks_that_match_no_request() {
-    let file = |condition: &str| job(&format!("webhook: {{secret: s, if: '{condition}'}}"));
-    for (condition, expected) in [
-        ("body.ref == main", "`body.ref` is only text; write `${body.ref}`"),
-        ("${body.a} && header.Event == push", "write `${header.Event}`"),
-        ("${body.ref} == refs/tags/*", ">= refs/tags/ && ${…} < refs/tags0"),
-        ("${body.ref} != v*.0", "matches only a `*`; compare whole values"),
-        ("${body.commits[0].id} == a", "write `${body.commits.0.id}`"),
-        ("${body.commits.*.id} == a", "has no patterns"),
-        ("github.ref == main", "the same for every request"),
-    ] {
-        check(&file(condition), &[expected]);
-    }
-    for condition in ["", "false", "${body.commits.0.id} != a && ${header.Event} == push"] {
-        check(&file(condition), &[]);
-    }
-
+fn conditions_that_cannot_mean_what_they_say() {
+    let webhook = job("webhook: {secret: s, if: 'body.ref == main'}");
+    check(&webhook, &["webhook.if: `body.ref` is only text"]);
     let params = "params: {id: x}\nwebhook: {secret: s, params: {id: 'v${body.all[0]}'}}";
     check(&job(params), &["webhook.params.id: `${body.all[0]}` finds nothing"]);
+    let task = "params: {ref: x}\ntasks: [{script: a, if: '${params.ref} == v*'}]";
+    check(task, &["tasks[0].if: `v*` is no pattern"]);
 }
 
 #[test]
@@ -75,13 +76,12 @@ fn scripts_that_a_shell_reads_otherwise() {
     check(r#"{"tasks": [{"script": "a\r\nb"}]}"#, &["tasks[0].script: has CR LF"]);
     check("tasks:\r\n- script: |\r\n    #!/bin/bash\r\n    a\r\n", &[]);
     check(r##"tasks: [{script: "#!bash\na"}]"##, &["`#!` line has no effect"]);
-    check(r##"tasks: [{command: [sh, -c, "#!/bin/bash\na"]}]"##, &["`#!` line has no effect"]);
 }
 
 #[test]
 fn schedules_that_never_run() {
-    check(&job("schedule: {cron: '0 6 * * 1', exclude: ['* * * * mon']}"), &["never runs"]);
-    check(&job("schedule: {at: 2030-01-01T06:00, exclude: ['2030-01-01']}"), &["never runs"]);
+    warns(&job("schedule: {cron: '0 6 * * 1', exclude: ['* * * * mon']}"), &["never runs"]);
+    warns(&job("schedule: {at: 2030-01-01T06:00, exclude: ['2030-01-01']}"), &["never runs"]);
     check(&job("schedule: {at: 2020-01-01T06:00}"), &[]);
 }
 
@@ -107,8 +107,14 @@ fn placeholders_of_other_schedulers() {
         );
     }
     check(&script("a {{ ds }} ${item}"), &["`${item}`", "`{{ ds }}`"]);
-    for text in ["for item in a; do b ${item}; done", "a ${env} $ds '{{.Id}}' {{ x }} ${", "é{é$é"]
-    {
+    for text in [
+        "for item in a; do b ${item}; done",
+        "while read -r n item; do b ${item%.csv}; done",
+        "a ${SLURM_JOB_ID:-0}",
+        "sbatch --wrap 'a $SLURM_JOB_ID'",
+        "a ${env} $ds '{{.Id}}' {{ x }} ${",
+        "é{é$é",
+    ] {
         check(&script(text), &[]);
     }
 }
@@ -119,7 +125,7 @@ fn words_of_bash_under_sh() {
         ("if [[ -e a ]]; then b; fi", "[["),
         ("a\nsource venv/bin/activate", "source"),
         ("set -euo pipefail", "pipefail"),
-        ("a <<< b", "<<<"),
+        ("a <<< b | c", "<<<"),
         ("a=(b c)", "=("),
     ] {
         check(&script(text), &[&format!("has `{word}`")]);
@@ -136,24 +142,8 @@ fn words_of_bash_under_sh() {
 }
 
 #[test]
-fn scripts_that_go_on_after_a_failure() {
-    let goes_on = |text: &str| !jobfile::advice(&read(text).job).is_empty();
-    for text in ["a\nb", "#!/bin/bash\na\n\nb\n", "set -u\necho set -e\nb", "cat <<E\na\nE\nb"] {
-        assert!(goes_on(&script(text)), "{text}");
-    }
-    for text in [
-        "# one\na\n",
-        "a \\\n  b",
-        "a &&\n  b",
-        "a || exit\nb",
-        "set -eu\na\nb",
-        "set +e\na\nb",
-        "#!/bin/sh -e\na\nb",
-        "python -c '\na\nb'",
-        "#!/usr/bin/env python3\na\nb",
-    ] {
-        assert!(!goes_on(&script(text)), "{text}");
-    }
-    assert!(goes_on("shell: bash\ntasks: [{script: \"a\\nb\"}]"));
-    assert!(!goes_on("shell: bash -euo pipefail\ntasks: [{script: \"a\\nb\"}]"));
+fn a_command_for_sh_is_taken_as_it_is() {
+    warns(r##"tasks: [{command: [sh, -c, "#!/bin/bash\na"]}]"##, &["`#!` line has no effect"]);
+    warns("tasks: [{command: [/bin/sh, -c, source a]}]", &["has `source`"]);
+    warns(r##"tasks: [{command: [/bin/bash, -c, "#!/bin/bash\na"]}]"##, &[]);
 }

@@ -43,6 +43,12 @@ fn any_text_is_read_as_it_was_written() {
 }
 
 #[test]
+fn a_command_that_goes_on_after_a_failure_is_written_with_its_shell() {
+    let written = jobfile::to_yaml(&read("tasks: [{command: [/bin/sh, -c, 'a; b | c']}]"));
+    assert!(written.contains("shell: /bin/sh +e\n") && written.contains("script: "), "{written}");
+}
+
+#[test]
 fn a_diff_shows_the_lines_that_changed() {
     let before = read(&task("timeout: 1m"));
     let after = read(&task("timeout_ms: 120000"));

@@ -97,10 +97,8 @@ pub(super) async fn plan(
     caller: Caller,
     request: Request,
 ) -> Result<Json<Plan>, Problem> {
-    let extensions = request.extensions().clone();
     let job = job(&caller, request).await?;
     let runs = rest.service.handle.runs();
-    warn(&extensions, in_place(|| jobfile::advice(&job)).iter().map(Fault::to_string));
     let tasks = runs.read(|view, _| {
         Ok(task_nodes(view, system::now_ms(), &job).iter().map(Into::into).collect())
     });

@@ -45,7 +45,6 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
     args.source.check(&args.files)?;
     let files = JobFile::read_all(&args.files)?;
-    files.iter().for_each(JobFile::advise);
     let mut client = Client::connect(&target).await?;
     let mut registration =
         Registration { dry_run: true, source: args.source, ..Registration::default() };

@@ -180,7 +180,11 @@ fn note_lost_flags(old: &JobSpec, new: &JobSpec) {
             .iter()
             .map(|(name, _)| name)
             .chain(old.secrets.iter().map(|one| &one.name));
-        lost.extend(secrets.filter(|name| new.named_secrets.iter().all(|(kept, _)| kept != *name)));
+        let is_kept = |name: &String| {
+            new.named_secrets.iter().any(|(kept, _)| kept == name)
+                || new.secrets.iter().any(|kept| kept.name == *name)
+        };
+        lost.extend(secrets.filter(|name| !is_kept(name)));
     }
 
     let mut lost = Vec::from_iter(lost.into_iter().take(10).map(|name| format!("`{name}`")));

@@ -17,7 +17,7 @@ use crate::{complete, job_file};
 const EXAMPLES: &str = "\
 Examples:
   windlass secret set db-password
-  windlass secret set api-token --mask --file token.txt
+  windlass secret set api-token --file token.txt
   pass show db | windlass secret set db-password --owner ci
   windlass run --secret PGPASSWORD=db-password -- psql -c 'select 1'
 
@@ -55,12 +55,12 @@ struct SetArgs {
     /// Read the value from FILE; a single line loses its line break
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Replace the value by `***` in output, results and alerts
-    ///
-    /// This applies to the tasks that get the secret, and stays so when the value is set again.
+    /// Mask the secret again after `--no-mask`
     #[arg(long)]
     mask: bool,
-    /// Stop masking the secret
+    /// Do not replace the value by `***` in output, results and alerts
+    ///
+    /// This is for a value that is no password, such as a user name. It stays so when the value is set again.
     #[arg(long, conflicts_with = "mask")]
     no_mask: bool,
     /// Owner of a new secret (default: you)

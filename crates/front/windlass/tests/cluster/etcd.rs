@@ -48,7 +48,8 @@ pub(crate) fn two(harness: &Harness) -> [Node; 2] {
 pub(crate) fn register_job(harness: &Harness, node: &Node) {
     let mut run = harness.windlass();
     run.args(["run", "-N", node.api(), "--name", "kept", "--cron", "0 0 1 1 *"]);
-    run.args(["--secret-env", "KEY", "--", "sh", "-c", "echo $KEY"]).env("KEY", "very-hidden");
+    run.args(["--secret-env", "KEY", "--", "sh", "-c", "echo $KEY | tr a-z A-Z"])
+        .env("KEY", "very-hidden");
     let registered = run.output().unwrap();
     assert!(registered.status.success(), "{}", text(&registered.stderr));
 }
@@ -56,7 +57,7 @@ pub(crate) fn register_job(harness: &Harness, node: &Node) {
 pub(crate) fn run_job(harness: &Harness, node: &Node) {
     let run = harness.json(node, &["run", "-d", "kept"]).unwrap()["run"].to_string();
     succeed(harness, node, &["wait", &run]);
-    assert_eq!(succeed(harness, node, &["logs", &run]), "very-hidden\n");
+    assert_eq!(succeed(harness, node, &["logs", &run]), "VERY-HIDDEN\n");
 }
 
 fn copy_keys(harness: &Harness, from: &str, to: &str) {

@@ -3,6 +3,7 @@
 mod signature;
 
 use model::{Cause, Hinted, JobId, Refused};
+use node_base::random::random_bytes;
 use node_base::secrets::Secrets;
 use node_cluster::commit::{Committer, unexpected};
 use node_cluster::read::StateReader;
@@ -14,6 +15,7 @@ use query::View;
 use query::jobs::FoundJob;
 pub use signature::Headers;
 use state_machine::Answer;
+use state_machine::triggers::Hash;
 use system::blocking::in_place;
 
 /// The most jobs that are listed.
@@ -60,7 +62,9 @@ impl Triggers<'_> {
         header: Headers<'_>,
         body: &[u8],
     ) -> Result<Option<TriggerEvent>, Refused> {
-        let read = |view: &View| in_place(|| self.read(view, id, header, body));
+        // A delivery without an id needs a key too, because its command may be sent to the leader twice.
+        let own_key = random_bytes()?;
+        let read = |view: &View| in_place(|| self.read(view, id, header, body, own_key));
         let Some(delivery) = read(&self.state.applied_view()) else { return Ok(None) };
         let answer = match self.committer.commit(delivery).await {
             // The job has a new version.
@@ -82,6 +86,7 @@ impl Triggers<'_> {
         id: &JobId,
         header: Headers<'_>,
         body: &[u8],
+        own_key: Hash,
     ) -> Option<command::Kind> {
         let (found, secret) = self.webhook(view, id)?;
         let verified = signature::verify(&secret, header, body, system::now_s())?;
@@ -102,7 +107,7 @@ impl Triggers<'_> {
 
         let delivery = Delivery {
             version: found.version.number,
-            key: verified.key.to_vec(),
+            key: verified.key.unwrap_or(own_key).to_vec(),
             key_with_body: verified.key_with_body.map(Vec::from).unwrap_or_default(),
             event: Some(TriggerEvent {
                 sender: verified.sender.to_owned(),

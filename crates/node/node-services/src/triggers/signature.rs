@@ -22,8 +22,8 @@ pub(super) struct Verified {
     pub(super) sender: &'static str,
     /// What the sender calls it; may be empty.
     pub(super) id: String,
-    /// What its repeats have too.
-    pub(super) key: Hash,
+    /// What its repeats have too; `None` if it has no repeats.
+    pub(super) key: Option<Hash>,
     /// A key that also covers the body, if other deliveries can have the same id.
     pub(super) key_with_body: Option<Hash>,
 }
@@ -74,7 +74,12 @@ fn verify_standard(secret: &str, header: Headers<'_>, body: &[u8], now_s: u64) -
         .split(' ')
         .filter_map(|signature| STANDARD.decode(signature.strip_prefix("v1,")?).ok())
         .any(|signature| mac.clone().verify_slice(&signature).is_ok());
-    is_signed.then(|| Verified { sender: "standard", key: key_of_id(&id), key_with_body: None, id })
+    is_signed.then(|| Verified {
+        sender: "standard",
+        key: Some(key_of_id(&id)),
+        key_with_body: None,
+        id,
+    })
 }
 
 /// GitHub's signature does not cover the id, so anybody who has seen a delivery could give it a new
@@ -85,22 +90,27 @@ fn verify_github(secret: &str, header: Headers<'_>, body: &[u8]) -> Option<Verif
     Some(Verified {
         sender: "github",
         id: header("x-github-delivery").unwrap_or_default(),
-        key: hash(body),
+        key: Some(hash(body)),
         key_with_body: None,
     })
 }
 
+/// Whoever has seen such a request knows the secret, so nothing is gained by refusing a replay. One
+/// without an id is therefore always new.
 fn verify_gitlab(secret: &str, header: Headers<'_>, body: &[u8]) -> Option<Verified> {
     if !has_token(secret, header) {
         return None;
     }
 
-    let id = header("idempotency-key").or_else(|| header("x-gitlab-event-uuid"));
-    let key = id.as_deref().map_or_else(|| hash(body), key_of_id);
+    let given = |name| header(name).filter(|id| !id.is_empty());
+    let id = given("idempotency-key").or_else(|| given("x-gitlab-event-uuid"));
+    let key = id.as_deref().map(key_of_id);
 
     // GitLab uses the event id to detect recursion, so different events can share it.
-    let is_event_id = id.is_some() && header("idempotency-key").is_none();
-    let key_with_body = is_event_id.then(|| hash(&[key, hash(body)].concat()));
+    let key_with_body = match (key, given("idempotency-key")) {
+        (Some(of_event), None) => Some(hash(&[of_event, hash(body)].concat())),
+        _ => None,
+    };
     Some(Verified { sender: "gitlab", key, key_with_body, id: id.unwrap_or_default() })
 }
 
@@ -181,12 +191,20 @@ mod tests {
         let token = ("X-Gitlab-Token", "sesame");
         let event =
             |id, body| sent("sesame", &[token, ("X-Gitlab-Event-UUID", id)], body, 0).unwrap();
-        assert_eq!(event("1", "a").key, hash(b"id 1"), "as 0.2.0 has stored it");
+        assert_eq!(event("1", "a").key, Some(hash(b"id 1")), "as 0.2.0 has stored it");
         assert_ne!(event("1", "a").key_with_body, event("1", "b").key_with_body);
         assert_ne!(event("1", "a").key_with_body, event("2", "a").key_with_body);
 
         let both = [token, ("X-Gitlab-Event-UUID", "1"), ("Idempotency-Key", "2")];
         assert_eq!(sent("sesame", &both, "a", 0).unwrap().key_with_body, None);
+    }
+
+    #[test]
+    fn a_request_with_the_secret_and_no_id_is_no_repeat() {
+        let token = ("X-Gitlab-Token", "sesame");
+        for headers in [&[token][..], &[token, ("Idempotency-Key", "")]] {
+            assert_eq!(sent("sesame", headers, "a", 0).unwrap().key, None);
+        }
     }
 
     #[test]

@@ -231,14 +231,16 @@ impl Node<'_> {
             return Err("must be at most 128 KiB".to_owned());
         }
         let value = |reference: &str| match reference.split_once('.') {
-            Some(("tasks", reference)) => self.check_reference(reference).map(|()| String::new()),
+            Some(("tasks", reference)) => {
+                self.check_reference(reference).map(|()| condition::Value::default())
+            }
             Some(("params", name)) => Err(format!("`{name}` is not a parameter of this job")),
             _ => Err(format!("`{reference}` is neither a parameter nor a part of a task")),
         };
         if text.is_empty() {
             Ok(())
         } else {
-            condition::evaluate(text, condition::EmptyOrder::False, value).map(drop)
+            condition::evaluate(text, condition::Edition::Current, value).map(drop)
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Faults, is_simple_name, limits};
+use crate::job::launcher::without_launcher;
 use crate::job::{NodeSelection, ProcessOptions, TaskSpec};
 use crate::{counted, gpus};
 
@@ -128,8 +129,9 @@ impl Faults {
 
 /// The position of the word that a shell in this command runs as a script.
 pub fn script_position(command: &[String]) -> Option<usize> {
+    let launcher_words = command.len() - without_launcher(command).len();
     let is_shell = |word: &String| SHELLS.contains(&word.rsplit('/').next().unwrap_or(word));
-    let shell = command.iter().position(is_shell)?;
+    let shell = launcher_words + command[launcher_words..].iter().position(is_shell)?;
     let takes_script = |word: &str| {
         word.strip_prefix('-').is_some_and(|flags| !flags.starts_with('-') && flags.contains('c'))
     };

@@ -13,6 +13,8 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use crate::level;
+
 /// How deeply parentheses and negations may be nested.
 const DEPTH_MAX: usize = 32;
 /// How many characters of a value a message shows.
@@ -25,11 +27,32 @@ const OPERATORS: [&str; 11] = ["==", "!=", "<=", ">=", "&&", "||", "<", ">", "!"
 type Comparison = (&'static str, fn(Ordering) -> bool);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Token<'a> {
+pub(super) enum Token<'a> {
     Operator(&'static str),
-    Text(String),
+    Text(Value),
     /// Without `${` and `}`.
     Reference(&'a str),
+}
+
+/// What a reference, a word or a quoted text stands for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Value {
+    /// Its text.
+    pub text: String,
+    /// Whether it is known to be a string. Any other value is a number if it looks like one.
+    pub is_string: bool,
+}
+
+impl Value {
+    /// One that is a string, whatever it looks like.
+    pub fn string(text: String) -> Value {
+        Value { text, is_string: true }
+    }
+
+    /// One that is a number if it looks like one.
+    pub fn word(text: String) -> Value {
+        Value { text, is_string: false }
+    }
 }
 
 /// The result of a condition, or of a part of one.
@@ -43,13 +66,28 @@ pub struct Truth {
     pub lack: Option<String>,
 }
 
-/// What comes of ordering a value and an empty text, which a missing result is.
+/// The meaning of conditions. The earlier ones are for replaying journals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EmptyOrder {
-    /// The same as with any other text.
-    AsText,
-    /// It is false.
-    False,
+pub enum Edition {
+    /// Like [`Edition::Untyped`], but an empty text, which a missing result is, has an order.
+    OrderedEmpty,
+    /// Whatever looks like a number is one, even a string.
+    Untyped,
+    /// Strings are compared as text.
+    Current,
+}
+
+impl Edition {
+    /// The one for a batch of this level.
+    pub fn at(level: u32) -> Edition {
+        if level >= level::SAFE_DEFAULTS {
+            Edition::Current
+        } else if level >= level::EMPTY_ORDER {
+            Edition::Untyped
+        } else {
+            Edition::OrderedEmpty
+        }
+    }
 }
 
 impl Truth {
@@ -73,8 +111,8 @@ impl Truth {
 /// of them, whatever the result.
 pub fn evaluate(
     text: &str,
-    empty: EmptyOrder,
-    mut value: impl FnMut(&str) -> Result<String, String>,
+    edition: Edition,
+    mut value: impl FnMut(&str) -> Result<Value, String>,
 ) -> Result<Truth, String> {
     let mut tokens = Vec::new();
     for (_, token) in tokenize(text)? {
@@ -83,7 +121,7 @@ pub fn evaluate(
             other => other,
         });
     }
-    let mut parser = Parser { tokens: &tokens, empty };
+    let mut parser = Parser { tokens: &tokens, edition };
     let truth = parser.or(0)?;
     match parser.tokens.first() {
         None => Ok(truth),
@@ -104,29 +142,27 @@ pub fn references(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The words and quoted texts of a condition; none if it is faulty.
-pub fn literals(text: &str) -> impl Iterator<Item = String> {
-    tokenize(text).unwrap_or_default().into_iter().filter_map(|(_, token)| match token {
-        Token::Text(literal) => Some(literal),
-        _ => None,
-    })
-}
-
-/// The condition with quoted texts in place of the references that have a value.
-pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
+/// The condition with values in place of the references that have one. Strings are quoted; any other
+/// value must be a number.
+pub fn fill(text: &str, value: impl Fn(&str) -> Option<Value>) -> String {
     let mut filled = text.to_owned();
     for (span, token) in tokenize(text).unwrap_or_default().into_iter().rev() {
-        if let Token::Reference(reference) = token
-            && let Some(value) = value(reference)
-        {
-            let escaped = value.replace('\\', r"\\").replace('"', "\\\"").replace('$', r"\$");
+        let Token::Reference(reference) = token else { continue };
+        let Some(Value { text, is_string }) = value(reference) else { continue };
+        if is_string {
+            let escaped = text.replace('\\', r"\\").replace('"', "\\\"").replace('$', r"\$");
             filled.replace_range(span, &format!("\"{escaped}\""));
+        } else {
+            // `not${params.n}` must not become one word.
+            let is_joined = filled[..span.start].ends_with(char::is_alphabetic)
+                || filled[span.end..].starts_with(char::is_alphabetic);
+            filled.replace_range(span, &if is_joined { format!(" {text} ") } else { text });
         }
     }
     filled
 }
 
-fn tokenize(text: &str) -> Result<Vec<(Range<usize>, Token<'_>)>, String> {
+pub(super) fn tokenize(text: &str) -> Result<Vec<(Range<usize>, Token<'_>)>, String> {
     let mut tokens = Vec::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
@@ -159,7 +195,7 @@ fn next_token(text: &str) -> Result<(usize, Token<'_>), String> {
         "or" => Token::Operator("||"),
         "not" => Token::Operator("!"),
         _ if is_reference => Token::Reference(word),
-        _ => Token::Text(word.to_owned()),
+        _ => Token::Text(Value::word(word.to_owned())),
     };
     Ok((word.len(), token))
 }
@@ -181,7 +217,7 @@ fn quoted(text: &str) -> Result<(usize, Token<'_>), String> {
         return match alone.filter(|reference| !reference.contains('}')) {
             Some(reference) => Ok((at + 1, Token::Reference(reference))),
             None if has_reference => Err("a reference cannot be part of a longer text".to_owned()),
-            None => Ok((at + 1, Token::Text(value))),
+            None => Ok((at + 1, Token::Text(Value::string(value)))),
         };
     }
     Err("a quote is not closed".to_owned())
@@ -189,7 +225,7 @@ fn quoted(text: &str) -> Result<(usize, Token<'_>), String> {
 
 struct Parser<'a> {
     tokens: &'a [Token<'a>],
-    empty: EmptyOrder,
+    edition: Edition,
 }
 
 impl<'a> Parser<'a> {
@@ -242,15 +278,26 @@ impl<'a> Parser<'a> {
         ];
         let found = comparisons.into_iter().find(|(operator, _)| self.take(operator));
         let Some((operator, holds)) = found else {
-            let holds = !["", "false", "null", "0"].contains(&left.trim());
+            let holds = !["", "false", "null", "0"].contains(&left.text.trim());
             return Ok(Truth::plain(holds));
         };
 
         let right = self.value()?;
         let is_order = !matches!(operator, "==" | "!=");
-        if self.empty == EmptyOrder::False && is_order && [left, right].contains(&"") {
+        // `${tasks.count.result} > ${params.least}` is about numbers, even if the parameter has no type.
+        let is_about_strings = if is_order {
+            left.is_string && right.is_string
+        } else {
+            left.is_string || right.is_string
+        };
+        let (left, right) = (left.text.as_str(), right.text.as_str());
+
+        if self.edition != Edition::OrderedEmpty && is_order && [left, right].contains(&"") {
             let lack = format!("in `{} {operator} {}`, {EMPTY}", shown(left), shown(right));
             return Ok(Truth { holds: false, doubt: None, lack: Some(lack) });
+        }
+        if self.edition == Edition::Current && is_about_strings {
+            return Ok(Truth::plain(holds(left.cmp(right))));
         }
         Ok(Truth {
             holds: holds(compare(left, right)),
@@ -259,7 +306,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    fn value(&mut self) -> Result<&'a str, String> {
+    fn value(&mut self) -> Result<&'a Value, String> {
         let Some((Token::Text(value), rest)) = self.tokens.split_first() else {
             return Err("lacks a value".to_owned());
         };
@@ -315,7 +362,7 @@ mod tests {
     use super::*;
 
     fn with(value: &str, text: &str) -> Result<bool, String> {
-        let truth = evaluate(text, EmptyOrder::AsText, |_| Ok(value.to_owned()))?;
+        let truth = evaluate(text, Edition::OrderedEmpty, |_| Ok(Value::word(value.to_owned())))?;
         truth.doubt.map_or(Ok(truth.holds), Err)
     }
 
@@ -366,6 +413,22 @@ mod tests {
     }
 
     #[test]
+    fn strings_are_compared_as_text() {
+        let holds = |text: &str, edition| {
+            let result = |_: &str| Ok(Value::word("1.10".to_owned()));
+            evaluate(text, edition, result).unwrap().holds
+        };
+        for text in
+            [r#""1.10" == "1.1""#, "'007' == 7", "${a} == '1.1'", "'1e3' == 1000", "'10' > '9'"]
+        {
+            assert!(!holds(text, Edition::Current) && holds(text, Edition::Untyped), "{text}");
+        }
+        for text in ["${a} == 1.1", "'10' > 9", "${a} > '1e0'", "'5' == 5", "'n/a' > '5'"] {
+            assert!(holds(text, Edition::Current), "{text}");
+        }
+    }
+
+    #[test]
     fn faults_are_named() {
         for (text, fault) in [
             ("a = b", "write `==`"),
@@ -385,7 +448,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_filled_in_value_stays_one_value(value in r#"(\$\{tasks\.a\}|["'\\ |&=a$])*"#) {
-            let given = |of: &str| of.starts_with("params").then(|| value.clone());
+            let given = |of: &str| of.starts_with("params").then(|| Value::string(value.clone()));
             let filled = fill("${params.x} == ${tasks.a.result}", given);
             prop_assert_eq!(references(&filled).count(), 1);
             prop_assert_eq!(with(&value, &filled), Ok(true));

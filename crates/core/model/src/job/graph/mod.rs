@@ -1,6 +1,7 @@
 //! How the tasks of a job depend on each other, and a run on other runs.
 
 pub mod condition;
+pub mod mistakes;
 mod needs;
 pub mod reference;
 mod rule;

@@ -129,3 +129,12 @@ fn an_order_with_a_missing_value_is_false_from_level_12() {
         assert!(why.starts_with("its condition is false") && why.ends_with("or missing"), "{why}");
     }
 }
+
+#[test]
+fn strings_are_compared_as_text_from_level_14() {
+    let mut task = TaskSpec::new(vec!["true".into()]);
+    task.graph.condition = r#""1.10" == "1.1""#.into();
+    assert_eq!(Cluster::submit(13, task.clone()).1, []);
+    let skipped = (TaskState::Skipped, "its condition is false".to_owned());
+    assert_eq!(Cluster::submit(level::SAFE_DEFAULTS, task).1, [skipped]);
+}

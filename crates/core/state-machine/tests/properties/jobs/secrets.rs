@@ -1,6 +1,7 @@
 //! Named secrets.
 
-use model::SecretRef;
+use model::{SecretRef, level};
+use proto::record::CreateCluster;
 use proto::record::command::Kind;
 use state_machine::Refusal;
 
@@ -46,4 +47,20 @@ fn a_secret_that_is_not_sealed_is_refused() {
     let Kind::SetSecret(mut plain) = set_secret("db", "ann", b"plain") else { unreachable!() };
     plain.secret.as_mut().unwrap().key = 0;
     assert!(matches!(World::with_node().refuse(Kind::SetSecret(plain)), Refusal::Invalid(_)));
+}
+
+#[test]
+fn stored_secrets_are_masked_once_when_the_level_rises() {
+    let mut world = World::default();
+    let is_masked = |world: &World, name| world.state.secrets().get(name).unwrap().is_masked;
+    let create = CreateCluster { cluster_id: vec![1; 16], incarnation: 1 };
+    world.apply_at(13, Kind::CreateCluster(create), (1, 1));
+    world.apply_at(13, set_secret("db", "ann", b"old"), (1, 1));
+    assert!(!is_masked(&world, "db"));
+
+    for name in ["user", "host"] {
+        world.apply_at(level::SAFE_DEFAULTS, set_secret(name, "ann", b"plain"), (1, 1));
+    }
+    assert!(is_masked(&world, "db") && !is_masked(&world, "user"));
+    assert_eq!(value_for(&world, "ann"), b"old");
 }

@@ -15,8 +15,8 @@ use super::EventLoop;
 use crate::containment::boot_id;
 use crate::supervisor::held::{HELD_MAX, State};
 use crate::supervisor::log;
-use crate::supervisor::mask;
 use crate::supervisor::prepared_task::{PreparedTask, check_secrets};
+use crate::supervisor::secrets;
 
 /// An element's item, which need not be UTF-8.
 type Item = Box<[u8]>;
@@ -233,7 +233,7 @@ impl EventLoop {
             return;
         }
 
-        mask::add_variables(&mut start);
+        secrets::add_variables(&mut start);
         let spec = start.spec.as_ref();
         if spec.is_some_and(|spec| spec.on_lost() == OnLost::Wait) {
             self.lease_exempt.extend(items.iter().map(|(_, attempt, _)| *attempt));

@@ -3,7 +3,6 @@
 use std::ffi::{OsStr, OsString};
 
 use model::Secret;
-use model::job::slurm::ENVIRONMENT;
 
 use crate::failure::Failure;
 use crate::show::out;
@@ -51,10 +50,10 @@ pub(super) struct EnvArgs {
     /// Functions of bash are not passed on. HOME, USER, LOGNAME and SHELL remain those of the user that the task runs as. `--env` overrides a variable that
     /// is passed on, and variables that are given as secrets are not passed on.
     #[arg(long, hide_short_help = true)]
-    secret_env_all: bool,
-    /// Like `--secret-env-all`, but in plain text that every viewer can see
-    #[arg(long, hide_short_help = true)]
     env_all: bool,
+    /// The same as `--env-all`
+    #[arg(long, hide_short_help = true)]
+    secret_env_all: bool,
 }
 
 impl EnvArgs {
@@ -63,32 +62,19 @@ impl EnvArgs {
         self.env.is_empty() && !self.env_all && !self.secret_env_all
     }
 
-    /// The variables, each name once. `secrets` are the names of those that are passed in secret.
-    pub(super) fn variables(&self, secrets: &[&str]) -> Result<Vec<(String, String)>, Failure> {
-        let given: Vec<_> = self.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;
-        if !self.env_all || self.secret_env_all {
-            return Ok(given);
-        }
-        out::note(
-            "warning: with `--env-all` every viewer can see your variables, also keys and passwords; `--secret-env-all` encrypts them",
-        );
-        let is_given =
-            |name: &str| secrets.contains(&name) || given.iter().any(|(own, _)| own == name);
-        let mut all = own_variables();
-        all.retain(|(name, _)| !is_given(name));
-        all.extend(given);
-        Ok(all)
+    /// The variables that are given by name.
+    pub(super) fn variables(&self) -> Result<Vec<(String, String)>, Failure> {
+        self.env.iter().map(|text| variable(text)).collect()
     }
 
     /// The one secret with all variables, if they are asked for so. Those that a task sets itself come before them.
     pub(super) fn sealed(&self) -> Option<Secret> {
-        if !self.secret_env_all {
+        if !self.env_all && !self.secret_env_all {
             return None;
         }
 
         let all = own_variables();
-        let value: String = all.iter().flat_map(|(name, value)| [name, "=", value, "\0"]).collect();
-        Some(Secret { name: ENVIRONMENT.to_owned(), key: 0, value: value.into() })
+        Some(Secret::environment(all.iter().map(|(name, value)| (name.as_str(), value.as_str()))))
     }
 }
 

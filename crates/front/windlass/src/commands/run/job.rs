@@ -156,12 +156,15 @@ impl JobArgs {
         if self.env.is_empty() && named.is_empty() {
             return Ok(());
         }
-        let secrets = job.tasks.iter().flat_map(|task| &task.secrets);
-        let variables =
-            self.env.variables(&secrets.map(|secret| secret.name.as_str()).collect::<Vec<_>>())?;
+        let variables = self.env.variables()?;
         let sealed = self.env.sealed();
         for task in &mut job.tasks {
-            task.secrets.extend(sealed.clone());
+            if let Some(mut sealed) = sealed.clone() {
+                // The variables of an `env_file` come last, so that they take precedence.
+                let of_file = task.secrets.extract_if(.., |secret| secret.name == sealed.name);
+                sealed.value.extend(of_file.flat_map(|secret| secret.value));
+                task.secrets.push(sealed);
+            }
             task.env.retain(|(name, _)| variables.iter().all(|(other, _)| other != name));
             for (name, value) in &variables {
                 task.add_variable(name, value);
@@ -236,8 +239,7 @@ impl JobArgs {
         self.elements.fill(&mut task)?;
 
         task.secrets = self.secrets.secrets()?;
-        let secrets: Vec<_> = task.secrets.iter().map(|secret| secret.name.as_str()).collect();
-        task.env = self.env.variables(&secrets)?;
+        task.env = self.env.variables()?;
         task.secrets.extend(self.env.sealed());
         task.named_secrets = self.secrets.named();
 

@@ -47,7 +47,9 @@ impl Triggers {
         self.sent += 1;
         std::fs::write(self.ground.join(format!("keys/key-{}", self.sent)), "").unwrap();
         let body = json!({ "key": format!("delivery-{}", self.sent) });
+        let id = self.sent.to_string();
         let call = Call::post("/hooks/event".to_owned(), &body).header("x-gitlab-token", SECRET);
+        let call = call.header("idempotency-key", &id);
         let first = clients.answer(&call, &[200, 201], rng).json();
         assert_eq!(clients.answer(&call, &[200], rng).json()["run"], first["run"]);
     }

@@ -38,7 +38,7 @@ fn a_cron_job_has_its_config_map_its_claim_and_what_its_init_containers_left() {
     write(&node, "pod.yaml", MANIFESTS);
     refused(node.windlass(&["import", "kubernetes", "pod.yaml"]), "--secret-keys s=KEY,KEY");
     write(&node, "end", "!");
-    let mut set = node.command(&["secret", "set", "s.END"]);
+    let mut set = node.command(&["secret", "set", "s.END", "--no-mask"]);
     let end = fs::File::open(node.home().path().join("end")).unwrap();
     assert!(set.stdin(end).output().unwrap().status.success());
     for (outcome, runs) in [("registered as version 1", "/\n"), ("unchanged", "/\n/\n")] {

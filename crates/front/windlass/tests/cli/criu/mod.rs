@@ -17,7 +17,7 @@ const COUNTER: &str = "
   script: |
     n=0; echo early > first; exec 3> log
     until [ -e stop ]; do n=$((n + 1)); echo $n; echo $n >&3; sleep 0.05; done
-    echo $WORD >&2; echo $(cat first) $((n - $(grep -c . log))) > $WINDLASS_RESULT";
+    echo $WORD | tr a-z A-Z >&2; echo $(cat first) $((n - $(grep -c . log))) > $WINDLASS_RESULT";
 
 /// The flags of a node that can dump; `None` if this user cannot.
 fn flags() -> Option<[String; 2]> {
@@ -79,7 +79,7 @@ fn a_counter_is_moved_ten_times(flags: &[String], more: &[&str], container: &str
     done(alpha.windlass(&["wait", "1"]));
     let all: String = (1..=11).map(|attempt| printed(&alpha, attempt)).collect();
     let numbers = (1..all.lines().count()).map(|number| format!("{number}\n"));
-    assert_eq!(all, numbers.collect::<String>() + "only-the-task-knows\n");
+    assert_eq!(all, numbers.collect::<String>() + "ONLY-THE-TASK-KNOWS\n");
     assert_eq!(element(&alpha)["result"], "early 0");
 }
 

@@ -125,13 +125,13 @@ fn a_script_is_run_by_the_program_in_its_first_line() {
 }
 
 #[test]
-fn what_is_probably_not_meant_gets_a_warning() {
+fn a_reference_in_another_spelling_is_refused() {
     let node = Home::new().up();
     write(&node, "job.yaml", "name: j\nparams: {n: 1}\ntasks: [{command: [echo, '${param.n}']}]");
     for command in [&["plan"][..], &["apply"], &["run", "--file"]] {
         let shown = node.windlass(&[command, &["job.yaml"]].concat()).to_string();
         assert!(
-            shown.contains("warning: job.yaml:3:26: tasks[0].command[1]: `${param.n}`"),
+            shown.contains("error: job.yaml:3:26: tasks[0].command[1]: `${param.n}`"),
             "{shown}"
         );
     }

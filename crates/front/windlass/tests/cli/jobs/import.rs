@@ -84,11 +84,11 @@ fn a_timer_has_its_drop_ins_and_keeps_its_passwords_secret() {
     write(&node, "a.timer", "[Timer]\nOnCalendar=*-02-29 03:07\n");
     write(&node, "a.service", "[Service]\nExecStart=/bin/false\n");
     write(&node, "a.env", "PASSWORD='open sesame'\n");
-    let fields = "ExecStart=\nExecStart=/bin/sh -c 'echo $PASSWORD'\nEnvironmentFile=";
+    let fields = "ExecStart=\nExecStart=/bin/sh -c 'echo $PASSWORD | tr a-z A-Z'\nEnvironmentFile=";
     write(&node, "a.service.d/x.conf", &format!("[Service]\n{fields}{}/a.env\n", home.display()));
     let said = done(node.windlass(&["import", "systemd", "a.timer"]));
     assert!(said.contains("\na.service.d/x.conf:3: taken: ExecStart"), "{said}");
-    assert_eq!(done(node.windlass(&["run", "a"])), "open sesame\n");
+    assert_eq!(done(node.windlass(&["run", "a"])), "OPEN SESAME\n");
     let json = done(node.windlass(&["import", "systemd", "a.timer", "--json"]));
     assert!(!(json + &done(node.windlass(&["job", "show", "a"]))).contains("sesame"));
 }

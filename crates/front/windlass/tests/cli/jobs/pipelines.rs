@@ -1,22 +1,28 @@
 //! What somebody meets who writes a first pipeline.
 
-use super::{done, refused, write};
+use super::{done, line, refused, write};
 use crate::node::{Home, until};
 
 #[test]
-fn an_env_file_is_read_beside_its_job_and_only_plan_gives_advice() {
+fn an_env_file_is_read_beside_its_job_and_sealed() {
     let node = Home::new().up();
     std::fs::create_dir(node.home().path().join("jobs")).unwrap();
-    write(&node, "jobs/.env", "STAGE='in test'\r\n");
-    let job =
-        "name: a\ndescription: Greets.\nenv_file: .env\ntasks: [{script: \"false\\necho $STAGE\"}]";
+    write(&node, "jobs/.env", "STAGE='in test'\r\nDB_PASSWORD=sesame\nSIZE=1\n");
+    let job = "name: a\ndescription: Greets.\nenv_file: .env\nenv: {SIZE: 2}
+tasks: [{script: echo $STAGE $DB_PASSWORD $SIZE}]";
     write(&node, "jobs/a.yaml", job);
-    let plan = node.windlass(&["plan", "jobs/a.yaml"]).to_string();
-    assert!(plan.contains("every viewer can see") && plan.contains("continues after"), "{plan}");
-    let ran = node.windlass(&["run", "--file", "jobs/a.yaml"]);
-    assert!(!ran.to_string().contains("warning"), "{ran}");
-    assert_eq!(done(ran), "in test\n");
-    assert!(done(node.windlass(&["status", "last"])).contains("Greets."));
+    let mut run = node.command(&["run", "--file", "jobs/a.yaml", "--env-all"]);
+    assert_eq!(run.env("STAGE", "mine").output().unwrap().stdout, b"in test *** 2\n");
+    assert!(done(line(&node, "status last")).contains("Greets."));
+
+    done(line(&node, "apply jobs/a.yaml"));
+    assert_eq!(done(line(&node, "run a")), "in test *** 2\n");
+    for command in ["job show a", "status last --json"] {
+        assert!(!done(line(&node, command)).contains("sesame"), "{command}");
+    }
+    assert!(done(line(&node, "apply jobs/a.yaml")).contains("unchanged"));
+    write(&node, "jobs/.env", "DB_PASSWORD=another");
+    assert!(done(line(&node, "apply jobs/a.yaml")).contains("version 2"));
 }
 
 #[test]

@@ -59,8 +59,8 @@ fn faults_name_their_field_and_line() {
 #[test]
 fn the_warnings_of_a_file_are_in_a_header() {
     let node = Home::new().up();
-    let answer = post_yaml(&node, "", "name: j\ntasks: [{script: \"a\\r\\nb\"}]");
-    assert!(answer.header("windlass-warning").starts_with("tasks[0].script: has CR LF"));
+    let answer = post_yaml(&node, "", "name: j\ntasks: [{command: [sh, -c, \"a\\r\\nb\"]}]");
+    assert!(answer.header("windlass-warning").starts_with("tasks[0].command: has CR LF"));
     answer.with(200);
 }
 

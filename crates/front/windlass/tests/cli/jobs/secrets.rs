@@ -1,6 +1,6 @@
 //! Named secrets.
 
-use super::{apply, done, refused, write};
+use super::{apply, done, line, read, refused, write};
 use crate::node::{Home, until};
 
 #[test]
@@ -41,8 +41,9 @@ fn a_secret_of_several_lines_arrives_whole() {
         let run =
             ["run", "--secret", "A=key", "--secret-file", "B=value", "--secret-env", "C=@value"];
         let shown =
-            node.windlass(&[&run[..], &["--", "sh", "-c", r#"printf %s "$A$B$C""#]].concat());
-        assert_eq!(done(shown), expected.repeat(3));
+            node.windlass(&[&run[..], &["--", "sh", "-c", r#"printf %s "$A$B$C" > got"#]].concat());
+        done(shown);
+        assert_eq!(read(&node, "got"), expected.repeat(3));
     }
 }
 
@@ -53,8 +54,8 @@ fn a_masked_secret_is_stored_neither_in_output_nor_in_results() {
         write(&node, "value", value);
         node.windlass(&[&["secret", "set", "db", "--file", "value"], flags].concat())
     };
-    refused(set("abc", &["--mask"]), "from 4 bytes");
-    done(set("first-value", &["--mask"]));
+    refused(set("abc", &[]), "`--no-mask`");
+    done(set("first-value", &[]));
     // The rest is only written once the beginning has been read.
     let script = r#"printf 'is %s' "${PW%-*}"; until test -e go; do sleep 0.05; done
         printf -- '-value; fir'; echo "$PW" >&2; echo "[$PW]" > "$WINDLASS_RESULT""#;
@@ -76,4 +77,20 @@ fn a_masked_secret_is_stored_neither_in_output_nor_in_results() {
 
     done(set("third-value", &["--no-mask"]));
     assert_eq!(done(node.windlass(&print)), "third-value\n");
+    done(set("fourth-value", &[]));
+    assert_eq!(done(node.windlass(&print)), "fourth-value\n", "it keeps its setting");
+    done(set("fifth-value", &["--mask"]));
+    assert_eq!(done(node.windlass(&print)), "***\n");
+}
+
+#[test]
+fn secrets_of_a_task_and_its_token_are_masked_in_its_log_and_its_file() {
+    let node = Home::new().up();
+    write(&node, "long", "open sesame");
+    write(&node, "short", "1");
+    write(&node, "print", "echo $LONG $SHORT $WINDLASS_TOKEN; printf open");
+    let flags = "--secret-file LONG=long --secret-file SHORT=short --children --output out";
+    done(line(&node, &format!("run {flags} -- sh print")));
+    assert_eq!(done(line(&node, "logs 1")).trim_end(), "*** 1 ***\nopen");
+    assert_eq!(read(&node, "out"), "*** 1 ***\nopen");
 }

@@ -70,6 +70,15 @@ fn a_delivery_has_one_run_whatever_the_version_and_across_a_crash() {
 }
 
 #[test]
+fn each_call_without_an_id_has_a_run() {
+    let node = with_webhook();
+    for run in [1, 2] {
+        let call = Call::post(&node, "/hooks/deploy", &push("a")).header("authorization", "");
+        assert_eq!(call.header("x-gitlab-token", "open sesame").answer().with(201)["run"], run);
+    }
+}
+
+#[test]
 fn a_webhook_that_is_paused_or_over_its_quota_asks_for_the_delivery_again() {
     let node = with_webhook();
     done(line(&node, "trigger pause deploy"));

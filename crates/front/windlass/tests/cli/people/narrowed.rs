@@ -23,9 +23,9 @@ fn with_restart() -> Node {
 fn a_token_for_a_job_starts_it_with_its_secrets_and_does_nothing_else() {
     let node = with_restart();
     let support = |line| with(&node, "support", line, "");
-    assert_eq!(done(support("run restart --param service=db")), "db sesame\n");
+    assert_eq!(done(support("run restart --param service=db")), "db ***\n");
     let others = admin(&node, "run -d restart", "");
-    assert_eq!(done(support("logs last")), "db sesame\n");
+    assert_eq!(done(support("logs last")), "db ***\n");
     assert_eq!(support("ps --all --json").json()["runs"].as_array().unwrap().len(), 1);
     for line in ["status last --json", "job show restart", "job ls", "ps --all"] {
         let shown = done(support(line));
@@ -124,15 +124,16 @@ fn a_narrowing_that_does_not_fit_is_refused() {
 }
 
 #[test]
-fn all_variables_are_passed_on_sealed_or_with_a_warning() {
+fn all_variables_are_passed_on_sealed() {
     let node = Home::new().up();
     let run = |flags: &str| {
         let mut run = node.command(&words(flags, "echo $KEY $SIZE ${WINDLASS_ENVIRONMENT-none}"));
         CommandOutput(run.env("KEY", "made-up").env("SIZE", "1").output().unwrap())
     };
-    assert_eq!(done(run("run --secret-env-all --env SIZE=2")), "made-up 2 none\n");
-    assert!(!admin(&node, "status 1 --json", "").contains("made-up"));
-    assert!(said(run("run --env-all")).contains("every viewer can see"));
+    for flag in ["--env-all", "--secret-env-all"] {
+        assert_eq!(done(run(&format!("run {flag} --env SIZE=2"))), "made-up 2 none\n");
+        assert!(!admin(&node, "status last --json", "").contains("made-up"));
+    }
 }
 
 #[test]

@@ -359,7 +359,7 @@ fn a_person_shares_the_owner_of_a_token_only_if_that_runs_as_her() {
     let shared =
         said(lab.node.windlass(&words("access allow user:ann --role submitter --owner ann", "")));
     assert!(shared.contains("secrets stay with `user:ann`"), "{shared}");
-    assert_eq!(done(lab.by("ann", "run --secret KEY=key", "echo $KEY")), "sesame\n");
+    assert_eq!(done(lab.by("ann", "run --secret KEY=key", "echo $KEY | tr a-z A-Z")), "SESAME\n");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use testkit::etcd::Etcd;
 
 use super::*;
 use crate::jobs::hook::Hook;
-use crate::jobs::{line, read, set_secret};
+use crate::jobs::{line, read, set_secret, write};
 use crate::node::until;
 use crate::rest::client::Call;
 
@@ -134,7 +134,9 @@ fn triggers_go_on(node: &Node) {
     assert_eq!(deliver("four", "77aa"), 201);
     assert_prints(node, "deploy", "deploys 77aa");
 
-    set_secret(node, "files", "a.csv köln.csv new.csv");
+    // The watch prints this secret.
+    write(node, "keys", "a.csv köln.csv new.csv");
+    done(line(node, "secret set files --no-mask --file keys"));
     done(line(node, "trigger resume incoming"));
     until(|| line(node, "logs incoming").stdout().contains("loads new.csv"));
     let runs = line(node, "ps --all --json incoming").json();

@@ -108,7 +108,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/receivers/{receiver}/remove", "{}", OPERATORS),
     ("POST /v1/mail-server", r#"{"remove": true}"#, OPERATORS),
     ("GET /v1/secrets", "", READERS),
-    ("POST /v1/secrets/{secret}", r#"{"value": "new"}"#, OPERATORS),
+    ("POST /v1/secrets/{secret}", r#"{"value": "another"}"#, OPERATORS),
     ("POST /v1/secrets/{secret}/remove", "{}", DESTRUCTIVE),
     ("GET /v1/locks", "", READERS),
     ("POST /v1/locks/{lock}", r#"{"size": 2}"#, OPERATORS),

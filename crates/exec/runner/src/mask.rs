@@ -8,15 +8,15 @@ use std::sync::Arc;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind, BuildError, MatchKind};
 use model::Outcome;
-use proto::job::Variable;
-use proto::supervisor::Start;
 
 const MARK: &[u8] = b"***";
 /// Shorter lines of a value, such as `{`, are not masked by themselves.
 const LINE_BYTES_MIN: usize = 8;
+/// A longer text is masked in pieces, because each read is searched for a beginning of the longest one.
+const TEXT_BYTES_MAX: usize = 8 << 10;
 
 /// The texts that must not be stored.
-pub(super) struct Masks {
+pub(crate) struct Masks {
     /// In order, and none is empty.
     texts: Vec<Vec<u8>>,
     /// Whether any of them begins with each byte.
@@ -25,24 +25,17 @@ pub(super) struct Masks {
     searcher: AhoCorasick,
 }
 
-/// Gives a task its masked secrets as variables. The daemon leaves that to the supervisor, so that one
-/// which cannot mask them never starts the task.
-pub(super) fn add_variables(start: &mut Start) {
-    let secrets = start.spec.iter().flat_map(|spec| &spec.secrets);
-    for secret in secrets.filter(|secret| !secret.masked_value.is_empty()) {
-        start
-            .env
-            .insert(0, Variable { name: secret.name.clone(), value: secret.masked_value.clone() });
-    }
-}
-
 impl Masks {
     /// The masks for these values; `None` if there is nothing to mask.
-    pub(super) fn new<'a>(
+    pub(crate) fn new<'a>(
         values: impl Iterator<Item = &'a str>,
     ) -> Result<Option<Box<Masks>>, BuildError> {
-        let mut texts: Vec<_> = values.flat_map(forms).map(String::into_bytes).collect();
-        texts.retain(|text| !text.is_empty());
+        let mut texts = Vec::new();
+        for form in values.flat_map(forms).filter(|form| !form.is_empty()) {
+            // The pieces have about the same size, so that none is short enough to match other text.
+            let piece_bytes = form.len().div_ceil(form.len().div_ceil(TEXT_BYTES_MAX));
+            texts.extend(form.as_bytes().chunks(piece_bytes).map(<[u8]>::to_vec));
+        }
         texts.sort_unstable();
         texts.dedup();
         let Some(longest) = texts.iter().map(Vec::len).max() else { return Ok(None) };
@@ -60,7 +53,7 @@ impl Masks {
 
     /// Masks the next bytes of a stream. An end that may be the beginning of a secret is left in
     /// `held`, and comes before the next bytes.
-    pub(super) fn apply<'a>(&self, held: &mut Vec<u8>, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+    pub(crate) fn apply<'a>(&self, held: &mut Vec<u8>, bytes: &'a [u8]) -> Cow<'a, [u8]> {
         if held.is_empty() {
             return self.replace(bytes, Some(held));
         }
@@ -70,12 +63,12 @@ impl Masks {
     }
 
     /// Masks bytes that nothing follows.
-    pub(super) fn apply_to_last<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+    pub(crate) fn apply_to_last<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
         self.replace(bytes, None)
     }
 
     /// Masks the result and the list of items.
-    pub(super) fn apply_to_results(&self, outcome: &mut Outcome) {
+    pub(crate) fn apply_to_results(&self, outcome: &mut Outcome) {
         if outcome.results.bytes() == 0 {
             return;
         }
@@ -131,13 +124,15 @@ impl fmt::Debug for Masks {
     }
 }
 
-/// How a value may appear: as it is, within JSON, and line by line, since programs indent lines.
+/// How a value may appear: as it is, within JSON, as `set -x` quotes it, and line by line, since
+/// programs indent lines.
 fn forms(value: &str) -> impl Iterator<Item = String> {
     let value = value.trim_ascii();
     let escapes = [('\\', r"\\"), ('"', "\\\""), ('\n', r"\n"), ('\r', r"\r"), ('\t', r"\t")];
     let in_json = escapes.iter().fold(value.to_owned(), |text, (from, to)| text.replace(*from, to));
     let lines = value.lines().map(str::trim).filter(|line| line.len() >= LINE_BYTES_MIN);
-    lines.chain([value]).map(str::to_owned).chain([in_json])
+    let traced = [r"'\''", r#"'"'"'"#].map(|quote| value.replace('\'', quote));
+    lines.chain([value]).map(str::to_owned).chain([in_json]).chain(traced)
 }
 
 #[cfg(test)]
@@ -182,6 +177,18 @@ mod tests {
         assert_eq!(masked(&[key], &[key]), "***\n");
         assert_eq!(masked(&[key], &["> {\r\n> second line\r\n"]), "> {\r\n> ***\r\n");
         assert_eq!(masked(&[r#"a"b\c"#], &[r#"{"key": "a\"b\\c"}"#]), r#"{"key": "***"}"#);
+    }
+
+    #[test]
+    fn a_value_is_masked_as_shells_trace_it() {
+        assert_eq!(masked(&["it's me"], &[r"+ login 'it'\''s me'"]), "+ login '***'");
+        assert_eq!(masked(&["it's me"], &[r#"+ login 'it'"'"'s me'"#]), "+ login '***'");
+    }
+
+    #[test]
+    fn a_long_value_is_masked_in_pieces() {
+        let value: String = (1_000..3_049).map(|number| number.to_string()).collect();
+        assert_eq!(masked(&[&value], &[&value[..5_000], &value[5_000..], " 3048"]), "****** 3048");
     }
 
     proptest! {

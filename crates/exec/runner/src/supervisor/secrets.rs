@@ -1,0 +1,88 @@
+//! Chooses the values that are masked in the output of a task.
+//!
+//! A secret that is given by itself is masked whole. An `env_file` or a whole environment is mostly
+//! settings such as `LANG`, whose values must stay in output, so only its credentials are masked.
+
+use model::Secret;
+use model::job::slurm::{ENVIRONMENT, exported};
+use proto::job::Variable;
+use proto::supervisor::Start;
+
+/// The words of a variable's name that say that it has a password, alone or as in `PGPASSWORD`.
+const PASSWORD_ENDINGS: [&str; 4] = ["PASSWORD", "PASSWD", "PASSPHRASE", "SECRET"];
+/// The same for those that say so only as the whole last word, unlike in `BYPASS`.
+const PASSWORD_WORDS: [&str; 3] = ["PASS", "PW", "PWD"];
+/// The endings of names that may also have a setting, as `SORT_KEY=name` has.
+const KEY_ENDINGS: [&str; 2] = ["KEY", "TOKEN"];
+/// A shorter value of such a name is a setting.
+const KEY_BYTES_MIN: usize = 8;
+
+/// Gives a task its masked secrets as variables. The daemon leaves that to the supervisor, so that one
+/// which cannot mask them never starts the task.
+pub(super) fn add_variables(start: &mut Start) {
+    let secrets = start.spec.iter().flat_map(|spec| &spec.secrets);
+    for secret in secrets.filter(|secret| !secret.masked_value.is_empty()) {
+        start
+            .env
+            .insert(0, Variable { name: secret.name.clone(), value: secret.masked_value.clone() });
+    }
+}
+
+/// The values that must not appear in the output of a task.
+pub(super) fn masked_values(start: &Start) -> Vec<String> {
+    let secrets = start.spec.iter().flat_map(|spec| &spec.secrets);
+    let whole = secrets.map(|secret| secret.masked_value.as_str());
+
+    let environments = start.env.iter().filter(|variable| variable.name == ENVIRONMENT);
+    let variables = environments.flat_map(|environment| exported(&environment.value));
+    let credentials = variables.filter_map(|(name, value)| credential(name, value));
+
+    let values = whole.chain(credentials).filter(|value| Secret::can_be_masked(value.as_bytes()));
+    values.map(str::to_owned).collect()
+}
+
+/// The part of a variable that is a credential: all of it, or the password in a URL.
+fn credential<'a>(name: &str, value: &'a str) -> Option<&'a str> {
+    let name = name.to_ascii_uppercase();
+    let last_word = name.rsplit('_').next().unwrap_or_default();
+    let ends_with = |endings: &[&str]| endings.iter().any(|ending| last_word.ends_with(ending));
+
+    // `PWD` itself is the working directory.
+    let is_password =
+        ends_with(&PASSWORD_ENDINGS) || (PASSWORD_WORDS.contains(&last_word) && name != "PWD");
+    let is_key = ends_with(&KEY_ENDINGS) && value.len() >= KEY_BYTES_MIN;
+    let is_switch = ["true", "false", "none"].iter().any(|word| value.eq_ignore_ascii_case(word));
+    if (is_password || is_key) && !is_switch {
+        return Some(value);
+    }
+
+    let (_, after_scheme) = value.split_once("://")?;
+    let (login, _) = after_scheme.split('/').next()?.rsplit_once('@')?;
+    login.split_once(':').map(|(_, password)| password)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_credentials_of_an_environment_are_masked() {
+        let variables = [
+            "PGPASSWORD=first",
+            "db_pass=second",
+            "AWS_SECRET_ACCESS_KEY=the-third",
+            "DATABASE_URL=postgres://ann:fourth@db:5432/sales",
+            "PWD=/home/ann",
+            "REGION=eu-west-1",
+            "SORT_KEY=name",
+            "MAX_TOKENS=100000000",
+            "ASK_PASS=false",
+            "PASSWORD_FILE=/etc/password",
+            "SHORT_PASSWORD=1",
+            "INDEX=https://example.org:8443/@ann",
+        ];
+        let env = vec![Variable { name: ENVIRONMENT.into(), value: variables.join("\0") }];
+        let start = Start { env, ..Start::default() };
+        assert_eq!(masked_values(&start), ["first", "second", "the-third", "fourth"]);
+    }
+}
