@@ -14,6 +14,8 @@ pub fn binary() -> PathBuf {
 
 /// A command of the user `ann`, with a clean environment, that runs and keeps its state in `home`.
 pub fn command(program: &Path, home: &Path) -> Command {
+    // Jobs get the umask of their caller, which must not depend on who runs the tests.
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let mut command = Command::new(program);
     command
         .env_clear()

@@ -19,12 +19,10 @@ pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
         never_runs(at, schedule, &timetable, now_ms)
     });
 
-    let of_tasks = job.tasks.iter().enumerate().flat_map(|(at, task)| {
+    let of_tasks = job.tasks.iter().enumerate().filter_map(|(at, task)| {
         // A `script` with such a mistake has been refused. This is a command that is taken as it is.
-        let of_script = mistakes::of_script(task);
-        let problems = of_script.into_iter().chain(task.stray_name());
-        problems
-            .map(move |problem| Fault::new(&format!("{}.command", job.task_field(at)), &problem))
+        let problem = mistakes::of_script(task)?;
+        Some(Fault::new(&format!("{}.command", job.task_field(at)), &problem))
     });
 
     let remedy = "give the task a `pending_timeout`, or the job `on: {missed: …}`";

@@ -15,10 +15,12 @@ mod run_end;
 pub mod sigterm;
 pub mod socket;
 mod start_time;
+pub mod stdin;
 mod target;
 pub mod terminal;
 pub mod token;
 mod transport;
+mod umask;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -50,6 +52,7 @@ pub use resend::Deferral;
 pub use start_time::StartTime;
 pub use target::{Notify, Target};
 use transport::{Connector, Transport, WatchedNode};
+pub use umask::own_umask;
 
 /// A node on this machine connects much faster.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -54,11 +54,7 @@ fn main() -> ExitCode {
     complete::exit_if_completing(Cli::command);
     let line = match run::words::check(&words, || Cli::with(Cli::root(), &["run"])) {
         Some(failure) => Err(failure),
-        None => settings::command_line::<Cli>(
-            &words,
-            |text| show::out::note(text),
-            |error| not_parsed(&words, &error),
-        ),
+        None => settings::command_line::<Cli>(&words, |error| not_parsed(&words, &error)),
     };
     let result = match line {
         Ok(line) => execute(line),
@@ -75,11 +71,9 @@ fn main() -> ExitCode {
 
 /// Who calls one of Slurm's commands, and at which node. They print no notes: some of their callers read stderr as output.
 fn slurm_context() -> Result<slurm::Context, Failure> {
-    let line: Cli = settings::command_line(
-        &commands::slurm::line(),
-        |_| (),
-        |error| Failure::usage(error.to_string()),
-    )?;
+    let line: Cli = settings::command_line(&commands::slurm::line(), |error| {
+        Failure::usage(error.to_string())
+    })?;
     Ok(slurm::Context {
         target: client::Target { notify: |_| (), ..line.flags.target() },
         user: user::name(),

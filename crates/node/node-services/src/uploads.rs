@@ -60,20 +60,27 @@ impl Uploads<'_> {
         Ok(faults)
     }
 
-    /// Checks that the item of each element has the fields that its task names.
-    fn check_fields(&self, task: &TaskSpec, items: Items) -> Result<(), String> {
+    /// Checks that the item of each element has the fields that its task names, and that no value would become code.
+    /// An error is the field at fault and what is wrong.
+    fn check_items(&self, task: &TaskSpec, items: Items) -> Result<(), (&'static str, String)> {
         let fields = &task.sweep.fields;
         let indices = task.indices();
-        if fields.is_empty() {
+        let in_code = task.placeholders_in_code();
+        if fields.is_empty() && in_code.is_empty() {
             return Ok(());
         }
-        let list = self.lists.local.list(items).map_err(|fault| fault.to_string())?;
+
+        let unreadable = |fault: Fault| ("items", fault.to_string());
+        let list = self.lists.local.list(items).map_err(unreadable)?;
         for first in (0..indices.count()).step_by(256) {
             let ordinals = first..indices.count().min(first + 256);
             let numbers = Vec::from_iter(ordinals.map(|ordinal| indices.index(ordinal)));
-            let found = list.items(&numbers).map_err(|fault| fault.to_string())?;
+            let found = list.items(&numbers).map_err(unreadable)?;
             for (number, item) in numbers.iter().zip(found) {
-                Values::of(&item, fields).map_err(|problem| format!("item {number} {problem}"))?;
+                let values = Values::of(&item, fields)
+                    .map_err(|problem| ("fields", format!("item {number} {problem}")))?;
+                let checked = in_code.iter().try_for_each(|placeholder| placeholder.check(&values));
+                checked.map_err(|problem| ("command", format!("item {number}: {problem}")))?;
             }
         }
         Ok(())
@@ -92,8 +99,8 @@ impl Uploads<'_> {
         let (field, what) = if is_file { ("process.stdin", "file") } else { ("items", "list") };
         match lists.count(items).await {
             Ok(count) if is_file || last <= count => {
-                if !is_file && let Err(problem) = in_place(|| self.check_fields(task, items)) {
-                    return Ok(Some(("fields", problem)));
+                if !is_file && let Err(fault) = in_place(|| self.check_items(task, items)) {
+                    return Ok(Some(fault));
                 }
                 lists.replicate(items).await?;
                 Ok(None)

@@ -19,7 +19,10 @@ const YEAR_10000_MS: u64 = 253_402_300_800_000;
 impl JobDefinition {
     /// The faults for which it is refused unless it is registered with them already.
     pub fn faults_if_new(&self) -> Vec<Fault> {
-        let mut faults = self.job.faults_if_new_with(!self.params.is_empty());
+        let is_any_text =
+            |param: &&ParamSpec| param.kind == ParamType::String && param.choices.is_empty();
+        let texts = Vec::from_iter(self.params.iter().filter(is_any_text).map(|one| &*one.name));
+        let mut faults = self.job.faults_if_new_with(!self.params.is_empty(), &texts);
         faults.extend(self.job.fault_if_unattached());
         faults
     }

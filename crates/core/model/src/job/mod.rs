@@ -8,6 +8,7 @@ mod array;
 mod capabilities;
 mod cgroup;
 mod checkpoint;
+mod code;
 mod container;
 mod each_node;
 mod faults;
@@ -48,10 +49,13 @@ pub use array::ArraySpec;
 pub use capabilities::Capabilities;
 pub use cgroup::{IoLimit, Limits, OnOom};
 pub use checkpoint::Checkpoint;
+pub use code::PlaceholderInCode;
 pub use container::{Container, Pull, Rootfs, Volume};
 pub use each_node::EachNode;
 pub(crate) use faults::Faults;
-pub use faults::{Fault, is_name, is_simple_name, other_language_position, script_position};
+pub use faults::{
+    Fault, is_name, is_shell, is_simple_name, other_language_position, script_position,
+};
 pub use files::{TaskFiles, Upload, normal_path};
 pub use gang::Gang;
 use graph::{JobGraph, TaskGraph};

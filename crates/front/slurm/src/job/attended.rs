@@ -12,14 +12,11 @@ use model::job::limits::STDIN_BYTES_MAX;
 use model::{JobSpec, OnLost, TaskState};
 use proto::api::upload_request::Part;
 use proto::api::{LogsRequest, OutputChunk, UploadRequest, WhyRequest};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tonic::Status;
 
 use crate::command::{Context, call, failed};
 use crate::{scancel, step};
 
-/// How long a pipe may be silent before that is mentioned, or taken for one that is not meant for the job.
-const SILENCE: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 /// How long a job at a terminal may wait before that is mentioned.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
 
@@ -80,11 +77,14 @@ pub(crate) async fn run(
         }
     };
 
+    let mut has_left_stdin = false;
     let (run, signal) = match streams {
         Streams::Terminal => at_terminal(client, &job, &say, &granted).await?,
         Streams::Pipes { has_stdin } => {
             if has_stdin != Some(false) {
-                task.process.stdin = upload(client, read_stdin(has_stdin.is_some())?).await?;
+                let input = read_stdin(has_stdin.is_some())?;
+                has_left_stdin = input.is_none();
+                task.process.stdin = upload(client, input.unwrap_or_default()).await?;
             }
             with_pipes(client, context, &job, &granted).await?
         }
@@ -102,6 +102,10 @@ pub(crate) async fn run(
     }
     if name == "salloc" {
         say(format!("Relinquishing job allocation {run}"));
+    }
+    if has_left_stdin && client::stdin::has_unclaimed_data() {
+        return Err(Failure::new(format!("job {run} has run without its input, which came late"))
+            .hint("`srun --input all` waits for it, and `< /dev/null` leaves it out"));
     }
     Ok(end.exit_code.try_into().unwrap_or(1))
 }
@@ -164,26 +168,26 @@ async fn with_pipes(
     }
 }
 
-/// All of standard input. A terminal gives none, and neither does a silent pipe that is the caller's own too.
-fn read_stdin(is_asked_for: bool) -> Result<Vec<u8>, Failure> {
+/// All of standard input. It is not read from a terminal, nor from a silent pipe of the caller that no pipeline feeds.
+fn read_stdin(is_asked_for: bool) -> Result<Option<Vec<u8>>, Failure> {
     let stdin = io::stdin();
-    let mut bytes = Vec::new();
     if stdin.is_terminal() {
-        return Ok(bytes);
+        return Ok(None);
     }
-    let of = |process: &str| std::fs::read_link(format!("/proc/{process}/fd/0")).ok();
-    let is_inherited = !is_asked_for && of(&caller()) == of("self");
-    if poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&SILENCE)) == Ok(0) {
-        if is_inherited {
+
+    if client::stdin::stays_silent() {
+        let is_meant =
+            is_asked_for || !client::stdin::is_inherited() || client::stdin::awaits_data();
+        if is_meant {
             eprintln!(
-                "srun: standard input has sent no data, so the job gets no input; `--input all` waits for it, and `--input none` saves this second"
+                "srun: the job starts when standard input has ended; `--input none` gives it none"
             );
-            return Ok(bytes);
+        } else if !client::stdin::has_unclaimed_data() {
+            return Ok(None);
         }
-        eprintln!(
-            "srun: the job starts when standard input has ended; `--input none` gives it none"
-        );
     }
+
+    let mut bytes = Vec::new();
     stdin
         .take(STDIN_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
@@ -191,22 +195,7 @@ fn read_stdin(is_asked_for: bool) -> Result<Vec<u8>, Failure> {
     if bytes.len() as u64 > STDIN_BYTES_MAX {
         Err(Failure::new("standard input is larger than 4 MiB").hint("let the command read a file"))
     } else {
-        Ok(bytes)
-    }
-}
-
-/// The process that has started this one, through programs such as `timeout`.
-fn caller() -> String {
-    let mut process = std::os::unix::process::parent_id().to_string();
-    loop {
-        let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-        let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-        match (field("Name:"), field("PPid:")) {
-            (Some("timeout" | "time" | "sudo" | "flock"), Some(parent)) => {
-                process = parent.to_owned()
-            }
-            _ => return process,
-        }
+        Ok(Some(bytes))
     }
 }
 

@@ -20,7 +20,6 @@ use model::job::slurm::{ENVIRONMENT, SlurmJob};
 use model::job::{Fault, TITLE};
 use model::{Gang, Indices, JobSpec, RawWord, Secret, TaskSpec};
 use proto::api::SubmitRequest;
-use rustix::fs::Mode;
 use shape::Shape;
 
 use crate::command::{Context, call, warn};
@@ -169,10 +168,7 @@ fn task(
         task.warn = flags.signal;
     }
 
-    // The umask can only be read by setting it.
-    let umask = rustix::process::umask(Mode::empty());
-    rustix::process::umask(umask);
-    task.process.umask = Some(umask.bits()).filter(|umask| *umask != 0o022);
+    task.process.umask = Some(client::own_umask()).filter(|umask| *umask != 0o022);
 
     let (exported, environment) = exported(flags, &mut task)?;
     if work.origin == "sbatch" && !exported.iter().any(|name| name == "ENVIRONMENT") {

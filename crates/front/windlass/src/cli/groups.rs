@@ -41,8 +41,8 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     ),
     (
         "Many at once",
-        "array matrix each-line each-row separator each-item fields null replace each-node absent-wait allow-absent reboots \
-         parallel max-failed",
+        "array matrix each-line each-row separator skip-lines each-item fields null replace each-node absent-wait \
+         allow-absent reboots parallel max-failed",
     ),
     (
         "Variables and files",

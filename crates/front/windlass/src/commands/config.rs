@@ -77,7 +77,6 @@ pub(crate) fn execute(
         }
         _ => settings::read_layers(line, &tree, named.as_deref()),
     };
-    layers.warnings.iter().for_each(out::note);
     match &args.command {
         Command::Check(_) => check(&layers),
         Command::Show(args) => show(&tree, &layers, args),

@@ -141,8 +141,10 @@ async fn changes(client: &mut Client, args: &Args, id: &str) -> Result<RerunRequ
         if job.name.is_empty() {
             job.name.clone_from(&old.name);
         }
+        refuse_lost_variables(&old, &job)?;
         note_lost_flags(&old, &job);
 
+        run::umask::pass_on(client, &mut job).await;
         transfer::upload(client, &mut job, &directory, false).await?;
         request.job = Some(proto::encode_job(&job));
         return Ok(request);
@@ -157,6 +159,30 @@ async fn changes(client: &mut Client, args: &Args, id: &str) -> Result<RerunRequ
     transfer::upload(client, &mut job, Path::new("."), false).await?;
     request.uploads = proto::job::Files::from(&*job.tasks[0].files).uploads;
     Ok(request)
+}
+
+/// Refuses a job file that lacks a variable or a secret of the old run, which flags of `run` may have set.
+fn refuse_lost_variables(old: &JobSpec, new: &JobSpec) -> Result<(), Failure> {
+    fn names(task: &TaskSpec) -> BTreeSet<&str> {
+        let variables = task.env.iter().map(|(name, _)| name);
+        let named = variables.chain(task.named_secrets.iter().map(|(name, _)| name));
+        let all = named.chain(task.secrets.iter().map(|secret| &secret.name));
+        all.map(String::as_str).filter(|name| !name.starts_with("PARAM_")).collect()
+    }
+
+    let pairs = old.tasks.iter().zip(&new.tasks);
+    for (old, new) in pairs.filter(|(old, new)| old.name == new.name) {
+        let lost = match names(old).difference(&names(new)).next() {
+            None => continue,
+            Some(&model::job::slurm::ENVIRONMENT) => "the sealed variables".to_owned(),
+            Some(name) => format!("the variable `{name}`"),
+        };
+        let message = format!("the file lacks {lost} that task `{}` had in the old run", old.name);
+        return Err(Failure::usage(message).hint(
+            "set it in the file, to an empty value if it is no longer needed; `windlass run --file` starts anew",
+        ));
+    }
+    Ok(())
 }
 
 async fn job_of_run(client: &mut Client, id: &str) -> Result<JobSpec, Failure> {

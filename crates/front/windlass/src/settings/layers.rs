@@ -39,8 +39,6 @@ pub(crate) struct Layers {
     pub(crate) faults: Vec<String>,
     /// The files that were read.
     pub(crate) files: Vec<String>,
-    /// Likely mistakes that are not errors.
-    pub(crate) warnings: Vec<String>,
     pub(super) has_unknown_variables: bool,
 }
 
@@ -59,7 +57,7 @@ impl Layers {
         layers.add_environment(command, tree);
         let unknown = variables::unknown(tree, std::env::vars_os().map(|(name, _)| name));
         layers.has_unknown_variables = !unknown.is_empty();
-        layers.warnings = variables::misspelt(tree, &unknown);
+        layers.faults.extend(variables::misspelt(tree, &unknown));
         layers
     }
 

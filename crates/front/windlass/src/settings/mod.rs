@@ -43,7 +43,6 @@ pub(crate) trait OnDemand: CommandFactory + FromArgMatches {
 /// At first only the commands are defined that the words or the files may name. If anything is unknown then, all are.
 pub(crate) fn command_line<C: OnDemand>(
     words: &[OsString],
-    notify: client::Notify,
     not_parsed: impl FnOnce(clap::Error) -> Failure,
 ) -> Result<C, Failure> {
     let named = words.iter().take_while(|word| *word != "--").filter_map(|word| word.to_str());
@@ -56,9 +55,6 @@ pub(crate) fn command_line<C: OnDemand>(
     };
     if let Some(layers) = &parsed.layers {
         layers.fail_if_faulty()?;
-        for warning in &layers.warnings {
-            notify(warning);
-        }
     }
     let matches = parsed.matches.map_err(not_parsed)?;
     Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))

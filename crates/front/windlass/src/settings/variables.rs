@@ -1,7 +1,7 @@
-//! Warns about environment variables that look like misspelt settings.
+//! Refuses environment variables that look like misspelt settings.
 //!
 //! A misspelt variable would be ignored silently. Other programs may use the same prefix, so only names close to a
-//! setting are reported, and only as warnings.
+//! setting are reported.
 
 use std::ffi::OsString;
 
@@ -15,8 +15,8 @@ const NON_FLAGS: [&str; 4] =
 /// The maximum edit distance; for names of up to `SHORT` characters it is 1, or everything would match.
 const EDITS_MAX: usize = 2;
 const SHORT: usize = 6;
-/// The most warnings shown.
-const WARNINGS_MAX: usize = 10;
+/// The most faults shown.
+const FAULTS_MAX: usize = 10;
 
 fn known(tree: &Tree) -> Vec<&str> {
     let settings = tree.settings.iter().filter_map(|setting| setting.variable.as_deref());
@@ -37,13 +37,13 @@ pub(super) fn unknown(tree: &Tree, names: impl Iterator<Item = OsString>) -> Vec
     unknown
 }
 
-/// Warnings about the unknown variables that are probably misspelt.
+/// A fault for each of the unknown variables that are probably misspelt.
 pub(super) fn misspelt(tree: &Tree, unknown: &[String]) -> Vec<String> {
     let known = known(tree);
-    let warnings = unknown.iter().filter_map(|name| {
-        Some(format!("${name} has no effect; did you mean ${}?", closest(name, &known)?))
+    let faults = unknown.iter().filter_map(|name| {
+        Some(format!("${name}: is not a setting; did you mean ${}?", closest(name, &known)?))
     });
-    warnings.take(WARNINGS_MAX).collect()
+    faults.take(FAULTS_MAX).collect()
 }
 
 fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
 
-    fn warnings(names: &[&str]) -> Vec<String> {
+    fn faults(names: &[&str]) -> Vec<String> {
         let tree = Tree::of(&Cli::command());
         misspelt(&tree, &unknown(&tree, names.iter().map(OsString::from)))
     }
@@ -71,21 +71,21 @@ mod tests {
     #[test]
     fn a_similar_variable_is_suggested() {
         assert_eq!(
-            warnings(&["WINDLASS_RUN_CPU", "WINDLASS_UP_DATADIR", "WINDLASS_NOED"]),
+            faults(&["WINDLASS_RUN_CPU", "WINDLASS_UP_DATADIR", "WINDLASS_NOED"]),
             [
-                "$WINDLASS_NOED has no effect; did you mean $WINDLASS_NODE?",
-                "$WINDLASS_RUN_CPU has no effect; did you mean $WINDLASS_RUN_CPUS?",
-                "$WINDLASS_UP_DATADIR has no effect; did you mean $WINDLASS_UP_DATA_DIR?",
+                "$WINDLASS_NOED: is not a setting; did you mean $WINDLASS_NODE?",
+                "$WINDLASS_RUN_CPU: is not a setting; did you mean $WINDLASS_RUN_CPUS?",
+                "$WINDLASS_UP_DATADIR: is not a setting; did you mean $WINDLASS_UP_DATA_DIR?",
             ]
         );
     }
 
     #[test]
     fn variables_with_another_meaning_are_ignored() {
-        assert!(warnings(&RESERVED).is_empty() && warnings(&NON_FLAGS).is_empty());
-        assert!(warnings(&["WINDLASS_ITEM_LR"]).is_empty());
+        assert!(faults(&RESERVED).is_empty() && faults(&NON_FLAGS).is_empty());
+        assert!(faults(&["WINDLASS_ITEM_LR"]).is_empty());
         assert!(
-            warnings(&["WINDLASS_UP_CPUS", "WINDLASS_TEST_PANIC", "WINDLASS_X", "PATH"]).is_empty()
+            faults(&["WINDLASS_UP_CPUS", "WINDLASS_TEST_PANIC", "WINDLASS_X", "PATH"]).is_empty()
         );
     }
 }

@@ -160,23 +160,20 @@ fn an_invalid_variable_is_reported() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("$WINDLASS_UP_MEMORY: `lots`"));
 }
 
-/// A typo has no effect: there is a warning, and the command continues.
+/// Otherwise the command would run without the setting.
 #[test]
-fn a_misspelt_variable_causes_a_warning() {
+fn a_misspelt_variable_is_refused() {
     let home = Home::new();
-    let warning_for = |variable: &str| {
+    let check = |variable: &str| {
         let output = home.command(&["config", "check"]).env(variable, "1").output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{variable}");
-        String::from_utf8(output.stderr).unwrap()
+        (output.status.code(), String::from_utf8(output.stdout).unwrap())
     };
-    let slip = warning_for("WINDLASS_RUN_CPU");
-    assert_eq!(
-        slip,
-        "windlass: $WINDLASS_RUN_CPU has no effect; did you mean $WINDLASS_RUN_CPUS?\n"
-    );
+    let (code, said) = check("WINDLASS_RUN_CPU");
+    assert_eq!(code, Some(1));
+    assert!(said.contains("$WINDLASS_RUN_CPU: is not a setting; did you mean $WINDLASS_RUN_CPUS?"));
     // These variables are set for tasks, which may call `windlass`.
     for own in ["WINDLASS_RUN", "WINDLASS_TASK", "WINDLASS_INDEX", "WINDLASS_RUN_CPUS"] {
-        assert_eq!(warning_for(own), "");
+        assert_eq!(check(own).0, Some(0), "{own}");
     }
     let mut command = home.command(&["ps", "-N", "127.0.0.1:1"]);
     let output = command.env("WINDLASS_PS_LIMITS", "1").output().unwrap();

@@ -1,8 +1,6 @@
 //! Common mistakes on the command line, and the hints for them.
 
-use std::io::Write;
 use std::os::unix::fs::symlink;
-use std::process::{Command, Stdio};
 
 use crate::node::{CommandOutput, Filtered, Home, Node, filters};
 
@@ -95,14 +93,13 @@ fn commands_of_other_programs_are_translated() {
 }
 
 #[test]
-fn a_reservation_without_a_unit_causes_a_warning() {
+fn a_reservation_without_a_unit_is_refused() {
     let node = Home::new().up();
     check!(node, ["run", "--memory", "512", "--", "echo", "done"], @r"
-    exit code: 0
-    --- stdout ---
-    done
+    exit code: 2
     --- stderr ---
-    windlass: `--memory 512` reserves 512 bytes; add a unit to the number, as in `512M`
+    error: --memory: no program runs in 512 bytes
+    hint: add a unit to the number, as in `512M`
     ");
     check!(node, ["run", "--memory", "1048576", "--", "echo", "done"], @r"
     exit code: 0
@@ -151,7 +148,7 @@ fn environment(node: &Node) -> String {
 }
 
 #[test]
-fn a_program_that_differs_in_the_task_causes_a_warning() {
+fn a_task_runs_the_same_program_as_its_caller() {
     let node = Home::new().up();
     let path = environment(&node);
     let run = |args: &[&str]| {
@@ -159,49 +156,14 @@ fn a_program_that_differs_in_the_task_causes_a_warning() {
         CommandOutput(command.args(args).env("PATH", &path).output().unwrap())
     };
     let stderr = |shown: &CommandOutput| String::from_utf8(shown.0.stderr.clone()).unwrap();
-    let system = run(&["--", "sh", "-c", "echo ran"]);
-    assert_eq!(system.stdout(), "ran\n");
-    let warning = stderr(&system);
-    assert!(
-        warning.contains("/env/bin/sh` as you would; `--env PATH` passes on your PATH"),
-        "{warning}"
-    );
+    let same = run(&["--", "sh", "-c", "mytool"]);
+    assert_eq!((same.stdout().as_str(), stderr(&same).as_str()), ("mine\n", ""));
+    assert_eq!(run(&["--", "printenv", "PATH"]).stdout().trim(), task_variables::PATH);
     let missing = run(&["--", "mytool"]);
     assert_eq!(missing.0.status.code(), Some(127), "{missing}");
     assert!(stderr(&missing).contains("the task does not find `mytool`"), "{missing}");
     let own = run(&["--env", "PATH", "--", "mytool"]);
     assert_eq!((own.stdout().as_str(), stderr(&own).as_str()), ("mine\n", ""));
-}
-
-fn piped_into(mut command: Command, text: &[u8]) -> CommandOutput {
-    // Write before the command starts, so that the data is there in time.
-    let (reader, mut writer) = std::io::pipe().unwrap();
-    writer.write_all(text).unwrap();
-    drop(writer);
-    CommandOutput(command.stdin(Stdio::from(reader)).output().unwrap())
-}
-
-#[test]
-fn unread_input_causes_a_warning() {
-    let node = Home::new().up();
-    let warning = "a task's standard input is empty";
-    for detached in [&[][..], &["-d"]] {
-        let args = [&["run"], detached, &["--", "cat"]].concat();
-        let shown = piped_into(node.command(&args), b"lines\n");
-        assert_eq!(shown.to_string().matches(warning).count(), 1, "{shown}");
-        let empty = piped_into(node.command(&args), b"");
-        assert!(!empty.to_string().contains(warning), "{empty}");
-    }
-    let read = node.command(&["run", "--each-line", "-", "--", "true"]);
-    assert!(!piped_into(read, b"lines\n").to_string().contains(warning));
-    // In a loop over lines standard input belongs to the loop.
-    let windlass = node.command(&[]);
-    let mut bash = Command::new("bash");
-    bash.args(["-c", "while read line; do \"$0\" run -- echo $line; done"]);
-    bash.arg(windlass.get_program()).env_clear();
-    bash.envs(windlass.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    let shown = piped_into(bash, b"one\ntwo\n");
-    assert_eq!((shown.stdout().as_str(), shown.0.stderr.as_slice()), ("one\ntwo\n", &b""[..]));
 }
 
 /// Files as saved by Windows programs and spreadsheets.

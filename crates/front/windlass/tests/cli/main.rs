@@ -16,6 +16,7 @@ mod access;
 mod arrays;
 mod audit;
 mod by_hand;
+mod caller;
 mod capacity;
 mod checkpoints;
 mod config;

@@ -1,28 +1,26 @@
 //! Faults that earlier versions let pass. A job that is registered or has run goes on in spite of them.
 
-use super::{Fault, Faults};
+use super::{Fault, Faults, placeholders};
+use crate::job::code::programs;
 use crate::job::graph::reference;
 use crate::job::sweep::variable;
 use crate::job::{JobSpec, TaskSpec};
 
 /// Programs that hand the value of `-c` to a shell.
 const CALL_A_SHELL: [&str; 5] = ["flock", "runuser", "script", "sg", "su"];
-/// Those of them that are ordinary arguments too, as in `deploy --region sg -c FILE`.
-const ALSO_WORDS: [&str; 2] = ["script", "sg"];
-/// Programs that start the command which follows their options.
-const WRAPPERS: [&str; 10] =
-    ["chrt", "doas", "env", "ionice", "nice", "nohup", "setsid", "sudo", "taskset", "timeout"];
 
 impl JobSpec {
     /// The faults for which only a new job is refused.
     pub fn faults_if_new(&self) -> Vec<Fault> {
-        self.faults_if_new_with(false)
+        self.faults_if_new_with(false, &[])
     }
 
-    pub(crate) fn faults_if_new_with(&self, has_params: bool) -> Vec<Fault> {
+    /// The same for the job of a definition. `text_params` are the parameters whose value may be any text.
+    pub(crate) fn faults_if_new_with(&self, has_params: bool, text_params: &[&str]) -> Vec<Fault> {
         let mut faults = Faults::default();
         for (at, task) in self.tasks.iter().enumerate() {
-            for (field, problem) in problems(task, has_params) {
+            let of_values = placeholders::problem(task, text_params).map(|one| ("command", one));
+            for (field, problem) in problems(task, has_params).chain(of_values) {
                 faults.add(&format!("{}.{field}", self.task_field(at)), &problem);
             }
         }
@@ -71,12 +69,7 @@ fn value_in_script(task: &TaskSpec, has_params: bool) -> Option<String> {
 
 /// Finds a program such as `su` or `flock` that passes a script to a shell. Returns its name and the script.
 fn script_of_another(command: &[String]) -> Option<(&str, &str)> {
-    let programs = command.iter().map(|word| word.rsplit('/').next().unwrap_or(word));
-    let is_wrapped = programs.clone().next().is_some_and(|first| WRAPPERS.contains(&first));
-    let (at, program) = programs.enumerate().find(|(at, name)| {
-        CALL_A_SHELL.contains(name) && (*at == 0 || is_wrapped || !ALSO_WORDS.contains(name))
-    })?;
-
+    let (at, program) = programs(command).find(|(_, name)| CALL_A_SHELL.contains(name))?;
     let script = script_argument(program, &command[at + 1..])?;
     Some((program, script))
 }

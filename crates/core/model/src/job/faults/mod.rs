@@ -6,17 +6,19 @@ mod container;
 mod files;
 mod graph;
 mod if_new;
+mod placeholders;
 mod process;
 mod prologue;
 mod repeats;
 mod sharing;
+mod shell_variables;
 mod sweep;
 mod terminal;
 
 use super::limits;
 use std::collections::BTreeSet;
 
-pub use process::{other_language_position, script_position};
+pub use process::{is_shell, other_language_position, script_position};
 
 use super::graph::reference;
 use super::{By, JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};

@@ -127,11 +127,15 @@ impl Faults {
     }
 }
 
+/// Whether this is the name or the path of a shell.
+pub fn is_shell(program: &str) -> bool {
+    SHELLS.contains(&program.rsplit('/').next().unwrap_or(program))
+}
+
 /// The position of the word that a shell in this command runs as a script.
 pub fn script_position(command: &[String]) -> Option<usize> {
     let launcher_words = command.len() - without_launcher(command).len();
-    let is_shell = |word: &String| SHELLS.contains(&word.rsplit('/').next().unwrap_or(word));
-    let shell = launcher_words + command[launcher_words..].iter().position(is_shell)?;
+    let shell = launcher_words + command[launcher_words..].iter().position(|word| is_shell(word))?;
     let takes_script = |word: &str| {
         word.strip_prefix('-').is_some_and(|flags| !flags.starts_with('-') && flags.contains('c'))
     };

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Faults, limits, other_language_position, script_position};
 use crate::job::graph::reference;
-use crate::job::sweep::{
-    Sweep, Values, WHOLE, blanks, field_variables, spelled_variable, variable,
-};
+use crate::job::sweep::{Sweep, Values, spelled_variable, variable};
 use crate::job::{ItemsKind, TaskSpec};
 
 /// Linux allows 128 KiB for the variable with an item.
@@ -149,110 +147,6 @@ impl Faults {
     }
 }
 
-impl TaskSpec {
-    /// Warns about a word of the command that looks like a placeholder, but is not replaced as one would expect.
-    pub fn stray_name(&self) -> Option<String> {
-        let script = script_position(&self.command);
-        (0..self.command.len()).find_map(|at| self.warning_for_word(at, Some(at) == script))
-    }
-
-    fn warning_for_word(&self, at: usize, is_script: bool) -> Option<String> {
-        let sweep = &*self.sweep;
-        let word = &self.command[at];
-        if let Some(name) = sweep.names().find(|name| is_misspelled(word, name)) {
-            let right = if is_script {
-                format!("${}", variable(name, sweep))
-            } else {
-                format!("{{{name}}}")
-            };
-            return Some(format!(
-                "the value of `{name}` is not filled in like that; write `{right}`"
-            ));
-        }
-
-        if let Some(unknown) = unknown_variable(word, sweep)
-            && sweep.names().next().is_some()
-        {
-            let known = Vec::from_iter(sweep.names().take(10).map(|name| variable(name, sweep)));
-            return Some(format!("`{unknown}` is not set; the values are in {}", known.join(", ")));
-        }
-
-        if let Some(name) = sweep.name_in(word) {
-            let variable = variable(name, sweep);
-            if is_script && !word.contains("WINDLASS_ITEM") {
-                return Some(format!(
-                    "`{{{name}}}` is not filled in within a script; read the variable `{variable}`"
-                ));
-            }
-            if is_code(&self.command[..at]) {
-                return Some(format!(
-                    "`{{{name}}}` becomes part of a program, which could then run a value as code; read the variable `{variable}` instead"
-                ));
-            }
-        }
-
-        if is_script { None } else { self.warning_for_unknown_name(word) }
-    }
-
-    /// Warns about a `{NAME}` in `word` for which the task has no value.
-    fn warning_for_unknown_name(&self, word: &str) -> Option<String> {
-        let is_unknown = |name: &&str| {
-            name.starts_with(char::is_alphabetic)
-                && name.chars().all(|c| c.is_alphanumeric() || c == '_')
-                && self.sweep.names().all(|known| known != *name)
-                && !(self.process.port && *name == "port")
-        };
-        let unknown = blanks(word).map(|(_, name)| name).find(is_unknown)?;
-
-        let names = Vec::from_iter(self.sweep.names().take(10).map(|name| format!("`{{{name}}}`")));
-        let advice = if !names.is_empty() {
-            format!("the names are {}", names.join(", "))
-        } else if !self.process.replace.is_empty() {
-            return None;
-        } else if self.items.is_some() && unknown == WHOLE {
-            "`--replace {item}` fills it in".to_owned()
-        } else if self.items.is_some_and(|items| items.kind == ItemsKind::Json) {
-            format!("`--fields {unknown}` fills it in")
-        } else {
-            return None;
-        };
-        Some(format!("`{{{unknown}}}` stays as it is; {advice}"))
-    }
-}
-
-/// Whether the word after these is the text of a program, as after `python -c`.
-fn is_code(before: &[String]) -> bool {
-    let is_option = |word: &&String| word.starts_with('-');
-    let Some(program) = before.iter().rfind(|word| !is_option(word)) else { return false };
-    let last = before.last().filter(is_option).filter(|flag| !flag.starts_with("--"));
-    let has = |letter: char| last.is_some_and(|flag| flag.ends_with(letter));
-    let name = program.rsplit('/').next().unwrap_or(program);
-    match name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
-        "python" => has('c'),
-        "perl" | "ruby" | "node" | "Rscript" | "julia" => has('e'),
-        "awk" | "gawk" => !has('v') && !has('f') && !has('F'),
-        _ => false,
-    }
-}
-
-/// The first variable in a word that is named like that of a field, and is none.
-fn unknown_variable<'a>(word: &'a str, sweep: &Sweep) -> Option<&'a str> {
-    let mut used = word.match_indices("WINDLASS_ITEM_").filter_map(|(at, _)| {
-        word[at..].split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next()
-    });
-    let known = field_variables(sweep.field_names());
-    used.find(|name| !name.ends_with("ITEM_") && known.iter().all(|(_, own)| own != name))
-}
-
-/// Whether a word refers to a name as shells or templates do, without setting it.
-fn is_misspelled(word: &str, name: &str) -> bool {
-    let goes_on = |rest: &str| rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    let braced = [format!("${{{name}}}"), format!("{{{{{name}}}}}"), format!("{{{{ {name} }}}}")];
-    let is_used = braced.iter().any(|form| word.contains(form))
-        || word.split(&format!("${name}")).skip(1).any(|rest| !goes_on(rest));
-    is_used && !word.contains("WINDLASS_ITEM")
-}
-
 #[cfg(test)]
 mod tests {
     use crate::TaskSpec;
@@ -274,24 +168,6 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_not_filled_in_gets_a_warning() {
-        let warning = |command: &str| {
-            let mut task = TaskSpec::new(Vec::new());
-            matrix(&mut task, &["lr"], &Vec::from_iter(command.split(' ')));
-            task.stray_name().unwrap_or_default()
-        };
-        for (command, end) in
-            [("a {LR}", "`{lr}`"), ("a {{lr}}", "`{lr}`"), ("sh -c $lr", "`$WINDLASS_ITEM_LR`")]
-        {
-            assert!(warning(command).ends_with(end), "{command}");
-        }
-        assert_eq!(
-            ["a {lr} $lrs {}", "sh -c lr=$WINDLASS_ITEM_LR;$lr", "sh -c {x}"].map(warning),
-            [""; 3]
-        );
-    }
-
-    #[test]
     fn what_would_be_ignored_is_refused() {
         let one = |change: fn(&mut TaskSpec), fault: &str| {
             let changed = |task: &mut TaskSpec| {
@@ -306,18 +182,5 @@ mod tests {
         one(|task| task.sweep.matrix[0].1.push("2".into()), "array");
         one(|task| task.cwd = "/{a-b}".into(), "cwd");
         check(|task| task.sweep.fields = vec!["a".into()], &["tasks[0].fields"]);
-    }
-
-    #[test]
-    fn a_value_as_code_and_a_variable_that_is_not_set_get_a_warning() {
-        let warns = |command: &str| {
-            let mut task = TaskSpec::new(command.split(' ').map(str::to_owned).collect());
-            task.sweep.fields = vec!["v".into()];
-            task.stray_name().is_some()
-        };
-        let odd = ["python3 -u -c {v}", "perl -ne {v}", "awk {v}", "sh -c $WINDLASS_ITEM_v"];
-        assert_eq!(odd.map(warns), [true; 4]);
-        let good = ["python3 a.py -c {v}", "awk -v a={v} 1", "awk 1 {v}", "sh -c $WINDLASS_ITEM_V"];
-        assert_eq!(good.map(warns), [false; 4]);
     }
 }

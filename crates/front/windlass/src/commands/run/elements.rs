@@ -3,11 +3,12 @@
 use std::cell::OnceCell;
 use std::path::PathBuf;
 
-use model::job::{ArraySpec, Indices};
+use model::job::sweep::Sweep;
+use model::job::{ArraySpec, Indices, is_simple_name};
 use model::{Items, ItemsKind, TaskSpec};
 
 use super::items::Source;
-use super::rows::{Rows, separator};
+use super::rows::{OddRow, Rows, separator};
 use crate::failure::Failure;
 
 #[derive(clap::Args, Debug)]
@@ -37,6 +38,12 @@ pub(super) struct ElementArgs {
     #[arg(long, value_name = "CHARACTER", value_parser = separator::parse)]
     #[arg(requires = "each_row", conflicts_with_all = ["each_line", "each_item"], hide_short_help = true)]
     separator: Option<u8>,
+    /// Skip the first N lines of `--each-row`, such as a title
+    ///
+    /// `0` confirms that the first line names the columns, whatever it looks like.
+    #[arg(long, value_name = "N", requires = "each_row", hide_short_help = true)]
+    #[arg(conflicts_with_all = ["each_line", "each_item"])]
+    skip_lines: Option<usize>,
     /// Run one element per item of the JSON array in FILE (`-`: stdin)
     #[arg(long, value_name = "FILE", group = "list", hide_short_help = true)]
     each_item: Option<PathBuf>,
@@ -61,11 +68,18 @@ pub(super) struct ElementArgs {
 
 fn matrix(text: &str) -> Result<(String, Vec<String>), String> {
     let (name, values) = text.split_once('=').ok_or("it is written NAME=A,B,C")?;
-    let values = Vec::from_iter(values.split(',').map(|value| value.trim().to_owned()));
-    if values.iter().any(String::is_empty) {
-        Err("a value is empty; write them as in `seed=1,2,3`".to_owned())
-    } else {
-        Ok((name.to_owned(), values))
+    let mut values = Vec::from_iter(values.split(',').map(|value| value.trim().to_owned()));
+    let is_confirmed = values.pop_if(|last| last.is_empty()).is_some();
+    let mistake = mistake(name, &values);
+    // A final comma after ordinary values is more likely an empty variable.
+    if values.iter().any(String::is_empty) || (is_confirmed && mistake.is_none()) {
+        return Err("a value is empty; write them as in `seed=1,2,3`".to_owned());
+    }
+    match mistake {
+        Some(mistake) if !is_confirmed => {
+            Err(format!("{mistake}. If it is meant as written, end it with a comma"))
+        }
+        _ => Ok((name.to_owned(), values)),
     }
 }
 
@@ -86,9 +100,16 @@ impl ElementArgs {
 
     pub(super) fn fill(&self, task: &mut TaskSpec) -> Result<(), Failure> {
         if let (Some(path), None) = (&self.each_row, self.rows.get()) {
-            let rows = Rows::read(path, self.separator)?;
-            rows.check_fields(&self.fields)?;
+            let rows = Rows::read(path, self.separator, self.skip_lines.unwrap_or(0))?;
+            self.check_rows(&rows, task)?;
             self.rows.get_or_init(|| rows);
+        }
+        if let Some(path) = &self.each_line
+            && path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("csv"))
+        {
+            let message = "--each-line: the names of a table's columns would run as an item";
+            return Err(Failure::usage(message)
+                .hint("`--each-row` reads a table, and `--each-line - < FILE` takes every line"));
         }
 
         let fields = match self.rows.get() {
@@ -119,25 +140,37 @@ impl ElementArgs {
         task.array = task.array.or(Some(all));
     }
 
-    /// A warning about values that were probably meant otherwise.
-    pub(super) fn warning(&self) -> Option<String> {
-        if self
-            .each_line
-            .as_ref()
-            .is_some_and(|path| path.extension().is_some_and(|ending| ending == "csv"))
+    /// Refuses a table that may have been meant otherwise, unless the command line shows that it is not.
+    fn check_rows(&self, rows: &Rows, task: &TaskSpec) -> Result<(), Failure> {
+        let sweep = Sweep { fields: rows.fields.clone(), ..Sweep::default() };
+        let has_named_column = !self.fields.is_empty()
+            || task.command.iter().any(|word| sweep.name_in(word).is_some());
+        if let Some(what) = rows.odd_heading
+            && self.skip_lines.is_none()
+            && !has_named_column
         {
-            return Some(
-                "each line is one item, also the first; `--each-row` reads a table".to_owned(),
+            let message =
+                format!("--each-row: the first row must name the columns, but looks like {what}");
+            return Err(Failure::usage(message).hint(
+                "`--skip-lines N` skips the lines above the names, and `--skip-lines 0` takes this row",
+            ));
+        }
+
+        if let Some(OddRow { what, others }) = &rows.odd_row
+            && self.array.is_none()
+        {
+            let hint = format!(
+                "`--array {others}` leaves it out, and `--array 1-{}` runs it too",
+                rows.count
             );
+            return Err(Failure::usage(format!("--each-row: {what}")).hint(hint));
         }
-        if let Some(rows) = self.rows.get() {
-            return rows.doubt.clone();
-        }
-        self.matrix.iter().find_map(|(name, values)| suspicious(name, values))
+        rows.check_fields(&self.fields)
     }
 }
 
-fn suspicious(name: &str, values: &[String]) -> Option<String> {
+/// What is wrong with values that are written as for another program.
+fn mistake(name: &str, values: &[String]) -> Option<String> {
     let first = values.first()?;
     let last = values.last()?;
     let number = |text: &str| text.parse::<u32>().ok();
@@ -145,15 +178,20 @@ fn suspicious(name: &str, values: &[String]) -> Option<String> {
         .split_once("..")
         .or(first.split_once('-'))
         .and_then(|(from, to)| number(from).zip(number(to)));
+    let mut parts = first.split([' ', ';']).filter(|part| !part.is_empty());
+    let are_numbers = first.contains([' ', ';']) && parts.all(|part| part.parse::<f64>().is_ok());
+    let is_assignment =
+        |value: &String| value.split_once('=').is_some_and(|(name, _)| is_simple_name(name));
+
     let advice = match (range, values.len()) {
         (Some((from, to)), 1) if from < to => {
             format!("for a range, write `--matrix {name}=$(seq -s, {from} {to})`")
         }
-        (_, 1) if first.contains([' ', ';']) => "commas separate values".to_owned(),
-        _ if first.starts_with(['[', '(', '{']) && !first.ends_with([']', ')', '}']) => {
+        (_, 1) if are_numbers => "commas separate values".to_owned(),
+        (_, 2..) if first.starts_with(['[', '(', '{']) && !first.contains([']', ')', '}']) => {
             "a list needs no brackets".to_owned()
         }
-        _ if !first.contains('=') && values.iter().any(|value| value.contains('=')) => {
+        _ if !first.contains('=') && values.iter().any(is_assignment) => {
             "each name needs a `--matrix` of its own".to_owned()
         }
         _ => return None,
@@ -169,11 +207,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_ways_to_write_values_get_a_warning() {
-        let warns = |text: &str| {
-            matrix(text).is_ok_and(|(name, values)| suspicious(&name, &values).is_some())
-        };
-        assert_eq!(["a=1-5", "a=1..5", "a=1 2", "a=[1,2]", "a=1,b=2"].map(warns), [true; 5]);
-        assert_eq!(["a=1", "a=1e-5", "a=x y,z", "a=[1],[2]", "a=b=1,b=2"].map(warns), [false; 5]);
+    fn other_ways_to_write_values_are_refused() {
+        for text in ["a=1-5", "a=1..5", "a=1 2", "a=[1,2]", "a=1,b=2", "a=1,", "a=", "a=1,,2"] {
+            assert!(matrix(text).is_err(), "{text}");
+        }
+        for text in ["a=1", "a=1e-5", "a=New York", "a=[1],[2]", "a=b=1,b=2", "a=x,--y=1"] {
+            assert!(matrix(text).is_ok(), "{text}");
+        }
+        assert_eq!(matrix("a=2025-2026,").unwrap().1, ["2025-2026"]);
     }
 }

@@ -22,7 +22,9 @@ pub(crate) fn job(
     let mut file = JobFile::read_to_submit(path, secrets)?;
     let definition = file.take_definition();
     let has_schedules = !definition.schedules.is_empty();
-    let if_new = if old.is_none() { definition.faults_if_new() } else { Vec::new() };
+    let mut if_new = definition.faults_if_new();
+    let tolerated = old.map(JobSpec::faults_if_new).unwrap_or_default();
+    if_new.retain(|fault| !tolerated.contains(fault));
     let moment = timetable::moment(&definition, system::now_ms());
 
     let mut all = old.map(|old| definition.params_in(old)).unwrap_or_default();

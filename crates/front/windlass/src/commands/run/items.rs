@@ -1,7 +1,7 @@
 //! Uploads what a job refers to: the list of items for its elements, and the file for standard input.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use client::Client;
@@ -12,6 +12,7 @@ use proto::job::items::Kind;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::lines::WithoutBlankEnd;
 use crate::failure::Failure;
 use crate::input;
 use crate::show::progress::Progress;
@@ -127,7 +128,8 @@ fn open(path: &Path, kind: ItemsKind, content: Option<String>) -> io::Result<Box
     let file: Box<dyn Read> =
         if is_stdin(path) { Box::new(io::stdin().lock()) } else { Box::new(File::open(path)?) };
     Ok(match kind {
-        ItemsKind::Lines | ItemsKind::Json => Box::new(input::text(file)?),
+        ItemsKind::Lines => Box::new(WithoutBlankEnd::new(BufReader::new(input::text(file)?))),
+        ItemsKind::Json => Box::new(input::text(file)?),
         // These may have any bytes, so there is no byte-order mark to remove.
         ItemsKind::NulSeparated | ItemsKind::File => file,
     })

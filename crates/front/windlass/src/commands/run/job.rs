@@ -180,11 +180,6 @@ impl JobArgs {
         self.elements.list().into_iter().chain(stdin)
     }
 
-    /// Warnings about values that may not be what was meant.
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.limits.warning().into_iter().chain(self.elements.warning())
-    }
-
     /// Whether standard input is read, or another file is meant to replace it.
     pub(super) fn reads_stdin(&self) -> bool {
         self.process.stdin().is_some() || self.uploads().any(|one| items::is_stdin(one.path))
@@ -260,6 +255,7 @@ impl JobArgs {
         };
 
         task.priority = self.priority.unwrap_or(task.priority);
+        self.limits.check_units()?;
         self.limits.fill(&mut task);
         task.locks = self.locks.iter().cloned().collect();
         task.nodes = self.nodes.selection().into();

@@ -2,6 +2,8 @@
 
 use model::{Counted, IoLimit, Limits, OnOom, TaskSpec, text};
 
+use crate::failure::Failure;
+
 /// No program runs with less memory.
 const SMALL_BYTES: u64 = 1 << 20;
 
@@ -79,13 +81,15 @@ impl LimitArgs {
         task.limits = limits.into();
     }
 
-    /// A warning about a memory request whose unit was probably forgotten.
-    pub(super) fn warning(&self) -> Option<String> {
-        self.memory.filter(|bytes| (1..SMALL_BYTES).contains(bytes)).map(|bytes| {
-            format!(
-                "`--memory {bytes}` reserves {bytes} bytes; add a unit to the number, as in `512M`"
-            )
-        })
+    /// Refuses a memory request whose unit was forgotten.
+    pub(super) fn check_units(&self) -> Result<(), Failure> {
+        match self.memory {
+            Some(bytes @ 1..SMALL_BYTES) => {
+                Err(Failure::usage(format!("--memory: no program runs in {bytes} bytes"))
+                    .hint("add a unit to the number, as in `512M`"))
+            }
+            _ => Ok(()),
+        }
     }
 }
 
@@ -119,10 +123,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_implausible_sizes_are_reported() {
-        let warns =
-            |bytes| LimitArgs { memory: Some(bytes), ..LimitArgs::default() }.warning().is_some();
-        assert_eq!([0, 512, 1 << 20].map(warns), [false, true, false]);
+    fn only_implausible_sizes_are_refused() {
+        let is_refused = |bytes| {
+            LimitArgs { memory: Some(bytes), ..LimitArgs::default() }.check_units().is_err()
+        };
+        assert_eq!([0, 512, 1 << 20].map(is_refused), [false, true, false]);
     }
 
     #[test]

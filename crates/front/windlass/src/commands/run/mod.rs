@@ -13,6 +13,7 @@ mod follow;
 mod items;
 mod job;
 mod limits;
+mod lines;
 mod nodes;
 mod outlast;
 pub(crate) mod policy;
@@ -25,6 +26,7 @@ mod secret;
 mod sharing;
 mod stdin;
 mod terminal;
+pub(crate) mod umask;
 pub(crate) mod words;
 
 use std::path::{Path, PathBuf};
@@ -33,10 +35,10 @@ use client::retry::Retry;
 use client::{Client, StartTime, Target};
 use json::Submitted;
 use model::job::Fault;
-use model::{JobSpec, TaskSpec};
+use model::JobSpec;
 use proto::api::{RegisteredRun, SubmitRequest};
 use proto::job::Variable;
-use stdin::StdinWarning;
+use stdin::UnreadInput;
 use tonic::Code;
 use uuid::Uuid;
 
@@ -57,9 +59,9 @@ Ctrl-C asks whether to cancel the run (c), leave it running (d) or keep waiting
 (w); a second Ctrl-C cancels it. Without a terminal, Ctrl-C cancels at once.
 While the run is being canceled, another Ctrl-C exits with 130 without waiting.
 
-A task's standard input is empty unless you use `--stdin`. It gets only those of
-your environment variables that you pass with `--env`, and a few of Windlass,
-such as WINDLASS_INDEX.";
+A task's standard input is empty, and piped input is refused, unless you use
+`--stdin`. It gets your umask, those of your environment variables that you pass
+with `--env`, and a few of Windlass, such as WINDLASS_INDEX.";
 
 const EXIT_CODES_SHORT: &str = "\
 Exit codes: the task's own, 128+N for signal N, 124 after `--timeout`, 125 if
@@ -154,6 +156,23 @@ pub(crate) async fn execute(mut args: Args, target: Target, verbose: bool) -> Re
         terminal::require()?;
         args.job.default_to(&client::terminal::SHELL);
     }
+
+    let reads_stdin = args.job.reads_stdin() || args.file.as_deref().is_some_and(items::is_stdin);
+    if reads_stdin || stdin::is_named_as_file() {
+        return dispatch(&args, &target, verbose).await;
+    }
+    let input =
+        UnreadInput { is_for_command: args.file.is_none() && args.job.registered().is_none() };
+    input.refuse()?;
+    let code = dispatch(&args, &target, verbose).await?;
+    if code == 0 {
+        input.refuse_late()?;
+    }
+    Ok(code)
+}
+
+/// Runs the job file, the registered job or the command that the line names.
+async fn dispatch(args: &Args, target: &Target, verbose: bool) -> Result<u8, Failure> {
     if let Some(path) = &args.file {
         let (mut job, directory) =
             file::job(path, None, &args.params, args.job.secrets()?, |job| {
@@ -161,13 +180,14 @@ pub(crate) async fn execute(mut args: Args, target: Target, verbose: bool) -> Re
                 args.job.add_to(job)
             })?;
         file::keep_only(&mut job, &args.only)?;
-        let mut client = Client::connect(&target).await?;
+        let mut client = Client::connect(target).await?;
+        umask::pass_on(&mut client, &mut job).await;
         transfer::upload(&mut client, &mut job, &directory, false).await?;
-        return start(&args, client, Work::Job(job), verbose).await;
+        return start(args, client, Work::Job(job), verbose).await;
     }
     match args.job.registered() {
-        Some(name) => registered(&args, name, &target, verbose).await,
-        None => command(&args, &target, verbose).await.map_err(flag_names::with_flags),
+        Some(name) => registered(args, name, target, verbose).await,
+        None => command(args, target, verbose).await.map_err(flag_names::with_flags),
     }
 }
 
@@ -230,9 +250,13 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
         job = args.job.job_with(&uploaded)?;
     }
     transfer::upload(&mut client, &mut job, Path::new("."), false).await?;
+    if let Some(hint) = program::use_own_path(&mut job.tasks[0], &client.addr) {
+        out::note(hint);
+    }
+    job.tasks.iter().filter_map(crate::left_behind::in_command).for_each(out::note);
+    umask::pass_on(&mut client, &mut job).await;
     let definition = scheduled(&job)?;
 
-    print_warnings(args, &job, &client);
     match definition {
         Some(definition) => schedule::register(&client, definition, args.json).await,
         None => {
@@ -240,18 +264,6 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
             start(args, client, Work::Job(job), verbose).await
         }
     }
-}
-
-/// Warns of likely mistakes in a job from the command line.
-fn print_warnings(args: &Args, job: &JobSpec, client: &Client) {
-    if let Some(task) = job.tasks.first()
-        && let Some(warning) = program::path_warning(&task.into(), &client.addr)
-    {
-        out::note(warning);
-    }
-    job.tasks.iter().filter_map(crate::left_behind::in_command).for_each(out::note);
-    args.job.warnings().for_each(out::note);
-    job.tasks.iter().filter_map(TaskSpec::stray_name).for_each(out::note);
 }
 
 /// Submits the work, and follows its run unless the flags say otherwise.
@@ -294,24 +306,12 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
         }
     }
 
-    let reads_stdin = args.job.reads_stdin() || args.file.as_deref().is_some_and(items::is_stdin);
-    let mut stdin_warning = StdinWarning::new(reads_stdin);
     if args.detach {
-        let submitted = submit(&mut client, request, args.json).await;
-        stdin_warning.check();
-        return submitted;
+        return submit(&mut client, request, args.json).await;
     }
 
     let output = Output::new(OutputFormat::from_flags(args.json, args.raw));
-    let follow = follow::Follow::new(
-        client,
-        request,
-        output,
-        args.json,
-        verbose,
-        bar_wanted,
-        stdin_warning,
-    )?;
+    let follow = follow::Follow::new(client, request, output, args.json, verbose, bar_wanted)?;
     let (code, ended) = follow.run().await?;
     if let Some((mut client, run)) = ended {
         args.job.files.fetch(&mut client, run).await?;

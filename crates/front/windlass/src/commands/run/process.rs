@@ -44,7 +44,7 @@ pub(super) struct ProcessArgs {
     /// It is also in WINDLASS_PORT. `windlass port-forward ID` makes it reachable from your machine.
     #[arg(long, hide_short_help = true)]
     port: bool,
-    /// Remove these permissions from new files: `027` (default: 022)
+    /// Remove these permissions from new files: `027` (default: your umask)
     #[arg(long, value_name = "MASK", value_parser = parse_umask, hide_short_help = true)]
     umask: Option<u32>,
     /// Nice value from -20 to 19 (default: that of the node)

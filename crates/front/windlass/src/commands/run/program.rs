@@ -1,17 +1,17 @@
-//! Warns if a task would run a different program than the user's shell.
+//! Keeps a task from running a different program than the user's shell.
 //!
 //! Tasks have their own PATH. For example, `python3` in an activated virtual environment is the system's Python in a
-//! task, which starts but lacks the packages.
+//! task, which would start with other packages. Such a task gets the PATH of the user.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use client::addr::Address;
+use model::TaskSpec;
 use model::words::shell_line;
-use proto::job::Task;
 use task_variables::PATH;
 
 /// How much of a script's first line is read.
@@ -23,55 +23,73 @@ const PREFIX_WORDS: [&str; 16] = [
     "env", "nice", "nohup", "sudo",
 ];
 
-/// The warning for a task that is about to be submitted to the node at this address.
-pub(super) fn path_warning(task: &Task, node: &str) -> Option<String> {
-    // A name that is not UTF-8 is only readable in `command`, and cannot be looked up.
-    let mut raw_words = task.process.iter().flat_map(|process| &process.raw_words);
-    if raw_words.any(|word| word.position == 0) {
-        return None;
-    }
-
-    // The programs of other machines are unknown here.
-    let is_here = Address::parse(node).is_ok_and(|address| address.is_loopback());
-    let sets_path = task.env.iter().any(|variable| variable.name == "PATH");
-    if !is_here || sets_path {
-        return None;
-    }
-
-    let here = std::env::var_os("PATH")?;
-    let mut there = OsString::from(PATH);
-    if task.graph.as_ref().is_some_and(|graph| graph.children) {
-        // Its node adds the directory of this program.
-        there.push(":");
-        there.push(std::env::current_exe().ok()?.parent()?);
-    }
-    path_warning_for(&task.command, &here, &there)
+/// How the programs of a command differ between the user's shell and a task.
+#[derive(Debug, PartialEq)]
+enum Difference {
+    /// The task would run another program of the same name.
+    OtherProgram,
+    /// The task fails, and this says why.
+    NotFound(String),
 }
 
-fn path_warning_for(command: &[String], here: &OsStr, there: &OsStr) -> Option<String> {
+/// Gives a task the user's PATH if its own would lead to another program. It is about to be submitted to the node at
+/// this address. Returns a hint if it will not find a program.
+pub(super) fn use_own_path(task: &mut TaskSpec, node: &str) -> Option<String> {
+    // A name that is not UTF-8 is only readable in `command`, and cannot be looked up.
+    if task.process.raw_words.iter().any(|word| word.position == 0) {
+        return None;
+    }
+
+    // The programs of other machines and of containers are unknown here.
+    let is_here = Address::parse(node).is_ok_and(|address| address.is_loopback());
+    let sets_path = task.has_sealed_variables()
+        || task.env.iter().any(|(name, _)| name == "PATH")
+        || task.secrets.iter().any(|secret| secret.name == "PATH")
+        || task.named_secrets.iter().any(|(name, _)| name == "PATH");
+    if !is_here || sets_path || task.container.get().is_some() {
+        return None;
+    }
+
+    let here = std::env::var("PATH").ok()?;
+    let mut appended = String::new();
+    if task.graph.children {
+        // Its node adds the directory of this program, unless the task sets a PATH.
+        appended = format!(":{}", std::env::current_exe().ok()?.parent()?.display());
+    }
+    match difference(&task.command, here.as_ref(), format!("{PATH}{appended}").as_ref())? {
+        Difference::OtherProgram => {
+            task.env.push(("PATH".to_owned(), here + &appended));
+            None
+        }
+        Difference::NotFound(hint) => Some(hint),
+    }
+}
+
+fn difference(command: &[String], here: &OsStr, there: &OsStr) -> Option<Difference> {
     let first = command.first()?;
     let is_there = || Path::new(first).exists() || find(first, here).is_some();
     if first.contains(char::is_whitespace) && !is_there() {
         let line = shell_line(["sh", "-c", first]);
-        return Some(format!(
+        return Some(Difference::NotFound(format!(
             "`{first}` is treated as the name of one program; to run it in a shell: `windlass run -- {line}`"
-        ));
+        )));
     }
-    programs(command).into_iter().find_map(|name| {
-        let mine = find(&name, here)?;
+
+    let mut not_found = None;
+    for name in programs(command) {
+        let Some(mine) = find(&name, here) else { continue };
         match find(&name, there) {
-            Some(other) if is_same(&mine, &other) => None,
-            Some(other) => Some(format!(
-                "the task runs `{}`, not `{}` as you would; `--env PATH` passes on your PATH",
-                other.display(),
-                mine.display()
-            )),
-            None => Some(format!(
-                "the task does not find `{name}`, which is `{}` here; `--env PATH` passes on your PATH",
-                mine.display()
-            )),
+            Some(other) if is_same(&mine, &other) => {}
+            Some(_) => return Some(Difference::OtherProgram),
+            None => {
+                not_found.get_or_insert(Difference::NotFound(format!(
+                    "the task does not find `{name}`, which is `{}` here; `--env PATH` passes on your PATH",
+                    mine.display()
+                )));
+            }
         }
-    })
+    }
+    not_found
 }
 
 /// The program names that are looked up in PATH, as far as they can be determined: the command itself, the commands in
@@ -168,22 +186,20 @@ mod tests {
         link(&dir.join("own/tool"), "system/tool");
         link(&dir.join("system"), "link");
         let path = |name: &str| dir.join(name).into_os_string();
-        let warning = |command: &[&str], here: &str| {
-            path_warning_for(&words(command), &path(here), &path("system"))
+        let compare = |command: &[&str], here: &str| {
+            difference(&words(command), &path(here), &path("system"))
         };
-        assert!(warning(&["python", "x"], "venv/bin").unwrap().contains("/system/python`, not `"));
-        assert!(warning(&["sh", "-c", "python x"], "venv/bin").unwrap().contains("`--env PATH`"));
         let script = dir.join("own/tool").display().to_string();
-        assert!(warning(&[&script], "venv/bin").unwrap().contains("/venv/bin/python`"));
-        assert!(
-            warning(&["only"], "venv/bin").unwrap().starts_with("the task does not find `only`")
-        );
+        for command in [&["python", "x"][..], &["sh", "-c", "only; python x"], &[script.as_str()]] {
+            assert_eq!(compare(command, "venv/bin"), Some(Difference::OtherProgram), "{command:?}");
+        }
         // The same program through a link, and one that does not exist.
         assert_eq!(
-            [warning(&["python"], "link"), warning(&["tool"], "own"), warning(&["gone"], "own")],
+            [compare(&["python"], "link"), compare(&["tool"], "own"), compare(&["gone"], "own")],
             [None, None, None]
         );
-        let line = warning(&["echo a | cat"], "own").unwrap();
-        assert!(line.ends_with("`windlass run -- sh -c 'echo a | cat'`"), "{line}");
+        let hint = |command, here| format!("{:?}", compare(&[command], here));
+        assert!(hint("only", "venv/bin").contains("the task does not find `only`"));
+        assert!(hint("echo a | cat", "own").contains("`windlass run -- sh -c 'echo a | cat'`"));
     }
 }

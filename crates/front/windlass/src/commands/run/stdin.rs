@@ -1,54 +1,46 @@
-//! Warns if data is piped into `run`, which nothing would read: the standard input of tasks is empty.
+//! Refuses input that is piped into `run` without `--stdin`, since no task would get it.
 //!
-//! Many commands inherit a standard input that is not meant for them, for example in a loop that reads lines. In that
-//! case the parent process has the same standard input, and there is no warning.
+//! It is not passed on by itself. That would take it from the later commands of a script, and store it in the cluster.
 
-use std::fs;
-use std::os::unix::process::parent_id;
-use std::path::PathBuf;
+use client::stdin;
 
-use rustix::fs::{FileType, fstat, tell};
-use rustix::io::ioctl_fionread;
-use rustix::stdio::stdin;
+use crate::failure::Failure;
 
-use crate::show::out;
+const PATHS: [&str; 3] = ["/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"];
+const FOR_COMMAND: &str = "`--stdin` passes it on, `--each-line -` runs one element per line, and `< /dev/null` leaves it out";
+const FOR_JOB: &str = "a job takes its input from files or parameters; `< /dev/null` leaves it out";
 
-/// Checks standard input until the warning has been printed.
-#[derive(Debug, Default)]
-pub(super) struct StdinWarning {
-    is_done: bool,
+/// Whether a flag reads it by its path, as `--secret-file KEY=/dev/stdin` does.
+pub(super) fn is_named_as_file() -> bool {
+    let mut flags = std::env::args_os().take_while(|word| word != "--");
+    flags.any(|word| PATHS.iter().any(|path| word.to_string_lossy().ends_with(path)))
 }
 
-impl StdinWarning {
-    /// If standard input is read, no warning is needed.
-    pub(super) fn new(is_read: bool) -> StdinWarning {
-        StdinWarning { is_done: is_read }
-    }
+/// Standard input that `run` has not been told to read.
+#[derive(Clone, Copy)]
+pub(super) struct UnreadInput {
+    pub(super) is_for_command: bool,
+}
 
-    /// Call this repeatedly: the writer of a pipe may be slower than this process.
-    pub(super) fn check(&mut self) {
-        if !self.is_done && is_there() && !is_inherited() {
-            self.is_done = true;
-            out::note(
-                "this input is ignored: a task's standard input is empty; `--stdin` passes it on, and `--each-line -` runs one element per line",
-            );
+impl UnreadInput {
+    /// Fails before anything is submitted if there is input, or if a pipeline may still send some.
+    pub(super) fn refuse(self) -> Result<(), Failure> {
+        let is_coming = stdin::awaits_data() && stdin::stays_silent() && stdin::awaits_data();
+        if is_coming || stdin::has_unclaimed_data() {
+            return Err(self.failure("the task would not get your standard input"));
         }
+        Ok(())
     }
-}
 
-/// Whether data is waiting to be read.
-fn is_there() -> bool {
-    let Ok(stat) = fstat(stdin()) else { return false };
-    match FileType::from_raw_mode(stat.st_mode) {
-        FileType::Fifo => ioctl_fionread(stdin()).is_ok_and(|bytes| bytes > 0),
-        FileType::RegularFile => stat.st_size > 0 && tell(stdin()).is_ok_and(|at| at == 0),
-        _ => false,
+    /// Fails if input has arrived since, from a writer that is no part of a pipeline.
+    pub(super) fn refuse_late(self) -> Result<(), Failure> {
+        if stdin::has_unclaimed_data() {
+            return Err(self.failure("the run was submitted without your standard input"));
+        }
+        Ok(())
     }
-}
 
-fn is_inherited() -> bool {
-    let of = |process: String| fs::read_link(PathBuf::from(format!("/proc/{process}/fd/0"))).ok();
-    // Without information about the parent, do not warn.
-    let parents = of(parent_id().to_string());
-    parents.is_none() || parents == of("self".to_owned())
+    fn failure(self, message: &str) -> Failure {
+        Failure::usage(message).hint(if self.is_for_command { FOR_COMMAND } else { FOR_JOB })
+    }
 }

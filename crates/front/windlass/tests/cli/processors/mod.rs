@@ -192,7 +192,12 @@ fn a_processor_is_a_node_for_the_tasks_that_it_supports() {
         done(line(&node, "run --constraint site=lab -- printenv WINDLASS_NODE_NAME")),
         "n1\n"
     );
+    let masked = "umask 077; windlass run -- printenv WINDLASS_NODE_NAME";
+    assert_eq!(done(crate::caller::bash(&node, masked)), "n1\n");
     done(line(&node, "node resume alpha"));
+    let masked =
+        "umask 002; windlass run --on n1 -- true && umask 077 && windlass run -- sh -c umask";
+    assert_eq!(done(crate::caller::bash(&node, masked)), "0077\n");
     testkit::needs::root();
     let mixed = "run --raw --cwd / --run-as nobody --placement spread --array 1-6 -- id -un";
     assert_eq!(done(line(&node, mixed)), "nobody\n".repeat(6));

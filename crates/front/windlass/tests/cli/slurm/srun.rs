@@ -77,6 +77,16 @@ fn steps_divide_the_gpus_of_their_job() {
 }
 
 #[test]
+fn outside_of_a_job_it_waits_for_a_pipeline_but_not_for_a_pipe_that_is_only_held_open() {
+    let site = Site::new();
+    // The input comes only after `srun` has found the pipe silent.
+    let late =
+        "(until test -s said; do sleep 0.05; done; echo late) | sh -c 'srun cat 2> said; true'";
+    assert_eq!(site.out(late), "late\n");
+    assert_eq!(site.out("mkfifo open; sh -c 'srun echo ran; true' <> open"), "ran\n");
+}
+
+#[test]
 fn outside_of_a_job_it_submits_one_and_passes_on_its_streams_and_its_code() {
     let site = Site::new();
     assert_eq!(

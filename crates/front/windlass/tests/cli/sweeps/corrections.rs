@@ -46,6 +46,8 @@ fn a_rerun_takes_a_corrected_file() {
     line(&node, "run --file j.yaml --param a=kept --env STAGE=test");
     refused(line(&node, "rerun --failed last --latest"), "`--file FILE` takes a job file");
     write(&node, "j.yaml", &job("test $N$PARAM_A = 42kept"));
+    refused(line(&node, "rerun --failed last --file j.yaml"), "lacks the variable `STAGE`");
+    write(&node, "j.yaml", &format!("env: {{STAGE: prod}}\n{}", job("test $N$PARAM_A = 42kept")));
     assert!(rerun(&node, "--file j.yaml", true).contains("differs from the old run in: `STAGE`\n"));
     assert_eq!(read(&node, "ran"), "ran\n");
 }

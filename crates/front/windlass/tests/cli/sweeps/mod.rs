@@ -30,16 +30,16 @@ fn run_file(node: &Node, text: &str) -> CommandOutput {
 fn a_value_is_one_argument_and_other_braces_stay() {
     let node = Home::new().up();
     let flags = ["run", "--raw", "--matrix", "b=x y,$(id)", "--matrix", "a=1,2", "--"];
-    let shown = node.windlass(&[&flags[..], &["printf", "<%s>%s\n", "{b}", "{a}{c}${a}"]].concat());
-    assert!(shown.to_string().contains("is not filled in like that; write `{a}`"), "{shown}");
-    assert_eq!(lines(shown), "<$(id)>1{c}${a}|<$(id)>2{c}${a}|<x y>1{c}${a}|<x y>2{c}${a}");
+    let shown = node.windlass(&[&flags[..], &["printf", "<%s>%s\n", "{b}", "{a}{}${a}"]].concat());
+    assert_eq!(lines(shown), "<$(id)>1{}${a}|<$(id)>2{}${a}|<x y>1{}${a}|<x y>2{}${a}");
+    refused(node.windlass(&[&flags[..], &["echo", "${a}"]].concat()), "write `{a}`");
     refused(node.windlass(&[&flags[..], &["sh", "-c", "echo {b}"]].concat()), "$WINDLASS_ITEM_B");
     assert_eq!(
         lines(node.windlass(&[&flags[..], &["sh", "-c", "echo $WINDLASS_ITEM_A"]].concat())),
         "1|1|2|2"
     );
     write(&node, "list", "x\n");
-    assert_eq!(lines(line(&node, "run --raw --each-line list -- echo {item}")), "{item}");
+    refused(line(&node, "run --each-line list -- echo {item}"), "`--replace {item}` fills it in");
 }
 
 #[test]
@@ -52,9 +52,10 @@ fn items_come_from_tables_json_and_job_files() {
     );
     write(&node, "items.json", r#"[{"a": 1, "b": "x"}, {"a": 2}]"#);
     assert_eq!(
-        lines(line(&node, "run --raw --each-item items.json --fields a -- echo {a}{b}")),
-        "1{b}|2{b}"
+        lines(line(&node, "run --raw --each-item items.json --fields a -- echo {a}")),
+        "1|2"
     );
+    refused(line(&node, "run --each-item items.json --fields a -- echo {b}"), "names are `{a}`");
     refused(line(&node, "run --each-item items.json --fields a,b -- echo {b}"), "has no field `b`");
     assert_eq!(
         lines(run_file(&node, "tasks: [{matrix: {lr: [0.10, 1e-3]}, command: [echo, '{lr}']}]")),

@@ -23,7 +23,8 @@ fn tables_with_any_names_are_ordinary() {
     write(&node, "t.csv", "a,a,b\n1,2,3\n");
     refused(line(&node, "run --each-row t.csv --fields a -- true"), "2 columns called `a`");
     write(&node, "t.csv", "1,2\n3,4\n");
-    assert!(line(&node, "run --each-row t.csv -- true").to_string().contains("looks like values"));
+    refused(line(&node, "run --each-row t.csv -- true"), "looks like values");
+    assert_eq!(lines(line(&node, "run --raw --each-row t.csv -- echo {2}")), "4");
     std::fs::write(node.home().path().join("t.xlsx"), b"PK\x03\x04\0\xff").unwrap();
     refused(line(&node, "run --each-row t.xlsx -- true"), "save a workbook as");
 }
@@ -44,12 +45,65 @@ fn a_new_job_cannot_hand_a_value_to_a_shell_or_to_the_name_of_its_output() {
 }
 
 #[test]
+fn only_numbers_and_plain_words_become_part_of_a_program() {
+    let node = Home::new().up();
+    write(&node, "list", "v\n1.5\nsystem(1)\n");
+    for (flags, placeholder, plain) in
+        [("--each-row list", "{v}", "1-1"), ("--each-line list --replace @", "@", "2-2")]
+    {
+        let awk = format!("-- awk BEGIN{{print({placeholder})}}");
+        refused(line(&node, &format!("run {flags} {awk}")), "`system(1)` is no number");
+        assert_eq!(lines(line(&node, &format!("run --raw {flags} --array {plain} {awk}"))), "1.5");
+    }
+
+    let task = json!({ "command": ["ssh", "host", "ls {item}"], "each": ["a;b"] });
+    let answer = Call::post(&node, "/v1/runs", &json!({ "tasks": [task] })).answer();
+    assert!(String::from_utf8_lossy(&answer.body).contains("`ssh` runs as code"));
+    let each =
+        "{name: b, needs: [a], each: '${tasks.a.items}', fields: [v], command: [awk, '{v}']}";
+    refused(
+        run_file(&node, &format!("tasks: [{{name: a, script: x}}, {each}]")),
+        "may be any text",
+    );
+    let job =
+        |param| format!("params: {{p: {param}}}\ntasks: [{{command: [awk, '${{params.p}}']}}]");
+    refused(run_file(&node, &job("{default: a}")), "may be any text");
+    assert_eq!(lines(run_file(&node, &job("{type: integer, default: 1}"))), "");
+}
+
+#[test]
+fn a_name_is_no_variable_of_a_script_unless_that_is_set() {
+    let node = Home::new().up();
+    let job =
+        |more| format!("name: j\ntasks: [{{matrix: {{lr: [1]}}, script: 'echo ${{lr}}', {more}}}]");
+    refused(run_file(&node, &job("")), "write \"$WINDLASS_ITEM_LR\"");
+    refused(line(&node, "apply job.yaml"), "would be empty");
+    assert_eq!(lines(run_file(&node, &job("env: {lr: '{lr}'}"))), "1");
+}
+
+#[test]
+fn what_is_no_data_does_not_run() {
+    let node = Home::new().up();
+    write(&node, "t.csv", "Report\n\ncity;n\nOslo;1\nTotal;1\n");
+    let run = |flags| line(&node, &format!("run --raw {flags} -- printenv WINDLASS_ITEM"));
+    refused(run("--each-row t.csv"), "`--skip-lines N` skips a title");
+    refused(run("--each-row t.csv --skip-lines 2"), "`--array 1-1` leaves it out");
+    assert_eq!(
+        lines(run("--each-row t.csv --skip-lines 2 --array 1-1")),
+        r#"{"city":"Oslo","n":"1"}"#
+    );
+    refused(run("--each-line t.csv"), "`--each-row` reads a table");
+    write(&node, "list", "a\n\n \n");
+    assert_eq!(lines(run("--each-line list")), "a");
+}
+
+#[test]
 fn braces_in_a_script_of_another_language_are_its_own() {
     let node = Home::new().up();
     let job = "tasks:\n- matrix: {lr: [0.1]}\n  script: |\n    #!/bin/cat\n    print(f'{lr}')\n";
-    let shown = run_file(&node, job);
-    assert!(shown.to_string().contains("read the variable `WINDLASS_ITEM_LR`"), "{shown}");
-    assert_eq!(lines(shown), "#!/bin/cat|print(f'{lr}')");
+    refused(run_file(&node, job), "read the variable `WINDLASS_ITEM_LR`");
+    let shown = run_file(&node, &format!("{job}    WINDLASS_ITEM_LR\n"));
+    assert_eq!(lines(shown), "#!/bin/cat|WINDLASS_ITEM_LR|print(f'{lr}')");
 }
 
 #[test]

@@ -21,7 +21,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_stream::StreamExt;
 use tonic::{Code, Status};
 
-use super::stdin::StdinWarning;
 use crate::commands::queue_reporter::QueueReporter;
 use crate::commands::wait::exit_code;
 use crate::failure::{Failure, exit};
@@ -49,7 +48,6 @@ pub(super) struct Follow {
     cancel: Cancel,
     bar: Bar,
     queue_reporter: QueueReporter,
-    stdin_warning: StdinWarning,
 }
 
 /// The progress of a cancellation.
@@ -79,7 +77,6 @@ impl Follow {
         json: bool,
         verbose: bool,
         bar_wanted: bool,
-        stdin_warning: StdinWarning,
     ) -> Result<Follow, Failure> {
         let interrupts = signal(SignalKind::interrupt())
             .map_err(|error| Failure::new(format!("cannot watch for Ctrl-C: {error}")))?;
@@ -96,7 +93,6 @@ impl Follow {
             cancel: Cancel::Unwanted,
             bar: Bar::new(bar_wanted),
             queue_reporter: QueueReporter::new(),
-            stdin_warning,
         })
     }
 
@@ -227,7 +223,6 @@ impl Follow {
     fn submitted(&mut self, run: u64, warnings: &[String]) -> Option<Stop> {
         self.bar.begin(&self.client, run);
         self.queue_reporter.begin(&self.client, &run.to_string());
-        self.stdin_warning.check();
         if self.run.replace(run).is_some() {
             return None;
         }
@@ -294,7 +289,6 @@ impl Follow {
 
     fn ended(&mut self, end: &RunEnd) -> Result<u8, Failure> {
         self.bar.clear();
-        self.stdin_warning.check();
         self.output
             .finish()
             .map_err(|error| Failure::new(format!("cannot show the output: {error}")))?;

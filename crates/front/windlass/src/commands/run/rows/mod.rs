@@ -1,5 +1,6 @@
 //! Reads the table of `--each-row` as a list of items.
 
+mod doubts;
 mod quotes;
 pub(super) mod separator;
 
@@ -16,6 +17,11 @@ use crate::job_file::read_text;
 const TABLE_BYTES_MAX: usize = 64 << 20;
 const LIST_BYTES_MAX: usize = 512 << 20;
 
+/// The end of an error that a title may have caused.
+const SKIP_TITLE: &str = "`--skip-lines N` skips a title above the names";
+/// How many rows show whether the first has units.
+const SAMPLE_ROWS: usize = 100;
+
 /// What a first column without a name is called.
 const INDEX: &str = "index";
 
@@ -26,14 +32,31 @@ pub(super) struct Rows {
     pub(super) fields: Vec<String>,
     /// A JSON array with an object for each row.
     pub(super) json: String,
-    /// A warning that it may have been meant otherwise.
-    pub(super) doubt: Option<String>,
+    /// The number of its rows.
+    pub(super) count: usize,
+    /// What the first row looks like, unless that is the names of the columns.
+    pub(super) odd_heading: Option<&'static str>,
+    pub(super) odd_row: Option<OddRow>,
+}
+
+/// A row that hardly is data.
+#[derive(Debug, PartialEq)]
+pub(super) struct OddRow {
+    /// Which it is, and what it looks like.
+    pub(super) what: &'static str,
+    /// The range of the other rows.
+    pub(super) others: String,
 }
 
 impl Rows {
-    pub(super) fn read(path: &Path, separator: Option<u8>) -> Result<Rows, Failure> {
+    /// Reads the table that begins after `skipped` lines.
+    pub(super) fn read(
+        path: &Path,
+        separator: Option<u8>,
+        skipped: usize,
+    ) -> Result<Rows, Failure> {
         let (name, text) = read_text(path, TABLE_BYTES_MAX)?;
-        let rows = Rows::parse(&text, separator);
+        let rows = Rows::parse(&text, separator, skipped);
         rows.map_err(|problem| Failure::usage(format!("`{name}` {problem}")))
     }
 
@@ -54,18 +77,18 @@ impl Rows {
     }
 
     /// Parses a table. An error is worded to follow the name of the file.
-    fn parse(text: &str, chosen: Option<u8>) -> Result<Rows, String> {
+    fn parse(text: &str, chosen: Option<u8>, skipped: usize) -> Result<Rows, String> {
         if text.contains('\0') {
             return Err("is not text; save the table as CSV".to_owned());
         }
 
         let declared = separator::declared(text);
-        let (written, lines_before) = declared.map_or((text, 0), |(_, rest)| (rest, 1));
-        let known = chosen.or(declared.map(|(separator, _)| separator));
-        let (separator, separator_doubt) = match known {
-            Some(separator) => (separator, None),
-            None => separator::choose(written)?,
+        let (written, lines_before) = match declared {
+            Some((_, rest)) if skipped == 0 => (rest, 1),
+            _ => ((0..skipped).try_fold(text, |rest, _| after_line(rest)).unwrap_or(""), skipped),
         };
+        let known = chosen.or(declared.map(|(separator, _)| separator));
+        let separator = known.map_or_else(|| separator::choose(written), Ok)?;
 
         // Spaces belong to a value, unless the heading shows that they only align the columns.
         let first = separator::records(written, separator).map_while(Result::ok).next();
@@ -87,16 +110,15 @@ impl Rows {
         let columns = Columns::of(&heading, || rows.any(|row| !row[0].is_empty()));
 
         let mut json = String::from("[");
-        let mut doubt = separator_doubt.or_else(|| doubt(&heading, text));
+        let mut count = 0;
         let mut last_row = None;
         for row in records {
             let row = row.map_err(|error| error.to_string())?;
-            if doubt.is_none() && row.len() > 1 && row == heading {
-                doubt = Some(format!(
-                    "line {} repeats the names of the columns, and runs as a row",
-                    line(&row)
-                ));
+            // Tables that were joined with `cat` repeat their names.
+            if row.len() > 1 && row == heading {
+                continue;
             }
+            count += 1;
             json += &columns.object(&row, || line(&row))?;
             json.push(',');
             if json.len() > LIST_BYTES_MAX {
@@ -104,16 +126,35 @@ impl Rows {
             }
             last_row = Some(row);
         }
-        if doubt.is_none() && last_row.as_ref().is_some_and(is_total) {
-            doubt = Some("the last row looks like a total, and runs like the others".to_owned());
-        }
         if json.pop() == Some('[') {
             return Err("has no rows below the names of its columns".to_owned());
         }
 
-        let fields = columns.names.into_iter().filter(|name| !name.is_empty());
-        Ok(Rows { fields: fields.collect(), json: json + "]", doubt })
+        let sample = separator::records(text, separator).map_while(Result::ok).skip(1);
+        let has_units = doubts::begins_with_units(&Vec::from_iter(sample.take(SAMPLE_ROWS)));
+        let has_total = count > 1 && last_row.as_ref().is_some_and(doubts::is_total);
+        let others = format!("{}-{}", 1 + usize::from(has_units), count - usize::from(has_total));
+        let what = match (has_units, has_total) {
+            (true, true) => Some("the rows begin with units, and end with a total"),
+            (true, false) => Some("the row below the names looks like units"),
+            (false, true) => Some("the last row looks like a total"),
+            (false, false) => None,
+        };
+
+        Ok(Rows {
+            fields: columns.names.into_iter().filter(|name| !name.is_empty()).collect(),
+            json: json + "]",
+            count,
+            odd_heading: doubts::heading(&heading, text, separator),
+            odd_row: what.map(|what| OddRow { what, others }),
+        })
     }
+}
+
+/// What follows the first line of a text, if that has an end.
+fn after_line(text: &str) -> Option<&str> {
+    let end = &text[text.find(['\r', '\n'])?..];
+    end.strip_prefix("\r\n").or(end.get(1..))
 }
 
 /// What the first row says.
@@ -148,50 +189,18 @@ impl Columns {
             let advice =
                 if is_of_r { "; R's `write.table` does that with `col.names = NA`" } else { "" };
             return Err(format!(
-                "has {found} values in line {line}, but {needed} in its first row, which must name the columns{advice}"
+                "has {found} values in line {line}, but {needed} in its first row, which must name the columns{advice}; `--separator` says what splits them, and {SKIP_TITLE}"
             ));
         }
         let cells = names.iter().map(String::as_str).zip(row);
         if let Some(at) = cells.clone().position(|cell| cell.0.is_empty() && !cell.1.is_empty()) {
             return Err(format!(
-                "has no name for column {} in its first row; add one, or remove a title above the names",
+                "has no name for column {} in its first row; add one, or {SKIP_TITLE}",
                 at + 1
             ));
         }
         Ok(sweep::object(cells.filter(|(name, _)| !name.is_empty())))
     }
-}
-
-/// A warning about a first row that hardly names the columns.
-fn doubt(heading: &StringRecord, text: &str) -> Option<String> {
-    let mut lines = text.trim_start().lines().map(str::trim);
-    let first = lines.next()?;
-    let stands_apart =
-        lines.next() == Some("") && lines.take(2).filter(|line| !line.is_empty()).count() == 2;
-
-    if heading.len() == 1 && heading[0].contains([',', ';', '\t', '|']) {
-        return Some(
-            "the table has one column; `--separator` names what splits it into more".to_owned(),
-        );
-    }
-
-    let looks_like = if heading.iter().all(|name| name.parse().is_ok_and(f64::is_finite)) {
-        "values"
-    } else if first.starts_with("# ") {
-        "a comment"
-    } else if first.starts_with("```") {
-        "a fence of Markdown"
-    } else if stands_apart {
-        "a title"
-    } else {
-        return None;
-    };
-    Some(format!("the first row is used as the column names, but looks like {looks_like}"))
-}
-
-/// Whether a row begins like the sums that a spreadsheet puts below a table.
-fn is_total(row: &StringRecord) -> bool {
-    row.len() > 1 && ["Total", "TOTAL", "Grand Total"].contains(&row[0].trim())
 }
 
 /// Lines are quicker to count than rows, of which there are never more.
@@ -211,21 +220,27 @@ fn line_at(text: &str, position: &csv::Position) -> usize {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<Rows, String> {
+        Rows::parse(text, None, 0)
+    }
+
     #[test]
     fn tables_are_read_as_spreadsheets_write_them() {
         let json = r#"[{"a":"1","b":"x y"},{"a":"2","b":""}]"#.to_owned();
-        let expected = Ok(Rows { fields: vec!["a".into(), "b".into()], json, doubt: None });
+        let fields = vec!["a".into(), "b".into()];
+        let expected = Ok(Rows { fields, json, count: 2, odd_heading: None, odd_row: None });
         for text in [
             "a,b\n1,x y\n2,",
             "\r\na;b;\r\n1;\"x y\";\r\n;;\r\n2;;\r\n",
             "a\tb\r1\tx y\r2\t\r",
             "sep=|\r\na|b\r\n1|x y\r\n2|\r\n",
+            "a,b\n1,x y\na,b\n2,",
             "a, b\n1, x y\n2, \n\n",
             "\"a\", \"b\"\n1, \"x y\" \n2, \n",
         ] {
-            assert_eq!(Rows::parse(text, None), expected, "{text:?}");
+            assert_eq!(parse(text), expected, "{text:?}");
         }
-        let quoted = Rows::parse("\"a,b\";c\n\" 1\n\"\"\";2,5\n", None).unwrap();
+        let quoted = parse("\"a,b\";c\n\" 1\n\"\"\";2,5\n").unwrap();
         assert_eq!(quoted.json, r#"[{"a,b":" 1\n\"","c":"2,5"}]"#);
     }
 
@@ -241,49 +256,62 @@ mod tests {
             ("a,b\n1, \"x, \"\"y\"\"\"\n", None, r#"[{"a":"1","b":"x, \"y\""}]"#),
             ("a,b\n\"1, \"\"\", \"x\" y\n", None, r#"[{"a":"1, \"","b":" \"x\" y"}]"#),
         ] {
-            assert_eq!(Rows::parse(text, chosen).map(|rows| rows.json).as_deref(), Ok(json));
+            assert_eq!(Rows::parse(text, chosen, 0).map(|rows| rows.json).as_deref(), Ok(json));
         }
     }
 
     #[test]
     fn a_first_column_without_a_name_is_the_index() {
-        let json = |text| Rows::parse(text, None).unwrap().json;
+        let json = |text| parse(text).unwrap().json;
         assert_eq!(json(",b\n,2\n"), r#"[{"b":"2"}]"#, "an empty column is none");
         assert_eq!(json(",b\n0,2\n"), r#"[{"index":"0","b":"2"}]"#);
         assert_eq!(json("\"\",\"Index\"\n\"1\",2\n"), r#"[{"index_":"1","Index":"2"}]"#);
     }
 
     #[test]
-    fn a_first_row_that_hardly_names_the_columns_gets_a_warning() {
-        let warns = |text| Rows::parse(text, None).unwrap().doubt.is_some();
-        let odd = ["1,2\n3,4", "# x, y\na,b", "On:,May\n\na,b\n1,2", "a|b\n1|2", "a,b\n1,2\na,b"];
-        assert_eq!(odd.map(warns), [true; 5]);
-        assert_eq!(["id,2025\n1,2", "#id,b\n1,2", "a,b\n\n1,2\n\n3,4"].map(warns), [false; 3]);
+    fn a_first_row_that_hardly_names_the_columns_is_noticed() {
+        let is_odd = |text| parse(text).unwrap().odd_heading.is_some();
+        let odd =
+            ["1,2\n3,4", "# x, y\na,b", "On:,May\n,\na,b\n1,2", "T\n\"\"\na\n1", "```\na\n```"];
+        assert_eq!(odd.map(is_odd), [true; 5]);
+        assert_eq!(["id,2025\n1,2", "#id,b\n1,2", "a,b\n\n1,2\n\n3,4"].map(is_odd), [false; 3]);
     }
 
     #[test]
-    fn a_total_and_a_fence_of_markdown_get_a_warning() {
-        let warning = |text| Rows::parse(text, None).unwrap().doubt.unwrap_or_default();
-        assert!(warning("a,b\nx,1\nTotal,1\n").contains("a total"));
-        assert!(warning("```csv\na\nx\n```\n").contains("Markdown"));
-        assert_eq!(warning("a,b\nTotal,1\nx,1\n"), "");
+    fn units_and_totals_are_noticed() {
+        let others = |text| parse(text).unwrap().odd_row.map(|odd| odd.others).unwrap_or_default();
+        assert_eq!(others("a,b\nx,1\nTotal,1\n"), "1-1");
+        assert_eq!(others("a,b\n,m/s\nx,1\ny,2.5\n"), "2-3");
+        assert_eq!(others("a,b\nTotal,1\nx,1\n"), "");
+        assert_eq!(others("a,b\nbase,none\nx,1\ny,2\n"), "");
     }
 
     #[test]
-    fn one_column_with_separators_in_its_values_gets_a_warning() {
-        let queries = "query\nVACUUM a;\nVACUUM b;\n";
-        let json = Rows::parse(queries, None).unwrap().json;
-        assert_eq!(json, r#"[{"query":"VACUUM a;"},{"query":"VACUUM b;"}]"#);
-        assert_eq!(Rows::parse(queries, Some(b',')).unwrap().doubt, None);
-
-        for (text, expected) in [
-            (queries, "one column, with semicolons"),
-            ("Report\n\na;b\n1;2\n", "remove a title"),
-            ("Report\nof May\na\tb\n1\t2\n", "one column, with tabs"),
-        ] {
-            let warning = Rows::parse(text, None).unwrap().doubt.unwrap();
-            assert!(warning.contains(expected), "{text:?}: {warning}");
+    fn a_title_is_refused_until_it_is_skipped() {
+        for separator in [",", ";", "\t", "|"] {
+            let table = "a;b\r\n1;2\r\n".replace(';', separator);
+            let chosen = Some(separator.as_bytes()[0]);
+            for title in ["Report\r\n", "Report\n\n", "Of May, or so\nby\nus\n\n", "A\nB\nC\nD\n"] {
+                let text = format!("{title}{table}");
+                for chosen in [None, chosen] {
+                    let problem = Rows::parse(&text, chosen, 0).unwrap_err();
+                    assert!(
+                        problem.contains("`--skip-lines N` skips a title"),
+                        "{text:?}: {problem}"
+                    );
+                }
+                let skipped = Rows::parse(&text, chosen, title.lines().count());
+                assert_eq!(skipped.unwrap().json, r#"[{"a":"1","b":"2"}]"#);
+            }
         }
+    }
+
+    #[test]
+    fn one_column_may_have_separators_in_its_values() {
+        let json = parse("query\nVACUUM a;\nVACUUM b;\n").unwrap().json;
+        assert_eq!(json, r#"[{"query":"VACUUM a;"},{"query":"VACUUM b;"}]"#);
+        assert!(parse("line\ncd a; make\n").unwrap_err().contains("`--separator ,`"));
+        assert!(parse("a|b\n1|2\n").unwrap_err().contains("`--separator '|'`"));
     }
 
     #[test]
@@ -300,7 +328,7 @@ mod tests {
             ("Report\n\na,b\n1,2\n", "has commas in its rows, but none in the first"),
             ("a,b\n1,\"x\n2,y\n", "has a quote in line 2"),
         ] {
-            let problem = Rows::parse(text, None).unwrap_err();
+            let problem = parse(text).unwrap_err();
             assert!(problem.starts_with(expected), "{text:?}: {problem}");
         }
     }

@@ -2,7 +2,7 @@
 
 use csv::StringRecord;
 
-use super::quotes;
+use super::{SKIP_TITLE, quotes};
 
 /// The separators that are tried if none is given.
 const USUAL: [Separator; 3] = [
@@ -10,6 +10,8 @@ const USUAL: [Separator; 3] = [
     Separator { byte: b';', plural: "semicolons", flag_value: "';'" },
     Separator { byte: b',', plural: "commas", flag_value: "," },
 ];
+/// One that is only used if it is given, since commands have it too.
+const BAR: Separator = Separator { byte: b'|', plural: "bars", flag_value: "'|'" };
 /// How many rows decide.
 const ROWS_MAX: usize = 100;
 
@@ -65,7 +67,7 @@ struct Reading {
     columns: usize,
     /// There are several columns, and each row has a value for each.
     fits: bool,
-    /// Most of the rows below the first have several values.
+    /// Most of the rows below the first have several values, or the last two have equally many.
     splits_rows: bool,
 }
 
@@ -77,22 +79,28 @@ impl Reading {
 
         let (columns, needed) = rows.first().map_or((0, 0), |first| (first.len(), filled(first)));
         let below = || rows.iter().skip(1);
+        // A semicolon at the end, as in SQL, splits nothing.
+        let width =
+            |row: &StringRecord| if separator.byte == b',' { row.len() } else { filled(row) };
+        let ends_as_table =
+            matches!(&rows[..], [_, .., one, other] if width(one) > 1 && one.len() == other.len());
         Reading {
             separator,
             columns,
             fits: columns > 1 && below().all(|row| row.len() >= needed && filled(row) <= columns),
-            splits_rows: 2 * below().filter(|row| row.len() > 1).count() > below().count(),
+            splits_rows: ends_as_table
+                || 2 * below().filter(|row| width(row) > 1).count() > below().count(),
         }
     }
 }
 
-/// The one separator with which the first rows are a table, and perhaps a warning. An error is
+/// The one separator with which the first rows are a table. An error is
 /// worded to follow the name of the file.
-pub(super) fn choose(text: &str) -> Result<(u8, Option<String>), String> {
+pub(super) fn choose(text: &str) -> Result<u8, String> {
     let readings = USUAL.map(|usual| Reading::of(text, usual));
     let mut fitting = readings.iter().filter(|one| one.fits).map(|one| one.separator);
     match (fitting.next(), fitting.next()) {
-        (Some(only), None) => return Ok((only.byte, None)),
+        (Some(only), None) => return Ok(only.byte),
         (Some(one), Some(other)) => {
             return Err(format!(
                 "can be split at its {} or at its {}; choose with `--separator {}` or `--separator {}`",
@@ -102,21 +110,23 @@ pub(super) fn choose(text: &str) -> Result<(u8, Option<String>), String> {
         _ => {}
     }
 
-    let widest = readings.iter().max_by_key(|one| one.columns).filter(|one| one.columns > 1);
-    match (widest, readings.iter().find(|one| one.splits_rows)) {
-        // Reading it shows which row is wrong.
-        (Some(widest), _) => Ok((widest.separator.byte, None)),
-        // In CSV, a value with a comma has quotes, even if there is only one column.
-        (None, Some(reading)) if reading.separator.byte == b',' => Err(
-            "has commas in its rows, but none in the first, which must name the columns; remove a title above the names, or add `--separator tab` if there is one column".to_owned()
-        ),
-        (None, Some(reading)) => {
-            let warning = format!(
-                "the table is read as one column, with {} in its values; remove a title above the names, or confirm with `--separator ,`",
-                reading.separator.plural
-            );
-            Ok((b',', Some(warning)))
-        }
-        (None, None) => Ok((b',', None)),
+    // Reading it shows which row is wrong.
+    if let Some(widest) =
+        readings.iter().max_by_key(|one| one.columns).filter(|one| one.columns > 1)
+    {
+        return Ok(widest.separator.byte);
     }
+
+    let with_bars = Reading::of(text, BAR);
+    if with_bars.columns > 1 {
+        return Err("has bars in its first row; `--separator '|'` splits it there, and `--separator ,` reads one column".to_owned());
+    }
+    let Some(reading) = readings.iter().chain([&with_bars]).find(|one| one.splits_rows) else {
+        return Ok(b',');
+    };
+    let absent = if reading.separator.byte == b',' { "tab" } else { "," };
+    Err(format!(
+        "has {} in its rows, but none in the first, which must name the columns; {SKIP_TITLE}, and `--separator {absent}` reads one column",
+        reading.separator.plural
+    ))
 }
