@@ -85,10 +85,17 @@ impl<'a> Clients<'a> {
 
     fn submit(&self, cluster: &mut Cluster, mut job: JobSpec, is_staged: bool) -> Option<RunId> {
         if !job.graph.after.is_empty() {
-            job.graph.after[0].run = self.random.choose(cluster.state().runs().ids())?;
+            let is_element_wise = job.graph.after[0].is_element_wise();
+            let runs = cluster.state().runs().iter();
+            let runs = runs.filter(|(_, run)| !is_element_wise || run.spec.sole_array().is_some());
+            job.graph.after[0].run = self.random.choose(runs.map(|(id, _)| id))?;
         }
 
-        let mut submit = record::SubmitJob { job: proto::encode_job(&job), ..Default::default() };
+        let mut submit = record::SubmitJob {
+            job: proto::encode_job(&job),
+            broken_after: query::broken_after(&cluster.view, &cluster.history, &job).ok()?,
+            ..Default::default()
+        };
         if is_staged {
             let id = cluster.state().applied();
             let part = std::mem::replace(&mut submit.job, proto::encode_head(&job).into());

@@ -66,7 +66,9 @@ pub use ids::{
     Attempt, AttemptNumber, ClusterId, Element, Fence, NodeId, RunId, SupervisorId, TaskIndex,
     TaskPosition,
 };
-pub use job::graph::{After, Approvers, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
+pub use job::graph::{
+    After, Approvers, Awaited, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology,
+};
 pub use job::narrowing::{Details, Narrowing, Observer, Sight};
 pub use job::{
     ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, EachNode, Gang, Indices,

@@ -70,6 +70,8 @@ pub struct Load {
     pub free_disk_bytes: u64,
     /// The size of that disk, in bytes; 0 if it is not known.
     pub disk_bytes: u64,
+    /// The size of the file system of `/tmp`, in bytes; 0 if it is not known.
+    pub tmp_bytes: u64,
 }
 
 impl Load {

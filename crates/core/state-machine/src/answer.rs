@@ -315,6 +315,12 @@ pub enum Refusal {
     /// A child would wait for a run that ends only after it.
     #[error("a child cannot wait for its parent, nor for a run that waits for its parent")]
     WaitsForParent,
+    /// More elements of an awaited run have broken the rule than the submission knows of. Another try can succeed.
+    #[error("elements of run {run} are ending too fast to wait for them")]
+    ElementsHaveEnded {
+        /// The run.
+        run: RunId,
+    },
     /// There is no such registered job.
     #[error("there is no job `{job}`")]
     UnknownJob {

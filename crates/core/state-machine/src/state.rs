@@ -77,6 +77,8 @@ pub(crate) struct GraphIndex {
     pub(crate) count: u64,
     /// Each run that another one waits for, with that other one.
     pub(crate) followers: OrdSet<(RunId, RunId)>,
+    /// Those of these pairs in which single elements are awaited.
+    pub(crate) element_followers: OrdSet<(RunId, RunId)>,
     /// The runs with children that have not ended.
     pub(crate) parents: OrdSet<RunId>,
     /// The runs that take turns within their job.
@@ -89,6 +91,8 @@ impl GraphIndex {
         self.count += 1;
         self.turns.insert(id, &run.spec);
         self.followers.extend(run.spec.graph.after.iter().map(|after| (after.run, id)));
+        let element_wise = run.spec.graph.after.iter().filter(|after| after.is_element_wise());
+        self.element_followers.extend(element_wise.map(|after| (after.run, id)));
         if !graph.children.live().is_empty() {
             self.parents.insert(id);
         }
@@ -503,6 +507,7 @@ impl State {
         self.graphs.turns.remove(id, spec);
         for after in &spec.graph.after {
             self.graphs.followers.remove(&(after.run, id));
+            self.graphs.element_followers.remove(&(after.run, id));
         }
         Some(run)
     }

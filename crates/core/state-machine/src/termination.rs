@@ -10,6 +10,7 @@ use model::{
 
 use crate::context::Context;
 use crate::event::Event;
+use crate::graph::elements;
 use crate::run::{Failure, Run, TaskRun};
 use crate::state::State;
 
@@ -78,6 +79,8 @@ pub(crate) fn terminate_elements(
     if dequeued > 0 {
         state.update_queue(run_id, position);
     }
+
+    elements::note_ended(state, context, run_id, &ended, final_state);
 
     let counts = (ended.len(), stopping);
     push_events(context, &Termination { state: final_state, ..*termination }, ended, stops);

@@ -121,11 +121,23 @@ pub struct After {
     /// Whether to stop waiting as soon as the first attempt of that run has started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub or_start: bool,
+    /// Whether each element waits only for the element of that run with its own index, if there is one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub same_index: bool,
+    /// The index of the only element of that run to wait for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub index: Option<u32>,
 }
 
 impl From<&model::After> for After {
     fn from(after: &model::After) -> After {
-        After { run: after.run.0, rule: after.rule.into(), or_start: after.or_start }
+        After {
+            run: after.run.0,
+            rule: after.rule.into(),
+            or_start: after.or_start,
+            same_index: after.awaited == model::Awaited::SameIndex,
+            index: after.awaited.index(),
+        }
     }
 }
 
@@ -135,6 +147,7 @@ impl From<After> for model::After {
             run: model::RunId(after.run),
             rule: after.rule.into(),
             or_start: after.or_start,
+            awaited: model::Awaited::new(after.same_index, after.index),
         }
     }
 }

@@ -70,6 +70,8 @@ impl From<&api::GetGraphResponse> for Graph {
             run: after.run,
             rule: rule(&after.rule),
             or_start: after.or_start,
+            same_index: after.same_index,
+            index: after.index,
         };
         let of_run = |of: &api::GraphOfRun| GraphOfRun {
             run: Run::from(&of.run.clone().unwrap_or_default()),

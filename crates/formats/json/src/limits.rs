@@ -206,6 +206,8 @@ impl From<proto::job::Load> for Load {
             free_memory_bytes,
             free_disk_bytes,
             disk_bytes,
+            // `sinfo` shows it.
+            tmp_bytes: _,
         } = load;
         let disk_bytes = Some(disk_bytes).filter(|bytes| *bytes > 0);
         Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes }

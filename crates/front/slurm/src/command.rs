@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal, Write};
 
 use calendar::Zone;
 use clap::error::{ContextKind, ErrorKind};
+use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command};
 use client::failure::Failure;
 use client::retry::Retry;
@@ -85,11 +86,41 @@ pub(crate) fn warn_of_owners(command: &str, runs: &[RunOwner]) {
     }
 }
 
-/// Reads the flags that variables stand for, and then those of the command line.
+/// Reads the command line, and the flags that variables stand for unless it has them too.
 pub(crate) fn parse<A: Args>(name: &'static str, words: &[OsString]) -> Result<A, Failure> {
+    let (_, given) = parse_with_matches::<A>(name, words)?;
+    let command = parser::<A>(name);
+    // A list would otherwise get the values of both.
+    let is_given = |flag: &OsString| {
+        let flag = flag.to_string_lossy();
+        let long = flag.trim_start_matches('-').split('=').next();
+        let arg = command.get_arguments().find(|arg| arg.get_long() == long);
+        arg.is_some_and(|arg| {
+            given.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
+        })
+    };
+
     let mut all = manual::of(name).flags_of_variables(|_, _| true);
+    all.retain(|flag| !is_given(flag));
     all.extend_from_slice(words);
-    Ok(parse_with_matches(name, &all)?.0)
+    let (flags, matches) = parse_with_matches(name, &all)?;
+    require_this_cluster(&matches)?;
+    Ok(flags)
+}
+
+/// Refuses a `--clusters` that names another cluster, whose jobs have nothing to do with those of the same ids here.
+pub(crate) fn require_this_cluster(matches: &ArgMatches) -> Result<(), Failure> {
+    let names = matches.get_one::<String>("clusters").map_or("", String::as_str).split(',');
+    let is_known =
+        |name: &str| ["", "all", CLUSTER].iter().any(|own| own.eq_ignore_ascii_case(name));
+    for name in names {
+        if !is_known(name) {
+            return Err(Failure::new(format!("--clusters: there is no cluster `{name}`")).hint(format!(
+                "this one is `{CLUSTER}`: name it, or leave out `-M` and unset `SLURM_CLUSTERS`; `WINDLASS_NODE` chooses another"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// A parser that reads flags as `getopt_long` does: by unique prefixes, with any word as a value,
@@ -114,7 +145,7 @@ pub(crate) fn parser<A: Args>(name: &'static str) -> Command {
         .long("clusters")
         .alias("cluster")
         .value_name("NAME")
-        .help("Accepted: there is one cluster");
+        .help("Only this cluster, `windlass`, or `all`");
     let version = Arg::new("version")
         .short('V')
         .long("version")

@@ -27,7 +27,7 @@ pub(crate) struct Flags {
     #[arg(short, long, value_name = "USER")]
     user: Vec<String>,
     /// Only your jobs
-    #[arg(long)]
+    #[arg(long, overrides_with = "user")]
     me: bool,
     /// Only jobs and elements in this state: `PENDING` or `RUNNING`
     #[arg(short = 't', long, value_name = "STATE")]
@@ -64,6 +64,13 @@ pub(crate) struct Flags {
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let flags: Flags = parse("scancel", words)?;
     let given = ids::split(&flags.ids);
+    // An empty variable in a script would otherwise widen the selection to all that the other flags allow.
+    if given.is_empty() && !flags.ids.is_empty() {
+        return Err(Failure::new("Invalid job id: it is empty"));
+    }
+    if flags.nodelist.as_deref() == Some("") {
+        return Err(Failure::new("--nodelist: it is empty"));
+    }
     let filter = Filter::new(
         &flags.state,
         [&flags.partition, &flags.account, &flags.qos],

@@ -259,6 +259,9 @@ fn refused(refusal: Refusal) -> Refused {
         Refusal::KeysFull => {
             Refused::Overloaded { why: refusal.to_string(), retry_after: RETRY_AFTER_KEYS_FULL }
         }
+        Refusal::ElementsHaveEnded { .. } => {
+            Refused::Overloaded { why: refusal.to_string(), retry_after: RETRY_AFTER }
+        }
         Refusal::UnknownRun { .. } | Refusal::UnknownTask { .. } => {
             Refused::not_found(Missing::Run, refusal.to_string())
         }

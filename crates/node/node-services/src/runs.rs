@@ -182,6 +182,7 @@ impl Runs<'_> {
     ) -> Result<RunEnd, Refused> {
         let view = self.state.view().await?;
         let mut resolved = self.history.resolve(&view, id).await?;
+        resolved.refuse_attempt("wait for")?;
         let mut news = self.watchers.subscribe(resolved.run);
         let mut shown = None;
 
@@ -292,6 +293,7 @@ impl Runs<'_> {
     ) -> Result<ElementPage, Refused> {
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
+        resolved.refuse_attempt("select")?;
         if after.is_some_and(|position| !query::contains_position(&resolved, position)) {
             return Err(Refused::Invalid(Hinted::new(
                 "after: this position is from another list of elements",

@@ -1,7 +1,7 @@
 //! Shares and quotas, and what the cluster was used for.
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Hinted, Quota, Refused, RunId, SubjectKind, counted, gpus};
+use model::{Cause, Hinted, Observer, Quota, Refused, RunId, SubjectKind, counted, gpus};
 use node_cluster::commit::Committer;
 use node_cluster::output_owners::OutputOwners;
 use node_cluster::read::StateReader;
@@ -101,7 +101,11 @@ impl Sharing<'_> {
     }
 
     /// What attempts have reserved and used in a period, and what owners store now.
-    pub async fn usage(&self, request: GetUsageRequest) -> Result<UsageReport, Refused> {
+    pub async fn usage(
+        &self,
+        request: GetUsageRequest,
+        observer: &Observer,
+    ) -> Result<UsageReport, Refused> {
         let by = GroupBy::parse(&request.by);
         let by = by.ok_or_else(|| Refused::invalid("by: must be `owner`, `namespace` or `job`"))?;
         let now_ms = system::now_ms();
@@ -114,7 +118,9 @@ impl Sharing<'_> {
         self.history.require_complete()?;
         let mut report = self
             .history
-            .read(|history| query::sharing::usage(&view, history, since_ms..until_ms, by, now_ms))
+            .read(|history| {
+                query::sharing::usage(&view, history, since_ms..until_ms, by, observer, now_ms)
+            })
             .await;
 
         if by == GroupBy::Owner {

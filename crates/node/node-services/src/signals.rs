@@ -79,11 +79,7 @@ impl RunControl<'_> {
         check_lengths(because)?;
         let view = self.state.view().await?;
         let mut resolved = self.history.resolve(&view, id).await?;
-        if let Some(number) = resolved.attempt {
-            return Err(Refused::invalid(format!(
-                "cannot {what} a single attempt: leave out `#{number}`"
-            )));
-        }
+        resolved.refuse_attempt(what)?;
         let run =
             view.state.run(resolved.run).ok_or_else(|| Refused::has_ended(resolved.run, what))?;
         resolved.tasks.retain(|(task, _)| !run.tasks[*task as usize].live.is_empty());

@@ -83,11 +83,29 @@ fn assert_cost_is_constant(query: impl Fn(&View, &History)) {
 #[test]
 fn usage_reads_only_the_runs_of_its_period() {
     assert_cost_is_constant(|view, history| {
-        let report = sharing::usage(view, history, NOW_MS - DAY_MS..NOW_MS, GroupBy::Owner, NOW_MS);
+        let report = sharing::usage(
+            view,
+            history,
+            NOW_MS - DAY_MS..NOW_MS,
+            GroupBy::Owner,
+            &model::Observer::default(),
+            NOW_MS,
+        );
         assert_eq!((report.rows[0].attempts, report.is_complete), (RUNS_PER_DAY + 1, true));
     });
     assert_cost_is_constant(|view, history| {
-        assert!(sharing::usage(view, history, 0..DAY_MS, GroupBy::Owner, NOW_MS).rows.is_empty());
+        assert!(
+            sharing::usage(
+                view,
+                history,
+                0..DAY_MS,
+                GroupBy::Owner,
+                &model::Observer::default(),
+                NOW_MS
+            )
+            .rows
+            .is_empty()
+        );
     });
 }
 

@@ -186,6 +186,7 @@ pub(crate) fn current_attempt(view: &View, live: &ActiveAttempt) -> AttemptStatu
         fence: live.fence,
         placed_ms: live.placed_ms,
         started_us: live.started_us,
+        held_until_ms: 0,
         outcome: live.succeeded.as_deref().cloned(),
         because: live.stop.as_ref().map(|(_, because)| (**because).clone()),
     }
@@ -206,6 +207,7 @@ fn ended_attempt(view: &View, spec: &TaskSpec, fact: AttemptFact) -> AttemptStat
         fence: fact.fence,
         placed_ms: fact.placed_ms,
         started_us: fact.outcome.started_us,
+        held_until_ms: fact.occupancy.until_ms,
         outcome: Some(fact.outcome),
         because: fact.because.as_deref().cloned(),
     }

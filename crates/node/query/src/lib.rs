@@ -5,6 +5,7 @@
 //!
 //! This crate must never change anything, or ask another node.
 
+mod after;
 mod assigned;
 #[cfg(test)]
 mod cost_tests;
@@ -51,6 +52,7 @@ mod waiting_parent;
 mod watchers;
 mod why;
 
+pub use after::{broken_after, end_for_followers};
 pub use assigned::{assigned, assigned_before};
 pub use criu::lack_of_criu;
 pub use element::written_list;

@@ -45,21 +45,12 @@ pub(crate) fn ended_of(
     ordinals: &RangeSet,
     range: RangeInclusive<u32>,
 ) -> RangeSet {
-    let mut ended = RangeSet::new();
-    ended.extend_from(ordinals, range);
-    let Some(task) = task else { return ended };
-    let all: Vec<_> = ended.ranges().collect();
-    for range in all {
-        for set in waiting(task) {
-            let mut waits = RangeSet::new();
-            waits.extend_from(set, range.clone());
-            waits.ranges().for_each(|range| ended.remove_range(range));
-        }
-        for (&ordinal, _) in task.live.range(range) {
-            ended.remove(ordinal);
-        }
+    let mut selected = RangeSet::new();
+    selected.extend_from(ordinals, range);
+    match task {
+        Some(task) => task.ended_among(&selected),
+        None => selected,
     }
-    ended
 }
 
 /// The state to show: `unknown` if the attempt had started and its node does not respond.

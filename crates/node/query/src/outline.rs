@@ -232,8 +232,17 @@ impl Outline for ElementStatus {
 
 impl Outline for AttemptStatus {
     fn outline(self, sight: Sight) -> Self {
-        let AttemptStatus { number, state, node, fence, placed_ms, started_us, outcome, because } =
-            self;
+        let AttemptStatus {
+            number,
+            state,
+            node,
+            fence,
+            placed_ms,
+            started_us,
+            held_until_ms,
+            outcome,
+            because,
+        } = self;
         AttemptStatus {
             number,
             state,
@@ -241,6 +250,7 @@ impl Outline for AttemptStatus {
             fence,
             placed_ms,
             started_us,
+            held_until_ms,
             outcome: outcome.outline(sight),
             because: because.outline(sight),
         }

@@ -65,6 +65,12 @@ impl Resolved {
         self.spec.tasks.iter().any(|task| task.graph.each.is_some() && task.array.is_none())
     }
 
+    /// Refuses a selector with an attempt, for a request that is always about the latest one.
+    pub fn refuse_attempt(&self, what: &str) -> Result<(), Refused> {
+        let Some(number) = self.attempt else { return Ok(()) };
+        Err(Refused::invalid(format!("cannot {what} a single attempt: leave out `#{number}`")))
+    }
+
     /// The selected run, if it is selected as a whole and has not ended.
     pub fn active_run(&self, what: &str) -> Result<RunId, Refused> {
         let run = self.run;

@@ -104,6 +104,8 @@ pub struct AttemptStatus {
     pub placed_ms: u64,
     /// When it started, Unix microseconds; 0 if unknown.
     pub started_us: u64,
+    /// Until when it kept its resources, Unix milliseconds, if that was later than its end or the end is unknown.
+    pub held_until_ms: u64,
     /// The outcome; `None` until it has ended.
     pub outcome: Option<Outcome>,
     /// Who or what ended it.

@@ -1,5 +1,6 @@
 //! What has to hold after each second. The checks do their own arithmetic, in [`room`].
 
+mod awaited;
 pub(crate) mod each_node;
 pub(crate) mod plans;
 mod pools;
@@ -51,6 +52,7 @@ impl Checks {
         self.pools.check(cluster, &held, &waiting)?;
         self.promises.check(cluster, &waiting)?;
         each_node::check(cluster)?;
+        awaited::check(cluster)?;
         if self.starts.fitting.keys().next().is_some() {
             cluster.note("seconds with room kept");
         }
@@ -81,7 +83,9 @@ impl Checks {
     pub(crate) fn check_usage(&self, cluster: &Cluster) -> Result<(), Fault> {
         let by = query::sharing::GroupBy::Owner;
         let now_ms = cluster.now_ms;
-        let usage = query::sharing::usage(&cluster.view, &cluster.history, 0..now_ms, by, now_ms);
+        let anybody = model::Observer::default();
+        let usage =
+            query::sharing::usage(&cluster.view, &cluster.history, 0..now_ms, by, &anybody, now_ms);
         let told: f64 = usage.rows.iter().map(|row| row.cpu_hours_reserved * 3_600.0).sum();
         let counted = self.reserved_cpu_ms as f64 / 1_000.0;
         if (told - counted).abs() < 0.01 {

@@ -2,7 +2,9 @@
 
 use model::definition::{CatchUp, Overlap, ParamSpec, ParamType, Timing, Watch};
 use model::job::slurm::SlurmJob;
-use model::{After, JobDefinition, JobGraph, JobSpec, Rare, Rule, RunId, ScheduleSpec, TaskSpec};
+use model::{
+    After, Awaited, JobDefinition, JobGraph, JobSpec, Rare, Rule, RunId, ScheduleSpec, TaskSpec,
+};
 
 use super::features::JobFeature as F;
 use super::task::{Draw, FIRST};
@@ -163,6 +165,7 @@ impl Jobs<'_> {
             alerts: Vec::new(),
         };
         job.give_directories();
+        await_elements(&mut job, &self.random.fork());
         if draw.has(F::Terminal) {
             job.put_at_terminal();
         }
@@ -231,7 +234,12 @@ fn has_conflict(draw: Draw<'_>) -> bool {
 
 fn graph(draw: Draw<'_>) -> JobGraph {
     // The client replaces the number by that of a run which is there when it submits the job.
-    let after = After { run: RunId(1), rule: Rule::AllDone, or_start: draw.random.chance(500) };
+    let after = After {
+        run: RunId(1),
+        rule: Rule::AllDone,
+        or_start: draw.random.chance(500),
+        awaited: Awaited::Run,
+    };
     JobGraph {
         timeout_ms: draw.with(F::RunTimeout, &[10, 60]) * SECOND,
         finally_timeout_ms: draw.with(F::Finally, &[0, 10]) * SECOND,
@@ -245,6 +253,18 @@ fn graph(draw: Draw<'_>) -> JobGraph {
         // The parent sets it when it submits the job.
         parent: None,
     }
+}
+
+/// Lets most of the jobs that can do so wait for single elements of the run in their `after`.
+fn await_elements(job: &mut JobSpec, random: &Random) {
+    let is_plain = matches!(&job.tasks[..], [task] if task.each_node.is_none());
+    if !is_plain || job.graph.after.is_empty() || random.chance(300) {
+        return;
+    }
+    let after = &mut job.graph.after[0];
+    after.or_start = false;
+    after.awaited = random.pick(&[Awaited::SameIndex, Awaited::SameIndex, Awaited::Element(1)]);
+    after.rule = random.pick(&[Rule::AllSuccess, Rule::AllSuccess, Rule::AllDone, Rule::AllFailed]);
 }
 
 fn schedule(random: &Random) -> ScheduleSpec {

@@ -1,11 +1,19 @@
 //! The levels that jobs and tasks need. What the previous release understands needs none.
 
+use super::graph::After;
 use super::{JobSpec, TaskSpec};
 use crate::level;
 
 impl JobSpec {
     /// The record level that every control node has to support before this job is accepted.
     pub fn level(&self) -> u32 {
+        let is_warned_without_limit =
+            |task: &TaskSpec| task.gang.is_some() && task.warn.is_some() && task.timeout_ms == 0;
+        if self.graph.after.iter().any(After::is_element_wise)
+            || self.tasks.iter().any(is_warned_without_limit)
+        {
+            return level::SAFE_DEFAULTS;
+        }
         self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::ANY)
     }
 }

@@ -83,6 +83,11 @@ impl TaskSpec {
 }
 
 impl JobSpec {
+    /// The value of one of its labels. Slurm's commands record the name of a job and some flags there.
+    pub fn label(&self, key: &str) -> Option<&str> {
+        self.labels.iter().find(|(own, _)| own == key).map(|(_, value)| value.as_str())
+    }
+
     /// The run whose task has submitted this job: its parent, or a job of `sbatch`, which has no children.
     pub fn submitting_run(&self) -> Option<RunId> {
         match self.graph.parent {

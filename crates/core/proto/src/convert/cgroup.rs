@@ -86,9 +86,22 @@ impl From<job::Usage> for Usage {
 
 impl From<Load> for job::Load {
     fn from(load: Load) -> Self {
-        let Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes } =
-            load;
-        job::Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes }
+        let Load {
+            busy_cpu_milli,
+            idle_cpu_milli,
+            free_memory_bytes,
+            free_disk_bytes,
+            disk_bytes,
+            tmp_bytes,
+        } = load;
+        job::Load {
+            busy_cpu_milli,
+            idle_cpu_milli,
+            free_memory_bytes,
+            free_disk_bytes,
+            disk_bytes,
+            tmp_bytes,
+        }
     }
 }
 
@@ -100,7 +113,15 @@ impl From<job::Load> for Load {
             free_memory_bytes,
             free_disk_bytes,
             disk_bytes,
+            tmp_bytes,
         } = load;
-        Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes }
+        Load {
+            busy_cpu_milli,
+            idle_cpu_milli,
+            free_memory_bytes,
+            free_disk_bytes,
+            disk_bytes,
+            tmp_bytes,
+        }
     }
 }

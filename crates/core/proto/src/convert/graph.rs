@@ -1,7 +1,7 @@
 //! Conversions of dependencies and results.
 
 use model::job::graph::Each;
-use model::{After, Fence, JobGraph, Parent, Results, Rule, RunId, TaskGraph};
+use model::{After, Awaited, Fence, JobGraph, Parent, Results, Rule, RunId, TaskGraph};
 
 use super::InvalidField;
 use crate::job;
@@ -62,7 +62,13 @@ impl TryFrom<job::TaskGraph> for TaskGraph {
 
 impl From<&After> for job::After {
     fn from(after: &After) -> Self {
-        job::After { run: after.run.0, rule: rule_name(after.rule), or_start: after.or_start }
+        job::After {
+            run: after.run.0,
+            rule: rule_name(after.rule),
+            or_start: after.or_start,
+            same_index: after.awaited == Awaited::SameIndex,
+            index: after.awaited.index(),
+        }
     }
 }
 
@@ -88,7 +94,12 @@ impl TryFrom<job::JobGraph> for JobGraph {
 
     fn try_from(graph: job::JobGraph) -> Result<Self, InvalidField> {
         let after = |after: &job::After| {
-            Ok(After { run: RunId(after.run), rule: rule(&after.rule)?, or_start: after.or_start })
+            Ok(After {
+                run: RunId(after.run),
+                rule: rule(&after.rule)?,
+                or_start: after.or_start,
+                awaited: Awaited::new(after.same_index, after.index),
+            })
         };
         let fence = Fence(graph.parent_fence);
         Ok(JobGraph {

@@ -15,6 +15,8 @@ use super::job_bytes::decode_job;
 const JOB_TAGS: [u32; 3] = [1, 2, 6];
 /// The number of its field `tasks`.
 const TASKS_TAG: u32 = 7;
+/// The number of its field `labels`.
+const LABELS_TAG: u32 = 8;
 /// The numbers of the fields `resources` and `limits` of a task.
 const TASK_TAGS: [u32; 2] = [6, 28];
 /// The known jobs are forgotten when they have this many tasks together.
@@ -28,7 +30,7 @@ pub struct JobRequests {
 }
 
 impl JobRequests {
-    /// A job with only its namespace, owner and name, and the resources and limits of its tasks;
+    /// A job with only its namespace, owner, name and title, and the resources and limits of its tasks;
     /// `None` if it is invalid.
     pub fn decode(&mut self, job: &[u8]) -> Option<Arc<JobSpec>> {
         let reduced = reduce(job)?;
@@ -53,11 +55,16 @@ fn reduce(mut job: &[u8]) -> Option<Vec<u8>> {
         let (tag, value) = next_field(&mut job)?;
         if tag == TASKS_TAG {
             put_field(&mut reduced, tag, &reduce_task(value)?);
-        } else if JOB_TAGS.contains(&tag) {
+        } else if JOB_TAGS.contains(&tag) || tag == LABELS_TAG && is_title(value) {
             put_field(&mut reduced, tag, value);
         }
     }
     Some(reduced)
+}
+
+/// The key is the first field of a label.
+fn is_title(mut label: &[u8]) -> bool {
+    next_field(&mut label).is_some_and(|(_, key)| key == model::job::TITLE.as_bytes())
 }
 
 fn reduce_task(mut task: &[u8]) -> Option<Vec<u8>> {

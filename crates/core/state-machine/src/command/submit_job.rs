@@ -10,7 +10,7 @@ use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::cluster_time::TimeFault;
 use crate::context::Context;
-use crate::graph::admission;
+use crate::graph::{admission, elements};
 use crate::keys::{KeyAnswer, KeyHash, OwnerHash, PayloadHash};
 use crate::run::{Failure, Run, TaskResults};
 use crate::state::State;
@@ -61,6 +61,7 @@ pub(crate) fn apply(
         carry_over(&mut new, rerun)?;
     }
     admission::note_after(state, &mut new, &submit.after)?;
+    elements::note_broken(state, &mut new, &submit.broken_after)?;
     if spec.graph.starts_held {
         new.held = Some(Arc::new(Cause::new(Actor::parse(&spec.actor), "it was submitted so")));
     }

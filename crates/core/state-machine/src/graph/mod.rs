@@ -8,6 +8,7 @@
 
 pub(crate) mod admission;
 mod decide;
+pub(crate) mod elements;
 mod generations;
 pub(crate) mod loans;
 mod priorities;
@@ -34,6 +35,8 @@ impl State {
 /// Follows up on everything that the last command has done to graphs.
 pub(crate) fn settle(state: &mut State, context: &mut Context) {
     while let Some(id) = context.unsettled.pop_first() {
+        elements::end_broken(state, context, id);
+
         // Even the `finally` tasks of a canceled run wait for its turn.
         let has_turn = state.run_ahead_of(id).is_none();
         if has_turn {
@@ -68,7 +71,8 @@ fn begin(state: &mut State, context: &mut Context, id: RunId) {
     let Some(run) = state.runs.get_if_decoded(id) else { return };
     let Some(graph) = run.graph.as_ref().filter(|graph| graph.begun_ms.is_none()) else { return };
 
-    let decisions = run.spec.graph.after.iter().map(|after| {
+    let whole_runs = run.spec.graph.after.iter().filter(|after| !after.is_element_wise());
+    let decisions = whole_runs.map(|after| {
         let end = graph.after.get(&after.run).copied();
         if after.or_start
             && state.runs.get_if_decoded(after.run).is_some_and(|other| other.started_us > 0)
@@ -87,7 +91,7 @@ fn begin(state: &mut State, context: &mut Context, id: RunId) {
         Some((Decision::Wait, ..)) => return,
         None | Some((Decision::Run, ..)) if context.now_ms < run.earliest_start_ms() => return,
         Some((decision @ (Decision::Fail | Decision::Skip), after, Some(end))) => {
-            let outcome = decide::give_up(decision, after.rule, &format!("run {}", after.run), end);
+            let outcome = decide::give_up(decision, after.rule, &after.describe(), end);
             for task in main.clone() {
                 release::end_blocked(state, context, id, task, None, &outcome);
             }

@@ -33,6 +33,11 @@ pub(super) fn consider(
     for range in ordinals.ranges() {
         blocked.extend_from(&run.tasks[task as usize].blocked, range);
     }
+    for after in run.spec.graph.after.iter().filter(|after| after.is_element_wise()) {
+        for range in state.still_waiting(run, after, &blocked).ranges() {
+            blocked.remove_range(range);
+        }
+    }
 
     for (outcome, ordinals) in decide::outcomes(run, graph, task, blocked, context.level) {
         match outcome {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
 use model::job::graph::Tally;
-use model::{ParentEnd, RangeSet, RunId, TaskPosition, TaskState, Topology};
+use model::{After, ParentEnd, RangeSet, RunId, TaskPosition, TaskState, Topology};
 
 use super::Run;
 use super::children::{Child, ChildKey, Children};
@@ -55,6 +55,16 @@ pub(crate) struct Unsettled {
     pub(crate) elements: BTreeMap<u32, (TaskPosition, RangeSet)>,
     /// Children to cancel: why, and whether without their `finally`.
     pub(crate) abandoned: Vec<(RunId, &'static str, bool)>,
+    /// Elements to end because of another run.
+    pub(crate) broken: Vec<Broken>,
+}
+
+/// Elements that can never start, because what they wait for in another run has ended against their rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Broken {
+    pub(crate) after: After,
+    pub(crate) end: ParentEnd,
+    pub(crate) ordinals: RangeSet,
 }
 
 impl GraphRun {

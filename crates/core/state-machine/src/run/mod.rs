@@ -26,6 +26,7 @@ use model::{
 };
 
 pub use children::{Child, ChildKey, Children};
+pub(crate) use graph::Broken;
 pub use graph::{GraphCounts, GraphRun};
 pub use progress::{Progress, TaskProgress};
 pub use results::TaskResults;
@@ -225,6 +226,22 @@ impl TaskRun {
     /// How many elements have not ended.
     pub fn unfinished(&self) -> u64 {
         self.blocked.len() + self.waiting() + self.live.len() as u64
+    }
+
+    /// Those of these elements that have ended: the ones that it no longer contains.
+    pub fn ended_among(&self, ordinals: &RangeSet) -> RangeSet {
+        let mut ended = ordinals.clone();
+        for range in ordinals.ranges() {
+            let mut waiting = RangeSet::new();
+            for set in [&self.blocked, &self.queued, &self.delayed] {
+                waiting.extend_from(set, range.clone());
+            }
+            waiting.ranges().for_each(|range| ended.remove_range(range));
+            for (&ordinal, _) in self.live.range(range) {
+                ended.remove(ordinal);
+            }
+        }
+        ended
     }
 
     /// How many elements wait for a node or for their next retry.

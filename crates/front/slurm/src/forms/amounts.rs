@@ -20,6 +20,21 @@ pub(crate) fn shown_memory(bytes: u64) -> String {
     if bytes == 0 { "0".to_owned() } else { format!("{amount}{}", units[0]) }
 }
 
+/// Converts an amount of memory, or the one in a list such as `cpu=1,mem=2G`, to a unit; the empty one is bytes.
+pub(crate) fn in_unit(text: &str, unit: &str) -> String {
+    let size = |text: &str| parse_size(text).ok().map(|bytes| bytes as f64);
+    let convert = |part: &str| {
+        let amount = part.strip_prefix("mem=").unwrap_or(part);
+        let key = &part[..part.len() - amount.len()];
+        match size(amount).zip(size(&format!("1{unit}"))).map(|(bytes, one)| bytes / one) {
+            Some(amount) if amount.fract() == 0.0 => format!("{key}{amount}{unit}"),
+            Some(amount) => format!("{key}{amount:.2}{unit}"),
+            None => part.to_owned(),
+        }
+    };
+    text.split(',').map(convert).collect::<Vec<_>>().join(",")
+}
+
 /// A number of a resource, which may be of a type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Count {

@@ -1,5 +1,7 @@
 //! Time limits, durations, and instants in the caller's zone.
 
+use std::sync::LazyLock;
+
 use calendar::Zone;
 use client::StartTime;
 use model::instant;
@@ -49,6 +51,14 @@ pub(crate) fn shown(ms: u64, zone: &Zone) -> String {
         0 => "Unknown".to_owned(),
         _ => instant::rfc3339_seconds(local(ms, zone)).trim_end_matches('Z').to_owned(),
     }
+}
+
+/// An instant in a field of a listing. Scripts that compute with it ask for Unix seconds by `SLURM_TIME_FORMAT`.
+pub(crate) fn reported(ms: u64, zone: &Zone) -> String {
+    static IS_UNIX: LazyLock<bool> = LazyLock::new(|| {
+        std::env::var_os("SLURM_TIME_FORMAT").is_some_and(|format| format == "%s")
+    });
+    if *IS_UNIX && ms > 0 { (ms / 1_000).to_string() } else { shown(ms, zone) }
 }
 
 /// The line above a long listing: `Sun Dec 27 11:35:22 2026`.

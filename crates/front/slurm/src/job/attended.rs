@@ -25,7 +25,7 @@ const PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
 pub(crate) struct Waiting {
     /// Give up unless it has room within this time (default: 1)
     #[arg(short = 'I', long, value_name = "SECONDS", num_args = 0..=1, require_equals = true, default_missing_value = "1")]
-    immediate: Option<u32>,
+    pub(crate) immediate: Option<u32>,
     /// Say nothing about the job but errors
     #[arg(short = 'Q', long)]
     quiet: bool,

@@ -1,5 +1,7 @@
 //! The flags that describe a job, which `sbatch`, `srun` and `salloc` share.
 
+use std::ffi::OsString;
+
 use model::{SignalTarget, Warn};
 
 use crate::forms::amounts::{self, Count};
@@ -28,8 +30,8 @@ pub(crate) struct JobFlags {
     /// Write stderr to FILE instead
     #[arg(short, long, value_name = "FILE")]
     pub(crate) error: Option<String>,
-    /// Whether these files keep what is in them
-    #[arg(long, value_name = "MODE", value_parser = ["append", "truncate"])]
+    /// Whether these files keep what is in them: `append` or `truncate`
+    #[arg(long, value_name = "MODE", value_parser = open_mode)]
     pub(crate) open_mode: Option<String>,
     /// The number of tasks
     #[arg(short, long, value_name = "N", value_parser = count())]
@@ -73,9 +75,30 @@ pub(crate) struct JobFlags {
     /// Only sets `SLURM_NTASKS_PER_CORE`: a CPU is a core here
     #[arg(long, value_name = "N", value_parser = count())]
     pub(crate) ntasks_per_core: Option<u32>,
-    /// Only sets `SLURM_THREADS_PER_CORE`
+    /// With `--nodes` and without a number of tasks, each node has a task for each thread of each core of each socket
     #[arg(long, value_name = "N", value_parser = count())]
     pub(crate) threads_per_core: Option<u32>,
+    /// The same
+    #[arg(long, value_name = "N", value_parser = at_least)]
+    cores_per_socket: Option<u32>,
+    /// The same
+    #[arg(long, value_name = "N", value_parser = at_least)]
+    sockets_per_node: Option<u32>,
+    /// The same for all three, also without `--nodes`
+    #[arg(short = 'B', long, value_name = "SOCKETS[:CORES[:THREADS]]", value_parser = threads_per_node)]
+    extra_node_info: Option<u32>,
+    /// Without `--nodes`, use as many nodes as possible
+    #[arg(long)]
+    pub(crate) spread_job: bool,
+    /// Only nodes whose `/tmp` is at least this large
+    #[arg(long, value_name = "SIZE", value_parser = amounts::memory)]
+    pub(crate) tmp: Option<u64>,
+    /// Only for a job on one node: any other ends on all nodes when it loses one
+    #[arg(short = 'k', long, value_name = "off", num_args = 0..=1, require_equals = true, default_missing_value = "on", value_parser = ["on", "off"])]
+    no_kill: Option<String>,
+    /// The umask, in octal (default: that of this shell)
+    #[arg(long, value_name = "MASK", value_parser = umask)]
+    pub(crate) umask: Option<u32>,
     /// Reserve this much memory on each node, and use no more; 0 for all
     #[arg(long, value_name = "SIZE", value_parser = amounts::memory, overrides_with_all = ["mem_per_cpu", "mem_per_gpu"])]
     pub(crate) mem: Option<u64>,
@@ -160,11 +183,29 @@ pub(crate) struct JobFlags {
     /// Which limits of this shell to pass on: `ALL` (default), `NONE`, or `STACK,NOFILE`
     #[arg(long, value_name = "LIMITS", num_args = 0..=1, require_equals = true, default_missing_value = "ALL", value_parser = limits)]
     pub(crate) propagate: Option<String>,
+    /// The variables of `--get-user-env`, which exported ones replace.
+    #[arg(skip)]
+    pub(crate) login_variables: Vec<(OsString, OsString)>,
 }
 
 impl JobFlags {
     pub(crate) fn is_exclusive(&self) -> bool {
         self.exclusive.as_deref() == Some("all")
+    }
+
+    pub(crate) fn outlives_nodes(&self) -> bool {
+        self.no_kill.as_deref() == Some("on")
+    }
+
+    /// The number of tasks on each node that follows from its sockets, cores and threads, if it is more than one.
+    pub(crate) fn tasks_by_threads(&self) -> Option<u32> {
+        if self.nodes.is_none() && self.extra_node_info.is_none() {
+            return None;
+        }
+        let parts = [self.sockets_per_node, self.cores_per_socket, self.threads_per_core];
+        let of_parts = parts.into_iter().flatten().fold(1, u32::saturating_mul);
+        let threads = of_parts.max(self.extra_node_info.unwrap_or(1));
+        (threads > 1).then_some(threads.min(COUNT_MAX as u32))
     }
 
     /// Whether it says so. A step that says nothing sees those of its job.
@@ -207,6 +248,34 @@ fn limits(text: &str) -> Result<String, String> {
         .all(is_known)
         .then(|| text.clone())
         .ok_or(format!("write ALL, NONE, or some of {}", names.join(",")))
+}
+
+/// `SLURM_OPEN_MODE` has only the first letter.
+fn open_mode(text: &str) -> Result<String, String> {
+    match text {
+        "append" | "a" => Ok("append".to_owned()),
+        "truncate" | "t" => Ok("truncate".to_owned()),
+        _ => Err("write `append` or `truncate`".to_owned()),
+    }
+}
+
+fn umask(text: &str) -> Result<u32, String> {
+    match u32::from_str_radix(text, 8) {
+        Ok(mask @ ..=0o777) => Ok(mask),
+        _ => Err("write an octal number such as `027`".to_owned()),
+    }
+}
+
+/// Parses `2`, the minimum of `2-4`, or `*` for any.
+fn at_least(text: &str) -> Result<u32, String> {
+    match text.split('-').next().unwrap_or_default() {
+        "*" => Ok(1),
+        least => least.parse().map_err(|_| "write a number, MIN-MAX or `*`".to_owned()),
+    }
+}
+
+fn threads_per_node(text: &str) -> Result<u32, String> {
+    text.split(':').try_fold(1_u32, |threads, part| Ok(threads.saturating_mul(at_least(part)?)))
 }
 
 /// Only its first part is about nodes.

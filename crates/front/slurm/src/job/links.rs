@@ -4,7 +4,7 @@ use client::Client;
 use client::failure::Failure;
 use model::job::alerts::{Alert, AlertKind, AlertTarget};
 use model::job::limits::AFTER_MAX;
-use model::{After, Rule, RunId, RunSelector, Selector};
+use model::{After, Awaited, Rule, RunId, RunSelector, Selector};
 use proto::api::{GetAlertSettingsRequest, ListSlurmJobsRequest};
 
 use super::flags::JobFlags;
@@ -36,7 +36,9 @@ pub(super) async fn after(
     let ids: Vec<_> = wanted.iter().map(|(_, id)| *id).collect();
     let mut after: Vec<After> = Vec::new();
     for ((kind, _), found) in wanted.iter().zip(rows::find(client, &ids).await?) {
-        add(&mut after, rule(kind, &found).map_err(invalid)?).map_err(invalid)?;
+        for one in rules(kind, &found).map_err(invalid)? {
+            add(&mut after, one).map_err(invalid)?;
+        }
     }
     if list.split(',').any(|one| one == "singleton") {
         let request = ListSlurmJobsRequest {
@@ -45,18 +47,21 @@ pub(super) async fn after(
         };
         // The earlier ones of a long chain have ended before the later ones start.
         for job in rows::list(client, request).await?.iter().rev() {
-            if after.len() < AFTER_MAX && after.iter().all(|known| known.run.0 != job.run) {
-                after.push(After { run: RunId(job.run), rule: Rule::AllDone, or_start: false });
+            if after.len() < AFTER_MAX {
+                let run = RunId(job.run);
+                let end =
+                    After { run, rule: Rule::AllDone, or_start: false, awaited: Awaited::Run };
+                add(&mut after, end).map_err(invalid)?;
             }
         }
     }
     Ok(after)
 }
 
-/// Of two rules for one run, the one that asks for more counts.
+/// Of two rules for the same run or element, the one that asks for more counts.
 fn add(all: &mut Vec<After>, new: After) -> Result<(), String> {
     let demand = |after: &After| (after.rule != Rule::AllDone, !after.or_start);
-    match all.iter_mut().find(|known| known.run == new.run) {
+    match all.iter_mut().find(|known| known.run == new.run && known.awaited == new.awaited) {
         None => all.push(new),
         Some(known) if demand(known) < demand(&new) => *known = new,
         Some(known) if demand(known) == demand(&new) && known.rule != new.rule => {
@@ -77,7 +82,8 @@ fn dependencies(list: &str) -> Result<Vec<(&str, &str)>, String> {
     Ok(all.flat_map(|(kind, ids)| ids.split(':').map(move |id| (kind, id))).collect())
 }
 
-fn rule(kind: &str, id: &Selector) -> Result<After, String> {
+/// One dependency on a whole job, or one on each element that the id names.
+fn rules(kind: &str, id: &Selector) -> Result<Vec<After>, String> {
     let rule = match kind {
         "afterok" | "aftercorr" => Rule::AllSuccess,
         "afterany" | "after" => Rule::AllDone,
@@ -89,11 +95,18 @@ fn rule(kind: &str, id: &Selector) -> Result<After, String> {
         }
     };
     let RunSelector::Id(run) = id.run else { return Err(format!("Invalid job id: {id}")) };
-    // For `afterany` that only means a longer wait.
-    if id.indices.is_some() && kind != "afterany" {
-        return Err(format!("a job can only wait for a whole array; write `{kind}:{run}`"));
+    let after = |awaited| After { run, rule, or_start: kind == "after", awaited };
+    match (&id.indices, kind) {
+        (None, "aftercorr") => Ok(vec![after(Awaited::SameIndex)]),
+        (None, _) => Ok(vec![after(Awaited::Run)]),
+        (Some(_), "after" | "aftercorr") => {
+            Err(format!("`{kind}` needs a whole array; write `{kind}:{run}`"))
+        }
+        (Some(indices), _) if indices.len() > AFTER_MAX as u64 => {
+            Err("a job can wait for at most 1,000 elements, or for a whole array".to_owned())
+        }
+        (Some(indices), _) => Ok(indices.iter().map(Awaited::Element).map(after).collect()),
     }
-    Ok(After { run, rule, or_start: kind == "after" })
 }
 
 /// The alerts for `--mail-type`; none if the cluster has no server for mail.
@@ -145,32 +158,44 @@ pub(super) async fn alerts(
 mod tests {
     use super::*;
 
+    fn parsed(list: &str) -> Result<Vec<String>, String> {
+        let mut all = Vec::new();
+        for (kind, id) in dependencies(list)? {
+            for after in rules(kind, &crate::forms::ids::parse(id)?)? {
+                add(&mut all, after)?;
+            }
+        }
+        let shown =
+            |after: &After| format!("{} {} {}", after.describe(), after.rule, after.or_start);
+        Ok(all.iter().map(shown).collect())
+    }
+
     #[test]
-    fn dependencies_become_rules_for_whole_runs() {
-        let rules = |list| -> Result<Vec<_>, String> {
-            let one = |(kind, id)| rule(kind, &crate::forms::ids::parse(id)?);
-            let shown = |after: After| format!("{} {} {}", after.run, after.rule, after.or_start);
-            dependencies(list)?.into_iter().map(|both| one(both).map(shown)).collect()
-        };
+    fn dependencies_become_rules_for_runs_and_elements() {
         assert_eq!(
-            rules("afterok:1:2,singleton,afternotok:3,afterany:4_1,after:5").unwrap(),
+            parsed("afterok:1:2,singleton,afternotok:3,afterany:4_[1-2],after:5,aftercorr:1")
+                .unwrap(),
             [
-                "1 all_success false",
-                "2 all_success false",
-                "3 all_failed false",
-                "4 all_done false",
-                "5 all_done true"
+                "run 1 all_success false",
+                "run 2 all_success false",
+                "run 3 all_failed false",
+                "element 1 of run 4 all_done false",
+                "element 2 of run 4 all_done false",
+                "run 5 all_done true",
+                "its element of run 1 all_success false",
             ]
         );
-        let merged = |kinds: &[&str]| {
-            let mut all = Vec::new();
-            let id = crate::forms::ids::parse("1")?;
-            kinds.iter().try_for_each(|kind| add(&mut all, rule(kind, &id)?)).map(|()| all)
-        };
-        assert_eq!(merged(&["after", "afterok", "afterany", "afterok"]), merged(&["afterok"]));
-        assert!(merged(&["afterok", "afternotok"]).is_err());
-        for list in ["before:1", "afterok:", "afterok:1?afterok:2", "afterok:4_1", "after:1+5"] {
-            assert!(rules(list).is_err(), "{list}");
+        assert_eq!(parsed("after:1,afterok:1,afterany:1,afterok:1"), parsed("afterok:1"));
+        for list in [
+            "afterok:1,afternotok:1",
+            "before:1",
+            "afterok:",
+            "afterok:1?afterok:2",
+            "after:4_1",
+            "afterok:4_[0-1000]",
+            "after:1+5",
+        ] {
+            assert!(parsed(list).is_err(), "{list}");
         }
     }
 }

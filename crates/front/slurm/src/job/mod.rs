@@ -5,7 +5,8 @@ pub(crate) mod export;
 mod flags;
 mod gpu_type;
 mod links;
-mod shape;
+pub(crate) mod shape;
+pub(crate) mod tmp;
 pub(crate) mod trial;
 mod variables;
 
@@ -23,7 +24,7 @@ use proto::api::SubmitRequest;
 use shape::Shape;
 
 use crate::command::{Context, call, warn};
-use crate::forms::time;
+use crate::forms::{amounts, time};
 use crate::partitions;
 
 /// The flags that fields of a job come from, for errors.
@@ -64,8 +65,11 @@ pub(crate) async fn new(
     flags: &JobFlags,
     work: Work<'_>,
 ) -> Result<JobSpec, Failure> {
-    let cluster =
-        if shape::needs_nodes(flags) { partitions::nodes(client).await? } else { Vec::new() };
+    let cluster = match flags.tmp {
+        Some(1..) => tmp::measured_nodes(client).await?,
+        _ if shape::needs_nodes(flags) => partitions::nodes(client).await?,
+        _ => Vec::new(),
+    };
     let pool_labels = gpu_type::pool_labels(client, flags).await?;
     let shape = shape::new(flags, &cluster, &pool_labels).map_err(Failure::new)?;
     let (_, unknown) = shape::excluded(flags, &cluster).map_err(Failure::new)?;
@@ -74,12 +78,14 @@ pub(crate) async fn new(
     }
 
     let name = flags.job_name.clone().unwrap_or_else(|| work.name.clone());
+    let tmp_size = flags.tmp.map(amounts::shown_memory);
     let recorded = [
         (TITLE, Some(&name)),
         ("account", flags.account.as_ref()),
         ("qos", flags.qos.as_ref()),
         ("wckey", flags.wckey.as_ref()),
         ("reservation", flags.reservation.as_ref()),
+        ("tmp", tmp_size.as_ref()),
         ("hint", flags.hint.as_ref()),
         ("cpu-bind", flags.cpu_bind.as_ref()),
     ];
@@ -138,6 +144,10 @@ fn task(
             )
             .hint("submit a job for each index"));
         }
+        None if nodes > 1 && flags.outlives_nodes() => {
+            return Err(Failure::new("--no-kill: a job cannot go on without one of its nodes")
+                .hint("leave the flag out, and the whole job runs again when a node is lost"));
+        }
         Some(indices) => task.set_indices(indices),
         None if nodes > 1 => {
             task.gang = Some(Gang { size: nodes, share_nodes: false, first_only: true })
@@ -164,11 +174,10 @@ fn task(
     task.locks =
         flags.licenses.iter().flat_map(|all| all.split(',')).map(lock).collect::<Result<_, _>>()?;
     task.timeout_ms = flags.time.unwrap_or(0);
-    if task.timeout_ms > 0 {
-        task.warn = flags.signal;
-    }
+    task.warn = flags.signal;
 
-    task.process.umask = Some(client::own_umask()).filter(|umask| *umask != 0o022);
+    let umask = flags.umask.unwrap_or_else(client::own_umask);
+    task.process.umask = Some(umask).filter(|umask| *umask != 0o022);
 
     let (exported, environment) = exported(flags, &mut task)?;
     if work.origin == "sbatch" && !exported.iter().any(|name| name == "ENVIRONMENT") {
@@ -205,7 +214,9 @@ fn working_directory(chdir: Option<&str>, here: Option<&str>) -> Result<String, 
 fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, String), Failure> {
     let mut names = Vec::new();
     let mut all = String::new();
-    for (name, value) in export::variables(flags.export.as_deref(), std::env::vars_os()) {
+    let mut variables = export::variables(None, flags.login_variables.iter().cloned());
+    variables.extend(export::variables(flags.export.as_deref(), std::env::vars_os()));
+    for (name, value) in variables {
         let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else {
             return Err(Failure::new(format!("the variable `{}` is not UTF-8", name.display()))
                 .hint("unset it, or name the others with `--export`"));
@@ -213,21 +224,25 @@ fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, Strin
         // These variables describe the job that this one is submitted from.
         let is_of_job = std::env::var_os(task_variables::slurm::ALLOCATION).is_some()
             && (name.starts_with("SLURM_") || name.ends_with("_VISIBLE_DEVICES"));
-        if !is_of_job && !matches!(name, "PWD" | "SLURMD_NODENAME") {
+        if !is_of_job && !matches!(name, "PWD" | "SLURMD_NODENAME" | "SLURM_CLUSTERS") {
             all.extend([name, "=", value, "\0"]);
             names.push(name.to_owned());
         }
     }
 
     // Without an exported PATH, the script still has to find `srun`.
-    let path = std::env::var("PATH").unwrap_or_default();
-    let links =
-        path.split(':').find(|dir| dir.starts_with('/') && Path::new(dir).join("srun").exists());
     let exports_path = names.iter().any(|name| name == "PATH");
-    if !exports_path && let Some(links) = links {
+    if !exports_path && let Some(links) = links_directory() {
         task.env.push(("PATH".to_owned(), format!("{links}:/usr/local/bin:/usr/bin:/bin")));
     }
     Ok((names, all))
+}
+
+/// The directory in the caller's `PATH` that has Slurm's commands.
+pub(crate) fn links_directory() -> Option<String> {
+    let path = std::env::var("PATH").ok()?;
+    let has_links = |dir: &&str| dir.starts_with('/') && Path::new(dir).join("srun").exists();
+    path.split(':').find(has_links).map(str::to_owned)
 }
 
 /// Refuses a job that is invalid in any cluster.

@@ -7,7 +7,7 @@ use proto::api::NodeStatus;
 use proto::job::Label;
 
 use super::flags::JobFlags;
-use super::gpu_type;
+use super::{gpu_type, tmp};
 use crate::forms::amounts::{self, Count};
 use crate::forms::hosts;
 use crate::partitions;
@@ -35,7 +35,7 @@ struct Layout {
 pub(super) fn needs_nodes(flags: &JobFlags) -> bool {
     let may_spread = flags.nodes.is_none() && (flags.ntasks > Some(1) || flags.gpus.is_some());
     let wants_all = flags.is_exclusive() || flags.mem == Some(0) || flags.mem_per_cpu == Some(0);
-    let selects = flags.partition.is_some() || flags.exclude.is_some();
+    let selects = flags.partition.is_some() || flags.exclude.is_some() || flags.tmp > Some(0);
     may_spread || wants_all || selects || gpu_type::requested(flags).is_some()
 }
 
@@ -45,11 +45,17 @@ pub(super) fn new(
     pool_labels: &[Label],
 ) -> Result<Shape, String> {
     let mut gres = amounts::gres(flags.gres.as_deref().unwrap_or_default())?;
-    let of_gres =
-        gres.extract_if(.., |(name, _)| name == gpus::SHORT_NAME).map(|(_, count)| count).last();
-    let on_node = flags.gpus_per_node.as_ref().or(of_gres.as_ref());
+    let of_gres: Vec<Count> =
+        gres.extract_if(.., |(name, _)| name == gpus::SHORT_NAME).map(|(_, count)| count).collect();
+    if of_gres.iter().any(|count| *count != of_gres[0]) {
+        return Err("--gres: name GPUs once, with one type or none".to_owned());
+    }
+    let on_node = flags.gpus_per_node.as_ref().or(of_gres.first());
 
-    let (selection, named) = selection(flags, cluster, pool_labels)?;
+    let (mut selection, named) = selection(flags, cluster, pool_labels)?;
+    if let Some(bytes @ 1..) = flags.tmp {
+        tmp::narrow(&mut selection, bytes, cluster)?;
+    }
     let suitable: Vec<_> = cluster
         .iter()
         .filter(|node| is_suitable(node, &selection))
@@ -113,6 +119,10 @@ fn node_count(
     let nodes = match flags.nodes {
         Some(nodes) => nodes,
         None if named > 0 => named,
+        None if flags.spread_job => {
+            let most = flags.ntasks.unwrap_or(1).min(suitable.len() as u32);
+            (least..=most).rfind(fits_on).unwrap_or(least)
+        }
         None => (least..=suitable.len() as u32).find(fits_on).unwrap_or(least),
     };
     let nodes = nodes.min(flags.ntasks.unwrap_or(u32::MAX));
@@ -139,7 +149,8 @@ fn layout(flags: &JobFlags, nodes: u32, gpus_on_node: Option<&Count>) -> Layout 
         (Some(gpus), None) if per_task > 0 => Some(((u64::from(gpus) / per_task) as u32).max(1)),
         _ => None,
     };
-    let tasks_per_node = flags.ntasks_per_node.or(tasks_by_gpus).unwrap_or(1);
+    let tasks_per_node =
+        flags.ntasks_per_node.or(tasks_by_gpus).or(flags.tasks_by_threads()).unwrap_or(1);
     let total = flags.ntasks.unwrap_or(tasks_per_node.saturating_mul(nodes));
     let tasks = amounts::spread(total, nodes, flags.ntasks_per_node);
 
@@ -197,7 +208,7 @@ pub(super) fn excluded(
     Ok(names.into_iter().partition(|name| cluster.iter().any(|node| node.name == *name)))
 }
 
-fn labels(flag: &str, list: Option<&str>) -> Result<Vec<Constraint>, String> {
+pub(crate) fn labels(flag: &str, list: Option<&str>) -> Result<Vec<Constraint>, String> {
     let label = |label: &str| {
         if label.contains(['|', '[', '(', '*']) {
             Err(format!("{flag}: only labels that are joined by `&` are supported"))
@@ -223,7 +234,7 @@ mod tests {
     use super::*;
     use crate::command::{parse, words};
 
-    /// `a` and `b` have 4 CPUs, `g` has 8 and two GPUs in the partition `gpu`. Each has 1 GiB for a CPU.
+    /// `a` and `b` have 4 CPUs, `g` has 8 and two GPUs in the partition `gpu`. Each has 1 GiB of memory and of `/tmp` for a CPU.
     fn shape(line: &str) -> Result<String, String> {
         let node = |name: &str, cpus: u64, gpus: u64| {
             let counted = (gpus > 0)
@@ -240,6 +251,7 @@ mod tests {
                     .then(|| ("partition".to_owned(), "gpu".to_owned()))
                     .into_iter()
                     .collect(),
+                load: Some(proto::job::Load { tmp_bytes: cpus << 30, ..Default::default() }),
                 ..NodeStatus::default()
             }
         };
@@ -283,6 +295,12 @@ mod tests {
             ("--exclusive -x g", "1 4 0 0 a b"),
             ("-x retired", "1 1 0 0"),
             ("-x retired,g", "1 1 0 0 a b"),
+            ("-n2 --spread-job", "1(x2) 1 0 0"),
+            ("-N2 --sockets-per-node=2 --cores-per-socket=2", "4(x2) 4 0 0"),
+            ("-N1 -n1 --sockets-per-node=2", "1 1 0 0"),
+            ("-B 2:*:2-4", "4 4 0 0"),
+            ("--tmp 4G", "1 1 0 0"),
+            ("--tmp 5G", "1 1 0 0 g"),
             ("-w a,b", "1(x2) 1 0 0 a b"),
             ("--gres=gpu:a100:2 --cpus-per-gpu 3 --mem-per-gpu 1G", "1 6 2G 2 gpu=a100"),
             ("-p gpu --gpus-per-task=1 -n2", "2 2 0 2 partition=gpu"),
@@ -297,6 +315,9 @@ mod tests {
         for (line, named) in [
             ("-p nope", "invalid partition specified: nope"),
             ("-N1 -n4 --ntasks-per-node=2", "--ntasks"),
+            ("--tmp 9G", "--tmp"),
+            ("--tmp 5G -w a", "--tmp"),
+            ("--gres=gpu:a100:1,gpu:v100:1", "--gres"),
             ("-C a|b", "--constraint"),
             ("-N2 -w a", "--nodelist"),
             ("-x a,b,g", "--exclude"),

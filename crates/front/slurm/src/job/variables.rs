@@ -19,7 +19,12 @@ pub(super) fn at_submission(
     let nodes = shape.tasks.len();
     let cpus = (shape.resources.cpu_milli / 1_000) as u32;
     let gpus = shape.counted.get(model::gpus::NAME) / model::gpus::WHOLE;
-    let asks_for_tasks = flags.ntasks.or(flags.ntasks_per_node).or(flags.ntasks_per_gpu).is_some();
+    let asks_for_tasks = flags
+        .ntasks
+        .or(flags.ntasks_per_node)
+        .or(flags.ntasks_per_gpu)
+        .or(flags.tasks_by_threads())
+        .is_some();
     let tasks = asks_for_tasks.then(|| shape.tasks.iter().sum::<u32>().to_string());
     let bounds = array.map(Indices::bounds);
 

@@ -2,14 +2,15 @@
 
 use super::Page;
 
-/// Fine points of placement and accounting, and what Windlass does anyway.
-const HARMLESS: &str = "--acctg-freq= --contiguous -S,--core-spec= --cores-per-socket= --cpu-freq= --delay-boot= \
-    -B,--extra-node-info= --gpu-freq= --gres-flags= --mcs-label= --mem-bind= --network= -k,--no-kill[=] \
-    --ntasks-per-socket= -s,--oversubscribe --power= --profile= --sockets-per-node= --spread-job --switches= \
-    --thread-spec= --time-min= --tmp= --use-min-nodes -v,--verbose --cluster-constraint=";
+/// What only tunes the speed of a job or allows Slurm a choice, and what Windlass does anyway. By default, Slurm
+/// ignores `--core-spec` and `--thread-spec` too.
+const HARMLESS: &str = "--acctg-freq= --contiguous -S,--core-spec= --cpu-freq= --delay-boot= --gpu-freq= \
+    --gres-flags= --mcs-label= --mem-bind= --network= --ntasks-per-socket= -s,--oversubscribe --power= --profile= \
+    --switches= --thread-spec= --time-min= --use-min-nodes -v,--verbose";
 
 const REFUSED: &[(&str, &str)] = &[
     ("--bb= --bbf=", "Windlass has no burst buffers"),
+    ("--cluster-constraint=", "there is one cluster; `--constraint` chooses among its nodes"),
     ("--container=", "`windlass run --image` and `--rootfs` run containers"),
     ("--deadline=", "`windlass run --total-timeout` ends a run that takes too long, with its wait"),
     (
@@ -17,6 +18,10 @@ const REFUSED: &[(&str, &str)] = &[
         "a job runs as the user of its token or rule; `windlass run --run-as` names another",
     ),
     ("--gpus-per-socket=", "nodes have no sockets here; use `--gpus-per-node`"),
+    (
+        "--hostfile=",
+        "unset `SLURM_HOSTFILE`, and name the nodes with `--nodefile`; ranks fill them in turn",
+    ),
     ("--priority=", "`--nice` lowers it, and `windlass priority` changes it"),
     ("--reboot", "Windlass does not restart machines"),
 ];
@@ -24,21 +29,29 @@ const REFUSED: &[(&str, &str)] = &[
 const X11: (&str, &str) =
     ("--x11[=]", "`windlass port-forward --stdio` lets ssh reach a server in the job");
 
-const VARIABLES: &str = "ACCOUNT:account= CLUSTERS:clusters= CONSTRAINT:constraint= CONTAINER:container= \
+const VARIABLES: &str = "ACCOUNT:account= CONSTRAINT:constraint= CONTAINER:container= \
     CPUS_PER_GPU:cpus-per-gpu= EXCLUSIVE:exclusive GPU_BIND:gpu-bind= GPUS:gpus= GPUS_PER_NODE:gpus-per-node= \
     GPUS_PER_TASK:gpus-per-task= GRES:gres= HINT:hint= MEM_PER_CPU:mem-per-cpu= MEM_PER_GPU:mem-per-gpu= \
     MEM_PER_NODE:mem= OVERCOMMIT:overcommit PARTITION:partition= QOS:qos= RESERVATION:reservation= SIGNAL:signal= \
-    THREADS_PER_CORE:threads-per-core= TIMELIMIT:time= WCKEY:wckey= BURST_BUFFER:bb=";
+    THREADS_PER_CORE:threads-per-core= TIMELIMIT:time= WCKEY:wckey= BURST_BUFFER:bb= NO_KILL:no-kill \
+    SPREAD_JOB:spread-job /SLURM_HOSTFILE:hostfile=";
 
 pub(super) const SBATCH: Page = Page {
-    harmless: &[HARMLESS, "--batch= --get-user-env[=] --kill-on-invalid-dep= --wait-all-nodes="],
-    refused: &[REFUSED, &[("--export-file=", "read the file into your shell, or use `--export`")]],
+    harmless: &[HARMLESS, "--wait-all-nodes="],
+    refused: &[
+        REFUSED,
+        &[
+            ("--batch=", "`--constraint` holds for all nodes, and so for that of the script"),
+            ("--export-file=", "read the file into your shell, or use `--export`"),
+        ],
+    ],
     variables: (
         "SBATCH",
         &[
             VARIABLES,
             "ARRAY_INX:array= DISTRIBUTION:distribution= ERROR:error= EXPORT:export= IGNORE_PBS:ignore-pbs INPUT:input= \
-            JOB_NAME:job-name= NO_REQUEUE:no-requeue OPEN_MODE:open-mode= OUTPUT:output= REQUEUE:requeue WAIT:wait",
+            JOB_NAME:job-name= NO_REQUEUE:no-requeue OPEN_MODE:open-mode= OUTPUT:output= REQUEUE:requeue WAIT:wait \
+            BATCH:batch= CLUSTERS:clusters= GET_USER_ENV:get-user-env /SLURM_UMASK:umask=",
         ],
     ),
 };
@@ -58,13 +71,13 @@ pub(super) const SALLOC: Page = Page {
             ),
         ],
     ],
-    variables: ("SALLOC", &[VARIABLES, "IMMEDIATE:immediate="]),
+    variables: ("SALLOC", &[VARIABLES, "CLUSTERS:clusters= IMMEDIATE:immediate="]),
 };
 
 pub(super) const SRUN: Page = Page {
     harmless: &[
         HARMLESS,
-        "--accel-bind= --compress[=] -X,--disable-status --exact --msg-timeout= -E,--preserve-env --quit-on-interrupt \
+        "--accel-bind= --compress[=] -X,--disable-status --exact --msg-timeout= --quit-on-interrupt \
         --slurmd-debug= -T,--threads= -u,--unbuffered --bcast-exclude=",
     ],
     refused: &[
@@ -97,7 +110,8 @@ pub(super) const SRUN: Page = Page {
             NNODES:nodes= KILL_BAD_EXIT:kill-on-bad-exit LABELIO:label MPI_TYPE:mpi= NPROCS:ntasks= NTASKS:ntasks= \
             NTASKS_PER_GPU:ntasks-per-gpu= NTASKS_PER_NODE:ntasks-per-node= OVERLAP:overlap PROLOG:prolog= \
             REMOTE_CWD:chdir= WORKING_DIR:chdir= STDERRMODE:error= STDINMODE:input= STDOUTMODE:output= STEP_GRES:gres= \
-            TASK_EPILOG:task-epilog= TASK_PROLOG:task-prolog= WAIT:wait= BCAST:bcast",
+            TASK_EPILOG:task-epilog= TASK_PROLOG:task-prolog= WAIT:wait= BCAST:bcast OPEN_MODE:open-mode= \
+            RESV_PORTS:resv-ports SEND_LIBS:send-libs /SRUN_CONTAINER:container= UMASK:umask=",
         ],
     ),
 };

@@ -1,6 +1,6 @@
 //! What becomes of each flag and variable in Slurm's manual pages that has no field of its own here.
 //!
-//! A flag is written as on those pages: `-k,--no-kill[=]` may have a value, and `--tmp=` has one. These tables are all
+//! A flag is written as on those pages: `-K,--kill-command[=]` may have a value, and `--power=` has one. These tables are all
 //! that is needed to accept or refuse it, and to list it in the reference.
 
 mod jobs;
@@ -11,6 +11,9 @@ use std::ffi::OsString;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches};
 use client::failure::Failure;
+
+/// The values with which a variable does not set its flag.
+const OFF: [&str; 5] = ["0", "no", "off", "f", "false"];
 
 /// The rest of one manual page.
 pub(crate) struct Page {
@@ -66,11 +69,12 @@ impl Page {
         }
     }
 
-    /// Each variable with its flag.
+    /// Each variable with its flag. Of two for one flag, the later one counts.
     pub(crate) fn variables(&self) -> impl Iterator<Item = (String, &'static str)> {
         let (prefix, lists) = self.variables;
-        let all = lists
+        let all = ["/SLURM_CLUSTERS:clusters="]
             .iter()
+            .chain(lists)
             .flat_map(|list| list.split_whitespace())
             .filter_map(|one| one.split_once(':'));
         all.map(move |(name, flag)| {
@@ -85,7 +89,8 @@ impl Page {
             if flag.ends_with('=') {
                 Some(format!("--{flag}{value}").into())
             } else {
-                (!matches!(value.as_str(), "0" | "no")).then(|| format!("--{flag}").into())
+                let is_off = OFF.iter().any(|off| off.eq_ignore_ascii_case(&value));
+                (!is_off).then(|| format!("--{flag}").into())
             }
         };
         self.variables().filter_map(flag).collect()

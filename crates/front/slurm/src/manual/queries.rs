@@ -8,7 +8,7 @@ const AS_JSON: &str = "`windlass ps --all --json` lists runs";
 
 pub(super) const SQUEUE: Page = Page {
     harmless: &[
-        "-a,--all --array-unique --federation --hide --local --noconvert --only-job-state -P,--priority --sibling -v,--verbose",
+        "-a,--all --array-unique --federation --hide --local --only-job-state -P,--priority --sibling -v,--verbose",
     ],
     refused: &[&[
         ("-s,--steps[=]", "the cluster does not know of steps"),
@@ -28,8 +28,7 @@ pub(super) const SQUEUE: Page = Page {
 
 pub(super) const SACCT: Page = Page {
     harmless: &[
-        "-L,--allclusters -X,--allocations -D,--duplicates --federation --local --noconvert -T,--truncate \
-        --use-local-uid -v,--verbose --whole-hetjob[=]",
+        "-L,--allclusters -X,--allocations --federation --local --use-local-uid -v,--verbose --whole-hetjob[=]",
     ],
     refused: &[&[
         ("--json --yaml", AS_JSON),

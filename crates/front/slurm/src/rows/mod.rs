@@ -17,7 +17,7 @@ pub(crate) use details::or_null;
 pub(crate) use filter::Filter;
 
 /// States that filters may name, although no job has them.
-const OTHER_STATES: &str = "CF CONFIGURING RF REQUEUE_FED RH REQUEUE_HOLD RQ REQUEUED SE SPECIAL_EXIT S SUSPENDED RS RESIZING \
+const OTHER_STATES: &str = "CF CONFIGURING RF REQUEUE_FED RH REQUEUE_HOLD SE SPECIAL_EXIT S SUSPENDED RS RESIZING \
     SI SIGNALING SO STAGE_OUT ST STOPPED PR PREEMPTED BF BOOT_FAIL DL DEADLINE";
 
 /// The short and the long name of a state.
@@ -32,8 +32,20 @@ const OUT_OF_MEMORY: State = ("OOM", "OUT_OF_MEMORY");
 const TIMEOUT: State = ("TO", "TIMEOUT");
 const NODE_FAIL: State = ("NF", "NODE_FAIL");
 const CANCELLED: State = ("CA", "CANCELLED");
-pub(crate) const STATES: [State; 9] =
-    [PENDING, RUNNING, COMPLETING, COMPLETED, FAILED, OUT_OF_MEMORY, TIMEOUT, NODE_FAIL, CANCELLED];
+/// Only earlier attempts have it.
+pub(crate) const REQUEUED: State = ("RQ", "REQUEUED");
+pub(crate) const STATES: [State; 10] = [
+    PENDING,
+    RUNNING,
+    COMPLETING,
+    COMPLETED,
+    FAILED,
+    OUT_OF_MEMORY,
+    TIMEOUT,
+    NODE_FAIL,
+    CANCELLED,
+    REQUEUED,
+];
 
 /// A job that is no array, an element, or the waiting elements of an array.
 #[derive(Clone, Copy)]
@@ -183,6 +195,7 @@ impl Row<'_> {
     /// submitit. PSI/J fails on a reason that it does not know, such as `OutOfMemory`.
     fn state_and_reason(self) -> (State, Option<&'static str>) {
         let (state, reason) = match self.element.state.parse().unwrap_or(TaskState::Unknown) {
+            _ if self.element.is_requeued => (REQUEUED, "None"),
             TaskState::Waiting | TaskState::Queued if self.element.reason.is_empty() => {
                 (PENDING, "None")
             }

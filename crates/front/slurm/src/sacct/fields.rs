@@ -9,7 +9,7 @@ use crate::forms::{amounts, time};
 use crate::rows::{self, COMPLETING, RUNNING, Row};
 
 /// Each field with its width; a negative one aligns left.
-const FIELDS: [(&str, isize); 37] = [
+const FIELDS: [(&str, isize); 36] = [
     ("JobID", -12),
     ("JobIDRaw", -12),
     ("JobName", 10),
@@ -46,11 +46,11 @@ const FIELDS: [(&str, isize); 37] = [
     ("QOS", 10),
     ("Cluster", 10),
     ("Priority", 10),
-    ("DerivedExitCode", 15),
 ];
 
-/// Those that Slurm fills only in the rows of steps. They are always empty here.
-const OF_STEPS: [&str; 13] = [
+/// Those that Slurm fills from its records of steps. They are always empty here.
+const OF_STEPS: [&str; 14] = [
+    "DerivedExitCode",
     "NTasks",
     "AveCPU",
     "AveRSS",
@@ -69,7 +69,7 @@ const OF_STEPS: [&str; 13] = [
 pub(super) type Column = (&'static str, Width);
 
 fn all() -> impl Iterator<Item = (&'static str, isize)> {
-    FIELDS.into_iter().chain(OF_STEPS.map(|name| (name, 10)))
+    FIELDS.into_iter().chain(OF_STEPS.map(|name| (name, name.len().max(10).cast_signed())))
 }
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
@@ -114,9 +114,9 @@ pub(super) fn value(row: Row<'_>, field: &str, now_ms: u64, zone: &Zone) -> Stri
         "NodeList" if element.nodes.is_empty() => "None assigned".to_owned(),
         "NodeList" => element.nodes.join(","),
         "Reason" => row.reason().to_owned(),
-        "Submit" | "Eligible" => time::shown(job.submitted_ms, zone),
-        "Start" => time::shown(element.started_ms, zone),
-        "End" => time::shown(element.ended_ms, zone),
+        "Submit" | "Eligible" => time::reported(job.submitted_ms.max(element.requeued_ms), zone),
+        "Start" => time::reported(element.started_ms, zone),
+        "End" => time::reported(element.ended_ms, zone),
         "Elapsed" => time::long(row.elapsed_ms(now_ms)),
         "Timelimit" | "TimelimitRaw" if job.timeout_ms == 0 => "UNLIMITED".to_owned(),
         "Timelimit" => time::long(job.timeout_ms),
@@ -144,22 +144,6 @@ pub(super) fn value(row: Row<'_>, field: &str, now_ms: u64, zone: &Zone) -> Stri
         "QOS" => rows::one_line(row.qos()),
         "Cluster" => CLUSTER.to_owned(),
         "Priority" => job.priority.to_string(),
-        "DerivedExitCode" => "0:0".to_owned(),
         _ => String::new(),
-    }
-}
-
-/// A value in the unit of `--units`, if it is an amount of memory.
-pub(super) fn in_unit(field: &str, value: String, unit: Option<&str>) -> String {
-    let Some(unit) = unit else { return value };
-    if !["ReqMem", "MaxRSS"].contains(&field) {
-        return value;
-    }
-
-    let size = |text: &str| model::text::parse_size(text).ok().map(|bytes| bytes as f64);
-    match size(&value).zip(size(&format!("1{unit}"))).map(|(bytes, one)| bytes / one) {
-        Some(amount) if amount.fract() == 0.0 => format!("{amount}{unit}"),
-        Some(amount) => format!("{amount:.2}{unit}"),
-        None => value,
     }
 }

@@ -1,17 +1,19 @@
-//! `sacct`: jobs that run or have ended, each with its latest attempt. Steps have no rows.
+//! `sacct`: jobs that run or have ended, each with its latest attempt or with all. Steps have no rows.
 
 pub(crate) mod fields;
+mod period;
 
 use std::ffi::OsString;
 
 use client::failure::Failure;
-use fields::{Column, column, in_unit, value};
+use fields::{Column, column, value};
+use period::Period;
 use proto::api::ListSlurmJobsRequest;
 
 use crate::command::{GetContext, parse, print};
-use crate::forms::{ids, time};
+use crate::forms::{amounts, ids, time};
 use crate::lines::Lines;
-use crate::rows::{self, Filter};
+use crate::rows::{self, Filter, Row};
 use crate::squeue;
 
 const BRIEF_FORMAT: &str = "JobID,State,ExitCode";
@@ -47,9 +49,15 @@ pub(crate) struct Flags {
     /// Only jobs that were submitted by TIME
     #[arg(short = 'E', long, value_name = "TIME")]
     endtime: Option<String>,
+    /// Count only the time between `--starttime` and `--endtime`
+    #[arg(short = 'T', long)]
+    truncate: bool,
+    /// Show each start of a job that was requeued
+    #[arg(short = 'D', long)]
+    duplicates: bool,
     /// The fields, such as `JobID,State%20`
     #[arg(short = 'o', long, alias = "fields", value_name = "FIELDS")]
-    format: Option<String>,
+    format: Vec<String>,
     /// Only id, state and exit code
     #[arg(short, long)]
     brief: bool,
@@ -59,7 +67,7 @@ pub(crate) struct Flags {
     /// List the fields
     #[arg(short = 'e', long)]
     helpformat: bool,
-    /// Only jobs in these states
+    /// Only jobs in these states; with `--starttime` or `--endtime`, at that time
     #[arg(short, long, value_name = "STATES", value_delimiter = ',')]
     state: Vec<String>,
     /// Only jobs in these partitions
@@ -80,6 +88,9 @@ pub(crate) struct Flags {
     /// Show memory in this unit
     #[arg(long, value_name = "UNIT", value_parser = ["K", "M", "G", "T"], ignore_case = true)]
     units: Option<String>,
+    /// Show reserved memory in MiB, and used memory in bytes
+    #[arg(long)]
+    noconvert: bool,
 }
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
@@ -88,7 +99,7 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         return print(&fields::names().map(|name| name.to_owned() + "\n").collect::<String>());
     }
 
-    let filter = Filter::new(
+    let mut filter = Filter::new(
         &flags.state,
         [&flags.partition, &flags.accounts, &flags.qos],
         flags.nodelist.as_deref(),
@@ -117,15 +128,26 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         names: squeue::names(&flags.name),
         ended_since_ms: Some(since_ms),
         until_ms: until_ms.map_or(0, |ms| ms + 1_000),
+        with_earlier_attempts: flags.duplicates,
         ..rows::of_users(&context, &flags.user, !sees_all)
+    };
+
+    let period = Period { since_ms, until_ms, now_ms };
+    let has_period = flags.starttime.is_some() || flags.endtime.is_some();
+    let states_in_period = if has_period { filter.states.take() } else { None };
+    let is_wanted = |row: &Row<'_>| {
+        let had_state = |state: &_| period.has(*row, *state, flags.endtime.is_some());
+        filter.allows(row) && states_in_period.as_ref().is_none_or(|all| all.iter().any(had_state))
     };
 
     let mut lines = Lines::default();
     flags.write_heading(&mut lines.text, &columns);
     let write = |text: &mut String, jobs: &mut Vec<_>| {
-        for row in rows::rows(&std::mem::take(jobs)).filter(|row| filter.allows(row)) {
+        for row in rows::rows(&std::mem::take(jobs)).filter(is_wanted) {
+            let truncated = flags.truncate.then(|| period.truncate(row.element));
+            let row = Row { element: truncated.as_ref().unwrap_or(row.element), ..row };
             flags.write(text, &columns, |(name, _)| {
-                in_unit(name, value(row, name, now_ms, &context.zone), flags.units.as_deref())
+                flags.in_unit(name, value(row, name, now_ms, &context.zone))
             });
         }
     };
@@ -137,13 +159,28 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
 
 impl Flags {
     fn columns(&self) -> Result<Vec<Column>, Failure> {
-        let format = match self.format.as_deref() {
-            Some(format) => format,
-            None if self.brief => BRIEF_FORMAT,
-            None if self.long => LONG_FORMAT,
-            None => FORMAT,
+        let mut formats = Vec::new();
+        formats.extend(self.brief.then_some(BRIEF_FORMAT));
+        formats.extend(self.long.then_some(LONG_FORMAT));
+        formats.extend(self.format.iter().map(String::as_str));
+        if formats.is_empty() {
+            formats.push(FORMAT);
+        }
+        formats.join(",").split(',').filter(|field| !field.is_empty()).map(column).collect()
+    }
+
+    /// A value in the unit that is asked for, if it has an amount of memory.
+    fn in_unit(&self, field: &str, value: String) -> String {
+        let unit = match (self.units.as_deref(), field) {
+            (Some(unit), _) => unit,
+            (None, "MaxRSS") if self.noconvert => "",
+            (None, _) if self.noconvert => "M",
+            (None, _) => return value,
         };
-        format.split(',').filter(|field| !field.is_empty()).map(column).collect()
+        match field {
+            "ReqMem" | "MaxRSS" | "ReqTRES" | "AllocTRES" => amounts::in_unit(&value, unit),
+            _ => value,
+        }
     }
 
     fn write_heading(&self, text: &mut String, columns: &[Column]) {

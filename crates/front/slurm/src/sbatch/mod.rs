@@ -1,5 +1,6 @@
 //! `sbatch`: submits a script as a run.
 
+mod login;
 mod pbs;
 mod script;
 
@@ -13,7 +14,9 @@ use model::job::output::OutputFiles;
 use model::job::slurm::{INDICES_MAX, SCRIPT_BYTES_MAX};
 use model::{Indices, OnLost};
 
-use crate::command::{GetContext, parse, parse_with_matches, print, warn};
+use crate::command::{
+    CLUSTER, GetContext, parse, parse_with_matches, print, require_this_cluster, warn,
+};
 use crate::job::{self, JobFlags, Work};
 
 #[derive(clap::Args, Debug)]
@@ -42,9 +45,15 @@ pub(crate) struct Flags {
     /// Print where it could run, and do not submit it
     #[arg(long)]
     test_only: bool,
-    /// Do not read `#PBS` lines
+    /// Do not read `#PBS` and `#BSUB` lines
     #[arg(long)]
     ignore_pbs: bool,
+    /// Also pass on the variables of your login shell, unless you pass `--export=NONE`
+    #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true, default_missing_value = "")]
+    get_user_env: Option<String>,
+    /// Only `yes`: a job that can never start is always canceled
+    #[arg(long, value_name = "yes", value_parser = kill_on_invalid_dep)]
+    kill_on_invalid_dep: Option<String>,
     /// Only `/dev/null`; for another file, write `exec < FILE` in the script
     #[arg(short, long, value_name = "FILE", value_parser = ["/dev/null", "none"])]
     input: Option<String>,
@@ -64,6 +73,13 @@ fn array(text: &str) -> Result<Indices, String> {
         .ok_or_else(|| "an index must be below 10,000,000".to_owned())
 }
 
+fn kill_on_invalid_dep(text: &str) -> Result<String, String> {
+    if text.eq_ignore_ascii_case("yes") {
+        return Ok(text.to_owned());
+    }
+    Err("a job that can never start is always canceled; leave the flag out, and `windlass rerun` starts it later".to_owned())
+}
+
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let given: Flags = parse("sbatch", words)?;
     let (script, directives) = match given.wrap {
@@ -77,7 +93,13 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         warn("sbatch", warning);
     }
     let all = all_words(words, directives, &script)?;
-    let (flags, matches) = parse_with_matches::<Flags>("sbatch", &all)?;
+    let (mut flags, matches) = parse_with_matches::<Flags>("sbatch", &all)?;
+    require_this_cluster(&matches)?;
+    let exports_none =
+        flags.job.export.as_ref().is_some_and(|list| list.eq_ignore_ascii_case("none"));
+    if !exports_none && let Some(value) = &flags.get_user_env {
+        flags.job.login_variables = login::variables(value).await?;
+    }
 
     let (name, command) = match (flags.wrap, flags.script.first()) {
         (Some(text), _) => ("wrap".into(), vec!["/bin/sh".into(), "-c".into(), text]),
@@ -116,7 +138,9 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
 
     let run = job::submit(&mut client, &job).await?;
     if !flags.quiet {
-        print(&confirmation(run, matches.get_one::<String>("clusters"), flags.parsable))?;
+        let names_cluster =
+            matches.get_one::<String>("clusters").is_some_and(|list| !list.is_empty());
+        print(&confirmation(run, names_cluster.then_some(CLUSTER), flags.parsable))?;
     }
     if !flags.wait {
         return Ok(0);
@@ -130,23 +154,31 @@ fn all_words(
     directives: Vec<OsString>,
     script: &[u8],
 ) -> Result<Vec<OsString>, Failure> {
+    let is_for_lsf = directives.is_empty() && pbs::has_bsub_lines(script);
     let variables = crate::manual::of("sbatch").flags_of_variables(|_, _| true);
     let mut all: Vec<OsString> =
         directives.into_iter().chain(variables).chain(words.iter().cloned()).collect();
 
     let (flags, _) = parse_with_matches::<Flags>("sbatch", &all)?;
-    if !flags.ignore_pbs {
-        // Slurm refuses no `#PBS` directive, so invalid ones are dropped.
-        let is_valid = |flag: &OsString| {
-            parse_with_matches::<Flags>("sbatch", std::slice::from_ref(flag)).is_ok()
-        };
-        all.splice(..0, pbs::flags(script).into_iter().map(OsString::from).filter(is_valid));
+    if flags.ignore_pbs {
+        return Ok(all);
     }
+
+    let way_out = "write it with `#SBATCH`, and pass `--ignore-pbs`";
+    if is_for_lsf {
+        return Err(Failure::new("`#BSUB` lines are not supported").hint(way_out));
+    }
+    let of_pbs: Vec<OsString> = pbs::flags(script).into_iter().map(OsString::from).collect();
+    if let Err(failure) = parse_with_matches::<Flags>("sbatch", &of_pbs) {
+        let message = format!("a `#PBS` line cannot be used: {}", failure.message);
+        return Err(Failure::new(message).hint(way_out));
+    }
+    all.splice(..0, of_pbs);
     Ok(all)
 }
 
 /// The line that reports a submitted job.
-fn confirmation(run: u64, cluster: Option<&String>, is_parsable: bool) -> String {
+fn confirmation(run: u64, cluster: Option<&str>, is_parsable: bool) -> String {
     match cluster {
         None if is_parsable => format!("{run}\n"),
         Some(cluster) if is_parsable => format!("{run};{cluster}\n"),

@@ -5,6 +5,8 @@ use std::ffi::OsString;
 use model::Hinted;
 
 const DIRECTIVE: &str = "#SBATCH";
+/// Slurm still reads this older form. Without a flag after it, it is a comment here.
+const OLD_DIRECTIVE: &str = "#SLURM";
 
 /// The flags in a script, unless it cannot run.
 pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
@@ -33,7 +35,9 @@ pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
     let mut words = Vec::new();
     for (line, number) in script.split(|byte| *byte == b'\n').map(String::from_utf8_lossy).zip(1..)
     {
-        match line.strip_prefix(DIRECTIVE) {
+        let old =
+            line.strip_prefix(OLD_DIRECTIVE).filter(|rest| rest.trim_start().starts_with('-'));
+        match line.strip_prefix(DIRECTIVE).or(old) {
             Some(rest) => words.extend(
                 split(rest).ok_or_else(|| format!("line {number}: a quote is not closed"))?,
             ),
@@ -77,10 +81,10 @@ mod tests {
 
     #[test]
     fn directives_count_in_the_first_column_and_before_the_first_command() {
-        let script = "#!/bin/sh\n\n#SBATCH -J \"two words\" -c2 # why\n  #SBATCH -n3\n# text\n#SBATCH\t--comment='' -o $HOME/a\\ b\ntrue\n#SBATCH -N2\n";
+        let script = "#!/bin/sh\n\n#SBATCH -J \"two words\" -c2 # why\n  #SBATCH -n3\n#SLURM settings\n#SLURM -H\n#SBATCH\t--comment='' -o $HOME/a\\ b\ntrue\n#SBATCH -N2\n";
         assert_eq!(
             directives(script.as_bytes()).unwrap(),
-            ["-J", "two words", "-c2", "--comment=", "-o", "$HOME/a b"]
+            ["-J", "two words", "-c2", "-H", "--comment=", "-o", "$HOME/a b"]
         );
     }
 

@@ -20,7 +20,7 @@ pub(super) fn job(row: Row<'_>, zone: &Zone) -> Vec<String> {
     let limit =
         if job.timeout_ms == 0 { "UNLIMITED".to_owned() } else { time::long(job.timeout_ms) };
     let [submitted, started, ended] =
-        [job.submitted_ms, row.start_ms(), row.end_ms()].map(|ms| time::shown(ms, zone));
+        [job.submitted_ms, row.start_ms(), row.end_ms()].map(|ms| time::reported(ms, zone));
     let [output, error] = row.files();
 
     let lines = [
@@ -87,7 +87,7 @@ pub(super) fn node(node: &NodeStatus) -> Vec<String> {
             field('α'),
             field('e')
         ),
-        format!("State={state} ThreadsPerCore=1 TmpDisk=0 Weight=1"),
+        format!("State={state} ThreadsPerCore=1 TmpDisk={} Weight=1", field('d')),
         format!("Partitions={}", partitions::of(node)),
         format!("CfgTRES={}", trackable(all, &node.capacity)),
         format!("AllocTRES={allocated}"),

@@ -59,7 +59,7 @@ pub(crate) const FIELDS: Fields = Fields(&[
 
 pub(crate) fn value(row: Row<'_>, letter: char, now_ms: u64, zone: &Zone) -> String {
     let Row { job, element } = row;
-    let at = |ms| if ms == 0 { "N/A".to_owned() } else { time::shown(ms, zone) };
+    let at = |ms| if ms == 0 { "N/A".to_owned() } else { time::reported(ms, zone) };
 
     match letter {
         'i' => row.id(),
@@ -90,7 +90,8 @@ pub(crate) fn value(row: Row<'_>, letter: char, now_ms: u64, zone: &Zone) -> Str
         'C' => row.cpus().to_string(),
         'c' | 'β' => row.cpus_per_task().to_string(),
         'm' => amounts::shown_memory(row.memory_bytes()),
-        'd' => "0".to_owned(),
+        'd' if job.tmp.is_empty() => "0".to_owned(),
+        'd' => one_line(&job.tmp),
         'b' => row.generic_resources().unwrap_or_else(|| "N/A".to_owned()),
         'B' => element.nodes.first().map_or("n/a", String::as_str).to_owned(),
         'Y' => or_null(""),

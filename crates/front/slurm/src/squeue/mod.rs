@@ -12,9 +12,9 @@ use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 
 use crate::command::{Context, GetContext, iterate, parse};
 use crate::forms::columns::{self, Piece};
-use crate::forms::{ids, time};
+use crate::forms::{amounts, ids, time};
 use crate::lines::Lines;
-use crate::rows::{self, COMPLETING, Filter, PENDING, RUNNING, Row};
+use crate::rows::{self, COMPLETING, Filter, PENDING, REQUEUED, RUNNING, Row};
 
 /// How long `-t all` shows a job after its end: Slurm's `MinJobAge`.
 pub(crate) const ENDED_SECONDS: u64 = 300;
@@ -36,7 +36,7 @@ pub(crate) struct Flags {
     #[arg(short, long, alias = "users", value_name = "USERS", value_delimiter = ',')]
     user: Vec<String>,
     /// Only your jobs
-    #[arg(long)]
+    #[arg(long, overrides_with = "user")]
     me: bool,
     /// Only jobs with these names
     #[arg(short, long, value_name = "NAMES")]
@@ -74,6 +74,9 @@ pub(crate) struct Flags {
     /// Sort by these fields: `P,-i`
     #[arg(short = 'S', long, value_name = "FIELDS")]
     sort: Option<String>,
+    /// Show memory in MiB
+    #[arg(long)]
+    noconvert: bool,
     /// Print it again every so often
     #[arg(short, long, value_name = "SECONDS")]
     iterate: Option<u32>,
@@ -131,7 +134,7 @@ async fn show(
     let states = filter
         .states
         .get_or_insert_with(|| if flags.start { vec![PENDING] } else { unfinished.into() });
-    let has_ended = states.iter().any(|state| !unfinished.contains(state));
+    let has_ended = states.iter().any(|state| !unfinished.contains(state) && *state != REQUEUED);
 
     let now_ms = system::now_ms();
     let ids = ids::split(&flags.jobs);
@@ -146,7 +149,12 @@ async fn show(
 
     let keys = flags.sort.as_deref().unwrap_or(if flags.start { "S" } else { "" });
     let write = |text: &mut String, row: Row<'_>| {
-        columns::write(text, pieces, |letter| value(row, letter, now_ms, &context.zone));
+        columns::write(text, pieces, |letter| match value(row, letter, now_ms, &context.zone) {
+            sizes if flags.noconvert && matches!(letter, 'm' | 'd' | 'γ') => {
+                amounts::in_unit(&sizes, "M")
+            }
+            other => other,
+        });
     };
     write_heading(&mut lines.text, flags, pieces, time::date_line(now_ms, &context.zone));
 

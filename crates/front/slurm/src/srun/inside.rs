@@ -12,7 +12,7 @@ use proto::step::{FromStep, Order, from_step, to_step};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::allocation::Allocation;
 use super::flags::Flags;
@@ -49,8 +49,16 @@ pub(super) async fn execute(
     let step = job
         .step(&flags.job, flags.relative.unwrap_or(0))
         .map_err(|why| Failure::new(format!("Unable to create step for job {id}: {why}")))?;
-    let (number, shares) =
-        step_file::enter(&job, &step, flags.overlap).await.map_err(failed("note the step"))?;
+    let patience = flags
+        .waiting
+        .immediate
+        .map_or(Duration::MAX, |seconds| Duration::from_secs(seconds.into()));
+    let Ok(entered) = timeout(patience, step_file::enter(&job, &step, flags.overlap)).await else {
+        return Err(Failure::new(format!(
+            "Unable to create step for job {id}: Requested nodes are busy"
+        )));
+    };
+    let (number, shares) = entered.map_err(failed("note the step"))?;
 
     let orders = order::all(&job, &step, number, &shares, &flags)?;
     let variable = |name| std::env::var(name).unwrap_or_default();

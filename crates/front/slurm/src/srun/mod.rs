@@ -14,10 +14,12 @@ use std::fs::File;
 use allocation::Allocation;
 use client::failure::Failure;
 pub(crate) use flags::Flags;
+use model::NodeSelection;
+use rustix::fs::Mode;
 
-use crate::command::{GetContext, failed, parse_with_matches};
-use crate::job::attended;
-use crate::{manual, step};
+use crate::command::{GetContext, failed, parse_with_matches, require_this_cluster};
+use crate::job::{attended, shape};
+use crate::{manual, partitions, step};
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let job = Allocation::current();
@@ -32,8 +34,20 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         flags.pty = false;
     }
 
+    if flags.pty && flags.asks_for_several_tasks() && !flags.starts_shell() {
+        return Err(Failure::new("--pty starts only one task").hint(
+            "ask for one with `-n1`, and for its CPUs with `-c`; or start the tasks from `salloc`",
+        ));
+    }
+
     if let Some(id) = &flags.jobid {
         require_current_job(id, job.as_ref())?;
+    }
+    if job.is_none() && std::env::var_os("SLURM_JOB_ID").is_some_and(|id| !id.is_empty()) {
+        return Err(Failure::new(
+            "`SLURM_JOB_ID` is set, but a step can only be started inside of its job",
+        )
+        .hint("unset it to submit a new job; `windlass exec` enters a running one"));
     }
 
     let Some(job) = job else { return outside::execute(flags, context()?).await };
@@ -44,8 +58,33 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         .hint("give them to `sbatch`"));
     }
 
+    if flags.job.constraint.is_some() {
+        exclude_unsuitable(&mut flags, &job, context).await?;
+    }
+    if let Some(mask) = flags.job.umask {
+        rustix::process::umask(Mode::from_bits_truncate(mask));
+    }
+
     step::name_process();
     inside::execute(job, flags, context).await
+}
+
+/// Keeps a step from those nodes of its job that do not meet its `--constraint`.
+async fn exclude_unsuitable(
+    flags: &mut Flags,
+    job: &Allocation,
+    context: GetContext,
+) -> Result<(), Failure> {
+    let constraints =
+        shape::labels("--constraint", flags.job.constraint.as_deref()).map_err(Failure::new)?;
+    let selection = NodeSelection { constraints, ..NodeSelection::default() };
+    let nodes = partitions::nodes(&mut context()?.connect().await?).await?;
+    let unsuitable = nodes.into_iter().filter(|node| !shape::is_suitable(node, &selection));
+
+    let mut excluded = Vec::from_iter(flags.job.exclude.take());
+    excluded.extend(unsuitable.map(|node| node.name).filter(|name| job.names.contains(name)));
+    flags.job.exclude = Some(excluded.join(","));
+    Ok(())
 }
 
 /// Refuses a `--jobid` that does not name the job in which `srun` runs.
@@ -70,7 +109,8 @@ fn parse(words: &[OsString], job: Option<&Allocation>) -> Result<Flags, Failure>
     };
     let mut all = manual::of("srun").flags_of_variables(counts);
     all.extend(words.iter().map(attended::with_equals));
-    let (mut flags, _) = parse_with_matches::<Flags>("srun", &all)?;
+    let (mut flags, matches) = parse_with_matches::<Flags>("srun", &all)?;
+    require_this_cluster(&matches)?;
     flags.command = words[words.len() - flags.command.len()..].to_vec();
     Ok(flags)
 }

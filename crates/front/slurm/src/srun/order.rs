@@ -179,7 +179,12 @@ fn variables(
         ("STEP_NUM_TASKS", &tasks),
         ("STEP_TASKS_PER_NODE", &by_node),
     ];
-    let of_step = of_step.into_iter().map(|(name, value)| format!("SLURM_{name}={value}"));
+    let is_preserved =
+        |name: &str| flags.preserve_env && ["NTASKS", "NPROCS", "NNODES"].contains(&name);
+    let of_step = of_step
+        .into_iter()
+        .filter(|(name, _)| !is_preserved(name))
+        .map(|(name, value)| format!("SLURM_{name}={value}"));
     let cpus = flags.job.cpus_per_task.map(|cpus| format!("SLURM_CPUS_PER_TASK={cpus}"));
     let allocation = std::env::var(ALLOCATION).ok().map(|text| format!("{ALLOCATION}={text}"));
 

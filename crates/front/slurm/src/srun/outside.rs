@@ -45,8 +45,12 @@ fn step_command(flags: &Flags) -> Vec<OsString> {
     let valued = valued
         .into_iter()
         .filter_map(|(flag, value)| Some(format!("--{flag}={}", value.as_ref()?)));
-    let plain =
-        [("--label", flags.label), ("--pty", flags.pty)].into_iter().filter(|(_, is_set)| *is_set);
+    let plain = [
+        ("--label", flags.label),
+        ("--pty", flags.pty),
+        ("--external-launcher", flags.external_launcher),
+    ];
+    let plain = plain.into_iter().filter(|(_, is_set)| *is_set);
     let words = [STEP_PARENT.to_owned()]
         .into_iter()
         .chain(valued)

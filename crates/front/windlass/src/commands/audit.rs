@@ -3,7 +3,7 @@
 use client::{Client, Target};
 use proto::api::{AuditRequest, Change, FollowAuditRequest};
 
-use crate::commands::filter::when;
+use crate::commands::filter::{non_empty, when};
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, printable};
 use crate::show::{out, time};
@@ -40,13 +40,13 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", value_parser = when)]
     since: Option<u64>,
     /// Show only changes by ACTOR: `user:ann`, `token:ci`
-    #[arg(long, value_name = "ACTOR", default_value = "", hide_default_value = true)]
-    actor: String,
+    #[arg(long, value_name = "ACTOR", value_parser = non_empty)]
+    actor: Option<String>,
     /// Show only this kind of change: `submit`, `cancel`, …
     ///
     /// Other kinds are `purge` and `create-token`, for example.
-    #[arg(long, value_name = "WHAT", default_value = "", hide_default_value = true)]
-    action: String,
+    #[arg(long, value_name = "WHAT", value_parser = non_empty)]
+    action: Option<String>,
     /// Show at most N changes
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
@@ -93,8 +93,8 @@ async fn list(client: &mut Client, args: Args) -> Result<ChangePage, Failure> {
         let left = limit - listed.changes.len() as u32;
         let request = AuditRequest {
             since_ms,
-            actor: actor.clone(),
-            action: action.clone(),
+            actor: actor.clone().unwrap_or_default(),
+            action: action.clone().unwrap_or_default(),
             limit: left,
             before: listed.next,
         };
@@ -112,8 +112,8 @@ async fn list(client: &mut Client, args: Args) -> Result<ChangePage, Failure> {
 /// Prints past changes, earliest first, and then new ones until Ctrl-C is pressed.
 async fn follow(client: &mut Client, args: Args) -> Result<u8, Failure> {
     let request = FollowAuditRequest {
-        actor: args.actor.clone(),
-        action: args.action.clone(),
+        actor: args.actor.clone().unwrap_or_default(),
+        action: args.action.clone().unwrap_or_default(),
         after: args.after,
         follow: args.follow,
     };

@@ -65,13 +65,13 @@ struct EventFilterArgs {
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::states))]
     states: Vec<String>,
     /// Only events of the node NODE
-    #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "NODE", value_parser = filter::non_empty)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::nodes))]
-    on: String,
+    on: Option<String>,
     /// Only events of runs of the job NAME
-    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "NAME", value_parser = filter::non_empty)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::names))]
-    name: String,
+    name: Option<String>,
     /// Only runs with this label (repeat to require several)
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = filter::label)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::labels))]
@@ -80,9 +80,9 @@ struct EventFilterArgs {
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
-    if !args.event_filter.on.is_empty() {
+    if let Some(id) = args.event_filter.on.clone() {
         // Check the node first: for an unknown one there would never be an event.
-        let node = client.rpc.get_node(GetNodeRequest { id: args.event_filter.on.clone() }).await;
+        let node = client.rpc.get_node(GetNodeRequest { id }).await;
         node.map_err(|status| client.failure("watch events", &status))?;
     }
 
@@ -251,9 +251,9 @@ impl EventFilterArgs {
         EventFilter {
             runs: self.runs.clone(),
             kinds: self.kinds.clone(),
-            node: self.on.clone(),
+            node: self.on.clone().unwrap_or_default(),
             states: self.states.clone(),
-            name: self.name.clone(),
+            name: self.name.clone().unwrap_or_default(),
             labels: self.labels.iter().map(label).collect(),
         }
     }

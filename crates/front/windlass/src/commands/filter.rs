@@ -15,13 +15,13 @@ pub(crate) struct FilterArgs {
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::states))]
     states: Vec<String>,
     /// Only runs of the job NAME
-    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "NAME", value_parser = non_empty)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::names))]
-    pub(crate) name: String,
+    pub(crate) name: Option<String>,
     /// Only runs of the owner NAME
-    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "NAME", value_parser = non_empty)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::owners))]
-    owner: String,
+    owner: Option<String>,
     /// Only your own runs
     #[arg(long, conflicts_with = "owner")]
     me: bool,
@@ -51,7 +51,7 @@ impl FilterArgs {
     /// Asks the node for the owner that `--me` means.
     pub(crate) async fn resolve(&mut self, client: &Client) -> Result<(), Failure> {
         if self.me {
-            self.owner = super::whoami::owner_if(true, client).await?;
+            self.owner = Some(super::whoami::owner_if(true, client).await?);
         }
         Ok(())
     }
@@ -69,8 +69,8 @@ impl FilterArgs {
         let labels = self.labels.iter();
         RunFilter {
             states: self.states.clone(),
-            name: self.name.clone(),
-            owner: self.owner.clone(),
+            name: self.name.clone().unwrap_or_default(),
+            owner: self.owner.clone().unwrap_or_default(),
             labels: labels
                 .map(|(name, value)| Variable { name: name.clone(), value: value.clone() })
                 .collect(),
@@ -80,6 +80,14 @@ impl FilterArgs {
             ended_before_ms: 0,
         }
     }
+}
+
+/// Refuses the empty text, which a node would take for no filter at all. It usually comes from a variable that is not set.
+pub(crate) fn non_empty(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() {
+        return Err("it is empty; leave it out to select all");
+    }
+    Ok(text.to_owned())
 }
 
 /// Parses the name of a state.

@@ -4,7 +4,7 @@ use client::{Client, Target};
 use model::TaskState;
 use proto::api::{ListRunsRequest, ListRunsResponse, RunSummary};
 
-use crate::commands::filter::FilterArgs;
+use crate::commands::filter::{FilterArgs, non_empty};
 use crate::commands::synonyms::UnsupportedFollow;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, name_width, screen_width, truncate};
@@ -23,7 +23,7 @@ Examples:
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct Args {
     /// Only runs of this job, as with `--name`
-    #[arg(value_name = "NAME", conflicts_with = "name")]
+    #[arg(value_name = "NAME", conflicts_with = "name", value_parser = non_empty)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::names))]
     job: Option<String>,
     /// Include finished runs
@@ -51,7 +51,7 @@ pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failur
             return Err(Failure::usage(format!("`{job}` is a run, not the name of a job"))
                 .hint(format!("`windlass status {job}` shows it")));
         }
-        args.filter.name = job;
+        args.filter.name = Some(job);
     }
     let mut client = Client::connect(&target).await?;
     args.filter.resolve(&client).await?;

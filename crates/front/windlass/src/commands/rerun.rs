@@ -64,7 +64,7 @@ pub(crate) struct Args {
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = run::param)]
     params: Vec<(String, String)>,
     /// Reserve this much memory, and raise a lower limit to it: `8GiB`
-    #[arg(long, value_name = "SIZE", value_parser = model::text::parse_size)]
+    #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<u64>,
     /// Stop an attempt of the repeated tasks after TIME: `90s`, `1h30m`
     #[arg(long, value_name = "TIME", value_parser = model::text::parse_duration_ms)]
@@ -76,6 +76,14 @@ pub(crate) struct Args {
     /// Print JSON
     #[arg(long)]
     json: bool,
+}
+
+/// In a request, 0 stands for the memory that the run had.
+fn memory(text: &str) -> Result<u64, String> {
+    match model::text::parse_size(text) {
+        Ok(0) => Err("give a size above 0".to_owned()),
+        parsed => parsed.map_err(|invalid| invalid.to_string()),
+    }
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {

@@ -18,6 +18,8 @@ Memory is in GiB-hours; used memory is counted at each attempt's peak. The usage
 of an attempt is known once it has ended. Only runs that are still in the
 history are counted.
 
+By job, runs without a name are grouped by their title, as from `sbatch -J`.
+
 By owner, a second table shows about how much output, files and history each
 owner stores now.";
 

@@ -1,5 +1,6 @@
 //! Commands for runs and nodes: `ps`, `status`, `logs`, `wait`, `cancel`, `node ls`.
 
+use crate::jobs::{done, line, refused};
 use crate::node::{Home, Node, without_load};
 use crate::terminal::Terminal;
 
@@ -371,4 +372,26 @@ fn ids_that_select_nothing_are_explained() {
     error: cannot show `2/other`: run 2 has no such task; it has: main
     hint: `windlass ps --all` lists all runs
     ");
+}
+
+#[test]
+fn a_filter_or_a_part_of_an_id_that_would_have_no_effect_is_refused() {
+    let node = Home::new().up();
+    done(line(&node, "run --array 1-2 -- true"));
+    for (words, why) in [
+        (&["purge", "--state", "succeeded", "--name", "", "-y"][..], "it is empty"),
+        (&["history", "--owner", ""], "it is empty"),
+        (&["ps", ""], "it is empty"),
+        (&["events", "--name", ""], "it is empty"),
+        (&["audit", "--actor", ""], "it is empty"),
+        (&["events", "--run", "1[2]"], "name the whole run"),
+        (&["wait", "1#2"], "leave out `#2`"),
+        (&["results", "1#2"], "leave out `#2`"),
+        (&["artifact", "ls", "1#2"], "leave out `#2`"),
+        (&["exec", "1[1]#2", "--", "true"], "leave out `#2`"),
+        (&["rerun", "1", "--memory", "0"], "above 0"),
+        (&["schedule", "preview", "nightly", "--seconds"], "only for an expression"),
+    ] {
+        refused(node.windlass(words), why);
+    }
 }

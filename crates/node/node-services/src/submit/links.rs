@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, RunHead};
-use model::{JobSpec, Missing, ParentEnd, Refused, RunId, TaskState};
+use history::History;
+use model::{JobSpec, Missing, Refused, RunId, TaskState};
 use prost::Message;
 use proto::record::EndedRun;
 use query::{HistoryReader, View};
@@ -28,16 +28,14 @@ pub(super) async fn ended_runs(
                     format!("after: there is no run {run}, or it was purged"),
                 )
             };
-            Ok(EndedRun { run: run.0, end: end_of(&head.ok_or_else(unknown)?).to_string() })
+            Ok(EndedRun {
+                run: run.0,
+                end: query::end_for_followers(&head.ok_or_else(unknown)?).to_string(),
+            })
         };
         gone.iter().map(ended).collect()
     };
     if gone.is_empty() { Ok(Vec::new()) } else { history.read(read).await }
-}
-
-fn end_of(head: &RunHead) -> ParentEnd {
-    let states = head.profile.counts.iter().flatten().map(|(state, _)| *state);
-    ParentEnd::of_run(head.profile.state, states)
 }
 
 /// The digest under which a child is submitted. If a retry would find a child that history no longer

@@ -40,6 +40,8 @@ const PART_BYTES_MAX: usize = 512 << 10;
 /// A job with this many tasks is checked without holding up other requests, and the memory of its
 /// copies is returned to the system afterwards.
 const TASKS_MANY_MIN: usize = 20_000;
+/// How often a submission looks again at awaited elements that keep ending, before its client has to repeat it.
+const ELEMENT_LOOKUPS_MAX: u32 = 10;
 
 /// The answer to a submit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -259,7 +261,7 @@ impl Submissions<'_> {
         may_number && spec.number_elements() || is_lowered
     }
 
-    /// Commits a submit, and again if a run that it waits for has ended since that was looked up.
+    /// Commits a submit, and again if something that it waits for has ended since that was looked up.
     async fn commit(
         &self,
         spec: &JobSpec,
@@ -267,12 +269,20 @@ impl Submissions<'_> {
         mut traced: Option<Box<traces::Submitted>>,
     ) -> Result<Answer, Refused> {
         let tasks = (submit.encoded_len() > RECORD_BYTES_MAX).then(|| submit.job.clone());
+        let is_element_wise = spec.graph.after.iter().any(model::After::is_element_wise);
         let mut lookups_left = spec.graph.after.len();
+        let mut element_lookups_left = if is_element_wise { ELEMENT_LOOKUPS_MAX } else { 0 };
         loop {
             let mut submit = submit.clone();
             if !spec.graph.after.is_empty() {
-                submit.after =
-                    links::ended_runs(&*self.state.view().await?, self.history, spec).await?;
+                let view = self.state.view().await?;
+                submit.after = links::ended_runs(&view, self.history, spec).await?;
+                if is_element_wise {
+                    submit.broken_after = self
+                        .history
+                        .read(|history| query::broken_after(&view, history, spec))
+                        .await?;
+                }
             }
             if let Some(tasks) = &tasks {
                 submit.staged = Some(self.stage(tasks).await?);
@@ -280,6 +290,9 @@ impl Submissions<'_> {
             }
             match self.committer.commit_traced(Kind::SubmitJob(submit), traced.take()).await {
                 Err(Refused::NotFound(..)) if lookups_left > 0 => lookups_left -= 1,
+                Err(Refused::Overloaded { .. }) if element_lookups_left > 0 => {
+                    element_lookups_left -= 1
+                }
                 answer => return answer,
             }
         }

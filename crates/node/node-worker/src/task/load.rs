@@ -63,12 +63,14 @@ fn measure(before: Ticks, data_dir: &Path) -> (Ticks, Load) {
         [disk.f_bavail, usable].map(|blocks| blocks.saturating_mul(disk.f_frsize))
     });
     let [free_disk_bytes, disk_bytes] = disk.unwrap_or_default();
+    let tmp = rustix::fs::statvfs("/tmp").map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize));
     let load = Load {
         busy_cpu_milli: all_milli - idle_cpu_milli,
         idle_cpu_milli,
         free_memory_bytes: available.unwrap_or(0) << 10,
         free_disk_bytes,
         disk_bytes,
+        tmp_bytes: tmp.unwrap_or(0),
     };
     (now, load)
 }

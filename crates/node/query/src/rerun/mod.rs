@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use history::History;
 use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskState, Topology};
-use past::FinalStates;
-pub(crate) use past::Past;
+pub(crate) use past::{FinalStates, Past};
 use proto::record;
 use state_machine::TaskResults;
 

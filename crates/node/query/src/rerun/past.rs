@@ -7,7 +7,7 @@ use history::{AttemptFact, ElementRecord, History, Lookup, StateSet};
 use model::{Missing, Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
 use prost::Message;
 use proto::record;
-use state_machine::TaskResults;
+use state_machine::{Run, TaskResults};
 
 use crate::Resolved;
 
@@ -43,6 +43,17 @@ impl Gone {
     }
 }
 
+/// A run, and the one whose results it has carried over.
+#[derive(Clone, Copy)]
+struct Chain {
+    run: RunId,
+    older: Option<RunId>,
+}
+
+fn chain_of(resolved: &Resolved) -> Chain {
+    Chain { run: resolved.run, older: resolved.ended.as_ref().and_then(crate::rerun_of) }
+}
+
 impl Past<'_> {
     /// The past of a single run.
     pub(crate) fn new(history: &History) -> Past<'_> {
@@ -62,9 +73,8 @@ impl Past<'_> {
         if let Some([(state, _)]) = counts.map(Vec::as_slice) {
             return Ok(FinalStates([(*state, all)].into()));
         }
-        let gone = self.visit_ends(resolved, task, all, false, |found, state, _| {
-            let of_state = final_states.0.entry(state).or_default();
-            found.ranges().for_each(|range| of_state.insert_range(range));
+        let gone = self.visit_ends(chain_of(resolved), task, all, false, |found, state, _| {
+            final_states.add(state, &found);
         })?;
         let Some(gone) = gone else { return Ok(final_states) };
         // The counts of the run tell how the others have ended, if they have all ended alike.
@@ -73,9 +83,25 @@ impl Past<'_> {
         let [(state, _)] = open.copied().collect::<Vec<_>>()[..] else {
             return Err(gone.refusal(resolved.run));
         };
-        let of_state = final_states.0.entry(state).or_default();
-        gone.ordinals.ranges().for_each(|range| of_state.insert_range(range));
+        final_states.add(state, &gone.ordinals);
         Ok(final_states)
+    }
+
+    /// The final states of those elements of a task that have ended in a run which is still in the state.
+    pub(crate) fn final_states_so_far(
+        &self,
+        id: RunId,
+        run: &Run,
+        task: TaskPosition,
+    ) -> Result<FinalStates, Refused> {
+        let all = run.spec.tasks[task as usize].ordinals(None);
+        let ended = run.tasks[task as usize].ended_among(&all);
+        let mut final_states = FinalStates::default();
+        let chain = Chain { run: id, older: run.rerun_of };
+        let gone = self.visit_ends(chain, task, ended, false, |found, state, _| {
+            final_states.add(state, &found);
+        })?;
+        gone.map_or(Ok(final_states), |gone| Err(gone.refusal(id)))
     }
 
     /// What other tasks needed of a task of a rerun, as it was kept when the rerun ended; `None` if
@@ -107,8 +133,12 @@ impl Past<'_> {
         };
 
         let ordinals = RangeSet::from_iter([ordinal..=ordinal]);
-        let gone =
-            self.visit_ends(resolved, task, ordinals, false, |_, state, entry| match entry {
+        let gone = self.visit_ends(
+            chain_of(resolved),
+            task,
+            ordinals,
+            false,
+            |_, state, entry| match entry {
                 Some(ElementRecord::Attempt(attempt)) => {
                     failure.exit_code = attempt.outcome.failure_code(state);
                     failure.summary = format!("{state}: {}", attempt.outcome.describe());
@@ -119,7 +149,8 @@ impl Past<'_> {
                     failure.summary = summary.trim_end_matches([':', ' ']).to_owned();
                 }
                 Some(ElementRecord::Damaged(_)) | None => {}
-            })?;
+            },
+        )?;
 
         if let Some(Gone { run, .. }) = gone {
             failure.exit_code = 1;
@@ -138,7 +169,7 @@ impl Past<'_> {
         mut visit: impl FnMut(&AttemptFact),
     ) -> Result<Option<Gone>, Refused> {
         let ordinals = elements.0.values().flat_map(RangeSet::ranges).collect();
-        self.visit_ends(resolved, task, ordinals, true, |_, _, entry| {
+        self.visit_ends(chain_of(resolved), task, ordinals, true, |_, _, entry| {
             if let Some(ElementRecord::Attempt(attempt)) = entry {
                 visit(attempt);
             }
@@ -150,14 +181,13 @@ impl Past<'_> {
     /// carried over.
     fn visit_ends(
         &self,
-        resolved: &Resolved,
+        chain: Chain,
         task: TaskPosition,
         mut remaining: RangeSet,
         with_successes: bool,
         mut visit: impl FnMut(RangeSet, TaskState, Option<&ElementRecord>),
     ) -> Result<Option<Gone>, Refused> {
-        let mut run = resolved.run;
-        let mut older = resolved.ended.as_ref().and_then(crate::rerun_of);
+        let Chain { mut run, mut older } = chain;
         for _ in 0..RERUN_CHAIN_MAX {
             let skips_successes = older.is_none() && !with_successes;
             self.visit_run(run, task, &mut remaining, skips_successes, &mut visit)?;
@@ -225,6 +255,11 @@ impl Past<'_> {
 }
 
 impl FinalStates {
+    fn add(&mut self, state: TaskState, ordinals: &RangeSet) {
+        let of_state = self.0.entry(state).or_default();
+        ordinals.ranges().for_each(|range| of_state.insert_range(range));
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (TaskState, &RangeSet)> {
         self.0.iter().map(|(state, ordinals)| (*state, ordinals))
     }

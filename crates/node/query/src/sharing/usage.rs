@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use history::{AttemptFact, History, JobNames, UsageSum};
-use model::{JobId, JobSpec, Outcome, TaskSpec, gpus};
+use model::{JobId, JobSpec, Observer, Outcome, Sight, TaskSpec, gpus};
 use proto::api::{UsageReport, UsageRow};
 use state_machine::{Assigned, Run};
 
@@ -22,7 +22,7 @@ pub enum GroupBy {
     Owner,
     /// A namespace.
     Namespace,
-    /// The name of a job.
+    /// The name of a job, or else the title of a run.
     Job,
 }
 
@@ -41,10 +41,17 @@ impl GroupBy {
         }
     }
 
-    fn key(self, job: JobNames<'_>) -> Cow<'_, str> {
+    fn key<'a>(self, job: JobNames<'a>, observer: &Observer) -> Cow<'a, str> {
+        let shows_title = || {
+            !job.title.is_empty()
+                && observer.of_run(job.owner, job.namespace, job.name) >= Sight::Use
+        };
         match self {
             GroupBy::Owner => job.owner.into(),
             GroupBy::Namespace => job.namespace.into(),
+            GroupBy::Job if shows_title() => {
+                JobId::new(job.namespace, job.title).to_string().into()
+            }
             GroupBy::Job if job.name.is_empty() => "".into(),
             GroupBy::Job => JobId::new(job.namespace, job.name).to_string().into(),
         }
@@ -117,7 +124,7 @@ impl<'a> Reserved<'a> {
 type Visit<'a> = &'a mut dyn FnMut(JobNames<'_>, &UsageSum);
 
 fn names(job: &JobSpec) -> JobNames<'_> {
-    JobNames { owner: &job.owner, namespace: &job.namespace, name: &job.name }
+    JobNames::new(&job.owner, &job.namespace, &job.name, &job.labels)
 }
 
 /// Passes on the attempts of the runs that overlap a period. Returns the number of damaged records.
@@ -212,13 +219,14 @@ pub fn usage(
     history: &History,
     period: Range<u64>,
     by: GroupBy,
+    observer: &Observer,
     now_ms: u64,
 ) -> UsageReport {
     let period_us = period.start.saturating_mul(1000)..period.end.saturating_mul(1000);
     let mut rows: BTreeMap<String, UsageRow> = BTreeMap::new();
     let section_of = |us: u64| u64::from(us >= period_us.start) + u64::from(us >= period_us.end);
     let damaged = visit(view, history, period.clone(), now_ms, section_of, &mut |job, sum| {
-        let key = by.key(job);
+        let key = by.key(job, observer);
         match rows.get_mut(&*key) {
             Some(row) => add(row, &period_us, sum),
             None => add(rows.entry(key.into_owned()).or_default(), &period_us, sum),

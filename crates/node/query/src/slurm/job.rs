@@ -35,6 +35,7 @@ pub(super) fn describe(run: RunId, spec: &JobSpec) -> SlurmJob {
         run_as: spec.run_as.clone(),
         at_most_once: task.at_most_once,
         constraints: task.nodes.constraints.iter().map(ToString::to_string).collect(),
+        tmp: spec.label("tmp").unwrap_or_default().to_owned(),
         variables: VARIABLES
             .iter()
             .filter_map(|name| Some(((*name).to_owned(), variable(name)?)))
@@ -49,11 +50,7 @@ pub(super) fn array(ArraySpec { first, last, step, .. }: ArraySpec) -> proto::jo
 
 /// Without the details of a job there may be no name, and an empty cell would shift the columns for `awk`.
 fn name(spec: &JobSpec) -> &str {
-    let title = spec
-        .labels
-        .iter()
-        .find(|(key, _)| key == model::job::TITLE)
-        .map(|(_, title)| title.as_str());
+    let title = spec.label(model::job::TITLE);
     let program = || spec.tasks[0].command.first()?.rsplit('/').next();
     title
         .or(Some(spec.name.as_str()).filter(|name| !name.is_empty()))

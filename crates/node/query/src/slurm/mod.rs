@@ -2,13 +2,14 @@
 //!
 //! A listing keeps one view for all its pages, so that each element is in it exactly once.
 
+mod attempts;
 mod job;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{History, RunFilter};
 use model::job::slurm::ElementNumbers;
-use model::{Actor, Ending, Observer, RangeSet, Refused, RunId, RunSelector, Selector, TaskState};
+use model::{Actor, Observer, RangeSet, Refused, RunId, RunSelector, Selector, TaskState};
 use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 use state_machine::Run;
 
@@ -16,9 +17,10 @@ use crate::element::statuses;
 use crate::live::ended_of;
 use crate::resolve::{Resolved, element_of, resolve};
 use crate::runs::summary;
-use crate::status::AttemptStatus;
+use crate::status::ElementStatus;
 use crate::view::View;
 use crate::{Outline, sight_of};
+use attempts::fill;
 
 /// A page ends after the run or the part of an array that has brought it to this many elements.
 const PAGE_ELEMENTS: usize = 1_000;
@@ -128,9 +130,13 @@ impl Listing {
         let live = self.view.state.run(run);
         if spec.tasks.len() > 1 || spec.tasks[0].array.is_none() || spec.tasks[0].gang.is_some() {
             let whole = self.whole(history, &resolved, live.as_deref());
-            if self.is_wanted(&whole) {
-                job.elements.push(whole);
-            }
+            let members = match &spec.tasks[..] {
+                [task] if request.with_earlier_attempts => {
+                    statuses(&self.view, history, &resolved, 0, &task.ordinals(None))
+                }
+                _ => Vec::new(),
+            };
+            job.elements = self.entries(&members, "", Some(whole));
             return Ok(Some(job));
         }
 
@@ -144,7 +150,13 @@ impl Listing {
             for ordinal in task.live.keys().filter(|ordinal| selected.contains(**ordinal)) {
                 rest.insert(*ordinal);
             }
-            job.elements.extend(self.waiting(run, live, selected));
+            if request.with_earlier_attempts {
+                for ordinal in task.retry_state.keys().filter(|at| selected.contains(**at)) {
+                    rest.insert(*ordinal);
+                }
+            }
+            job.elements.extend(self.waiting(run, live, selected, TaskState::Queued));
+            job.elements.extend(self.waiting(run, live, selected, TaskState::Waiting));
         }
         Ok(Some(self.with_part(history, job, resolved, rest)))
     }
@@ -180,7 +192,7 @@ impl Listing {
         let mut whole = SlurmElement { state: state.clone(), ..SlurmElement::default() };
         let is_pending = matches!(run.state.parse(), Ok(TaskState::Waiting | TaskState::Queued));
         if is_pending && let Some(live) = live {
-            whole.reason = self.reason(resolved.run, live).to_owned();
+            whole.reason = self.reason(resolved.run, live, &live.tasks[0].blocked).to_owned();
             return whole;
         }
 
@@ -211,12 +223,20 @@ impl Listing {
         SlurmElement { ended_ms: run.ended_ms, ..whole }
     }
 
-    /// The waiting elements of an array.
-    fn waiting(&self, id: RunId, run: &Run, selected: &RangeSet) -> Option<SlurmElement> {
+    /// The elements of an array that are in this state: `Queued` or `Waiting`.
+    fn waiting(
+        &self,
+        id: RunId,
+        run: &Run,
+        selected: &RangeSet,
+        state: TaskState,
+    ) -> Option<SlurmElement> {
         let task = &run.tasks[0];
         let array = run.spec.tasks[0].indices();
+        let is_blocked = state == TaskState::Waiting;
+        let sets = if is_blocked { vec![&task.blocked] } else { vec![&task.queued, &task.delayed] };
         let mut ordinals = RangeSet::new();
-        for set in crate::live::waiting(task) {
+        for set in sets {
             selected.ranges().for_each(|range| ordinals.extend_from(set, range));
         }
         if ordinals.is_empty() {
@@ -245,11 +265,11 @@ impl Listing {
             indices.extend(within.filter(|part| !part.is_empty()).map(text));
         }
 
-        let state = if task.blocked.is_empty() { TaskState::Queued } else { TaskState::Waiting };
+        let blocked = if is_blocked { ordinals } else { RangeSet::new() };
         Some(SlurmElement {
             indices: indices.join(","),
             state: state.to_string(),
-            reason: self.reason(id, run).to_owned(),
+            reason: self.reason(id, run, &blocked).to_owned(),
             ..SlurmElement::default()
         })
     }
@@ -265,6 +285,8 @@ impl Listing {
         let part = rest.take_first(PAGE_ELEMENTS as u64);
         let run_ended_ms =
             resolved.ended.as_ref().map_or(self.view.state.time_ms(), |head| head.ended_ms);
+        let live = self.view.state.run(resolved.run);
+        let array = resolved.spec.tasks[0].indices();
 
         for status in statuses(&self.view, history, &resolved, 0, &part) {
             // What a rerun has inherited is listed with the run in which it ran.
@@ -285,26 +307,52 @@ impl Listing {
             if status.state.is_final() && element.ended_ms == 0 {
                 element.ended_ms = run_ended_ms;
             }
-            if self.is_wanted(&element) {
-                job.elements.push(element);
-            }
+
+            // One that waits for its next attempt is already in the entry of all waiting elements.
+            let ordinal = array.ordinal(status.element.index).unwrap_or(0);
+            let is_listed =
+                live.as_ref().is_some_and(|run| run.tasks[0].retry_state.contains_key(&ordinal));
+            let indices = element.indices.clone();
+            let current = if is_listed { None } else { Some(element) };
+            job.elements.extend(self.entries(std::slice::from_ref(&status), &indices, current));
         }
 
         self.begun = (!rest.is_empty()).then_some((resolved, rest));
         job
     }
 
-    fn is_wanted(&self, element: &SlurmElement) -> bool {
-        element.ended_ms == 0
-            || self.request.ended_since_ms.is_some_and(|ms| element.ended_ms >= ms)
+    /// The wanted entries of one element, or of the members of a gang: earlier attempts, and then the current one.
+    fn entries(
+        &self,
+        members: &[ElementStatus],
+        indices: &str,
+        current: Option<SlurmElement>,
+    ) -> Vec<SlurmElement> {
+        let mut entries = Vec::new();
+        if self.request.with_earlier_attempts {
+            entries = attempts::earlier(members, indices);
+        }
+        let requeued_ms = entries.last().map_or(0, |previous| previous.ended_ms);
+        entries.extend(current.map(|current| SlurmElement { requeued_ms, ..current }));
+        entries.retain(|entry| self.is_wanted(entry));
+        entries
     }
 
-    fn reason(&self, id: RunId, run: &Run) -> &'static str {
-        let is_blocked = !run.tasks[0].blocked.is_empty();
+    fn is_wanted(&self, element: &SlurmElement) -> bool {
+        let ListSlurmJobsRequest { ended_since_ms, until_ms, .. } = self.request;
+        let is_recent =
+            element.ended_ms == 0 || ended_since_ms.is_some_and(|ms| element.ended_ms >= ms);
+        is_recent && (until_ms == 0 || element.requeued_ms < until_ms)
+    }
+
+    /// Why elements of a run are pending. `blocked` are those of them that are not queued yet.
+    fn reason(&self, id: RunId, run: &Run, blocked: &RangeSet) -> &'static str {
+        let is_blocked = !blocked.is_empty();
         let task = &run.tasks[0];
         let spec = &run.spec.tasks[0];
+        let mut after = run.spec.graph.after.iter();
         let waits_for_runs =
-            run.graph.as_ref().is_some_and(|graph| graph.after.len() < run.spec.graph.after.len());
+            after.any(|after| !self.view.state.still_waiting(run, after, blocked).is_empty());
         let sharing = self.view.state.sharing();
         match sharing.reservation((id, 0)) {
             _ if run.held.is_some() => "JobHeldUser",
@@ -350,24 +398,4 @@ fn ended_runs(
         before = page.next;
     }
     runs
-}
-
-fn fill(element: &mut SlurmElement, attempt: &AttemptStatus) {
-    element.nodes = vec![attempt.node.clone()];
-    element.started_ms =
-        if attempt.started_us > 0 { attempt.started_us / 1000 } else { attempt.placed_ms };
-    if !attempt.state.is_final() {
-        return;
-    }
-    let Some(outcome) = &attempt.outcome else { return };
-
-    element.ended_ms = outcome.ended_us / 1000;
-    (element.exit_code, element.signal) = match outcome.ending {
-        _ if outcome.stopped.is_some() => (0, 0),
-        Ending::Signaled { signal } => (0, signal.unsigned_abs()),
-        _ => (outcome.exit_code().unsigned_abs(), 0),
-    };
-    element.exceeded_memory = outcome.exceeded_memory();
-    element.cpu_us = outcome.cpu_us;
-    element.memory_peak_bytes = outcome.memory_peak_bytes;
 }

@@ -1,6 +1,6 @@
 //! Explains what graphs wait for: parents, other runs, a person, or children.
 
-use model::{RangeSet, TaskPosition, TaskState};
+use model::{After, Awaited, RangeSet, TaskPosition, TaskState};
 use state_machine::{GraphRun, Run};
 
 use super::answer::{Reason, ReasonCode, Why};
@@ -28,7 +28,7 @@ pub(super) fn group(
 
     let mut group = context.group(task, &blocked, TaskState::Waiting);
     group.since_ms = run.ready_ms(task).unwrap_or(run.submitted_ms);
-    group.reasons.push(reason(context, run, graph, task));
+    group.reasons.push(reason(context, run, graph, task, &blocked));
     Some(group)
 }
 
@@ -44,7 +44,13 @@ pub(super) fn children(context: &Context<'_>, run: &Run, task: TaskPosition) -> 
     ))
 }
 
-fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition) -> Reason {
+fn reason(
+    context: &Context<'_>,
+    run: &Run,
+    graph: &GraphRun,
+    task: TaskPosition,
+    blocked: &RangeSet,
+) -> Reason {
     let id = context.resolved.run;
     let spec = context.spec(task);
     if let Some(ahead) = context.view.state.run_ahead_of(id) {
@@ -65,11 +71,11 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
             format!("they end, or `windlass cancel {id}` ends them"),
         );
     }
-    if graph.begun_ms.is_none() && graph.after.len() == run.spec.graph.after.len() {
-        return not_before(context, run);
+    if let Some(reason) = waits_for_runs(context, run, graph, blocked) {
+        return reason;
     }
     if graph.begun_ms.is_none() {
-        return waits_for_runs(run, graph);
+        return not_before(context, run);
     }
     waits_for_parents(context, run, graph, task)
 }
@@ -100,14 +106,40 @@ fn waits_for_approval(context: &Context<'_>, run: &Run, task: TaskPosition) -> R
     Reason { until_ms, ..Reason::new(ReasonCode::Approval, text, change) }
 }
 
-fn waits_for_runs(run: &Run, graph: &GraphRun) -> Reason {
-    let waited = run.spec.graph.after.iter().filter(|after| !graph.after.contains_key(&after.run));
-    let names = some_of(waited.map(|after| {
+/// The other runs and their elements that these elements still wait for, if there are any.
+fn waits_for_runs(
+    context: &Context<'_>,
+    run: &Run,
+    graph: &GraphRun,
+    blocked: &RangeSet,
+) -> Option<Reason> {
+    let state = &context.view.state;
+    let name = |after: &After| {
+        let is_awaited = !state.still_waiting(run, after, blocked).is_empty();
+        if !is_awaited {
+            return None;
+        }
+        let other = state.run(after.run)?;
+        let has_counterpart = !after.counterparts(&run.spec, &other.spec, blocked).is_empty();
+        let awaited = if has_counterpart { after.awaited } else { Awaited::Run };
         let condition = if after.or_start { "started" } else { after.rule.name() };
-        format!("run {} (`{condition}`)", after.run)
-    }));
-    let text = format!("its run waits for {}", names.unwrap_or_default());
-    Reason::new(ReasonCode::After, text, "those runs end; `windlass why` explains each of them")
+        Some(format!("{} (`{condition}`)", After { awaited, ..*after }.describe()))
+    };
+    let open = run
+        .spec
+        .graph
+        .after
+        .iter()
+        .filter(|after| after.is_element_wise() || graph.begun_ms.is_none());
+    let names = some_of(open.filter_map(name))?;
+
+    let is_element_wise = run.spec.graph.after.iter().any(After::is_element_wise);
+    let (subject, change) = if is_element_wise {
+        ("it", "what it waits for ends; `windlass why` explains each of those runs")
+    } else {
+        ("its run", "those runs end; `windlass why` explains each of them")
+    };
+    Some(Reason::new(ReasonCode::After, format!("{subject} waits for {names}"), change))
 }
 
 fn waits_for_parents(

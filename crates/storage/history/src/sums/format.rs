@@ -39,6 +39,21 @@ pub struct JobNames<'a> {
     pub namespace: &'a str,
     /// Its name; empty if it has none.
     pub name: &'a str,
+    /// The title of a run without a name; otherwise empty.
+    pub title: &'a str,
+}
+
+impl<'a> JobNames<'a> {
+    /// The names of a run with these labels.
+    pub fn new(
+        owner: &'a str,
+        namespace: &'a str,
+        name: &'a str,
+        labels: &'a [(String, String)],
+    ) -> JobNames<'a> {
+        let title = labels.iter().find(|(key, _)| name.is_empty() && key == model::job::TITLE);
+        JobNames { owner, namespace, name, title: title.map_or("", |(_, title)| title.as_str()) }
+    }
 }
 
 /// A sum, with what is needed of its run.
@@ -59,8 +74,7 @@ const COLUMNS: usize = 14;
 impl<'a> RunSum<'a> {
     pub(super) fn new(head: &'a RunHead, sum: UsageSum) -> RunSum<'a> {
         let profile = &head.profile;
-        let job =
-            JobNames { owner: &profile.owner, namespace: &profile.namespace, name: &profile.name };
+        let job = JobNames::new(&profile.owner, &profile.namespace, &profile.name, &profile.labels);
         RunSum { run: head.run, job, sum, submitted_ms: head.submitted_ms, ended_ms: head.ended_ms }
     }
 
@@ -119,6 +133,7 @@ pub(super) fn pack(sums: &[RunSum<'_>]) -> Vec<u8> {
             names.text(sum.job.owner);
             names.text(sum.job.namespace);
             names.text(sum.job.name);
+            names.text(sum.job.title);
         }
         rows.push(sum.to_columns(position));
     }
@@ -147,7 +162,12 @@ pub(crate) fn decode(raw: &[u8]) -> Option<Vec<RunSum<'_>>> {
     let mut names = Decoder(raw.bytes()?);
     let mut jobs = Vec::new();
     while !names.is_empty() {
-        jobs.push(JobNames { owner: names.str()?, namespace: names.str()?, name: names.str()? });
+        jobs.push(JobNames {
+            owner: names.str()?,
+            namespace: names.str()?,
+            name: names.str()?,
+            title: names.str()?,
+        });
     }
 
     let count = raw.count()?;

@@ -39,6 +39,26 @@ fn approvers_fault(graph: &crate::TaskGraph, by: &[String]) -> Option<String> {
 }
 
 impl Faults {
+    fn after(&mut self, job: &JobSpec) {
+        let all = &job.graph.after;
+        let distinct: BTreeSet<_> = all.iter().map(|after| (after.run, after.awaited)).collect();
+        self.check(distinct.len() == all.len(), "after", "names a run twice");
+        self.check(distinct.len() <= limits::AFTER_MAX, "after", "names more than 1,000 runs");
+
+        if all.iter().any(|after| after.is_element_wise()) {
+            let is_plain = matches!(&job.tasks[..], [task] if task.each_node.is_none());
+            let problem =
+                "only a job with one task and no `each_node` can wait for single elements";
+            self.check(is_plain, "after", problem);
+        }
+        let awaits_start = all.iter().any(|after| after.is_element_wise() && after.or_start);
+        self.check(
+            !awaits_start,
+            "after",
+            "can wait for the start of a run, but not of an element",
+        );
+    }
+
     pub(super) fn graph(&mut self, job: &JobSpec) {
         for (field, ms) in [
             ("timeout", job.graph.timeout_ms),
@@ -48,9 +68,7 @@ impl Faults {
             self.check(ms <= limits::DURATION_MS_MAX, field, "must be at most ten years");
         }
 
-        let after: BTreeSet<_> = job.graph.after.iter().map(|after| after.run).collect();
-        self.check(after.len() == job.graph.after.len(), "after", "names a run twice");
-        self.check(after.len() <= limits::AFTER_MAX, "after", "names more than 1,000 runs");
+        self.after(job);
 
         let has_main = job.tasks.first().is_none_or(|task| !task.graph.is_finally);
         self.check(has_main, "tasks", "a job needs at least one task besides `finally`");

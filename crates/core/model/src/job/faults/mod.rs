@@ -264,7 +264,8 @@ impl Faults {
             let real = (1..=64).contains(&warn.signal);
             self.check(real, "warn", "must be a signal's number, 1 to 64");
             let problem = "requires a `timeout`, because the warning is sent before it";
-            self.check(task.timeout_ms > 0, "warn", problem);
+            // A batch script asks for the signal in case a quota or an operator gives it a limit.
+            self.check(task.timeout_ms > 0 || task.process.slurm.is_some(), "warn", problem);
         }
         let few = retries.attempts <= limits::RETRIES_MAX && task.losses_max <= limits::RETRIES_MAX;
         self.check(few, "retries", "must be at most 1,000");

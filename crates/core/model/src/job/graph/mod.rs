@@ -1,5 +1,6 @@
 //! How the tasks of a job depend on each other, and a run on other runs.
 
+mod after;
 pub mod condition;
 pub mod mistakes;
 mod needs;
@@ -7,11 +8,12 @@ pub mod reference;
 mod rule;
 mod topology;
 
+pub use after::{After, Awaited};
 pub use needs::Needs;
 pub use rule::{Decision, ParentEnd, Rule, Tally};
 pub use topology::{Edge, Topology, TopologyError};
 
-use crate::ids::{Attempt, RunId};
+use crate::ids::Attempt;
 use crate::rare::shared_default;
 
 /// The place of a task in the graph of its job.
@@ -139,17 +141,6 @@ impl JobGraph {
     pub fn finally_limit_ms(&self) -> u64 {
         if self.finally_timeout_ms == 0 { 600_000 } else { self.finally_timeout_ms }
     }
-}
-
-/// A run that another one waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct After {
-    /// The run.
-    pub run: RunId,
-    /// How it must have ended.
-    pub rule: Rule,
-    /// Whether it is enough that its first attempt has started.
-    pub or_start: bool,
 }
 
 /// The attempt that has submitted a child.

@@ -49,6 +49,11 @@ impl ParentEnd {
         }
     }
 
+    /// The end of one element of another run.
+    pub fn of_element(state: TaskState) -> ParentEnd {
+        ParentEnd::of([state].into_iter(), false)
+    }
+
     /// The end of a parent whose elements have these final states.
     pub fn of(states: impl Iterator<Item = TaskState>, allow_failure: bool) -> ParentEnd {
         let mut end = ParentEnd::Skipped;

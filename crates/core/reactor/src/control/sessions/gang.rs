@@ -55,7 +55,7 @@ fn port(attempt: Attempt) -> u64 {
 fn hold_room(task: &mut Task) {
     task.replace_command(["/bin/sleep", "2147483647"].map(str::to_owned).into());
     // The steps that run here are warned at the same time as those in the first member.
-    task.warn.take_if(|warn| warn.to() != SignalTarget::Steps);
+    task.warn.take_if(|warn| warn.to() != SignalTarget::Steps || task.timeout_ms == 0);
     task.timeout_ms = task.warn.as_mut().map_or(0, |warn| {
         warn.before_ms += HOLD_LONGER_MS;
         task.timeout_ms + HOLD_LONGER_MS

@@ -1,6 +1,7 @@
 //! Random graphs under failures, retries, losses, cancels, snapshots and reruns: after every command the
 //! machine agrees with a naive reference about each element.
 
+mod awaited_elements;
 mod limits;
 mod pending_timeouts;
 mod reference;

@@ -68,7 +68,7 @@ impl Service {
         request: GetUsageRequest,
     ) -> Result<UsageReport, Refused> {
         caller.require_role(Role::Viewer, "look at the usage")?;
-        let mut report = self.handle.sharing().usage(request).await?;
+        let mut report = self.handle.sharing().usage(request, &caller.observer()).await?;
         if caller.narrowing.hides_any() {
             report.storage.retain(|row| row.owner == caller.owner);
         }

@@ -183,8 +183,14 @@ impl Service {
 
         let mut runs = Vec::new();
         for id in &ids {
+            let Selector { run, task: None, indices: None, attempt: None } = Selector::parse(id)?
+            else {
+                return Err(invalid(format!(
+                    "runs: `{id}` is a part of a run; name the whole run"
+                )));
+            };
             // A numeric id need not exist: the run may come later, or be deleted already.
-            runs.push(match Selector::parse(id)?.run {
+            runs.push(match run {
                 model::selector::RunSelector::Id(run) => run,
                 _ => self.handle.runs().run_id(&self.locate(caller, id).await?.1).await?,
             });

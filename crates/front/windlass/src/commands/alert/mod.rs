@@ -51,8 +51,8 @@ enum Command {
 #[derive(clap::Args, Debug)]
 struct ListArgs {
     /// Only alerts of the job NAME
-    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
-    job: String,
+    #[arg(long, value_name = "NAME", value_parser = crate::commands::filter::non_empty)]
+    job: Option<String>,
     /// Show at most N alerts
     #[arg(short = 'n', long, value_name = "N", default_value_t = 50)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
@@ -103,7 +103,8 @@ async fn test(client: &Client, TestArgs { receiver, json }: TestArgs) -> Result<
 }
 
 async fn list(client: &Client, ListArgs { job, limit, json }: ListArgs) -> Result<(), Failure> {
-    let answer = client.jobs().list_alerts(ListAlertsRequest { limit, job }).await;
+    let answer =
+        client.jobs().list_alerts(ListAlertsRequest { limit, job: job.unwrap_or_default() }).await;
     let answer = answer.map_err(|status| client.failure("list alerts", &status))?.into_inner();
     if json {
         return out::json(&json::Alerts::from(&answer));

@@ -187,6 +187,7 @@ mod tests {
                 free_memory_bytes: 20 << 30,
                 free_disk_bytes: 300 << 30,
                 disk_bytes: 500 << 30,
+                tmp_bytes: 0,
             }),
             ..Default::default()
         };

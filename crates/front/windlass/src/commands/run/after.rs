@@ -3,7 +3,7 @@
 use client::{Client, StartTime};
 use model::job::limits::DURATION_MS_MAX;
 use model::selector::RunSelector;
-use model::{Purpose, Rule};
+use model::{Awaited, Purpose, Rule};
 
 use crate::failure::Failure;
 
@@ -43,7 +43,12 @@ pub(super) async fn resolve(
         let RunSelector::Id(run) = client::check_id(&id)?.run else {
             unreachable!("a resolved id has the number of its run")
         };
-        resolved.push(model::After { run, rule: *rule, or_start: *or_start });
+        resolved.push(model::After {
+            run,
+            rule: *rule,
+            or_start: *or_start,
+            awaited: Awaited::Run,
+        });
     }
     Ok(resolved)
 }

@@ -95,6 +95,10 @@ fn written(args: &Args) -> Result<Preview, Failure> {
 }
 
 async fn registered(args: &Args, job: &JobId, target: &Target) -> Result<Preview, Failure> {
+    if args.name.is_some() || args.seconds {
+        return Err(Failure::usage("`--name` and `--seconds` are only for an expression")
+            .hint(format!("the job `{job}` has its own; leave them out")));
+    }
     let schedules = list::fetch(&Client::connect(target).await?, &args.expression).await?;
     let [status] = &schedules[..] else {
         let ids: Vec<_> = schedules.iter().map(|one| one.id.as_str()).collect();

@@ -139,8 +139,8 @@ fn container(container: &model::Container) -> Vec<String> {
 /// The parent of the run, the runs that it waits for, and its limits.
 fn of_run(graph: &JobGraph) -> Facts {
     let after = graph.after.iter().map(|after| match after.rule {
-        Rule::AllSuccess => format!("run {}", after.run),
-        rule => format!("run {} ({rule})", after.run),
+        Rule::AllSuccess => after.describe(),
+        rule => format!("{} ({rule})", after.describe()),
     });
     let limits = [
         (graph.timeout_ms > 0).then(|| format!("{} for the run", time(graph.timeout_ms))),

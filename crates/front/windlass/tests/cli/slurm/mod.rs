@@ -1,6 +1,7 @@
 //! Slurm's commands against one node, as a shell calls them.
 
 mod clients;
+mod dependencies;
 mod queries;
 mod rights;
 mod sbatch;

@@ -32,7 +32,7 @@ fn squeue_shows_what_has_not_ended() {
             "1/COMPLETED/None|2/FAILED/NonZeroExitCode|3/FAILED/NonZeroExitCode",
         ),
         (
-            "--user=ann --states=PD,CF,RF,RH,RQ,SE --noheader --format=%i -r --clusters=x",
+            "--user=ann --states=PD,CF,RF,RH,RQ,SE --noheader --format=%i -r --clusters=windlass",
             "5_2|5_3|5_4|5_5|5_6|5_8|5_9",
         ),
         ("--noheader --format='%i %t' --job 1,5_1,5_1,5_9", "5_9 PD|5_1 R"),
@@ -175,4 +175,80 @@ fn sacct_has_the_end_of_a_job_that_ended_while_its_daemon_was_stopped() {
     site.signal(testkit::Signal::CONT);
     site.until("sacct -nP -o state", "COMPLETED\n");
     site.out("test $(date -d $(sacct -nP -o end) +%s) -lt $(cat resumed)");
+}
+
+#[test]
+fn no_command_takes_another_cluster_for_this_one() {
+    let site = Site::new();
+    assert_eq!(site.out("sbatch -H -M all --parsable --wrap true"), "1;windlass\n");
+    for command in [
+        "scancel 1",
+        "scontrol release 1",
+        "squeue",
+        "sacct",
+        "sinfo",
+        "sbatch --wrap true",
+        "srun true",
+        "salloc true",
+    ] {
+        let with_flag = command.split_once(' ').map_or_else(
+            || format!("{command} -M other"),
+            |(name, rest)| format!("{name} -M windlass,other {rest}"),
+        );
+        refused(site.sh(&with_flag), "there is no cluster `other`");
+        refused(site.sh(&format!("SLURM_CLUSTERS=other {command}")), "there is no cluster `other`");
+    }
+    write(&site, "job.sh", "#!/bin/sh\n#SBATCH -M other\n");
+    refused(site.sh("sbatch job.sh"), "there is no cluster `other`");
+    site.out("sbatch -Q -H -M windlass job.sh");
+    assert_eq!(site.out("sacct -nP -o jobid,state"), "1|PENDING\n2|PENDING\n");
+}
+
+#[test]
+fn scancel_reaches_no_more_than_its_command_line_says() {
+    let site = Site::new();
+    site.out("sbatch -Q -H -J a --wrap true; sbatch -Q -H -J b --wrap true");
+    refused(site.sh("scancel --me ''"), "it is empty");
+    refused(site.sh("scancel --me -w ''"), "it is empty");
+    assert_eq!(site.out("SCANCEL_NAME=a scancel -n b; squeue -h -o %j"), "a\n");
+}
+
+#[test]
+fn sacct_shows_each_start_and_the_part_of_it_in_a_period() {
+    let site = Site::new();
+    site.out("sbatch -Q --wrap 'echo >> starts; exec sleep 600'; sbatch -Q -a 7 --wrap 'echo >> starts; exec sleep 600'");
+    site.until("sacct -nP -o elapsedraw | grep -cvx '[01]'", "2\n");
+    site.out("scontrol hold 1,2; scontrol requeue 1,2");
+    let all = "sacct -nP -D -o jobid,state | xargs";
+    site.until(all, "1|REQUEUED 1|PENDING 2_7|PENDING 2_7|REQUEUED\n");
+    site.out("scontrol release 1,2");
+    site.until(all, "1|REQUEUED 1|RUNNING 2_7|REQUEUED 2_7|RUNNING\n");
+    assert_eq!(site.out("sacct -nP -o jobid,state | xargs"), "1|RUNNING 2_7|RUNNING\n");
+
+    let script = "start=$(SLURM_TIME_FORMAT=%s sacct -nP -D -j 1 -s RQ -o start)
+        at() { date -d @$((start + $1)) +%FT%T; }
+        sacct -nP -D -T -j 1 -s R -S $(at 1) -E $(at 2) -o elapsedraw | head -n 1";
+    assert_eq!(site.out(script), "1\n");
+}
+
+#[test]
+fn memory_is_shown_in_the_unit_that_is_asked_for() {
+    let site = Site::with(&["--memory", "4GiB"]);
+    site.out("sbatch -Q -H --mem 2G --wrap true");
+    let script = "sacct -nP --noconvert -o reqmem -o reqtres; sacct -nP --units K -o reqtres; squeue -h --noconvert -o %m";
+    assert_eq!(
+        site.out(script),
+        "2048M|billing=1,cpu=1,mem=2048M,node=1\nbilling=1,cpu=1,mem=2097152K,node=1\n2048M\n"
+    );
+}
+
+#[test]
+fn usage_by_job_has_a_row_for_each_name() {
+    let site = Site::new();
+    site.out("for name in train 'a test' train; do sbatch -QW -J \"$name\" --wrap true; done");
+    let report = line(&site, "usage --by job --json").json();
+    let rows = report["rows"].as_array().unwrap().iter();
+    let mut rows = Vec::from_iter(rows.map(|row| format!("{} {}", row["name"], row["attempts"])));
+    rows.sort();
+    assert_eq!(rows, [r#""a test" 1"#, r#""train" 2"#]);
 }

@@ -78,3 +78,14 @@ fn a_change_of_another_owners_job_is_pointed_out_only_at_a_terminal() {
         assert!(shown.contains("job 1 belongs to `bob`"), "{command}: {shown}");
     }
 }
+
+#[test]
+fn usage_keeps_the_titles_of_others_from_those_who_may_not_see_them() {
+    let site = Site::new();
+    let token = done(line(&site, "token create bob --role viewer --details own"));
+    site.out("sbatch -QW -J merger --wrap true");
+    let usage = format!("{} usage --by job", testkit::binary().display());
+    assert!(site.out(&usage).contains("merger"));
+    let shown = site.out(&format!("WINDLASS_TOKEN={} {usage}", token.trim()));
+    assert!(shown.contains("(no name)") && !shown.contains("merger"), "{shown}");
+}

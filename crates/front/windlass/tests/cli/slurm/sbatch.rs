@@ -44,6 +44,12 @@ fn what_is_not_supported_is_refused_by_name_and_nothing_is_submitted() {
         ("-C nope --wrap true", 1, "--constraint"),
         ("-N 2 --wrap true", 1, "--nodes"),
         ("-d afterok:99 --wrap true", 1, "there is no run 99"),
+        ("--tmp=900T --wrap true", 1, "--tmp: no suitable node has 900T"),
+        ("--batch=big --wrap true", 255, "--batch is not supported"),
+        ("--kill-on-invalid-dep=no --wrap true", 255, "is always canceled"),
+        ("-N 2 --no-kill --wrap true", 1, "--no-kill"),
+        ("<<< $'#!/bin/sh\\n#PBS -l walltime=1h'", 1, "a `#PBS` line cannot be used"),
+        ("<<< $'#!/bin/sh\\n#BSUB -n 4'", 1, "`#BSUB` lines are not supported"),
         ("-o %q --wrap true", 1, "--output"),
         ("-a 1-10000000 --wrap true", 255, "--array"),
     ] {
@@ -238,4 +244,20 @@ fn the_gpus_of_an_exclusive_job_count_against_all_but_its_own_jobs() {
     assert!(quotas.contains("gpu 2 of 2"), "{quotas}");
     done(line(&site, "cancel 1"));
     done(line(&site, "wait 4"));
+}
+
+#[test]
+fn a_job_gets_the_variables_of_a_login_and_the_umask_that_it_asks_for() {
+    let site = Site::new();
+    write(&site, ".bash_profile", "echo hello; export OF_LOGIN=1 BOTH=login");
+    let submit = "SHELL=/bin/bash BOTH=own SLURM_UMASK=027 sbatch -QW -o out --tmp=1 --get-user-env=60L --wrap 'echo $OF_LOGIN $BOTH $(umask)'; cat out";
+    assert_eq!(site.out(submit), "1 own 0027\n");
+}
+
+#[test]
+fn the_signal_comes_before_a_time_limit_that_a_quota_has_set() {
+    let site = Site::new();
+    done(line(&site, "quota set --default --max-time 600s"));
+    let script = "trap 'echo warned; kill $!; exit 0' USR1; sleep 500 & wait";
+    assert_eq!(site.batch("--signal=B:USR1@595", script), "warned\n");
 }

@@ -103,3 +103,19 @@ fn outside_of_a_job_it_submits_one_and_passes_on_its_streams_and_its_code() {
     site.until("sacct -nP -j 3 -o state", "CANCELLED\n");
     until(|| !runs(read(&site, "pid").trim().parse().unwrap()));
 }
+
+#[test]
+fn a_step_obeys_its_constraint_its_patience_and_preserve_env() {
+    let site = Site::with(&["--label", "ssd=yes"]);
+    let script =
+        "srun -n1 -E printenv SLURM_NTASKS; srun -n1 -C ssd echo fast; srun -n1 -C tape true
+        srun sh -c 'touch began; until test -e go; do sleep 0.05; done' &
+        until test -e began; do sleep 0.05; done; srun -I true; touch go; wait";
+    insta::assert_snapshot!(site.batch("-n2", script), @r"
+    2
+    fast
+    srun: error: Unable to create step for job 1: Requested node configuration is not available
+    srun: error: Unable to create step for job 1: Requested nodes are busy
+    ");
+    refused(site.sh("SLURM_JOB_ID=1 srun true"), "`SLURM_JOB_ID` is set");
+}

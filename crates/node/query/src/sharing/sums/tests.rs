@@ -67,6 +67,7 @@ impl Random {
             owner: format!("owner-{}", self.below(3)),
             namespace: format!("team-{}", self.below(2)),
             name: "j".repeat(self.below(3) as usize),
+            labels: vec![(model::job::TITLE.to_owned(), format!("title {}", run.0 % 3))],
             tasks: vec![self.task(), self.task()],
             ..JobSpec::default()
         };
@@ -106,7 +107,14 @@ fn reports(history: &History, seed: u64) -> Vec<UsageRow> {
 
     let mut rows = Vec::new();
     for by in [GroupBy::Owner, GroupBy::Namespace, GroupBy::Job] {
-        let mut report = usage(&view, history, since_ms..since_ms + length_ms, by, NOW_MS);
+        let mut report = usage(
+            &view,
+            history,
+            since_ms..since_ms + length_ms,
+            by,
+            &model::Observer::default(),
+            NOW_MS,
+        );
         assert!(report.is_complete);
         report.rows.sort_by(|one, other| one.name.cmp(&other.name));
         rows.extend(report.rows);
@@ -189,7 +197,15 @@ fn reports_read_no_block_unless_its_sums_are_damaged() {
         let before = history.blocks_read();
         let view = View::default();
         series(&view, &history, BEGIN_MS, 15 * MINUTE_MS, 16, NOW_MS);
-        let rows = usage(&view, &history, BEGIN_MS..NOW_MS, GroupBy::Job, NOW_MS).rows;
+        let rows = usage(
+            &view,
+            &history,
+            BEGIN_MS..NOW_MS,
+            GroupBy::Job,
+            &model::Observer::default(),
+            NOW_MS,
+        )
+        .rows;
         (rows.iter().map(|row| row.attempts).sum::<u64>(), history.blocks_read() - before)
     };
     let attempts = history.attempts_from(RunId(1)).count() as u64;

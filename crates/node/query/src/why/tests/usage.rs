@@ -38,7 +38,15 @@ impl World {
 
     fn cpu_seconds(&self) -> u64 {
         let now_ms = self.conditions.now_ms;
-        let rows = usage(&self.view, &self.history, 0..now_ms, GroupBy::Owner, now_ms).rows;
+        let rows = usage(
+            &self.view,
+            &self.history,
+            0..now_ms,
+            GroupBy::Owner,
+            &model::Observer::default(),
+            now_ms,
+        )
+        .rows;
         rows.iter().map(|row| row.cpu_hours_reserved * 3_600.0).sum::<f64>().round() as u64
     }
 }
