@@ -83,8 +83,8 @@ pub(super) const IN_TESTS: &[Rule] = &[
     Rule {
         name: "guess above the timeout",
         file: "crates/core/reactor/src/placement/estimate.rs",
-        from: "has_guess(state, spec) && guess.ms < timeout_ms",
-        to: "has_guess(state, spec) && guess.ms > 0",
+        from: "&& guess.ms < timeout_ms",
+        to: "&& guess.ms > 0",
     },
     Rule {
         name: "checkpoint forgets the time",

@@ -10,6 +10,10 @@ pub const VENDOR: &str = "WINDLASS_GPU_VENDOR";
 pub const RENDER_NODES: &str = "WINDLASS_GPU_RENDER_NODES";
 /// A value of [`VENDOR`].
 pub const AMD: &str = "amd";
+/// The other variables that select GPUs. On a node with GPUs, a job cannot set them: their values
+/// would name the devices of the submitter.
+pub const SELECTORS: [&str; 3] =
+    ["HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL", "NVIDIA_VISIBLE_DEVICES"];
 
 /// The GPUs of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,12 +22,12 @@ pub struct Gpus {
     pub numbered: Vec<Gpu>,
     /// The short name of their model, such as `a100`, if all have the same.
     pub model: Option<String>,
+    /// Whether the machine has cards, even if the node offers none of them.
+    pub has_cards: bool,
     /// Whether they are AMD's.
     pub is_amd: bool,
     /// How CUDA numbers them, if not by their place on the bus as NVIDIA's other tools do.
     pub order: Option<String>,
-    /// Whether tasks get only those that they have reserved.
-    pub are_closed: bool,
     /// The major and minor number of the device file of each card in the machine, offered or not.
     /// Empty unless that of each offered GPU is known.
     pub devices: Vec<(u32, u32)>,
@@ -43,6 +47,11 @@ pub struct Gpu {
 }
 
 impl Gpus {
+    /// Whether the machine is known to have any, offered or not.
+    pub fn exist(&self) -> bool {
+        !self.numbered.is_empty() || self.has_cards
+    }
+
     /// The variables of a task that has the GPUs with these numbers.
     pub fn variables(&self, own: impl Iterator<Item = usize>) -> Vec<Variable> {
         let own: Vec<_> = own.collect();

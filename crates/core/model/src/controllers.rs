@@ -17,6 +17,8 @@ impl Controllers {
     pub const IO: Controllers = Controllers(8);
     /// All of them.
     pub const ALL: Controllers = Controllers(15);
+    /// Those that a node can also enforce without a cgroup, by measuring. The others only slow a task down.
+    pub const MEASURABLE: Controllers = Controllers(Self::MEMORY.0 | Self::PIDS.0);
     /// Each of them, with its name in cgroup v2.
     pub const EACH: [(Controllers, &str); 4] =
         [(Self::MEMORY, "memory"), (Self::CPU, "cpu"), (Self::PIDS, "pids"), (Self::IO, "io")];
@@ -45,6 +47,12 @@ impl Controllers {
     #[must_use]
     pub fn without(self, other: Controllers) -> Controllers {
         Controllers(self.0 & !other.0)
+    }
+
+    /// Those that `other` has too.
+    #[must_use]
+    pub fn among(self, other: Controllers) -> Controllers {
+        Controllers(self.0 & other.0)
     }
 
     /// Their names.

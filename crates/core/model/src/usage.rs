@@ -18,7 +18,7 @@ pub struct Usage {
     pub written_bytes: u64,
     /// Why the kernel has killed one of its processes for memory.
     pub oom: Option<Oom>,
-    /// The limit of processes, if it has made a fork fail; otherwise 0.
+    /// The limit of processes, if it has made a fork fail or has ended the attempt; otherwise 0.
     pub pids_limit_reached: u64,
     /// The limits of its task that its node could not enforce.
     pub unenforced: Controllers,

@@ -15,6 +15,8 @@ use model::{
 };
 use proto::foreign;
 
+use crate::sharing::{DeclaredTimeout, LastTimes};
+
 /// The properties of a task that matter for placement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Shape {
@@ -22,8 +24,11 @@ pub struct Shape {
     pub priority: Reverse<u32>,
     /// The owner of the run.
     pub owner: Arc<str>,
-    /// About how long its earlier attempts have run, in milliseconds; `None` if there were none.
+    /// About how long its earlier attempts have run, in milliseconds; `None` if there were none
+    /// that it may learn from.
     pub ran_ms: Option<u64>,
+    /// Its timeout, which decides from which attempts its run time is guessed.
+    pub timeout: DeclaredTimeout,
     /// The run that has submitted it. A child may pass reservations that other tasks may not.
     pub parent: Option<RunId>,
     /// Whether it is a shell or a notebook, which has no guessed run time.
@@ -53,12 +58,19 @@ impl Shape {
         Shape { each_node: self.each_node.map(|_| task), ..self }
     }
 
-    /// The shape of a task of this job.
-    pub fn of(job: &model::JobSpec, spec: &TaskSpec, ran_ms: Option<u64>) -> Shape {
+    /// The shape of the task after these attempts.
+    #[must_use]
+    pub(crate) fn after(self, times: LastTimes) -> Shape {
+        Shape { ran_ms: times.rounded_ms(self.timeout), ..self }
+    }
+
+    /// The shape of a task of this job, before any attempt.
+    pub fn of(job: &model::JobSpec, spec: &TaskSpec) -> Shape {
         Shape {
             priority: Reverse(spec.priority),
             owner: job.owner.as_str().into(),
-            ran_ms,
+            ran_ms: None,
+            timeout: DeclaredTimeout::of(spec),
             parent: job.graph.parent.map(|parent| parent.attempt.element.run),
             is_interactive: spec.is_interactive(),
             gang: spec.gang,

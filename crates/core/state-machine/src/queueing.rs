@@ -10,7 +10,7 @@ impl State {
     /// The shape that a task of this run has in the queue.
     pub fn shape(&self, run: &Run, task: QueuedTask) -> Shape {
         let spec = &run.spec.tasks[task.1 as usize];
-        let shape = Shape::of(&run.spec, spec, self.sharing.run_times.rounded_ms(task));
+        let shape = Shape::of(&run.spec, spec).after(self.sharing.times_of_task(task));
         Shape { suspects: self.suspects(task).cloned(), ..shape }.in_queue(task)
     }
 

@@ -482,9 +482,9 @@ impl State {
         }
         self.runs.insert(id, &index_entry.owner, run);
         for (shape, task, timeout_ms) in &index_entry.queued {
-            let ran_ms = self.sharing.run_times.rounded_ms((id, *task));
+            let times = self.sharing.times_of_task((id, *task));
             self.queue.insert(
-                Shape { ran_ms, ..shape.clone() }.in_queue((id, *task)),
+                shape.clone().after(times).in_queue((id, *task)),
                 (id, *task),
                 *timeout_ms,
             );
@@ -530,7 +530,7 @@ impl RunIndexEntry {
         let queued = tasks.map(|(_, task)| task).filter(|task| run.can_place_more(*task));
         let entry = |task| {
             let spec = &run.spec.tasks[task as usize];
-            (Shape::of(&run.spec, spec, None), task, timeout_ms(spec))
+            (Shape::of(&run.spec, spec), task, timeout_ms(spec))
         };
         RunIndexEntry {
             name: run.spec.name.clone(),

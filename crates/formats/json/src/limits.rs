@@ -127,7 +127,7 @@ pub struct Usage {
     /// it has not.
     #[schema(example = "limit")]
     pub out_of_memory: Option<&'static str>,
-    /// Whether its limit of processes has made a fork fail.
+    /// Whether its limit of processes has made a fork fail, or has ended it.
     pub pids_limit_reached: bool,
     /// The limits that its node could not enforce: `memory`, `cpu`, `pids`, `io`.
     pub unenforced: Vec<&'static str>,

@@ -229,7 +229,12 @@ fn set_visible_gpus(command: &mut Command, order: &Order, task: &Task) {
         let chosen = std::env::var(name).unwrap_or_default();
         let is_visible = |id: &str| visible.iter().any(|own| own == id);
         let keeps_choice = order.gpus.is_empty() && chosen.split(',').all(is_visible);
-        let visible = if keeps_choice { chosen } else { visible.join(",") };
+        let mut visible = if keeps_choice { chosen } else { visible.join(",") };
+        if visible.is_empty() {
+            // An empty list does not mean none to every driver.
+            let none = task_variables::gpus::Gpus::none().into_iter().find(|(own, _)| own == name);
+            visible = none.map(|(_, value)| value).unwrap_or_default();
+        }
         if name == task_variables::gpus::IDS {
             command.env("SLURM_STEP_GPUS", &visible);
         }

@@ -29,8 +29,6 @@ pub struct Config {
     pub counted: Counted,
     /// Where GPUs are looked for; `None` if `counted` says how many there are.
     pub device_dir: Option<PathBuf>,
-    /// Whether tasks get only the GPUs that they have reserved.
-    pub closes_gpus: bool,
     /// The socket of the container engine, if the node has one.
     pub container_engine: Option<PathBuf>,
     /// A CRIU that has passed its trial.

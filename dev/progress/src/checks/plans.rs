@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, Placed};
 /// Checks a plan against the state for which it was made.
 pub(crate) fn check(cluster: &Cluster, plan: &Plan) -> Result<(), Fault> {
     plan.reserve.iter().try_for_each(|reserve| check_reservation(cluster, reserve))?;
-    check_shells(cluster, plan)
+    check_priorities(cluster, plan)
 }
 
 fn check_reservation(cluster: &Cluster, reserve: &Reserve) -> Result<(), Fault> {
@@ -161,8 +161,8 @@ fn startable_count(cluster: &Cluster, elements: &[Need], victims: &[Attempt]) ->
     limits.into_iter().fold(elements.len() as u64, u64::min) / spec.at_once()
 }
 
-/// A shell without a timeout may stay for ever, so it never takes what a reservation needs.
-fn check_shells(cluster: &Cluster, plan: &Plan) -> Result<(), Fault> {
+/// A task without a timeout may stay for ever, so it never takes what a higher priority has reserved.
+fn check_priorities(cluster: &Cluster, plan: &Plan) -> Result<(), Fault> {
     let state = cluster.state();
     for (place, pick) in
         plan.places.iter().flat_map(|place| place.picks.iter().map(move |pick| (place, pick)))
@@ -174,23 +174,23 @@ fn check_shells(cluster: &Cluster, plan: &Plan) -> Result<(), Fault> {
             || spec.total_timeout_ms > 0
             || run.spec.graph.parent.is_some()
             || state.sharing().reservation((id, pick.task)).is_some();
-        if !spec.is_interactive() || may_pass {
+        if may_pass {
             continue;
         }
 
         let node = NodeId::from_bytes(&place.node_id).and_then(|id| state.node(id));
         let node = node.expect("a plan names nodes that are there");
-        let mut of_shell = Held::nothing(cluster);
-        of_shell.add(node.id, &run, Need::of(id, &run, pick.task, 0).each);
+        let mut of_pick = Held::nothing(cluster);
+        of_pick.add(node.id, &run, Need::of(id, &run, pick.task, 0).each);
         for expected in plan.expected.iter().filter(|one| one.nodes.contains(&node.id)) {
             let (other, task) = expected.task;
             let is_blocked = |need: &Need| {
                 need.spec().priority > spec.priority
                     && need.spec().placement == Default::default()
-                    && of_shell.count_on(node, need) == 0
+                    && of_pick.count_on(node, need) == 0
             };
             if Need::all_of(state, other, task).iter().all(is_blocked) {
-                return Err(format!("shell in reserved room: run {id} passes run {other}"));
+                return Err(format!("guess before a higher priority: run {id} passes run {other}"));
             }
         }
     }

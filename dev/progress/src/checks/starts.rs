@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use model::{By, NodeId, WhenFull};
+use reactor::placement::estimate;
 use state_machine::{Event, Node, State};
 
 use super::room::{self, Durations, GPUS, Held, Key, LOCKS, Need};
@@ -76,8 +77,9 @@ impl Starts {
         // What blocks has to be as old as a guess is long, and a wrong guess may come in between.
         // Without guesses, a task that has no timeout may never pass a reservation.
         let bound_ms = 4 * self.longest_ms.max(LONGEST_S * SECOND) + BUSY_S * SECOND;
-        let may_pass =
-            fitting.iter().filter(|need| has_guess(state, need) && !has_queue_moved(cluster, need));
+        let may_pass = fitting.iter().filter(|need| {
+            passes_by_guess(state, need, waiting) && !has_queue_moved(cluster, need)
+        });
         if let Some(key) = self.fitting.update(may_pass.map(|need| need.key()), now_ms, bound_ms) {
             return Err(room::fault("long wait beside room", cluster, key));
         }
@@ -143,9 +145,10 @@ impl Starts {
                 || (1..=BUSY_S * SECOND).contains(&placed.spec().timeout_ms)
         };
         let lasting = Held::by(cluster, |placed| !ends(placed));
+        let waiting = room::waiting(state);
         let could_run = |need: &Need| {
-            let is_open =
-                |node: &&Node| has_guess(state, need) || !is_kept_for_other(state, node, need);
+            let may_pass = passes_by_guess(state, need, &waiting);
+            let is_open = |node: &&Node| may_pass || !is_kept_for_other(state, node, need);
             let nodes = cluster.ready().chain(room::future_machines(state, need)).filter(is_open);
             let has_room = lasting.is_within_limits(need) && lasting.has_room(nodes, need);
 
@@ -157,7 +160,6 @@ impl Starts {
                 && (has_room || lasting.fits_with_loans(nodes, need, &lenders))
         };
 
-        let waiting = room::waiting(state);
         let is_overdue = |need: &&Need| {
             could_run(need)
                 && !waiting.iter().any(|other| has_strict_claim(cluster, other, need, ends))
@@ -211,10 +213,14 @@ fn has_queue_moved(cluster: &Cluster, need: &Need) -> bool {
     })
 }
 
-/// Whether the run time of a task is guessed. If not, it may wait behind another task for as long
-/// as that waits.
-fn has_guess(state: &State, need: &Need) -> bool {
-    state.guesses_enabled() && !need.spec().is_interactive()
+/// Whether a task has a guessed run time, and nothing is kept for a higher priority. If not, it may
+/// wait behind another task for as long as that waits.
+fn passes_by_guess(state: &State, need: &Need, waiting: &[Need]) -> bool {
+    let is_kept_for = |other: &Need| {
+        other.is_limited(state) || state.sharing().reservation((other.id, other.task)).is_some()
+    };
+    let mut higher = waiting.iter().filter(|other| other.spec().priority > need.spec().priority);
+    estimate::guess(state, &need.run, (need.id, need.task)).is_some() && !higher.any(is_kept_for)
 }
 
 fn is_kept_for_other(state: &State, node: &Node, need: &Need) -> bool {

@@ -1,4 +1,4 @@
-//! The limits of an attempt, which the kernel enforces through its cgroups.
+//! The limits of an attempt, which its node enforces, with cgroups if it has them.
 
 use std::fmt;
 

@@ -3,10 +3,12 @@
 //! An estimate is either the task's timeout, which is enforced, or a *guess* from earlier run
 //! times, which may be wrong. Estimates only steer reservations and backfill. They never stop a
 //! task.
+//!
+//! A task that declares a timeout has a guess only if earlier attempts had a similar timeout.
 
-use model::{RunId, TaskPosition, TaskSpec, TimeBasis};
+use model::{RunId, TaskPosition, TimeBasis};
 use state_machine::queue::{self, NO_TIMEOUT, QueuedTask};
-use state_machine::sharing::UNKNOWN_RUN_TIME_MS;
+use state_machine::sharing::{DeclaredTimeout, UNKNOWN_RUN_TIME_MS};
 use state_machine::{ActiveAttempt, Run, Shape, State};
 
 /// An estimated duration or point in time, with the source of the estimate.
@@ -35,6 +37,8 @@ pub(crate) struct RunTime {
     /// The task's guessed run time, capped at `timeout_ms`. Without a guess, the value is
     /// `timeout_ms`.
     pub(crate) estimate_ms: u64,
+    /// The task's priority. A guess never lets a task overtake a higher one.
+    pub(crate) priority: u32,
     /// The run that submitted the task as a child, and may be waiting for the task to end.
     pub(crate) parent: Option<RunId>,
     /// Whether the task may submit children. A child can borrow the task's CPUs, and keep them
@@ -47,6 +51,7 @@ impl RunTime {
     pub(crate) const UNBOUNDED: RunTime = RunTime {
         timeout_ms: NO_TIMEOUT,
         estimate_ms: NO_TIMEOUT,
+        priority: 0,
         parent: None,
         may_have_children: false,
     };
@@ -63,6 +68,7 @@ impl RunTime {
         RunTime {
             timeout_ms,
             estimate_ms: guess_ms.min(timeout_ms),
+            priority: shape.priority.0,
             parent: shape.parent,
             may_have_children,
         }
@@ -73,12 +79,10 @@ impl RunTime {
 /// has neither a guess nor a timeout.
 pub fn run_time(state: &State, run: &Run, task: QueuedTask) -> Option<Estimate> {
     let (_, position) = task;
-    let task_history_ms = state.sharing().times_of_task(task).longest_ms();
-    let guess = guess_from_history(state, &run.spec.owner, task_history_ms);
-
-    let spec = &run.spec.tasks[position as usize];
-    let timeout_ms = queue::timeout_ms(spec);
-    if has_guess(state, spec) && guess.ms < timeout_ms {
+    let timeout_ms = queue::timeout_ms(&run.spec.tasks[position as usize]);
+    if let Some(guess) = guess(state, run, task)
+        && guess.ms < timeout_ms
+    {
         Some(guess)
     } else if timeout_ms != NO_TIMEOUT {
         Some(Estimate { ms: timeout_ms, basis: TimeBasis::Timeout })
@@ -101,8 +105,8 @@ pub fn end(
     let checkpointed_ms = run.tasks[position as usize].progress.get(ordinal).ran_ms;
     let deadline_ms = deadline_ms(run, position, live, checkpointed_ms, now_ms);
     let at_deadline = Estimate { ms: deadline_ms.unwrap_or(u64::MAX), basis: TimeBasis::Timeout };
-    let has_guess = has_guess(state, &run.spec.tasks[position as usize]);
-    if !has_guess && deadline_ms.is_some() {
+    let guess = guess(state, run, task);
+    if guess.is_none() && deadline_ms.is_some() {
         return End { expected: at_deadline, deadline_ms };
     }
 
@@ -112,12 +116,10 @@ pub fn end(
     let age_ms = now_ms.saturating_sub(started_ms).saturating_add(checkpointed_ms);
 
     let mut remaining = Estimate { ms: age_ms, basis: TimeBasis::Age };
-    if has_guess {
-        let task_history_ms = state.sharing().times_of_task(task).longest_ms();
-        let guess = guess_from_history(state, &run.spec.owner, task_history_ms);
-        if guess.ms > age_ms {
-            remaining = Estimate { ms: guess.ms - age_ms, ..guess };
-        }
+    if let Some(guess) = guess
+        && guess.ms > age_ms
+    {
+        remaining = Estimate { ms: guess.ms - age_ms, ..guess };
     }
 
     let guessed = Estimate { ms: now_ms.saturating_add(remaining.ms), ..remaining };
@@ -156,27 +158,46 @@ fn deadline_ms(
     Some(earliest_ms.max(now_ms))
 }
 
-/// Whether the planner guesses the run time of `task` from earlier run times. It never does for an
-/// interactive task, such as a shell, which runs until a person ends it.
-pub fn has_guess(state: &State, task: &TaskSpec) -> bool {
-    state.guesses_enabled() && !task.is_interactive()
+/// Guesses the run time of a task from earlier run times. The result may exceed its timeout.
+///
+/// Returns `None` if guessing is disabled, or if no earlier attempt had a timeout like the task's. An
+/// interactive task, such as a shell, has no guess either: it runs until a person ends it.
+pub fn guess(state: &State, run: &Run, task: QueuedTask) -> Option<Estimate> {
+    let (_, position) = task;
+    let spec = &run.spec.tasks[position as usize];
+    if !state.guesses_enabled() || spec.is_interactive() {
+        return None;
+    }
+
+    let timeout = DeclaredTimeout::of(spec);
+    let task_history_ms = state.sharing().times_of_task(task).longest_ms(timeout);
+    guess_from_history(state, &run.spec.owner, timeout, task_history_ms)
 }
 
-/// Guesses the run time of a task with this `shape`, ignoring timeouts. Returns `None` if guessing
-/// is disabled, or the task is interactive.
+/// Like [`guess`], for any task with this `shape`.
 pub(crate) fn guess_for_shape(state: &State, shape: &Shape) -> Option<Estimate> {
-    let has_guess = state.guesses_enabled() && !shape.is_interactive;
-    has_guess.then(|| guess_from_history(state, &shape.owner, shape.ran_ms))
+    if !state.guesses_enabled() || shape.is_interactive {
+        return None;
+    }
+    guess_from_history(state, &shape.owner, shape.timeout, shape.ran_ms)
 }
 
 /// Guesses a task's run time. Uses the first value that exists: `task_history_ms`, the longest
-/// recorded run time of `owner`, or a default.
-fn guess_from_history(state: &State, owner: &str, task_history_ms: Option<u64>) -> Estimate {
+/// recorded run time of `owner`, or a default if the task declares no timeout.
+fn guess_from_history(
+    state: &State,
+    owner: &str,
+    timeout: DeclaredTimeout,
+    task_history_ms: Option<u64>,
+) -> Option<Estimate> {
     if let Some(ms) = task_history_ms {
-        return Estimate { ms, basis: TimeBasis::Task };
+        return Some(Estimate { ms, basis: TimeBasis::Task });
     }
-    if let Some(ms) = state.sharing().times_of_owner(owner).longest_ms() {
-        return Estimate { ms, basis: TimeBasis::Owner };
+    if let Some(ms) = state.sharing().times_of_owner(owner).longest_ms(timeout) {
+        return Some(Estimate { ms, basis: TimeBasis::Owner });
     }
-    Estimate { ms: UNKNOWN_RUN_TIME_MS, basis: TimeBasis::Default }
+    if timeout != DeclaredTimeout::NONE {
+        return None;
+    }
+    Some(Estimate { ms: UNKNOWN_RUN_TIME_MS, basis: TimeBasis::Default })
 }

@@ -60,9 +60,9 @@ pub struct Expected {
     pub waits_for: Option<(TimeBasis, RunId)>,
     /// The runs that the task is going to preempt.
     pub preempts: Vec<RunId>,
-    /// Whether other tasks may currently backfill ahead of the waiting task based on their guessed
-    /// run times. If `false`, the planner assumes that they run until their timeouts.
-    pub takes_guesses: bool,
+    /// The lowest priority with which other tasks may currently backfill ahead of the waiting task
+    /// based on their guessed run times. All others are assumed to run until their timeouts.
+    pub takes_guesses_from: Option<u32>,
 }
 
 /// A reason why a task cannot start. There is no variant for a simple lack of free capacity.

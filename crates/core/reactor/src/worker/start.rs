@@ -13,10 +13,10 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
     let mut env = task_variables::of_run(&assignment.job_name, assignment.run, task, &config.name);
     if assignment.gpus != 0 {
         env.extend(config.gpus.variables(GpuSet(assignment.gpus).iter()));
-    } else if config.gpus.are_closed {
+    } else if config.gpus.exist() {
         env.extend(Gpus::none());
     }
-    let closed = config.gpus.are_closed.then(|| closed(&config.gpus, GpuSet(assignment.gpus)));
+    let closed = config.gpus.exist().then(|| closed(&config.gpus, GpuSet(assignment.gpus)));
 
     let mut spec = assignment.spec;
     if let Some(spec) = &mut spec

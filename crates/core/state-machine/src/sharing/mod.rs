@@ -20,7 +20,7 @@ use model::{Amounts, Counted, Quota};
 pub use account::{Account, Dominant, dominant};
 pub use placed_counts::PlacedCounts;
 pub use reservations::Reservation;
-pub use run_times::LastTimes;
+pub use run_times::{DeclaredTimeout, LastTimes};
 
 use crate::cluster_time::Shift;
 use crate::queue::QueuedTask;

@@ -60,7 +60,8 @@ fn account_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
             used: used.into(),
             at_ms,
             usual_ms,
-            last_s: last.to_message(),
+            last_s: last.last_s(),
+            timeouts_s: last.timeouts_s(),
         })
     })
 }
@@ -77,12 +78,18 @@ fn reservation_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
 }
 
 fn run_time_items(sharing: &Sharing) -> impl Iterator<Item = Item> {
-    let of_tasks = sharing.run_times.of_tasks.iter().map(|(&(run, task), times)| {
-        SnapshotRunTimes { last_s: times.to_message(), run: run.0, task, ..Default::default() }
-    });
+    let of_tasks =
+        sharing.run_times.of_tasks.iter().map(|(&(run, task), times)| SnapshotRunTimes {
+            last_s: times.last_s(),
+            timeouts_s: times.timeouts_s(),
+            run: run.0,
+            task,
+            ..Default::default()
+        });
     let of_names =
         sharing.run_times.of_names.iter().map(|(name, &(times, at_ms))| SnapshotRunTimes {
-            last_s: times.to_message(),
+            last_s: times.last_s(),
+            timeouts_s: times.timeouts_s(),
             name: name.to_string(),
             at_ms,
             ..Default::default()
@@ -104,25 +111,30 @@ pub(crate) fn add(
             let quota = Quota::from(set.quota.unwrap_or_default());
             sharing.quotas.insert(set.owner.into(), Arc::new(quota));
         }
-        Item::Account(SnapshotAccount { owner, used, at_ms, usual_ms, last_s }) => {
+        Item::Account(SnapshotAccount { owner, used, at_ms, usual_ms, last_s, timeouts_s }) => {
             let used = used.try_into().map_err(|_| "an account has other resources")?;
             sharing.accounts.insert(
                 owner.into(),
-                Account { used, at_ms, usual_ms, last: LastTimes::from_message(&last_s) },
+                Account {
+                    used,
+                    at_ms,
+                    usual_ms,
+                    last: LastTimes::from_message(&last_s, &timeouts_s),
+                },
             );
         }
         Item::Reservation(SnapshotReservation { reserve, since_ms, chosen_ms }) => {
             let reservation = Reservation::new(&reserve.unwrap_or_default(), since_ms, chosen_ms);
             sharing.reserve(reservation.ok_or("a node id is invalid")?);
         }
-        Item::RunTimes(SnapshotRunTimes { last_s, run: 0, name, at_ms, .. }) => {
+        Item::RunTimes(SnapshotRunTimes { last_s, timeouts_s, run: 0, name, at_ms, .. }) => {
             sharing
                 .run_times
                 .of_names
-                .insert(name.into(), (LastTimes::from_message(&last_s), at_ms));
+                .insert(name.into(), (LastTimes::from_message(&last_s, &timeouts_s), at_ms));
         }
-        Item::RunTimes(SnapshotRunTimes { last_s, run, task, .. }) => {
-            return Ok(Some(((RunId(run), task), LastTimes::from_message(&last_s))));
+        Item::RunTimes(SnapshotRunTimes { last_s, timeouts_s, run, task, .. }) => {
+            return Ok(Some(((RunId(run), task), LastTimes::from_message(&last_s, &timeouts_s))));
         }
     }
     Ok(None)

@@ -37,6 +37,7 @@ pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
             Reverse(*priority),
             job.owner.clone(),
             ran_ms,
+            state_machine::sharing::DeclaredTimeout::of(spec),
             *wants,
             *how,
             requirements.clone(),

@@ -25,7 +25,7 @@ pub use images::Images;
 pub use pull::PullError;
 use rustix::fs::{Access, access};
 pub(crate) use session::run;
-pub use traits::enforcement;
+pub use traits::{enforcement, measured};
 
 /// The usual sockets, below `/run` or the same directory of a user.
 const NAMES: [&str; 2] = ["docker.sock", "podman/podman.sock"];

@@ -64,9 +64,10 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     let engine = Engine::new(&task.launch.engine);
     let dumps = Dumps::of(task)?;
     let (id, unenforced) = create(task, &engine)?;
-    if task.limits().is_required && !unenforced.is_empty() {
+    let missing = unenforced.without(traits::measured(&task.traits()));
+    if task.limits().is_required && !missing.is_empty() {
         return Err(NotStarted::Transient(format!(
-            "the container engine does not enforce its limits of {unenforced}"
+            "the container engine does not enforce its limits of {missing}"
         )));
     }
 

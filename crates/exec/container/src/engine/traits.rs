@@ -76,7 +76,7 @@ fn of_podman(info: &Value, host: &Value) -> EngineTraits {
 
 /// What a node reports about an engine with these traits.
 pub fn enforcement(traits: &EngineTraits) -> EngineEnforcement {
-    let unenforced = Controllers::from_bits(traits.unenforced);
+    let unenforced = Controllers::from_bits(traits.unenforced).without(measured(traits));
     let reason = match (unenforced.is_empty(), traits.is_rootless) {
         (true, _) => "",
         (false, true) => {
@@ -86,6 +86,15 @@ pub fn enforcement(traits: &EngineTraits) -> EngineEnforcement {
     };
     let controllers = Controllers::ALL.without(unenforced).bits();
     EngineEnforcement { controllers, reason: reason.to_owned() }
+}
+
+/// The limits that an engine drops, and that the supervisor enforces instead by measuring. For that it
+/// must be able to read and kill the processes of containers.
+pub fn measured(traits: &EngineTraits) -> Controllers {
+    if !traits.is_rootless && !rustix::process::geteuid().is_root() {
+        return Controllers::default();
+    }
+    Controllers::from_bits(traits.unenforced).among(Controllers::MEASURABLE)
 }
 
 /// The limits that an engine has dropped, by its traits and by its answer to the creation of a container.

@@ -14,8 +14,10 @@
 
 mod cgroupfs;
 mod devices;
+mod footprint;
 mod kind;
 mod limits;
+mod members;
 mod mounts;
 mod nested_cgroups;
 pub mod predecessor;
@@ -32,9 +34,11 @@ use std::path::Path;
 
 use model::{Controllers, NodeId};
 
+pub use footprint::Footprint;
 pub use kind::{Error, Kind, UnknownKind};
 use limits::Limiter;
 pub use limits::{ResourceGroup, Settings};
+pub use members::{Members, ProcessTable};
 pub use mounts::cgroup_dirs;
 pub use nested_cgroups::is_gone;
 pub use procfs::{boot_id, has_executed, kill_children, lower_oom_score, reap_ended_children};
@@ -184,7 +188,7 @@ impl Containment {
         self.limiter.v1_bases()
     }
 
-    /// The limits that it enforces, and why it does not enforce the others.
+    /// The limits that its cgroups enforce, and why they do not enforce the others.
     pub fn enforcement(&self) -> (Controllers, &str) {
         self.limiter.enforcement()
     }

@@ -21,7 +21,7 @@ use crate::spawn::Pid;
 const LOOKS_MAX: usize = 8;
 
 /// The processes of an attempt.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Tree {
     node_id: NodeId,
     main: Pid,
@@ -96,7 +96,7 @@ impl Tree {
         }
     }
 
-    fn members(&self, processes: &HashMap<Pid, Process>) -> Vec<Pid> {
+    pub(super) fn members(&self, processes: &HashMap<Pid, Process>) -> Vec<Pid> {
         let own = std::process::id() as Pid;
         let mut member: HashMap<Pid, bool> = HashMap::new();
         let living = processes.iter().filter(|(_, process)| !process.ended);

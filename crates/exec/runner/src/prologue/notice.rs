@@ -22,6 +22,9 @@ const CAUSES: [(i32, &str); 4] = [
     (43, " DUE TO NODE FAILURE"),
 ];
 
+/// The real-time signal for an attempt that the supervisor kills for its memory.
+const OUT_OF_MEMORY: i32 = 44;
+
 /// Tells the copier among these processes that the attempt is being stopped.
 pub(crate) fn tell(pids: Vec<Pid>, cause: StopCause, runs_again: bool) {
     let (signal, _) = CAUSES[match cause {
@@ -30,6 +33,15 @@ pub(crate) fn tell(pids: Vec<Pid>, cause: StopCause, runs_again: bool) {
         StopCause::Cancel => 0,
         _ => 2 * usize::from(runs_again),
     }];
+    signal_copier(pids, signal);
+}
+
+/// Tells the copier among these processes that the attempt is being killed for its memory, which no cgroup counts.
+pub(crate) fn tell_out_of_memory(pids: Vec<Pid>) {
+    signal_copier(pids, OUT_OF_MEMORY);
+}
+
+fn signal_copier(pids: Vec<Pid>, signal: i32) {
     let is_copier = |pid: &Pid| has_name(*pid, &[COPIER, WAITING_COPIER]);
     // SAFETY: a simple system call.
     pids.into_iter().filter(is_copier).for_each(|pid| _ = unsafe { libc::kill(pid, signal) });
@@ -76,6 +88,9 @@ impl Notices {
     }
 
     pub(super) fn of_signal(&self, signal: i32) -> Option<String> {
+        if signal == OUT_OF_MEMORY {
+            return Some(self.of_kills(1));
+        }
         let (_, cause) = CAUSES.iter().find(|(own, _)| *own == signal)?;
         let Notices { job, node, .. } = self;
         Some(format!(
@@ -87,10 +102,14 @@ impl Notices {
     pub(super) fn at_end(&self) -> Option<String> {
         let (file, before) = self.kills.as_ref()?;
         let count = kills(file)?.checked_sub(*before).filter(|count| *count > 0)?;
-        Some(format!(
+        Some(self.of_kills(count))
+    }
+
+    fn of_kills(&self, count: u64) -> String {
+        format!(
             "slurmstepd: error: Detected {count} oom-kill event(s) in StepId={}.batch. Some of your processes may have been killed by the cgroup out-of-memory handler.\n",
             self.job
-        ))
+        )
     }
 }
 

@@ -103,6 +103,11 @@ impl ContainerTask {
         (task, launch)
     }
 
+    /// Whether an engine starts its processes.
+    pub(super) fn has_engine(&self) -> bool {
+        self.has_engine
+    }
+
     /// Whether a request for a checkpoint goes to the shim: only that can reach its processes, or dump them.
     pub(super) fn takes_requests(&self) -> bool {
         self.has_engine || self.is_dumped

@@ -26,6 +26,7 @@ mod lease;
 mod leftovers;
 mod lock;
 mod log;
+mod meter;
 mod pending_starts;
 mod poll;
 mod port;

@@ -4,14 +4,17 @@ use std::sync::Arc;
 
 use container::StateDir;
 use model::{
-    Checkpoint, Container, Fence, Limits, NodeId, NotStarted, ProcessOptions, SignalTarget,
+    Checkpoint, Container, Controllers, Fence, Limits, NodeId, NotStarted, ProcessOptions,
+    SignalTarget,
 };
 use prost::Message;
 use proto::job::{Runner, Task, Variable};
 use proto::supervisor::{ClosedGpus, Launch, Prologue, Staged, Start};
 use sha2::{Digest, Sha256};
+use task_variables::gpus;
 
 use super::contained::ContainerTask;
+use super::meter::MeasuredLimits;
 use super::port::Port;
 use super::result_dirs::{ResultDirs, SharedFile, UserDir};
 use super::stdin_files::StdinFiles;
@@ -30,6 +33,8 @@ pub(super) struct PreparedTask {
     pub(super) template: ProcessTemplate,
     /// Its limits and its weight.
     pub(super) settings: Settings,
+    /// Those of its limits that no cgroup enforces, and that the supervisor measures instead.
+    pub(super) measured: Option<MeasuredLimits>,
     /// If it runs in a container, the template is that of its shim.
     pub(super) container: Option<Arc<ContainerTask>>,
     /// There is no process: an attempt is given its resources and succeeds.
@@ -70,6 +75,8 @@ pub(super) struct Host {
     /// What the node offers, as the daemon has last said.
     pub(super) memory_bytes: u64,
     pub(super) closes_devices: bool,
+    /// The limits that have to be measured for a task outside of an engine.
+    pub(super) measured: Controllers,
     pub(super) script_dirs: ResultDirs,
 }
 
@@ -103,21 +110,22 @@ impl PreparedTask {
         let hostfile = hostfile::add(&mut spec, &host.script_dirs, is_other_user);
 
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
+        let measured = MeasuredLimits::new(&limits, measured_controllers(host, &staged));
         let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
         // As in Slurm, the memory limit kills only one process, so the copier survives to report it.
         settings.kills_one = order.as_ref().is_some_and(|order| order.is_slurm);
 
-        let of_job = pairs(std::mem::take(&mut spec.env));
         let mut of_daemon = start.env;
-        // An engine already hides the GPUs that a container was not given.
-        if host.closes_devices
-            && staged.engine.is_empty()
-            && let Some(closed) = start.closed
-        {
-            close_gpus(closed, &mut settings, &mut of_daemon);
+        let mut of_job = prologue::take_exported(&mut of_daemon);
+        of_job.extend(pairs(std::mem::take(&mut spec.env)));
+        if let Some(closed) = start.closed {
+            of_job.retain(|(name, _)| !gpus::SELECTORS.contains(&name.as_str()));
+            // An engine already hides the GPUs that a container was not given.
+            if host.closes_devices && staged.engine.is_empty() {
+                close_gpus(closed, &mut settings, &mut of_daemon);
+            }
         }
-        let of_job = prologue::take_exported(&mut of_daemon).into_iter().chain(of_job);
 
         let fence = Fence(start.fence);
         let checkpoint = spec.checkpoint.as_deref().map(Checkpoint::from);
@@ -138,7 +146,7 @@ impl PreparedTask {
                 ..launch
             };
 
-            let all = of_job.chain(pairs(of_daemon));
+            let all = of_job.into_iter().chain(pairs(of_daemon));
             let env = match spec.container {
                 // A container gets its default variables from its image.
                 Some(_) => merge(&mut all.filter(|(name, _)| name != Container::REGISTRY_VARIABLE)),
@@ -175,6 +183,7 @@ impl PreparedTask {
         Ok(PreparedTask {
             template,
             settings,
+            measured,
             container,
             noop,
             // A start that takes longer than the run itself may is of no use either.
@@ -200,6 +209,14 @@ impl Warn {
             to: warn.to().into(),
         })
     }
+}
+
+/// The kinds of limits that have to be measured for a task.
+fn measured_controllers(host: &Host, staged: &Staged) -> Controllers {
+    if staged.engine.is_empty() {
+        return host.measured;
+    }
+    staged.traits.as_ref().map(container::engine::measured).unwrap_or_default()
 }
 
 fn close_gpus(

@@ -8,6 +8,7 @@ use model::{Attempt, Ending, NotStarted, SignalTarget, StopCause};
 
 use super::checkpoint::CheckpointRequest;
 use super::contained::Contained;
+use super::meter::Measured;
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
 use crate::containment::{ResourceGroup, Tree};
@@ -24,6 +25,8 @@ pub(super) struct RunningAttempt {
     pub(super) generation: u32,
     pub(super) tree: Tree,
     pub(super) group: ResourceGroup,
+    /// Present if it has limits that `group` does not enforce, and that are measured instead.
+    pub(super) measured: Option<Measured>,
     pub(super) main_pid: Pid,
     /// Set once the main process has ended.
     pub(super) main_exit: Option<MainExit>,
@@ -90,6 +93,7 @@ impl RunningAttempt {
             generation,
             tree,
             group,
+            measured: None,
             main_pid,
             main_exit: None,
             ended_at: 0,

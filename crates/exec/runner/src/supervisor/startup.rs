@@ -80,6 +80,7 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
         memory_bytes: 0,
         script_dirs: ResultDirs::for_scripts(data_dir, node_id),
         closes_devices: containment.closes_devices(),
+        measured: model::Controllers::MEASURABLE.without(containment.enforcement().0),
     };
     let identity = Identity { supervisor_id: SupervisorId(uuid::Uuid::new_v4()), host };
     let daemon = Daemon::new(listener);

@@ -1,6 +1,6 @@
 //! Limits and counters, with the controllers that this machine has. They need root.
 
-use model::{Controllers, Ending, Oom, TaskSpec, Usage};
+use model::{Controllers, Ending, Oom, TaskSpec};
 use runner::containment::Kind;
 
 use super::support::*;
@@ -107,14 +107,4 @@ fn nothing_leaks_through_a_thousand_reused_cgroups() {
     let names = std::fs::read_dir(node.base().unwrap()).unwrap().flatten();
     let made = names.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok()).max();
     assert!(made.is_some_and(|made| made < 500), "{made:?} were made");
-}
-
-#[test]
-fn without_cgroups_a_task_runs_and_is_told_so() {
-    let mut node = Node::with(Some(Kind::Weak), 4000);
-    assert_eq!(node.hello.enforcement.clone().unwrap().reason, "it may not create cgroups");
-    let outcome = node.run(&eats(32, 8), 1);
-    let usage = Usage { read_bytes: 0, written_bytes: 0, ..*outcome.usage };
-    assert_eq!(outcome.ending, Ending::Exited { code: 0 });
-    assert_eq!(usage, Usage { unenforced: Controllers::MEMORY, ..Usage::default() });
 }

@@ -21,6 +21,7 @@ mod kinds;
 mod lease;
 mod leftovers;
 mod limits;
+mod measured_limits;
 mod orphans;
 mod process;
 mod queue;

@@ -203,7 +203,7 @@ fn check_limits(evidence: &Evidence, found: &mut Findings) {
         return;
     }
 
-    let summary = format!("cgroups do not limit memory or CPUs on {}", some_of(names));
+    let summary = format!("limits of memory or CPUs are not enforced on {}", some_of(names));
     found.add(Finding::new(Kind::LimitsNotEnforced, summary).quoting(reason).with_repair(
         "if tasks need limits, run those nodes with cgroups that are delegated to them",
         "windlass node status NODE",

@@ -222,7 +222,6 @@ fn config(setup: &Setup) -> Config {
         default_outlast_max_ms: model::extension::OUTLAST_MAX_MS_DEFAULT,
         feed: None,
         device_dir: None,
-        closes_gpus: false,
         health: None,
     }
 }

@@ -90,7 +90,6 @@ fn watch_gpus(config: &Config, data_dir: &DataDir) -> (watch::Receiver<Gpus>, Co
             .device_dir
             .is_none()
             .then_some((declared_milli / model::gpus::WHOLE) as usize),
-        are_closed: config.closes_gpus,
         ..gpus::Settings::from_environment()
     };
     (system::blocking::in_place(|| gpus::watch(settings, &data_dir.path)), counted)

@@ -62,7 +62,7 @@ pub(crate) fn of_placed(
     let ends = lives
         .iter()
         .map(|&(ordinal, live)| estimate::end(state, now_ms, run, task, ordinal, live).expected);
-    let has_guess = estimate::has_guess(state, &run.spec.tasks[task.1 as usize]);
+    let has_guess = estimate::guess(state, run, task).is_some();
     let last =
         ends.max_by_key(|end| end.ms).filter(|end| has_guess || end.basis == TimeBasis::Timeout)?;
     let within = if last.basis == TimeBasis::Timeout { "within" } else { "in about" };

@@ -144,10 +144,11 @@ impl<'a> Turn<'a> {
             when.unwrap_or_default()
         );
         let until_ms = expected.map_or(0, |one| one.at_ms);
+        let guesses_from = expected.and_then(|one| one.takes_guesses_from);
         let change = match until_ms.saturating_sub(self.now_ms) / 1000 * 1000 {
             0 => format!("run {run} starts, or is canceled"),
             ms => {
-                let or = if expected.is_some_and(|one| one.takes_guesses) {
+                let or = if guesses_from.is_some_and(|priority| self.spec().priority >= priority) {
                     ", or that is expected to take less,"
                 } else {
                     ""

@@ -32,7 +32,7 @@ pub(crate) fn obstacles(view: &View, now_ms: u64, job: &JobSpec) -> Vec<Vec<Stri
     }
     let mut tried: BTreeMap<(Shape, u64), Vec<String>> = BTreeMap::new();
     let of_task = |task: &TaskSpec| {
-        let key = (Shape::of(job, task, None), state_machine::queue::timeout_ms(task));
+        let key = (Shape::of(job, task), state_machine::queue::timeout_ms(task));
         if task.is_gate() || tried.len() == PLANS_MAX && !tried.contains_key(&key) {
             return Vec::new();
         }

@@ -24,6 +24,8 @@ pub(crate) struct BackfillWindow {
     /// The time from which a guessed run time can qualify a task as backfill. Before this time, a
     /// task's run time is judged only by its timeout.
     pub(crate) guesses_from_ms: u64,
+    /// The priority of the waiting task. A task with a lower one is judged only by its timeout.
+    pub(crate) priority: u32,
     /// Whether the waiting task's start is guaranteed. If so, other tasks qualify as backfill only
     /// by their timeouts, not by guessed run times.
     pub(crate) is_guaranteed: bool,
@@ -39,6 +41,7 @@ impl BackfillWindow {
             closes_ms: now_ms,
             deadline_ms: None,
             guesses_from_ms: u64::MAX,
+            priority: u32::MAX,
             is_guaranteed: true,
             blocking_runs: Vec::new(),
         }
@@ -63,9 +66,15 @@ impl BackfillWindow {
             return true;
         }
 
-        let expected_end_ms = start_ms.saturating_add(run_time.estimate_ms);
+        let expected_end_ms = start_ms.saturating_add(self.trusted_ms(run_time));
         let keeps_deadline = self.deadline_ms.is_some_and(|deadline| latest_end_ms < deadline);
         self.accepts_guesses(start_ms) && (expected_end_ms < self.closes_ms || keeps_deadline)
+    }
+
+    /// Returns the run time by which a task is judged while guesses are accepted. A wrong guess
+    /// delays the waiting task, and that must not happen to a higher priority.
+    fn trusted_ms(&self, run_time: RunTime) -> u64 {
+        if run_time.priority < self.priority { run_time.timeout_ms } else { run_time.estimate_ms }
     }
 
     /// Whether a guessed run time can qualify a task as backfill at `at_ms`.
@@ -90,8 +99,11 @@ impl BackfillWindow {
     /// Returns the time at which to check again whether `run_time` fits into this window. The
     /// window grows when blocking attempts run longer than estimated.
     fn may_be_long_enough_at_ms(&self, now_ms: u64, run_time: RunTime) -> Option<u64> {
-        let needed_ms =
-            if self.accepts_guesses(now_ms) { run_time.estimate_ms } else { run_time.timeout_ms };
+        let needed_ms = if self.accepts_guesses(now_ms) {
+            self.trusted_ms(run_time)
+        } else {
+            run_time.timeout_ms
+        };
         if needed_ms == u64::MAX {
             return None;
         }

@@ -106,7 +106,9 @@ impl<'a> Explanations<'a> {
             is_reserved,
             waits_for: last_blocker(start, allowance_wait),
             preempts,
-            takes_guesses: window.accepts_guesses(draft.candidates.now_ms),
+            takes_guesses_from: window
+                .accepts_guesses(draft.candidates.now_ms)
+                .then_some(window.priority),
         });
     }
 

@@ -82,6 +82,7 @@ impl AllowanceWait {
             closes_ms: if is_guaranteed { deadline_ms } else { expected_ms },
             deadline_ms: (deadline_ms < u64::MAX).then_some(deadline_ms),
             guesses_from_ms,
+            priority: request.priority(),
             is_guaranteed,
             // The children of a blocking run may normally overtake, because the run may be waiting
             // for them. A guaranteed start needs no such exception: it relies only on attempts that

@@ -47,7 +47,7 @@ pub(crate) struct Turn<'a> {
 }
 
 /// Says which task of a shape the planner tries next, after one of them has had its turn. A *shape*
-/// groups queued tasks with the same owner, priority, requirements and rounded run time.
+/// groups queued tasks with the same owner, priority and requirements, and similar run times and timeouts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NextTurn {
     /// The task that just had its turn is tried again, because it has more elements.

@@ -135,6 +135,7 @@ fn window_until_capacity<'a>(
         closes_ms: start.time.at_ms,
         deadline_ms: None,
         guesses_from_ms: task.claim_accepts_guesses_from_ms(candidates, is_blocked_only_since),
+        priority: task.request.priority(),
         is_guaranteed: start.time.is_guaranteed,
         blocking_runs: blocking_runs(candidates.state, &start.blockers),
     }))

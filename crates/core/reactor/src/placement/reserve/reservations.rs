@@ -93,7 +93,7 @@ impl<'a> Reservations<'a> {
 
         // The task gets the reservation. Work out which tasks may overtake it.
         let reservation = renewal::new_or_renewed(candidates, task.request.task(), stored, &start);
-        let window = backfill_window(draft.state, &reservation, &start, allowance_wait);
+        let window = backfill_window(draft.state, task, &reservation, &start, allowance_wait);
         explanations.record_start(draft, task, &start, &window, allowance_wait);
 
         if start.needs_new_machines(task) {
@@ -158,7 +158,8 @@ impl<'a> Reservations<'a> {
             let start = openings.start_in(&[opening]);
             let is_blocked_only_since = |time_ms| start.is_blocked_only_since(time_ms);
             let from_ms = task.claim_accepts_guesses_from_ms(candidates, is_blocked_only_since);
-            let mut window = backfill_window(draft.state, &reservation, &start, allowance_wait);
+            let mut window =
+                backfill_window(draft.state, task, &reservation, &start, allowance_wait);
             // Skip this limit on guesses if the task waits at least as long for quota or locks as
             // for the node. `window` then comes from `allowance_wait`, which has its own limit.
             if !allowance_wait.is_some_and(|wait| wait.lasts_until(start.time.at_ms)) {
@@ -209,6 +210,7 @@ impl<'a> Reservations<'a> {
 /// waiting task has its capacity, its quota and its locks.
 fn backfill_window(
     state: &State,
+    task: &WaitingTask<'_>,
     reservation: &Reservation,
     start: &Start<'_, '_>,
     allowance_wait: Option<&AllowanceWait>,
@@ -229,6 +231,7 @@ fn backfill_window(
         } else {
             u64::MAX
         },
+        priority: task.request.priority(),
         is_guaranteed: start.time.is_guaranteed,
         blocking_runs,
     })

@@ -18,6 +18,9 @@ impl EventLoop {
             // A process that comes too late must not find another attempt in the cgroup.
             running.tree_removed = true;
             running.tree.expect_guests();
+            if let Some(measured) = &running.measured {
+                measured.expect_guests();
+            }
             description_of(running)
         } else {
             Description::default()

@@ -315,6 +315,9 @@ impl EventLoop {
             running.pipes.iter().any(Option::is_some) && !running.has_abandoned_helpers;
         let truncated = cut || has_writer;
 
+        if let Some(measured) = &running.measured {
+            measured.end();
+        }
         if running.tree_watched
             && let Some(changes) = tree.changes()
         {
@@ -356,6 +359,9 @@ impl EventLoop {
 
         if let Some(container) = &running.container {
             container.complete(&mut outcome);
+        }
+        if let Some(measured) = &running.measured {
+            measured.complete(&mut outcome);
         }
         if let Some(masks) = &running.task.masks {
             for (stream, held) in [Stream::Stdout, Stream::Stderr].iter().zip(&running.held_back) {

@@ -97,7 +97,9 @@ impl EventLoop {
 
     /// Answers a greeting with everything that the daemon may have missed.
     fn send_hello(&mut self, version: u32) {
-        let (controllers, reason) = self.containment().enforcement();
+        let (by_cgroups, reason) = self.containment().enforcement();
+        let controllers =
+            model::Controllers::from_iter([by_cgroups, model::Controllers::MEASURABLE]);
         let enforcement = Enforcement {
             controllers: controllers.bits(),
             reason: reason.to_owned(),

@@ -27,6 +27,7 @@ use super::end_batch::EndBatch;
 use super::held::{HeldAttempts, State};
 use super::host_state::HostState;
 use super::lease::LeaseTimer;
+use super::meter::Meter;
 use super::pending_starts::PendingStarts;
 use super::poll::{LOOP_TIMER, Poll, Timers, Token, Waiter};
 use super::prepared_task::Host;
@@ -91,6 +92,7 @@ pub(super) struct EventLoop {
 
     // What ends attempts, or says how the node is.
     lease: LeaseTimer,
+    meter: Meter,
     /// Attempts with `on_lost: wait`, which an expired lease does not end.
     lease_exempt: BTreeSet<Attempt>,
     /// The timeouts that were changed for attempts which had not started.
@@ -151,6 +153,7 @@ impl EventLoop {
             containment: Some(containment),
             writer: disk.writer,
             lease: LeaseTimer::default(),
+            meter: Meter::default(),
             lease_exempt: BTreeSet::new(),
             host_state: HostState::default(),
             shutting_down: false,

@@ -11,9 +11,10 @@ use proto::supervisor::{Started, from_supervisor::Kind as Event};
 use rustix::process::{Pid as RustixPid, Signal, kill_process};
 
 use super::EventLoop;
-use crate::containment::{ResourceGroup, Tree, has_executed};
-use crate::spawn::{AttemptStart, SpawnFailure, Spawned, Spawner};
+use crate::containment::{Members, ResourceGroup, Tree, has_executed};
+use crate::spawn::{AttemptStart, Pid, SpawnFailure, Spawned, Spawner};
 use crate::supervisor::held::State;
+use crate::supervisor::meter::Measured;
 use crate::supervisor::pending_starts::StartResult;
 use crate::supervisor::prepared_task::PreparedTask;
 use crate::supervisor::running::{MainExit, RunningAttempt};
@@ -94,6 +95,14 @@ impl EventLoop {
                     self.more_noops = true;
                     return None;
                 }
+                continue;
+            }
+
+            if prepared.measured.is_some()
+                && let Err(error) = self.meter.prepare()
+            {
+                let why = format!("cannot start the thread that enforces its limits: {error}");
+                self.never_started(attempt, NotStarted::Transient(why));
                 continue;
             }
 
@@ -222,12 +231,14 @@ impl EventLoop {
         };
 
         tree.set_main(attempt, main_pid);
+        let measured = self.begin_measuring(&prepared, attempt, &tree, main_pid);
         let ran = start_failure.is_none();
         let generation = self.running.next_generation();
         let now = clock::boot_us();
         let key = self.running.insert(RunningAttempt {
             start_failure,
             pipes,
+            measured,
             started_us,
             ..RunningAttempt::new(start, generation, tree, group, main_pid, &prepared, now)
         });
@@ -247,6 +258,23 @@ impl EventLoop {
             self.set_degraded();
         }
         ran.then_some(key)
+    }
+
+    /// Has an attempt measured, if it has limits that need that.
+    fn begin_measuring(
+        &self,
+        prepared: &PreparedTask,
+        attempt: Attempt,
+        tree: &Tree,
+        main_pid: Pid,
+    ) -> Option<Measured> {
+        let limits = prepared.measured?;
+        let members = if prepared.container.as_ref().is_some_and(|task| task.has_engine()) {
+            Members::of_engine(self.identity.host.node_id, attempt, main_pid)
+        } else {
+            Members::of(tree)
+        };
+        Some(self.meter.add(limits, members))
     }
 
     /// First steps for an attempt that was just added: its deadline, and a stop or an end that came

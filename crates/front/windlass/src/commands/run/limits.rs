@@ -48,7 +48,8 @@ pub(super) struct LimitArgs {
     io_max: Vec<IoLimit>,
     /// With `required`, use only nodes that enforce the limits
     ///
-    /// With `best_effort`, the default, a node that cannot manage cgroups runs the task without limits.
+    /// With `best_effort`, the default, a node that cannot manage cgroups does not limit CPUs and disks. It enforces
+    /// the limits of memory and processes by measuring.
     #[arg(long, value_name = "HOW", value_parser = ["best_effort", "required"])]
     #[arg(hide_possible_values = true, hide_short_help = true)]
     enforce: Option<String>,

@@ -90,11 +90,9 @@ pub(crate) struct Args {
     /// Look for the device files of GPUs in DIR
     #[arg(long, value_name = "DIR", default_value = "/dev", hide_short_help = true)]
     device_dir: PathBuf,
-    /// Hide GPUs from tasks that have not reserved them
-    ///
-    /// The environment variables of these tasks list no GPU. A node that runs as root with cgroup v2 also denies access
-    /// to the device files.
-    #[arg(long, hide_short_help = true)]
+    /// Does nothing: a node always hides GPUs from tasks that have not reserved them
+    // Settings files have it, and a node must not fail to start because of that.
+    #[arg(long, hide = true)]
     close_gpus: bool,
     #[command(flatten)]
     runtimes: RuntimeArgs,
@@ -252,7 +250,6 @@ impl Args {
             capacity,
             counted: self.counted(),
             device_dir: if declares_gpus { None } else { Some(self.device_dir.clone()) },
-            closes_gpus: self.close_gpus,
             exe,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             storage: self.storage_config(),

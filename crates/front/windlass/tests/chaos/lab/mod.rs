@@ -29,7 +29,7 @@ impl Lab {
         }
         let control = Machine::new("c", network.host(1), "control", &dir);
         let mut worker = Machine::new("w", network.host_behind_nat(11), "worker", &dir);
-        worker.flags = vec![format!("--device-dir={}", dir.display()), "--close-gpus".to_owned()];
+        worker.flags = vec![format!("--device-dir={}", dir.display())];
         control.start_first();
         worker.join(&control);
         Lab { control, _worker: worker, network, home }

@@ -24,8 +24,9 @@ fn seen(node: &Node, flags: &[&str]) -> String {
 #[test]
 fn a_node_closes_gpus_to_tasks_that_have_not_reserved_them() {
     testkit::needs::root();
-    assert_eq!(seen(&node_with_gpus(&[]), &[]), "unset unset opens 0 1");
-    let node = node_with_gpus(&["--close-gpus"]);
+    assert_eq!(seen(&node_with_gpus(&["--close-gpus"]), &[]), "unset opens");
+    let node = node_with_gpus(&[]);
+    assert_eq!(seen(&node, &[]), "unset opens");
     assert_eq!(seen(&node, &["--env=CUDA_VISIBLE_DEVICES=0"]), "unset opens");
     assert_eq!(seen(&node, &["--gpus=2"]), "0,1 0,1 opens 0 1");
     assert_eq!(seen(&node, &["--gpus=1"]), "0 0 opens 0");

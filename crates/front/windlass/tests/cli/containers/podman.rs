@@ -135,22 +135,21 @@ fn a_rootless_podman_writes_as_the_nodes_user_and_admits_the_limits_that_it_drop
         assert!(shown.contains(text), "{shown}");
     };
     says(
-        sh(&node, &format!("{KIND} --memory-max 32M"), "true"),
-        "limits of memory are not enforced on node alpha: its container engine",
+        sh(&node, &format!("{KIND} --cpus-max 0.5"), "true"),
+        "limits of cpu are not enforced on node alpha: its container engine",
     );
     let usage = attempts(&node)[0]["outcome"]["usage"].clone();
-    assert_eq!(
-        [&usage["unenforced"], &usage["memory_limit_bytes"]],
-        [&json!(["memory"]), &Value::Null]
-    );
+    assert_eq!(usage["unenforced"], json!(["cpu"]));
     let reason = "its container engine is rootless";
     until(|| node.windlass(&["node", "status"]).stdout().contains(reason).then_some(()));
-    says(node.windlass(&["node", "status"]), &format!("with images not enforced: {reason}"));
-    done(sh(&node, &format!("-d {KIND} --pids-max 9 --enforce required"), "true"));
     says(
-        node.windlass(&["why", "last"]),
-        "cannot enforce its limits of pids: its container engine",
+        node.windlass(&["node", "status"]),
+        &format!("with images memory, pids; not cpu, io: {reason}"),
     );
+    let grow = "x=x; for n in 1 2 3 4 5 6 7 8 9 10 11 12 13; do x=$x$x$x$x; done; sleep 600; :";
+    says(sh(&node, &format!("{KIND} --memory-max 32M"), grow), "out of memory (limit 32 MiB)");
+    done(sh(&node, &format!("-d {KIND} --cpus-max 1 --enforce required"), "true"));
+    says(node.windlass(&["why", "last"]), "cannot enforce its limits of cpu: its container engine");
     done(node.windlass(&["cancel", "last"]));
     files_and_results_come_back(&node, KIND);
 

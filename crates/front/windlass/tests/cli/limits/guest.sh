@@ -60,7 +60,7 @@ says 'none left' sh -c "[ -z \"\$(find $cgroups/own -mindepth 1 -type d)\" ] && 
 mkdir $cgroups/shared
 sh -c "echo 0 > $cgroups/shared/cgroup.procs; exec sleep 600" &
 up shared
-says 'not enforced: it shares the cgroup' windlass node status
+says 'memory, pids; not cpu, io: it shares the cgroup' windlass node status
 down
 up old.service
 says 'lacks `DelegateSubgroup=windlass-daemon`' windlass node status

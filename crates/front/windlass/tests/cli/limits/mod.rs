@@ -129,18 +129,34 @@ fn a_node_without_the_rights_says_so() {
             node.windlass(args).to_string().split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(shown.contains(text), "{shown}");
     };
-    says(&["node", "status"], "limits not enforced: it may not create cgroups");
-    write(&node, "job.yaml", "name: j\ntasks:\n- {command: ['true'], limits: {memory: 16MiB}}");
+    says(&["node", "status"], "limits memory, pids; not cpu, io: it may not create cgroups");
+    write(&node, "job.yaml", "name: j\ntasks:\n- {command: ['true'], limits: {cpus: 0.5}}");
     says(&["plan", "job.yaml"], "its limits are not enforced on");
-    let warning = "limits of memory are not enforced on node alpha: it may not create cgroups";
-    let ran = node.windlass(&["run", "--memory-max", "16M", "--", "sh", "-c", EAT]);
+    let warning = "limits of cpu are not enforced on node alpha: it may not create cgroups";
+    let ran = node.windlass(&["run", "--cpus-max", "0.5", "--", "true"]);
     assert!(ran.0.status.success() && ran.to_string().contains(warning), "{ran}");
     says(&["rerun", "last"], warning);
     let submitted = node.windlass(&["run", "-d", "--json", "--file", "job.yaml"]).json();
     assert_eq!(submitted["warnings"], serde_json::json!([warning]));
-    says(&["why", "1"], "it ran without its limits of memory");
-    done(node.windlass(&["run", "-d", "--pids-max", "9", "--enforce", "required", "--", "true"]));
-    says(&["why", "last"], "cannot enforce its limits of pids: it may not create cgroups");
+    says(&["why", "1"], "it ran without its limits of cpu");
+    done(node.windlass(&["run", "-d", "--cpus-max", "1", "--enforce", "required", "--", "true"]));
+    says(&["why", "last"], "cannot enforce its limits of cpu: it may not create cgroups");
+}
+
+#[test]
+fn a_node_without_the_rights_measures_memory() {
+    let node = Home::new().up_as_nobody(&[]);
+    // `dd` keeps its block while nothing reads it. The third attempt has enough memory, and does not wait.
+    let hold =
+        "dd if=/dev/zero bs=40M count=1 status=none | sleep $((WINDLASS_ATTEMPT < 3 ? 600 : 0))";
+    let killed = node.windlass(&["run", "--memory-max", "16M", "--", "sh", "-c", hold]);
+    assert_eq!(killed.0.status.code(), Some(137), "{killed}");
+    assert!(killed.to_string().contains("failed: out of memory (limit 16 MiB)"), "{killed}");
+    assert!(!killed.to_string().contains("not enforced"), "{killed}");
+
+    let flags = ["run", "--memory-max=16M", "--on-oom=x2,max=1GiB"];
+    done(node.windlass(&[&flags[..], &["--", "sh", "-c", hold]].concat()));
+    assert_eq!(attempts(&node, "2/main")[2]["outcome"]["usage"]["memory_limit_bytes"], 64 << 20);
 }
 
 #[test]
@@ -158,7 +174,8 @@ fn a_task_is_told_only_its_own_gpus() {
             "echo ${WINDLASS_GPU-no}/${CUDA_VISIBLE_DEVICES-no}/${ROCR_VISIBLE_DEVICES-no}";
         node.windlass(&[&["run"], flags, &["--", "sh", "-c", script]].concat()).stdout()
     };
-    assert_eq!([told(&[]), told(&["--reserve", "gpu=2"])], ["no/no/no\n", "0,1/0,1/0,1\n"]);
+    assert_eq!([told(&[]), told(&["--reserve", "gpu=2"])], ["no//-1\n", "0,1/0,1/0,1\n"]);
+    assert_eq!(told(&["--env", "CUDA_VISIBLE_DEVICES=0"]), "no//-1\n");
     let holds = [
         "run",
         "-d",

@@ -7,7 +7,7 @@ use crate::node::Home;
 #[test]
 fn a_task_without_a_timeout_passes_beside_a_service_unless_guesses_are_off() {
     let node = Home::new().up();
-    done(line(&node, "run -d --timeout 48h -- sleep 600"));
+    done(line(&node, "run -d -- sleep 600"));
     until_running(&node, "1", 1);
     done(line(&node, "run -d --cpus 4 -- true"));
     reason(&node, "2", "next");
@@ -19,10 +19,28 @@ fn a_task_without_a_timeout_passes_beside_a_service_unless_guesses_are_off() {
     assert!(shown.contains("\nstarts ") && shown.contains("the end of run 1, guessed"), "{shown}");
     assert!(done(line(&node, "why 1")).contains("  ends: in about "));
 
+    done(line(&node, "timeout 48h 1"));
+    assert!(done(line(&node, "why 1")).contains("  ends: within "));
+
     assert_eq!(line(&node, "share set --guesses off --json").json()["guesses"], false);
     done(line(&node, "run -d -- true"));
     assert!(reason(&node, "4", "kept_free").contains("are reserved for run 2"));
     assert_eq!(status(&node, "2")["expected"]["2/main"]["start_basis"], "timeout");
+}
+
+#[test]
+fn why_offers_a_lower_priority_only_a_timeout_to_pass() {
+    let node = Home::new().up();
+    done(line(&node, "run -d --timeout 48h -- sleep 600"));
+    until_running(&node, "1", 1);
+    done(line(&node, "run -d --cpus 4 --priority 80 -- true"));
+    done(line(&node, "run -d -- true"));
+    assert!(reason(&node, "3", "kept_free").contains("are reserved for run 2"));
+
+    let shown = done(line(&node, "why 3")).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(shown.contains("a task with a `--timeout` below"), "{shown}");
+    assert!(!shown.contains("expected to take less"), "{shown}");
+    assert_eq!(done(line(&node, "run --timeout 1h -- echo passed")), "passed\n");
 }
 
 #[test]

@@ -92,3 +92,12 @@ fn the_output_says_why_a_job_was_ended() {
     let eaten = site.batch("--mem 50M", "dd if=/dev/zero of=/dev/null bs=200M count=1");
     assert!(eaten.contains("Detected 1 oom-kill event(s) in StepId=4.batch."), "{eaten}");
 }
+
+#[test]
+fn a_job_above_its_memory_is_ended_without_cgroups_too() {
+    let site = Site(crate::node::Home::new().up_as_nobody(&[]));
+    done(line(&site, "slurm link bin"));
+    let eaten = site.batch("--mem 20M", "dd if=/dev/zero bs=50M count=1 | sleep 600");
+    assert!(eaten.contains("Detected 1 oom-kill event(s) in StepId=1.batch."), "{eaten}");
+    assert_eq!(site.out("sacct -nPX -o state"), "OUT_OF_MEMORY\n");
+}

@@ -74,6 +74,20 @@ fn steps_divide_the_gpus_of_their_job() {
     let script = "show() { CUDA_VISIBLE_DEVICES=$1 srun -n1 $2 printenv CUDA_VISIBLE_DEVICES; }
         show 1; show 1,0 --overlap; show 2; show 1 --gpus=2; show 1 --gres=none";
     assert_eq!(site.batch("-n2 --gres=gpu:2", script), "1\n1,0\n0,1\n0,1\n\n");
+    assert_eq!(
+        site.batch("--gres=gpu:2", "srun --gres=none printenv ROCR_VISIBLE_DEVICES"),
+        "-1\n"
+    );
+
+    // A job without GPUs gets none from the variables of its submitter.
+    let shown = site.out(
+        "export {CUDA,ROCR,HIP,NVIDIA}_VISIBLE_DEVICES=0
+        sbatch -W -Q -o none.out --wrap 'env; srun env'; grep _VISIBLE_DEVICES= none.out | grep -v ^SLURM | sort -u | xargs",
+    );
+    assert_eq!(
+        shown,
+        "CUDA_VISIBLE_DEVICES= NVIDIA_VISIBLE_DEVICES=void ROCR_VISIBLE_DEVICES=-1\n"
+    );
 }
 
 #[test]

@@ -64,13 +64,8 @@ impl Finder {
             .clone()
             .or_else(|| visible.as_ref().map(|_| "FASTEST_FIRST".to_owned()));
         let numbered = Vec::from_iter(self.memory.units.iter().map(|unit| self.describe(unit)));
-        let mut gpus = Gpus {
-            numbered,
-            is_amd,
-            order,
-            are_closed: self.settings.are_closed,
-            ..Gpus::default()
-        };
+        let mut gpus =
+            Gpus { numbered, is_amd, order, has_cards: !cards.is_empty(), ..Gpus::default() };
         if !is_amd && is_ambiguous(&cards, visible.as_deref(), gpus.order.as_deref()) {
             return gpus;
         }

@@ -28,8 +28,6 @@ pub struct Settings {
     pub device_dir: PathBuf,
     /// How many GPUs the node offers whatever it finds, if its settings say so.
     pub declared: Option<usize>,
-    /// Whether tasks get only the GPUs that they have reserved.
-    pub are_closed: bool,
     /// The node's own `CUDA_VISIBLE_DEVICES`.
     pub visible_nvidia: Option<String>,
     /// The node's own `ROCR_VISIBLE_DEVICES`.
@@ -95,7 +93,7 @@ fn log_change(before: &Gpus, now: &Gpus) {
         }
     }
 
-    if !now.are_closed || now.numbered.iter().all(|gpu| gpu.is_missing) {
+    if now.numbered.iter().all(|gpu| gpu.is_missing) {
         return;
     }
     let obstacle = if !rustix::process::geteuid().is_root() {
@@ -105,7 +103,5 @@ fn log_change(before: &Gpus, now: &Gpus) {
     } else {
         return;
     };
-    tracing::warn!(
-        "`--close-gpus` has no effect, since {obstacle}: access to GPUs is restricted only by environment variables"
-    );
+    tracing::info!("only variables keep tasks from the GPUs of others, since {obstacle}");
 }

@@ -41,6 +41,96 @@ fn a_guess_comes_from_the_task_then_from_its_owner_and_is_never_above_the_timeou
 }
 
 #[test]
+fn a_timeout_is_believed_unless_earlier_attempts_had_a_similar_one() {
+    let mut world = World::new(&[1]);
+    let [hour, day] = [3600, 86_400].map(|seconds| world.submit("bob", limited(9, seconds)));
+    assert_eq!(guess_s(&world, hour), (3600, TimeBasis::Timeout));
+    world.teach("bob", 5);
+    assert_eq!(guess_s(&world, hour), (3600, TimeBasis::Timeout));
+
+    world.teach_with("bob", limited(0, 3000), 70);
+    world.restart();
+    assert_eq!(guess_s(&world, hour), (70, TimeBasis::Owner));
+    assert_eq!(guess_s(&world, day), (86_400, TimeBasis::Timeout));
+}
+
+#[test]
+fn a_long_run_of_a_job_does_not_pass_after_short_trials() {
+    let mut world = beside_a_service();
+    let submit = |world: &mut World, timeout_s| {
+        let (name, owner) = ("train".to_owned(), "bob".to_owned());
+        let tasks = vec![limited(1, timeout_s)];
+        world.submit_job(JobSpec { name, owner, tasks, ..JobSpec::default() }).unwrap()
+    };
+    let trial = submit(&mut world, 60);
+    assert_eq!(world.place(), [trial]);
+    world.pass(5);
+    world.end(trial);
+
+    let [long, again] = [172_800, 60].map(|timeout_s| submit(&mut world, timeout_s));
+    assert_eq!(guess_s(&world, long), (172_800, TimeBasis::Timeout));
+    assert_eq!(guess_s(&world, again), (5, TimeBasis::Task));
+    assert_eq!(world.place(), [again]);
+}
+
+#[test]
+fn a_believed_timeout_does_not_hide_a_task_with_a_guess() {
+    let mut world = beside_a_service();
+    world.submit("bob", limited(1, 7200));
+    let untimed = world.submit("bob", task(1));
+    assert_eq!(world.place(), [untimed]);
+}
+
+#[test]
+fn the_default_timeout_of_a_quota_is_not_believed() {
+    let mut world = beside_a_service();
+    world.set_quota("bob", Quota { max_time_ms: Some(86_400 * SECOND), ..Quota::default() });
+    let untimed = world.submit("bob", task(1));
+    assert_eq!(world.place(), [untimed]);
+}
+
+#[test]
+fn a_lower_priority_passes_only_by_its_timeout() {
+    let mut world = beside_a_service();
+    world.teach_with("bob", limited(0, 7200), 5);
+    let low = |task| TaskSpec { priority: 49, ..task };
+    world.submit("bob", low(task(1)));
+    world.submit("bob", low(limited(1, 7200)));
+    let timed = world.submit("bob", low(limited(1, 1800)));
+    let equal = world.submit("bob", limited(1, 7200));
+    assert_eq!(world.place(), [timed, equal]);
+    assert_eq!(world.expected(2).takes_guesses_from, Some(50));
+}
+
+#[test]
+fn a_lower_priority_takes_no_lock_or_quota_by_a_guess() {
+    for has_quota in [true, false] {
+        let mut world = World::new(&[8]);
+        let lock = record::SetLock { name: "db".to_owned(), size: 4, ..Default::default() };
+        world.apply(Kind::SetLock(lock));
+        if has_quota {
+            world.set_quota("ann", cpus(4));
+        }
+        let using = |count: u64, priority| {
+            let mut task = TaskSpec { priority, ..task(count) };
+            if !has_quota {
+                task.locks = [("db".to_owned(), count)].into_iter().collect();
+            }
+            task
+        };
+        world.submit("ann", using(1, 50));
+        world.place();
+        world.pass(3600);
+        world.submit("ann", using(4, 50));
+        world.pass(60);
+
+        world.submit("ann", using(1, 49));
+        let equal = world.submit("ann", using(1, 50));
+        assert_eq!(world.place(), [equal]);
+    }
+}
+
+#[test]
 fn a_guess_counts_the_time_before_a_checkpoint() {
     let mut world = World::new(&[1]);
     world.teach("ann", 100);
@@ -160,7 +250,7 @@ fn after_three_wrong_guesses_only_timeouts_pass() {
 fn a_start_is_promised_only_if_timeouts_give_it_within_ten_minutes() {
     for (timeout_s, is_promised) in [(600, true), (601, false)] {
         let mut world = World::new(&[4]);
-        world.teach("ops", 300);
+        world.teach_with("ops", limited(0, timeout_s), 300);
         world.submit("ops", limited(3, timeout_s));
         world.place();
         let wide = world.submit("ann", task(4));

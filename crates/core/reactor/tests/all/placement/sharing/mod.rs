@@ -287,7 +287,12 @@ impl World {
 
     /// Lets a task of this owner run for a time and end, on nodes that have room for it.
     fn teach(&mut self, owner: &str, seconds: u64) {
-        let run = self.submit(owner, task(0));
+        self.teach_with(owner, task(0), seconds);
+    }
+
+    /// The same with a given task.
+    fn teach_with(&mut self, owner: &str, task: TaskSpec, seconds: u64) {
+        let run = self.submit(owner, task);
         assert_eq!(self.place(), [run]);
         self.pass(seconds);
         self.end(run);

@@ -80,6 +80,7 @@ fn tasks_that_come_together_get_a_lock_in_their_order() {
 #[test]
 fn shorter_tasks_do_not_take_the_quota_of_an_older_one_for_ever() {
     let mut world = after_an_hour_of(task(1), &[4]);
+    world.teach_with("bob", limited(0, 100), 10);
     world.set_quota("bob", cpus(1));
     world.submit("ann", task(4));
     let submit = |world: &mut World| world.submit("bob", limited(1, 100));

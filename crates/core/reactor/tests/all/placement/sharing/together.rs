@@ -71,7 +71,7 @@ fn no_quota_is_kept_for_a_task_that_could_preempt_for_it_but_has_no_room() {
     world.submit("ann", TaskSpec { priority: 90, ..task(4) });
     world.place();
     world.pass(60);
-    let small = world.submit("ann", task(1));
+    let small = world.submit("ann", limited(1, 10));
     assert_eq!((world.place(), world.stopping()), (vec![small], vec![]));
 }
 
