@@ -80,6 +80,15 @@ def test_files_travel_with_a_graph_and_artifacts_come_back(client):
     assert (sorted(os.listdir()), Path("saved").read_text()) == (["saved", "tools"], "größe 1\n")
 
 
+def test_a_task_has_the_umask_of_the_caller_unless_it_sets_one(client):
+    before = os.umask(0o077)
+    try:
+        runs = [client.submit(["sh", "-c", "umask"], process=own) for own in (None, {"umask": "027"})]
+    finally:
+        os.umask(before)
+    assert [text(run) for run in runs] == [b"0077\n", b"0027\n"]
+
+
 def test_a_registered_job_is_started_with_parameters(client):
     job = {"name": "greet", "params": {"who": "world"}, "tasks": [{"command": ["echo", "${params.who}"]}]}
     assert [client.apply(job), client.apply(job)] == [1, 1]

@@ -15,7 +15,8 @@ import dask.local
 import numpy
 import pytest
 
-from windlass import dask_shuffle, joblib_calls, jobs, paths, upload
+from windlass import WindlassError, copies, joblib_calls, jobs, paths, upload
+from windlass.excluded.select import Selector
 from windlass.joblib_backend import _Backend
 from windlass.memmaps import Memmaps
 from windlass.remote import serve
@@ -122,7 +123,7 @@ def test_paths_that_only_a_laptop_has_are_no_defaults(monkeypatch, platform, her
 def test_files_arguments_and_results_travel_between_windows_and_linux(monkeypatch):
     Path("lab").mkdir()
     Path("lab/train.py").touch()
-    assert list(upload.gather(Path(), PureWindowsPath(r"my\src"))) == ["my/src/lab/train.py"]
+    assert list(upload.gather(Path(), PureWindowsPath(r"my\src"), Selector())) == ["my/src/lab/train.py"]
 
     monkeypatch.setattr("pathlib.WindowsPath", PureWindowsPath)
     file = io.BytesIO()
@@ -133,14 +134,14 @@ def test_files_arguments_and_results_travel_between_windows_and_linux(monkeypatc
     assert type(paths.unpickle(pickle.dumps(Path("/srv")))) is PurePosixPath
 
 
-def test_two_changes_of_one_element_of_a_memmap_are_warned_of():
+def test_two_changes_of_one_element_of_a_memmap_are_an_error():
     total = numpy.memmap("total", dtype=complex, shape=1, mode="w+")
     memmaps, file = Memmaps(), io.BytesIO()
     memmaps.pickler(file, 5).dump((lambda: numpy.add(total, 1, out=total), memmaps.tracked))
     _, writes = joblib_calls.call(*pickle.loads(file.getvalue()))
     memmaps.apply(writes)
     assert total[0] == 1
-    with pytest.warns(UserWarning, match="give each call its own elements"):
+    with pytest.raises(WindlassError, match="give each call its own elements"):
         memmaps.apply(writes)
 
 
@@ -155,14 +156,50 @@ def test_calls_may_write_different_fields_of_one_record():
     assert rows.tolist() == [(7, b"xyz")]
 
 
-def test_memmaps_whose_writes_cannot_come_back_are_warned_of():
-    class Local(dask.local.SynchronousExecutor):
-        def submit(self, function, *args):
-            dask_shuffle.warn_of_disk(function, args)
-            return super().submit(function, *args)
+def travel(value):
+    file = io.BytesIO()
+    copies.Pickler(file, 5).dump(value)
+    return pickle.loads(file.getvalue())
+
+
+def test_memmaps_whose_writes_cannot_come_back_are_read_only():
+    def write(out):
+        assert out[0] == 7
+        out[0] = 8
 
     out = numpy.memmap("out", dtype=float, shape=4, mode="w+")
-    with pytest.warns(UserWarning, match="what Dask stores"):
-        dask.array.ones(4, chunks=2).store(out, lock=False, scheduler=Local())
-    with pytest.warns(UserWarning, match="pass it to each call"):
-        _Backend(None, 2, False).configure(2, mock.Mock(), initializer=print, initargs=[{"out": out}])
+    out[0] = 7
+    with pytest.raises(ValueError, match="read-only"):
+        write(travel(out[::2]))
+
+    backend, parallel = _Backend(None, 2, False), mock.Mock()
+    backend.configure(2, parallel, initializer=write, initargs=[out])
+    with pytest.raises(ValueError, match="read-only"):
+        joblib_calls.call(list, [], backend._initializers[parallel])
+
+
+def test_dask_stores_only_into_a_target_that_is_no_copy():
+    class Elsewhere(dask.local.SynchronousExecutor):
+        def submit(self, function, *args):
+            return super().submit(function, *travel(args))
+
+    class InMemory:
+        def __init__(self):
+            self.values = numpy.zeros(4)
+
+        def __setitem__(self, index, chunk):
+            self.values[index] = chunk
+
+    class InFiles:
+        def __setitem__(self, index, chunk):
+            numpy.save(f"{index[0].start}.npy", chunk)
+
+    ones = dask.array.ones(4, chunks=2)
+    memmap = numpy.memmap("out", dtype=float, shape=4, mode="w+")
+    only_at_caller = InFiles()
+    only_at_caller.store = types.SimpleNamespace(root=Path("missing.zarr"))
+    for target in (numpy.zeros(4), memmap, InMemory(), only_at_caller, dask.delayed(numpy.zeros)(4)):
+        with pytest.raises(ValueError, match="into a copy of the target"):
+            ones.store(target, lock=False, scheduler=Elsewhere())
+    ones.store(InFiles(), lock=False, scheduler=Elsewhere())
+    assert numpy.load("2.npy").tolist() == [1, 1]

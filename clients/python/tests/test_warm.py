@@ -21,7 +21,16 @@ import joblib
 import numpy
 import pytest
 
-from windlass import CannotStart, Client, Executor, NodeLost, OutOfMemory, ProcessDied, TimedOut
+from windlass import (
+    CannotStart,
+    Client,
+    Executor,
+    NodeLost,
+    OutOfMemory,
+    ProcessDied,
+    TimedOut,
+    WindlassError,
+)
 from windlass.remote import wire
 from windlass.remote.serve import UNCONFIRMED_SECONDS
 from windlass.transport import Tunnel
@@ -430,7 +439,7 @@ def test_scikit_learn_and_dask_run_on_workers():
         assert concurrent.futures.wait([pool.submit(abs, 1)], 60).done
 
 
-def test_dask_shuffles_with_tasks_or_is_warned_of():
+def test_dask_shuffles_with_tasks_or_is_refused():
     def groups():
         return dask.bag.range(8, npartitions=2).groupby(lambda row: row % 2)
 
@@ -439,6 +448,6 @@ def test_dask_shuffles_with_tasks_or_is_warned_of():
     with Executor(1) as pool:
         assert not any("partd" in str(key) for key in groups().dask)
         assert sum(len(rows) for _, rows in groups().compute(scheduler=pool)) == 8
-        with pytest.warns(UserWarning, match="dataframe.shuffle.method"):
+        with pytest.raises(WindlassError, match="dataframe.shuffle.method"):
             built_before.compute(scheduler=pool)
     assert dask.config.get("dataframe.shuffle.method", None) is None

@@ -1,6 +1,7 @@
 """The files that travel with the calls of an executor."""
 
 import contextlib
+import os
 import threading
 import time
 from collections.abc import Sequence
@@ -9,6 +10,7 @@ from pathlib import Path
 import cloudpickle
 
 from . import remote
+from .excluded.select import Selector
 from .target import StrPath
 from .transport import Transport
 from .upload import Files, destination, gather, upload
@@ -33,7 +35,8 @@ class Bundle:
         self.paths = list(dict.fromkeys([".", *(root.as_posix() for root in roots)]))
         self._transport = transport
         # The program may change its directory.
-        self._given = [(Path(one).absolute(), destination(one)) for one in files]
+        self._given = [(os.path.join(os.getcwd(), one), destination(one)) for one in files]
+        self._selector = Selector()
         self._lock = threading.RLock()
         self._files: dict[str, Path] = {}
         self._stamps: list[object] = []
@@ -44,7 +47,9 @@ class Bundle:
     def version(self) -> int:
         """A number that grows when a file is edited, added or removed."""
         with self._lock:
-            files = {name: path for root, to in self._given for name, path in gather(root, to).items()}
+            files: dict[str, Path] = {}
+            for root, to in self._given:
+                files |= gather(root, to, self._selector)
             stamps = [(name, _stamp(path)) for name, path in files.items()]
             if stamps != self._stamps:
                 self._files, self._stamps, self._uploaded = files, list(stamps), None

@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from . import jobs
-from .errors import WindlassError
 from .run import Run
 from .target import StrPath, Target
 from .transport import Request, Transport
@@ -62,7 +61,9 @@ class Client:
         whole = job if isinstance(job, Mapping) else jobs.of_command(job, options)
         # JSON is YAML, and under that type the node takes all short forms of job files.
         headers = {"content-type": "application/yaml", **_key(idempotency_key)}
-        return self._submitted(self._transport.post("/runs", self._prepare(whole), headers))
+        prepared = self._prepare(whole)
+        jobs.pass_on_umask(prepared)
+        return self._submitted(self._transport.post("/runs", prepared, headers))
 
     def apply(self, job: Mapping[str, Any]) -> int:
         """Registers a job with its schedules, and returns its version."""
@@ -116,18 +117,13 @@ class Client:
     @property
     def owner(self) -> str:
         """The owner of the runs that this client submits."""
-        if "owner" not in self._cluster:
-            raise WindlassError("the node is too old to report the owner of a token; upgrade it")
         return self._owner_of_token or _login()
 
     @functools.cached_property
-    def _cluster(self) -> dict[str, Any]:
-        return dict(self._transport.get("/cluster"))
-
-    @property
     def _owner_of_token(self) -> str | None:
         """None for the token of a data directory, whose holder says who it is."""
-        return self._cluster.get("owner")
+        owner: str | None = self._transport.get("/cluster")["owner"]
+        return owner
 
     @property
     def _actor(self) -> str | None:

@@ -1,17 +1,15 @@
 """Keeps Dask from shuffling through the local disk, which loses the rows that other nodes have written.
 
 Dask takes any executor for a pool on one machine. It chooses the method while it builds a graph, before it
-calls the executor, so only its global configuration can prevent that.
+calls the executor, so only its global configuration can prevent that. Any other graph is refused.
 """
 
 import contextlib
 import sys
 import threading
-import warnings
 from typing import Any
 
-from . import notices
-from .memmaps import has_memmap
+from .errors import WindlassError
 
 SETTING = "dataframe.shuffle.method"
 #: How the keys begin of the tasks that make the directory of a shuffle, for bags and for data frames.
@@ -46,23 +44,15 @@ def _unset(config: Any) -> None:
         config.set({SETTING: None})
 
 
-def warn_of_disk(function: object, args: tuple[Any, ...]) -> None:
-    """Warns if a call is the beginning of a shuffle through the disk, or stores an array in a memmap."""
+def refuse_disk(function: object, args: tuple[Any, ...]) -> None:
+    """Raises if a call is the beginning of a shuffle through the disk."""
     if not args or function is not getattr(sys.modules.get("dask.local"), "batch_execute_tasks", None):
         return
-    for key, task, *_ in args[0]:
+    for key, *_ in args[0]:
         name = key[0] if isinstance(key, tuple) and key else key
-        if "store-" in str(name) and has_memmap(task):
-            notices.warn(
-                "what Dask stores in a memmap on a node is lost; assign the result of `compute` to it"
-            )
         if str(name).startswith(DISK_KEYS):
-            # Unlike `warn`, it shows the warning for every wrong result, and not only for the first.
-            warnings.warn_explicit(
-                "Dask shuffles through the local disk, so the result lacks rows if the calls run on several "
-                f'nodes or a worker ends; call `dask.config.set({{"{SETTING}": "tasks"}})` before you build '
-                'the bag or data frame, and do not ask for the shuffle "disk"',
-                UserWarning,
-                filename="windlass",
-                lineno=0,
+            raise WindlassError(
+                "Dask would shuffle through the local disk, and lose the rows of other nodes and of workers "
+                f'that end; call `dask.config.set({{"{SETTING}": "tasks"}})` before you build the bag or '
+                'data frame, and do not ask for the shuffle "disk"'
             )

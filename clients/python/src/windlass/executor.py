@@ -95,7 +95,7 @@ class Executor(concurrent.futures.Executor):
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Calls a function."""
-        dask_shuffle.warn_of_disk(fn, args)
+        dask_shuffle.refuse_disk(fn, args)
         return self._runner.submit(fn, [[(args, kwargs)]], is_map=False)[0]
 
     def map(

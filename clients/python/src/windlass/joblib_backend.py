@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import io
 import uuid
 import weakref
 from collections.abc import Callable
@@ -10,9 +11,9 @@ from typing import Any
 import joblib
 from joblib.parallel import AutoBatchingMixin, BatchedCalls, ParallelBackendBase
 
-from . import joblib_calls, notices
+from . import copies, joblib_calls
 from .errors import WindlassError
-from .memmaps import Memmaps, has_memmap
+from .memmaps import Memmaps
 from .runner import Call, Runner
 
 
@@ -46,9 +47,10 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
     def configure(self, n_jobs: int = 1, parallel: Any = None, **options: Any) -> Any:
         options = {**self.backend_kwargs, **options}
         if function := options.get("initializer"):
-            self._initializers[parallel] = str(uuid.uuid4()), function, options.get("initargs", ())
-            if has_memmap(self._initializers[parallel]):
-                notices.warn("later writes to a memmap of the initializer are lost; pass it to each call")
+            # Apart from the calls, so that its memmaps are read-only: later writes would not come back.
+            pickled = io.BytesIO()
+            copies.Pickler(pickled, 5).dump((function, options.get("initargs", ())))
+            self._initializers[parallel] = str(uuid.uuid4()), pickled.getvalue()
         return super().configure(n_jobs, parallel, **options)
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:

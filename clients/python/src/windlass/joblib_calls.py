@@ -4,13 +4,14 @@ These functions travel by value, so they use nothing else of this package.
 """
 
 import os
+import pickle
 from collections.abc import Callable
 from typing import Any
 
 #: The number of a column, the flat indices of the elements that have changed, and their old and new bytes.
 Write = tuple[int, Any, Any, Any]
-#: A unique key, the function and its arguments.
-Initializer = tuple[str, Callable[..., object], Any]
+#: A unique key, and the pickle of the function and its arguments.
+Initializer = tuple[str, bytes]
 #: The variable with the key of the initializer that this process has run last. Globals would not last.
 INITIALIZED = "PYTHON_WORKER_INITIALIZER"
 
@@ -19,8 +20,9 @@ def call(
     batch: Callable[[], list[Any]], tracked: list[Any], initializer: Initializer | None = None
 ) -> tuple[list[Any], list[Write]]:
     if initializer:
-        key, function, args = initializer
+        key, pickled = initializer
         if os.environ.get(INITIALIZED) != key:
+            function, args = pickle.loads(pickled)
             function(*args)
             os.environ[INITIALIZED] = key
 

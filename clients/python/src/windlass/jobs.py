@@ -2,7 +2,10 @@
 
 import copy
 import os
+import re
+import sys
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from . import paths
@@ -17,6 +20,8 @@ OF_JOB = ("name", "namespace", "labels", "description", "on", "run_as", "retenti
 #: The short names of options, each with the object and the field that it stands for.
 SHORT = {"cpus": ("resources", "cpus"), "memory": ("resources", "memory"), "image": ("container", "image")}
 WITH_DIRECTORY = ("files", "artifacts", "optional_artifacts")
+#: That of a task which sets none.
+DEFAULT_UMASK = "022"
 
 
 def of_command(command: Sequence[StrPath], options: Mapping[str, Any]) -> Job:
@@ -37,8 +42,7 @@ def of_command(command: Sequence[StrPath], options: Mapping[str, Any]) -> Job:
 def prepare(transport: Transport, given: Mapping[str, Any]) -> Job:
     """Does what the command line does for a job file: uploads its files, and lets it start here."""
     job = copy.deepcopy(dict(given))
-    lists = [job.get("tasks"), job.get("finally"), [job.get("defaults")]]
-    tasks = [task for some in lists if isinstance(some, list) for task in some if isinstance(task, dict)]
+    tasks = _tasks_and_defaults(job)
     has_directory = any(part.get(name) for part in [job, *tasks] for name in WITH_DIRECTORY)
     for part in [job, *tasks]:
         if part.get("files"):
@@ -48,3 +52,27 @@ def prepare(transport: Transport, given: Mapping[str, Any]) -> Job:
         if task is not defaults and "container" not in task:
             task["cwd"] = paths.working_directory(task.get("cwd") or defaults.get("cwd"))
     return job
+
+
+def pass_on_umask(job: Job) -> None:
+    """Gives the umask of this process to the tasks that set none. An image has its own."""
+    umask = _umask()
+    defaults = job.get("defaults") or {}
+    if umask == DEFAULT_UMASK or "container" in defaults or "umask" in (defaults.get("process") or {}):
+        return
+    for task in _tasks_and_defaults(job):
+        is_process = "container" not in task and ("command" in task or "script" in task)
+        if task is not defaults and is_process:
+            task["process"] = {"umask": umask, **(task.get("process") or {})}
+
+
+def _umask() -> str:
+    """`os.umask` tells it only by changing it, for all threads."""
+    status = Path("/proc/self/status").read_bytes() if sys.platform == "linux" else b""
+    found = re.search(rb"^Umask:\s0([0-7]{3})$", status, re.MULTILINE)
+    return found[1].decode() if found else DEFAULT_UMASK
+
+
+def _tasks_and_defaults(job: Job) -> list[dict[str, Any]]:
+    lists = [job.get("tasks"), job.get("finally"), [job.get("defaults")]]
+    return [task for some in lists if isinstance(some, list) for task in some if isinstance(task, dict)]

@@ -6,8 +6,8 @@ from typing import Any, Protocol
 
 from .bundle import Bundle
 from .client import Client
+from .copies import Pickler
 from .future import Future
-from .paths import Pickler
 
 #: Its value is the id of the executor.
 LABEL = "python-executor"

@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from .bundle import MAIN
+from .copies import Pickler
 from .errors import WindlassError
 from .future import Future
-from .paths import Pickler
 from .remote import calling, once
 from .runner import LABEL, WORKER_LABEL, Call, MakePickler, Setup
 from .upload import upload

@@ -1,22 +1,22 @@
 """Finds the node and the token as the command line does, and connects without giving the token away."""
 
-import contextlib
 import http.client
 import ipaddress
 import os
 import re
 import socket
 import ssl
-import struct
 import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from . import peer
 from .errors import WindlassError
 
 StrPath = str | os.PathLike[str]
 
 DEFAULT_PORT = 7400
+LOGIN_PREFIX = "windlass-sso-"
 CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 
 
@@ -51,7 +51,7 @@ class Address:
 
     def published(self, suffix: str, kind: str = "nodes") -> Path:
         """The file with the token or the certificate of this user's node, or with the user's login there."""
-        state = _user_directory("XDG_STATE_HOME", ".local/state")
+        state = user_directory("XDG_STATE_HOME", ".local/state")
         return state / "windlass" / kind / (str(self).replace(":", "_") + suffix)
 
 
@@ -68,6 +68,7 @@ class Target:
         self._token = token or (_read_token(token_file) if token_file else os.environ.get("WINDLASS_TOKEN"))
         login = self.address.published(".token", "logins")
         self._token = self._token or (_read_token(login) if login.exists() else None)
+        self._token_file = Path(token_file).absolute() if token_file else None
         self._socket_owner = settings.get("socket-owner")
 
     def token(self, address: Address) -> str | None:
@@ -79,17 +80,22 @@ class Target:
     def connect(self, address: Address, timeout: float) -> http.client.HTTPConnection:
         """Connects in plain text on this machine, and otherwise with TLS."""
         connection = http.client.HTTPConnection(address.host, address.port, timeout=timeout)
+        # It would connect again to the port, in plain text and without a check.
+        connection.auto_open = 0
         if not self.token(address) and sys.platform != "linux":
             raise WindlassError(
                 f"no token for the node at {address}; give `token_file=`, or set WINDLASS_TOKEN"
             )
         if not self.token(address):
-            # It would connect again to the port.
-            connection.sock, connection.auto_open = self._at_socket(address, timeout), 0
+            connection.sock = self._at_socket(address, timeout)
             return connection
         pinned = _certificates(address.published(".crt"))
         if not self._uses_tls(address, bool(pinned)):
-            connection.connect()
+            if users := self._node_users(address):
+                port = address.host, address.port
+                connection.sock = peer.connect_to_port(str(address), port, users, timeout)
+            else:
+                connection.connect()
             return connection
         of_task = os.environ.get("WINDLASS_NODE_CERT", "")
         if of_task.startswith("/"):
@@ -99,34 +105,44 @@ class Target:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         connection.connect()
         connection.sock = context.wrap_socket(connection.sock, server_hostname=address.host)
-        # It would connect again in plain text.
-        connection.auto_open = 0
         if pinned and connection.sock.getpeercert(binary_form=True) not in pinned:
             connection.close()
             raise ssl.SSLCertVerificationError("its certificate is not the one that the node has published")
         return connection
 
     def _at_socket(self, address: Address, timeout: float) -> socket.socket:
-        """Connects to the node's Unix socket. Any user can take its name, so this checks who listens."""
+        """Connects to the node's Unix socket, which needs no token."""
         problem = f"no token for the node at {address}"
         hint = "run `windlass login`, or ask an admin for `windlass token create` and set WINDLASS_TOKEN"
-        with contextlib.ExitStack() as closing:
-            stream = closing.enter_context(socket.socket(socket.AF_UNIX))
-            stream.settimeout(timeout)
-            try:
-                stream.connect(f"\0windlass/{address}")
-            except OSError:
-                # Without a node there is no token either.
-                socket.create_connection((address.host, address.port), timeout).close()
-                raise WindlassError(f"{problem}; {hint}") from None
-            _, uid, _ = struct.unpack("iII", stream.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
-            if uid not in (0, os.getuid()) and _user_name(uid) != self._socket_owner:
-                trust = "or set WINDLASS_SOCKET_OWNER if that user runs the node"
-                raise WindlassError(
-                    f"{problem}, and its socket belongs to `{_user_name(uid)}`; {hint}, {trust}"
-                )
-            closing.pop_all()
-            return stream
+        try:
+            return peer.connect_to_socket(str(address), peer.NodeUsers(self._socket_owner), timeout)
+        except peer.Stranger as stranger:
+            trust = "or set WINDLASS_SOCKET_OWNER if that user runs the node"
+            raise WindlassError(
+                f"{problem}, and its socket belongs to `{stranger.user}`; {hint}, {trust}"
+            ) from None
+        except OSError:
+            # Without a node there is no token either.
+            socket.create_connection((address.host, address.port), timeout).close()
+            raise WindlassError(f"{problem}; {hint}") from None
+
+    def _node_users(self, address: Address) -> peer.NodeUsers | None:
+        """Who may get the token without TLS.
+
+        None if somebody has handed it out for a node of which nothing else is known here, since any user may
+        run that node.
+        """
+        if sys.platform != "linux":
+            return None
+        files = [address.published(".token")]
+        given = self._token_file
+        if given and given.name == "token" and given.with_name("lock").exists():
+            # It is that of a data directory.
+            files.insert(0, given)
+        of_token = next((file.stat().st_uid for file in files if file.exists()), None)
+        if of_token is None and self._token and not self._token.startswith(LOGIN_PREFIX):
+            return None
+        return peer.NodeUsers(self._socket_owner, of_token)
 
     def _uses_tls(self, address: Address, is_pinned: bool) -> bool:
         if address.scheme == "http" and not address.is_loopback():
@@ -139,7 +155,7 @@ class Target:
 def _settings() -> dict[str, str]:
     """The settings for reaching a node: variables, then the user's file, then the machine's."""
     chosen = os.environ.get("WINDLASS_CONFIG")
-    own = _user_directory("XDG_CONFIG_HOME", ".config") / "windlass/windlass.yaml"
+    own = user_directory("XDG_CONFIG_HOME", ".config") / "windlass/windlass.yaml"
     usual = [path for path in (Path("/etc/windlass/windlass.yaml"), own) if path.exists()]
     found: dict[str, object] = {}
     for path in usual if chosen is None else [Path(chosen)] if chosen else []:
@@ -164,15 +180,7 @@ def _read_settings(path: Path) -> dict[str, object]:
     return settings
 
 
-def _user_name(uid: int) -> str:
-    import pwd  # Not every system has it.
-
-    with contextlib.suppress(KeyError):
-        return pwd.getpwuid(uid).pw_name
-    return f"#{uid}"
-
-
-def _user_directory(variable: str, default: str) -> Path:
+def user_directory(variable: str, default: str) -> Path:
     given = Path(os.environ.get(variable, ""))
     return given if given.is_absolute() else Path.home() / default
 

@@ -5,13 +5,13 @@ import os
 import secrets
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 from .errors import WindlassError
+from .excluded.select import Selector
 from .target import StrPath
 from .transport import Request, Transport
 
-LEFT_OUT = {".git", "__pycache__"}
 PIECE_BYTES = 1 << 20
 
 #: The files of an upload by their paths in the directory of a task.
@@ -24,21 +24,31 @@ def destination(given: StrPath) -> Path:
     return Path(path.resolve().name) if path.anchor or ".." in path.parts else path
 
 
-def gather(root: Path, to: Path) -> dict[str, Path]:
-    """The file, or all files of the directory, by where they go."""
-    if not root.is_dir():
-        if not root.is_file():
-            raise WindlassError(f"cannot upload `{root}`: there is no such file or directory")
-        return {to.as_posix(): root}
-    files = {}
-    for directory, directories, names in os.walk(root, onerror=_unreadable):
-        directories[:] = [name for name in directories if name not in LEFT_OUT]
-        for path in (Path(directory, name) for name in names + directories):
-            if path.is_file():
-                files[(to / path.relative_to(root)).as_posix()] = path
-            elif path.is_symlink():
-                raise WindlassError(f"cannot upload `{path}`: the link is not to a file; name the files")
-    return files
+def gather(root: StrPath, to: Path, selector: Selector) -> dict[str, Path]:
+    """The file, or the files of the directory that are not excluded, by where they go."""
+    given = os.fspath(root)
+    if not os.path.isdir(given):
+        if not os.path.isfile(given):
+            raise WindlassError(f"cannot upload `{given}`: there is no such file or directory")
+        return {to.as_posix(): Path(given)}
+
+    top = os.path.realpath(given)
+    is_named = os.path.basename(given.rstrip("/" + os.sep)) not in (".", "..")
+    try:
+        entries = list(selector.files(top, is_named))
+    except OSError as error:
+        _unreadable(error)
+
+    # A link is sent as its file, which must not be one that has to stay here.
+    sent = {entry.path for entry in entries if entry.is_file(follow_symlinks=False)}
+    for link in (entry.path for entry in entries if entry.is_symlink()):
+        if os.path.realpath(link) not in sent:
+            raise WindlassError(
+                f"cannot upload `{link}`: the link is not to a file that is uploaded with it; "
+                "exclude it in `.windlassignore`, and if the task needs it, name it in `files`"
+            )
+    start = len(os.path.join(top, ""))
+    return {(to / one.path[start:]).as_posix(): Path(one.path) for one in entries if one.is_file()}
 
 
 def upload(transport: Transport, files: Files) -> dict[str, str]:
@@ -56,10 +66,11 @@ def uploaded(transport: Transport, paths: Iterable[Any]) -> list[Any]:
     """Uploads the paths in the `files` of a job, and leaves its other entries as they are."""
     if isinstance(paths, str | os.PathLike | Mapping):
         raise TypeError(f"`files` is a list of paths, such as [{paths!r}]")
+    selector = Selector()
     return [
         {
             "path": os.fspath(one).replace(os.sep, "/"),
-            **upload(transport, gather(Path(one), destination(one))),
+            **upload(transport, gather(one, destination(one), selector)),
         }
         if isinstance(one, str | os.PathLike)
         else one
@@ -86,6 +97,6 @@ def _read(path: Path) -> Iterator[bytes]:
         _unreadable(error)
 
 
-def _unreadable(error: OSError) -> None:
+def _unreadable(error: OSError) -> NoReturn:
     """The transport would take an `OSError` for a broken connection."""
     raise WindlassError(f"cannot upload `{error.filename}`: {error.strerror}") from None

@@ -37,9 +37,9 @@ pub struct Content {
 pub struct Context<'a> {
     /// The time zone of crontabs and timers that name none.
     pub zone: String,
-    /// The user whose crontab it is. Its jobs start in this user's home.
+    /// The user whose crontab it is. Its jobs run as this user, and start in this user's home.
     pub user: User,
-    /// The `run_as` of jobs that name no user; `None` to leave it empty.
+    /// The `run_as` of jobs that name no user; `None` for the user that they have had.
     pub run_as: Option<String>,
     /// Looks up a user of this machine.
     pub find_user: &'a dyn Fn(&str) -> Option<User>,

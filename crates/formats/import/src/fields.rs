@@ -17,19 +17,30 @@ pub(crate) struct Row {
     /// The verdict, unless the value calls for a worse one.
     verdict: Verdict,
     text: &'static str,
+    /// What `--ignore` names for all of these fields at once, in place of each one.
+    group: Option<&'static str>,
 }
 
 pub(crate) const fn taken(names: &'static str, text: &'static str) -> Row {
-    Row { names, verdict: Verdict::Taken, text }
+    Row { names, verdict: Verdict::Taken, text, group: None }
 }
 
 pub(crate) const fn warned(names: &'static str, text: &'static str) -> Row {
-    Row { names, verdict: Verdict::Warning, text }
+    Row { names, verdict: Verdict::Warning, text, group: None }
 }
 
 pub(crate) const fn refused(names: &'static str, text: &'static str) -> Row {
-    Row { names, verdict: Verdict::Refused, text }
+    Row { names, verdict: Verdict::Refused, text, group: None }
 }
+
+/// Fields that confine a process. A file often has a dozen, so one flag ignores all of them.
+pub(crate) const fn sandboxing(names: &'static str) -> Row {
+    let text = "the process would run without this sandboxing";
+    Row { names, verdict: Verdict::Refused, text, group: Some(SANDBOXING) }
+}
+
+/// What `--ignore` names to import a job without its sandboxing.
+pub(crate) const SANDBOXING: &str = "sandboxing";
 
 const UNKNOWN: Row = refused("", "is not a known field here, and could change what runs");
 
@@ -47,7 +58,7 @@ impl Table {
     #[cfg(test)]
     pub(crate) fn markdown(&self) -> String {
         let mut table = "| field | verdict | result |\n| --- | --- | --- |\n".to_owned();
-        for Row { names, verdict, text } in self.0 {
+        for Row { names, verdict, text, .. } in self.0 {
             let verdict = format!("{verdict:?}").to_lowercase();
             table += &format!("| `{}` | {verdict} | {text} |\n", names.replace(' ', "`, `"));
         }
@@ -56,6 +67,10 @@ impl Table {
 }
 
 impl Row {
+    pub(crate) fn is_sandboxing(&self) -> bool {
+        self.group == Some(SANDBOXING)
+    }
+
     /// Reads a field unless it is refused anyway, and writes its notes.
     pub(crate) fn read(
         &self,
@@ -66,7 +81,7 @@ impl Row {
         read: impl FnOnce() -> Outcome,
     ) {
         let outcome = match self.verdict {
-            Verdict::Refused => choices.unless_ignored(subject, self.text),
+            Verdict::Refused => choices.unless_ignored(self.group.unwrap_or(subject), self.text),
             _ => read(),
         };
         match outcome {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use calendar::{Expression, Zone};
 use model::definition::{CatchUp, CatchUpPolicy, Overlap, escape};
 use model::job::{is_name, is_simple_name};
-use model::{JobDefinition, JobSpec, OnLost, Pull, ScheduleSpec, TaskSpec, Upload, Volume};
+use model::{JobDefinition, JobSpec, OnLost, Pull, ScheduleSpec, Secret, TaskSpec, Upload, Volume};
 use timetable::{Timetable, Zones};
 
 use crate::context::Context;
@@ -62,6 +62,12 @@ impl Draft {
         }
     }
 
+    /// Turns a variable into a secret, which those who may see the job cannot read.
+    pub(crate) fn make_secret(&mut self, name: &str) {
+        let value = self.env.remove(name).unwrap_or_default().into_bytes();
+        self.task.secrets.push(Secret { name: name.to_owned(), key: 0, value });
+    }
+
     /// Keeps a line or a timer from replacing the same one of another machine, which would then run nowhere.
     pub(crate) fn avoid_taken_name(
         &mut self,
@@ -109,9 +115,11 @@ impl Draft {
             .collect();
         let user =
             if job.run_as.is_empty() { String::new() } else { format!(" as `{}`", job.run_as) };
+        let node = context.node.as_ref().map(|node| format!(" on `{node}`")).unwrap_or_default();
         let input = if stdin.is_some() { ", with the text after `%` as its input" } else { "" };
         let runs = if is_paused { "is paused, and once it is resumed runs" } else { "runs" };
-        let text = format!("`{}` {runs}{user} {}{input}", definition.id(), times.join(", and "));
+        let text =
+            format!("`{}` {runs}{user}{node} {}{input}", definition.id(), times.join(", and "));
         import.note(place, "job", Verdict::Taken, text);
 
         if have_common_tick(&timetables, now_ms) {

@@ -6,6 +6,12 @@ pub(crate) fn is_variable(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
+/// Whether the name of a variable says that its value is a password or the like.
+pub(crate) fn names_secret(name: &str) -> bool {
+    let name = name.to_uppercase();
+    ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"].iter().any(|word| name.contains(word))
+}
+
 /// The text with `-` for the characters that a name cannot have.
 pub(crate) fn name_part(text: &str) -> String {
     let parts = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));

@@ -4,7 +4,7 @@ use model::{TaskSpec, Volume};
 
 use crate::choices::Flag;
 use crate::context::Context;
-use crate::outcome::{Outcome, warn};
+use crate::outcome::{Outcome, decision, warn};
 use crate::text::name_part;
 
 /// The source of what `--volume` has given for one of these names, with a path `below` it.
@@ -13,16 +13,27 @@ pub(crate) fn chosen(names: &[&str], below: &str, context: &Context<'_>) -> Opti
     Some(self::below(source, below))
 }
 
-/// A volume of the engine for data that outlives a run, and the warning about it.
-pub(crate) fn for_claim(namespace: &str, claim: &str, below: &str) -> (String, Outcome) {
+/// A volume of the engine for data that outlives a run, if the user can do without what the claim has now.
+/// A backup of an empty volume would succeed.
+pub(crate) fn for_claim(
+    namespace: &str,
+    claim: &str,
+    below: &str,
+    context: &Context<'_>,
+) -> (String, Outcome) {
     let own =
         if namespace == "default" { claim.to_owned() } else { format!("{namespace}_{claim}") };
     let source = self::below(&name_part(&own), below);
-    let warning = warn(format!(
-        "`{claim}` becomes the engine's volume `{source}` on one node, which begins empty; `{}` mounts its data instead",
-        Flag::Volume.with(claim)
-    ));
-    (source, warning)
+    let ignored = format!("claims.{claim}");
+    if context.choices.get(Flag::Ignore, &ignored).is_none() {
+        let flag = Flag::Ignore.with(&ignored);
+        let text =
+            format!("the job would lack the data of `{claim}`; `{flag}` gives it an empty volume");
+        return (source, Err(decision(text, Flag::Volume.with(claim))));
+    }
+    let text =
+        format!("`{claim}` becomes the engine's volume `{source}` on one node, which begins empty");
+    (source, warn(text))
 }
 
 /// A path below a source. An engine mounts only whole volumes, so there it is another volume.

@@ -52,7 +52,7 @@ impl AuthorizedChannel {
     /// The token, if it is that of a login by single sign-on.
     pub(crate) fn login(&self) -> Option<String> {
         let token = self.token.as_ref()?.to_str().ok()?.strip_prefix("Bearer ")?;
-        token.starts_with("windlass-sso-").then(|| token.to_owned())
+        crate::token::is_login(token).then(|| token.to_owned())
     }
 }
 

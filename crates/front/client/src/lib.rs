@@ -17,6 +17,7 @@ pub mod socket;
 mod start_time;
 pub mod stdin;
 mod target;
+pub mod tcp_table;
 pub mod terminal;
 pub mod token;
 mod transport;
@@ -51,7 +52,7 @@ use other_nodes::{Discovery, OtherNodes};
 pub use resend::Deferral;
 pub use start_time::StartTime;
 pub use target::{Notify, Target};
-use transport::{Connector, Transport, WatchedNode};
+use transport::{Connector, NodeUsers, Transport, WatchedNode};
 pub use umask::own_umask;
 
 /// A node on this machine connects much faster.
@@ -114,7 +115,8 @@ impl Client {
         other_nodes: OtherNodes,
     ) -> Result<Client, Failure> {
         let address = Address::parse(&target.node)?;
-        let transport = Transport::for_address(&address, target)?;
+        let text = token.as_ref().ok().and_then(Option::as_deref);
+        let transport = Transport::for_address(&address, target, text)?;
         let addr = address.text;
         let scheme = transport.scheme();
         let connect = async |transport: Transport| {
@@ -127,7 +129,8 @@ impl Client {
         // Without a token, try the node's Unix socket, which identifies the user.
         let mut at_socket = None;
         if matches!(token, Ok(None)) {
-            match connect(Transport::Socket { owner: target.socket_owner.clone() }).await? {
+            let users = NodeUsers { named: target.socket_owner.clone(), of_token: None };
+            match connect(Transport::Socket { users }).await? {
                 Ok(channel) => at_socket = Some(channel),
                 Err(error) => {
                     if let Some(refusal) = transport::connection_error(&error, &addr, None) {

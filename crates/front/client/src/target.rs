@@ -18,7 +18,7 @@ pub struct Target {
     pub ca: Option<PathBuf>,
     /// The file with the token, in place of `WINDLASS_TOKEN` and the one that a local node has published.
     pub token_file: Option<PathBuf>,
-    /// The user besides root and the caller who may own the node's socket.
+    /// The user besides root and the caller who may own the node's socket and its port.
     pub socket_owner: Option<String>,
     /// The local user. With the token of a data directory, names select that owner's runs.
     pub user: Option<String>,

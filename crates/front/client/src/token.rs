@@ -34,6 +34,16 @@ fn read_text(path: &Path) -> io::Result<String> {
     io::read_to_string(document::without_mark(&bytes).map_err(io::Error::other)?)
 }
 
+/// Whether this is the token of a login by single sign-on.
+pub(crate) fn is_login(token: &str) -> bool {
+    token.starts_with("windlass-sso-")
+}
+
+/// Whether this file is the token in the data directory of a node.
+pub(crate) fn is_in_data_dir(path: &Path) -> bool {
+    path.ends_with("token") && path.with_file_name("lock").exists()
+}
+
 /// The file for the node at `addr`; `None` if the user has no state directory.
 pub fn published_path(addr: &str) -> Option<PathBuf> {
     path_in("nodes", addr)

@@ -28,6 +28,7 @@ pub(crate) struct GlobalFlags {
     /// Trust the socket of a node that runs as USER
     ///
     /// Without a token, a command connects to the Unix socket of a local node, if you or root own the socket.
+    /// A login is sent without TLS only to a port of these users, too.
     #[arg(long, value_name = "USER", global = true, hide_short_help = true)]
     socket_owner: Option<String>,
     /// Read settings from FILE, and from no other file

@@ -13,6 +13,7 @@ mod global_flags;
 mod input;
 mod job_file;
 mod left_behind;
+mod listener;
 mod register;
 mod settings;
 mod show;

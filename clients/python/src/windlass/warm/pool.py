@@ -16,9 +16,9 @@ from collections.abc import Callable
 from typing import Any
 
 from .. import notices, outcome
+from ..copies import Pickler
 from ..errors import CannotStart, InitializerFailed, NodeLost, ProcessDied, WindlassError
 from ..future import LOGGER, Future
-from ..paths import Pickler
 from ..remote import wire
 from ..runner import Call, MakePickler, Setup
 from .chunks import Tried, try_chunk

@@ -58,7 +58,7 @@ pub(super) fn on(text: &str, shell: &str) -> Vec<String> {
     }
     if commands.iter().any(|command| command.operator == "&") && !has_program("wait") {
         advice.push(
-            "`&` puts the command in the background, so the job ends at once, and Windlass then stops what is left of it; remove the `&`",
+            "`&` puts the command in the background, so the run waits for it but never learns of its failure; remove the `&`",
         );
     }
 

@@ -3,6 +3,7 @@
 //! Only comments and blank lines get no note, and a refused line does not stop the others.
 
 mod advice;
+mod background;
 mod entry;
 mod mail;
 mod name;
@@ -45,6 +46,7 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
         cron,
         import: Import::default(),
         variables: Variables::new(&context.zone),
+        of_machine: variables::of_machine(cron == Cron::Debian, context.disk),
         alerts: Vec::new(),
         names: BTreeMap::new(),
         continued: None,
@@ -83,6 +85,8 @@ struct Reader<'a> {
     cron: Cron,
     import: Import,
     variables: Variables,
+    /// The variables that cron gives to all jobs.
+    of_machine: BTreeMap<String, String>,
     /// Those of the last `MAILTO`.
     alerts: Vec<Alert>,
     /// How many lines have been given each name.
@@ -167,15 +171,15 @@ impl Reader<'_> {
             draft.name += &format!("-{count}");
         }
         draft.avoid_taken_name(&mut self.import, number, self.context);
-        if entry.user.is_some() {
+        if entry.user.is_some() || draft.run_as.is_empty() {
             draft.run_as = user.name.clone();
         }
 
         entry.follow(self.cron);
-        draft.env.entry("PATH".to_owned()).or_insert_with(|| PATH.to_owned());
+        self.complete_variables(&mut draft);
         let shell = draft.env["SHELL"].clone();
         let advice = advice::on(&entry.command, &shell);
-        draft.task.command = vec![shell, "-c".to_owned(), entry.command];
+        draft.task.command = background::command(shell, entry.command);
         let home = draft.env.get("HOME").unwrap_or(&user.home);
         // Debian gives this home to users who have none, and its cron starts their jobs anyway.
         draft.task.cwd = if home == "/nonexistent" { "/".to_owned() } else { home.clone() };
@@ -195,6 +199,19 @@ impl Reader<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Adds the variables that the crontab does not set, and hides its passwords.
+    fn complete_variables(&self, draft: &mut Draft) {
+        let own = std::mem::replace(&mut draft.env, self.of_machine.clone());
+        draft.env.insert("PATH".to_owned(), PATH.to_owned());
+        for (name, value) in own {
+            let is_secret = variables::is_secret(&name, &value);
+            draft.env.insert(name.clone(), value);
+            if is_secret {
+                draft.make_secret(&name);
+            }
+        }
     }
 }
 

@@ -4,10 +4,15 @@ use std::collections::BTreeMap;
 
 use calendar::Zone;
 
+use crate::context::Disk;
 use crate::report::Verdict;
+use crate::text::{is_variable, names_secret};
 
 /// Every job gets a copy of all variables, so their size is limited.
 const BYTES_MAX: usize = 64 << 10;
+
+/// The variables that only cron and the crontab set.
+const SET_BY_CRON: [&str; 5] = ["HOME", "LOGNAME", "PATH", "SHELL", "USER"];
 
 /// The variables above the current line.
 pub(super) struct Variables {
@@ -25,6 +30,30 @@ pub(super) fn assignment(line: &str) -> Option<(&str, &str)> {
     let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c));
     is_name.then(|| (name, unquoted(value.trim_ascii())))
+}
+
+/// The variables that cron gives to all jobs through PAM. Only that of Debian reads the locale.
+pub(super) fn of_machine(has_locale: bool, disk: &dyn Disk) -> BTreeMap<String, String> {
+    let mut paths = vec!["/etc/environment"];
+    if has_locale {
+        paths.push("/etc/default/locale");
+    }
+
+    let mut env = BTreeMap::new();
+    for content in paths.into_iter().filter_map(|path| disk.read(path).ok()?) {
+        let lines = content.text.lines().map(|line| line.trim().trim_start_matches("export "));
+        for (name, value) in lines.filter_map(assignment) {
+            if !SET_BY_CRON.contains(&name) {
+                env.insert(name.to_owned(), value.to_owned());
+            }
+        }
+    }
+    env
+}
+
+/// Whether a variable holds a password or the like, which only the user of the crontab could read.
+pub(super) fn is_secret(name: &str, value: &str) -> bool {
+    is_variable(name) && names_secret(name) && !value.is_empty()
 }
 
 fn unquoted(text: &str) -> &str {
@@ -80,6 +109,7 @@ impl Variables {
             _ if value.contains(" #") => {
                 (Verdict::Taken, "is set for the jobs below, with the `#` and what follows")
             }
+            _ if is_secret(name, value) => (Verdict::Taken, "is a secret of the jobs below"),
             "TZ" => (
                 Verdict::Taken,
                 "is set for the commands below; only `CRON_TZ` changes when they run",

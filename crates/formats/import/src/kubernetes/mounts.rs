@@ -158,7 +158,7 @@ impl Volumes<'_> {
             return Err(decision(text, Flag::Volume.with(claim)));
         }
         self.claimed.push((claim.to_owned(), below.to_owned()));
-        let (source, warning) = volumes::for_claim(pod.namespace(), claim, below);
+        let (source, warning) = volumes::for_claim(pod.namespace(), claim, below, pod.context);
         Ok((Some(source), warning))
     }
 

@@ -235,6 +235,11 @@ impl<'a> Reader<'a> {
                 let labels = value.entries()?.into_iter();
                 return all(labels.map(|(key, wanted)| select(task, key, wanted)));
             }
+            "affinity" if requires_nodes(value) => {
+                let why =
+                    "the job would run on nodes that it must not; use `nodeSelector` or `--on`";
+                return context.choices.unless_ignored(name, why);
+            }
             "hostNetwork" if value.boolean()? => task.container.network = "host".to_owned(),
             "hostPID" | "hostIPC" if value.boolean()? => {
                 let why = "changes the isolation, and is not supported";
@@ -304,6 +309,14 @@ fn in_order(object: Value<'_>) -> Vec<(u32, &str, Value<'_>)> {
 fn mounted(container: Value<'_>) -> BTreeSet<&str> {
     let mounts = container.get("volumeMounts").and_then(|mounts| mounts.list().ok());
     mounts.into_iter().flatten().filter_map(|mount| mount.text_of("name").ok()).collect()
+}
+
+/// Whether an `affinity` has more than preferences.
+fn requires_nodes(affinity: Value<'_>) -> bool {
+    let kinds = affinity.entries().unwrap_or_default();
+    kinds
+        .iter()
+        .any(|(_, kind)| kind.get("requiredDuringSchedulingIgnoredDuringExecution").is_some())
 }
 
 /// Reads a label of `nodeSelector`.

@@ -61,7 +61,7 @@ pub(super) const POD: Table = Table(&[
     ),
     warned(
         "affinity tolerations topologySpreadConstraints priority* preemptionPolicy",
-        "is not applied: the job may run on any node with an engine",
+        "is not applied: the job may run on any node with an engine; a required affinity is refused",
     ),
     warned(
         "hostname subdomain setHostnameAsFQDN hostAliases dnsConfig",

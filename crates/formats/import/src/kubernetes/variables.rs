@@ -75,7 +75,10 @@ impl Variables {
 
         all(keys.into_iter().map(|key| match format!("{prefix}{key}") {
             variable if is_variable(&variable) => self.set_secret(variable, name, key, pod),
-            variable => warn(format!("`{variable}` is left out: a secret cannot have this name")),
+            variable => {
+                let why = format!("`{variable}` would be missing: a secret cannot have this name");
+                pod.context.choices.unless_ignored(&variable, why)
+            }
         }))
     }
 
@@ -119,10 +122,6 @@ impl Variables {
             (Ok(value), ..) => self.set(name, value.to_owned(), pod),
             (_, Some(bytes), _) => self.set(name.clone(), text(&name, bytes)?, pod),
             (_, _, Some("metadata.namespace")) => self.set(name, pod.namespace().to_owned(), pod),
-            (_, _, Some("metadata.name")) => {
-                let text = format!("`{name}` is the name of the job, and the same in each run");
-                self.set(name, pod.name.clone(), pod).and(warn(text))
-            }
             _ if reference.map_or(Ok(false), |(.., fields)| fields.is_true("optional"))? => {
                 warn(format!("{why}; `{name}` is optional, and is not set"))
             }

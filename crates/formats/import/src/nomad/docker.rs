@@ -109,7 +109,7 @@ impl<'a> Docker<'a> {
         let read_only = is_read_only(block)? || is_read_only(volume)?;
         let (source, warning) = match volumes::chosen(&[claim, name], "", self.context) {
             Some(source) => (source, Ok(())),
-            None => volumes::for_claim(namespace, claim, ""),
+            None => volumes::for_claim(namespace, claim, "", self.context),
         };
         let target = format!("/{}", target.trim_start_matches('/'));
         all([warning, add(task, Volume { source, target, read_only })])

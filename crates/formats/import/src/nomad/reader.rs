@@ -13,6 +13,7 @@ use super::tree::{Node, Value};
 use super::variables::Variables;
 use super::{constraint, directory, template};
 use crate::context::Context;
+use crate::fields::SANDBOXING;
 use crate::go_cron::{self, Dialect};
 use crate::job::{CATCH_UP_LATEST, Draft, kept_name};
 use crate::outcome::{Outcome, all, refusal, warn};
@@ -162,9 +163,11 @@ impl<'a> Reader<'a> {
                 "raw_exec" | "docker" => {}
                 "exec" => {
                     self.is_isolated = true;
-                    return warn(
-                        "the process is not isolated, has no `/local`, and does not run as `nobody` unless `user` says so",
-                    );
+                    if self.draft.run_as.is_empty() {
+                        self.draft.run_as = "nobody".to_owned();
+                    }
+                    let why = "the process would see all files of its node, and have no `/local`";
+                    return self.context.choices.unless_ignored(SANDBOXING, why);
                 }
                 other => {
                     return Err(refusal(format!(

@@ -49,7 +49,13 @@ pub(super) fn read(
     let data = match (context.choices.get(Flag::File, &path), block.get("data")) {
         (Some(file), _) => {
             let content = context.disk.read(file).map_err(refusal)?;
-            content.ok_or_else(|| refusal(format!("`{file}` does not exist")))?.text
+            let content = content.ok_or_else(|| refusal(format!("`{file}` does not exist")))?;
+            if content.is_private {
+                return Err(refusal(format!(
+                    "`{file}` is private, but others could read it in the job; take its secrets out, and make it readable for all"
+                )));
+            }
+            content.text
         }
         (None, None) => return Err(decision(format!("`{path}` has no `data`"), flag)),
         (None, Some(data)) if !data.text()?.contains(left) => data.text()?.to_owned(),

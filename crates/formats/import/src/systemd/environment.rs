@@ -13,10 +13,7 @@ use crate::choices::Flag;
 use crate::context::{Content, Context};
 use crate::outcome::{Outcome, all, decision, refusal, warn};
 use crate::report::{BYTES_MAX, without_mark};
-use crate::text::is_variable;
-
-/// A variable with one of these in its name is a secret, even if everybody can read its file.
-const SECRET_WORDS: [&str; 5] = ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"];
+use crate::text::{is_variable, names_secret};
 
 /// What the files of a service set.
 #[derive(Default)]
@@ -76,7 +73,7 @@ impl Files {
                 ignored += 1;
                 continue;
             }
-            if is_private || SECRET_WORDS.iter().any(|word| name.to_uppercase().contains(word)) {
+            if is_private || names_secret(&name) {
                 secrets.insert(name.clone());
             }
             self.values.insert(name, value);

@@ -132,16 +132,20 @@ impl Replacements<'_> {
 
     fn variable(&mut self, name: &str) -> Outcome<&str> {
         let mut value = self.variables.get(name).map(String::as_str);
-        if value.is_none() && (IMPLICIT.contains(&name) || name.ends_with("_DIRECTORY")) {
-            let why = format!("the value of `${name}` is not known");
+        let is_unknown =
+            value.is_none() && (IMPLICIT.contains(&name) || name.ends_with("_DIRECTORY"));
+        let is_secret = self.secrets.contains(name);
+        if is_unknown || is_secret {
+            let why = if is_secret {
+                format!(
+                    "`${name}` is a secret, and all who may see the job can read its command; let a shell read it, as in `sh -c '… $${name}'`, or give a value that is not secret"
+                )
+            } else {
+                format!("the value of `${name}` is not known")
+            };
             let chosen = self.specifiers.choices.need(Flag::Set, name, why);
             value = chosen.as_ref().ok().copied();
             self.remarks.push(chosen.map(drop));
-        }
-        if self.secrets.contains(name) {
-            self.remarks.push(warn(format!(
-                "the value of `${name}` becomes part of the command, where all who may see the job can read it"
-            )));
         }
         self.inserted_bytes += value.map_or(0, str::len);
         if self.inserted_bytes > COMMAND_BYTES_MAX {

@@ -22,7 +22,7 @@ use service::Service;
 use tables::{SERVICE, TIMER, UNIT};
 use timer::Timer;
 use unit::Field;
-use values::Specifiers;
+use values::{Specifiers, boolean};
 
 #[cfg(test)]
 pub(crate) const TABLES: [Table; 3] = [TIMER, SERVICE, UNIT];
@@ -79,7 +79,7 @@ pub fn systemd(
     for field in &timer_fields {
         read(&mut import, context, field, "Timer", &TIMER, || match field.section.as_str() {
             "Timer" => timer.read(field),
-            _ => timer::read_unit(field),
+            _ => timer::read_unit(field, context),
         });
     }
     for field in &service_fields {
@@ -102,17 +102,13 @@ pub fn systemd(
 }
 
 fn note_user(import: &mut Import, draft: &Draft, manager: &Manager) {
-    let unset = "is not set, so the job runs as the default user of jobs, which need not be root";
-    let text = match manager.kind {
-        Kind::User => format!(
+    if manager.kind == Kind::User {
+        let text = format!(
             "is a service of `{}`, so it starts in `{}`, but without the variables of a session, such as `XDG_RUNTIME_DIR`",
             manager.user.name, draft.task.cwd
-        ),
-        _ if !draft.run_as.is_empty() => return,
-        Kind::System => unset.to_owned(),
-        Kind::Unknown => format!("{unset}; with `--user` it runs as you, and starts in your home"),
-    };
-    import.note(SERVICE_FILE, "User", Verdict::Warning, text);
+        );
+        import.note(SERVICE_FILE, "User", Verdict::Warning, text);
+    }
 }
 
 /// The fields that count in the file of a unit and in its drop-ins.
@@ -130,7 +126,9 @@ fn load(
     let differs = |path: &String| matches!(context.disk.read(path), Ok(Some(found)) if found.text != main.text);
     if let Some(path) = manager.find(unit, context).filter(differs) {
         let text = format!("systemd would load `{path}` instead, which differs");
-        import.note(place, "file", Verdict::Warning, text);
+        if let Err(objection) = context.choices.unless_ignored(&path, text) {
+            objection.note(import, place, "file");
+        }
     }
 
     let paths = manager.drop_ins(unit, main.path, context);
@@ -182,9 +180,11 @@ fn read(
     table: &Table,
     read: impl FnOnce() -> Outcome,
 ) {
-    let Field { place, section, name, .. } = field;
+    let Field { place, section, name, value } = field;
     if section.starts_with("X-") || name.starts_with("X-") {
         import.note(*place, name, Verdict::Taken, "is ignored, as by systemd");
+    } else if table.row(name).is_sandboxing() && matches!(boolean(value), Ok(false)) {
+        import.note(*place, name, Verdict::Taken, "is turned off");
     } else if section == main_section {
         table.row(name).read(import, &context.choices, *place, name, read);
     } else if section == "Unit" || section == "Install" {

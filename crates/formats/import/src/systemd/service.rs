@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use model::job::parse_umask;
 use model::words::literal;
-use model::{Retries, Secret, Ulimit, UlimitResource};
+use model::{Retries, Ulimit, UlimitResource};
 
 use super::environment::{Files, assignments};
 use super::exec::{Replacements, Steps};
@@ -77,6 +77,9 @@ impl<'a> Service<'a> {
         // The files override `Environment=`, wherever that stands.
         draft.env.extend(files.values);
 
+        if draft.run_as.is_empty() {
+            draft.run_as = manager.user.name.clone();
+        }
         let mut named = unit::last(fields, "User").and_then(|name| specifiers.expand(name).ok());
         if manager.kind == Kind::User {
             draft.run_as = manager.user.name.clone();
@@ -95,8 +98,7 @@ impl<'a> Service<'a> {
         }
         variables.extend(draft.env.clone());
         for name in &files.secrets {
-            let value = draft.env.remove(name).unwrap_or_default().into_bytes();
-            draft.task.secrets.push(Secret { name: name.clone(), key: 0, value });
+            draft.make_secret(name);
         }
 
         draft.task.grace_ms = 90_000;
@@ -142,7 +144,8 @@ impl<'a> Service<'a> {
                 return self.context.check_user(&self.draft.run_as);
             }
             "Group" if self.user.as_ref().map(|user| &user.name) != Some(&expanded()?) => {
-                return warn("is not applied: the process has the groups of its user");
+                let why = "the process would have the groups of its user instead";
+                return self.context.choices.unless_ignored(name, why);
             }
             "WorkingDirectory" => {
                 task.cwd = match (expanded()?.trim_start_matches('-'), &self.user) {
@@ -176,7 +179,16 @@ impl<'a> Service<'a> {
             }
             "StandardInput" if value != "null" => return Err(refusal("only `null` is supported")),
             "StandardOutput" | "StandardError" if value.contains(':') => {
-                return warn("the file is not written; Windlass keeps the output");
+                let why = "the file would not be written, since Windlass keeps the output";
+                return self.context.choices.unless_ignored(name, why);
+            }
+            "KillMode" if ["process", "none"].contains(&value) => {
+                let why = "what the command leaves running would be stopped when it ends";
+                return self.context.choices.unless_ignored(name, why);
+            }
+            _ if needs_other_unit(name, value) => {
+                let why = "the job would run whatever the state of these units or mounts, and start none of them";
+                return self.context.choices.unless_ignored(name, why);
             }
             _ if name.starts_with("Limit") => limit(&mut task.process.ulimits, name, value)?,
             _ => self.path_test(name, value)?,
@@ -247,6 +259,13 @@ impl<'a> Service<'a> {
         task.command = self.steps.command();
         Ok(self.draft)
     }
+}
+
+/// Whether the field ties the service to a unit that does work or has files. A target is only a stage of the boot.
+fn needs_other_unit(name: &str, value: &str) -> bool {
+    let ties = ["Wants", "Requires", "Requisite", "BindsTo", "Conflicts"];
+    ties.iter().any(|start| name.starts_with(start))
+        && value.split_ascii_whitespace().any(|unit| !unit.ends_with(".target"))
 }
 
 fn exit_code(word: &str) -> Outcome<u8> {

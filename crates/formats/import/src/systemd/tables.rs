@@ -1,6 +1,6 @@
 //! What becomes of each field of a timer and of its service.
 
-use crate::fields::{Table, refused, taken, warned};
+use crate::fields::{Table, refused, sandboxing, taken, warned};
 
 /// The section `[Timer]`.
 pub(super) const TIMER: Table = Table(&[
@@ -41,7 +41,7 @@ pub(super) const SERVICE: Table = Table(&[
         "runs in order with `ExecStart=`, in one shell script",
     ),
     taken("User", "becomes `run_as`"),
-    taken("Group", "is the user's own group"),
+    taken("Group", "must be the user's own group"),
     taken("WorkingDirectory", "becomes the working directory"),
     taken("Environment", "sets variables"),
     warned("EnvironmentFile", "is read during the import, and copied into the job"),
@@ -60,31 +60,31 @@ pub(super) const SERVICE: Table = Table(&[
     taken("StandardInput", "must be `null`: the input is empty"),
     taken(
         "StandardOutput StandardError Syslog* LogLevelMax LogExtraFields LogRateLimit*",
-        "Windlass keeps the output instead of the journal",
+        "Windlass keeps the output instead of the journal; a file is refused",
     ),
     warned(
         "KillMode KillSignal SendSIGKILL SendSIGHUP",
-        "all processes get SIGTERM, and then SIGKILL",
+        "all processes get SIGTERM, and then SIGKILL; a mode that spares some is refused",
+    ),
+    sandboxing(
+        "Protect* Private* Restrict* SystemCall* NoNewPrivileges LockPersonality MemoryDenyWriteExecute CapabilityBoundingSet ReadOnly* ReadWrite* Inaccessible* NoExecPaths ExecPaths Device* IPAddress* ProcSubset RemoveIPC KeyringMode SecureBits DynamicUser AppArmorProfile SELinuxContext",
     ),
     warned(
         "CPU* IO* BlockIO* Memory* Tasks* OOM* ManagedOOM* Allowed* Slice Limit* TimerSlackNSec",
         "is not applied: the process runs without this limit or priority",
     ),
-    warned(
-        "Protect* Private* Restrict* SystemCall* NoNewPrivileges LockPersonality CapabilityBoundingSet ReadOnly* ReadWrite* Inaccessible* NoExecPaths ExecPaths Device* IPAddress* ProcSubset RemoveIPC KeyringMode SecureBits DynamicUser AppArmorProfile SELinuxContext",
-        "is not applied: the process runs without this sandboxing",
-    ),
-    warned(
+    warned("StartLimit* IgnoreSIGPIPE NotifyAccess TimeoutStopFailureMode", "is not applied"),
+    refused(
         "SupplementaryGroups AmbientCapabilities PAMName",
-        "is not applied: the process has only the rights of its user",
+        "the process would have only the rights of its user",
     ),
-    warned(
+    refused(
         "StateDirectory* CacheDirectory* LogsDirectory* RuntimeDirectory* ConfigurationDirectory*",
-        "the directory is not created, and its variable is not set",
+        "the directory would not be created, and its variable would not be set",
     ),
-    warned(
-        "StartLimit* PassEnvironment IgnoreSIGPIPE NotifyAccess TimeoutStopFailureMode",
-        "is not applied",
+    refused(
+        "PassEnvironment",
+        "the variables of systemd are not known; set them with `Environment=`",
     ),
     refused("UnsetEnvironment", "variables cannot be removed"),
     refused("ExecStop ExecStopPost ExecReload", "nothing runs after a task has ended"),
@@ -113,15 +113,12 @@ pub(super) const UNIT: Table = Table(&[
         "AssertPathExists AssertPathIsDirectory AssertFileNotEmpty AssertFileIsExecutable",
         "is tested before the command; a run fails if the test fails",
     ),
+    warned("After Before PartOf", "other units are not waited for or stopped"),
     warned(
-        "ConditionACPower ConditionVirtualization ConditionCapability",
-        "is not tested; a constraint can choose suitable nodes",
+        "Wants* Requires* Requisite BindsTo Conflicts",
+        "is not applied; a service may name only targets here",
     ),
-    warned(
-        "After Before Wants* Requires* Requisite BindsTo PartOf Conflicts",
-        "other units are not started, stopped or waited for",
-    ),
-    warned("OnFailure* OnSuccess*", "no unit is started; an alert can report failures"),
+    refused("OnFailure* OnSuccess*", "no unit would be started; an alert can start a job instead"),
     warned("StartLimit* JobTimeout* IgnoreOnIsolate CollectMode", "is not applied"),
     refused("Condition* Assert*", "cannot be tested, so the job would run when it should not"),
 ]);

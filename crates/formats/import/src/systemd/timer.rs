@@ -8,7 +8,7 @@ use super::unit::{self, Field};
 use super::values::{boolean, span_ms};
 use crate::context::Context;
 use crate::job::{CATCH_UP_LATEST, NO_CATCH_UP};
-use crate::outcome::{Outcome, refusal, warn};
+use crate::outcome::{Outcome, refusal};
 
 pub(super) struct Timer<'a> {
     context: &'a Context<'a>,
@@ -32,6 +32,10 @@ impl<'a> Timer<'a> {
             "OnCalendar" => self.schedules.push(on_calendar::schedule(value, self.context)?),
             "OnUnitActiveSec" | "OnUnitInactiveSec" if self.has_calendar => {
                 let why = "counts from the runs of `OnCalendar=`, which no schedule can";
+                return self.context.choices.unless_ignored(&field.name, why);
+            }
+            "OnBootSec" | "OnStartupSec" | "OnActiveSec" if self.has_calendar => {
+                let why = "no run would start with the machine or the timer";
                 return self.context.choices.unless_ignored(&field.name, why);
             }
             "OnUnitActiveSec" | "OnUnitInactiveSec" => {
@@ -65,12 +69,13 @@ impl<'a> Timer<'a> {
 }
 
 /// Reads a field of the timer's `[Unit]` or `[Install]`.
-pub(super) fn read_unit(field: &Field) -> Outcome {
+pub(super) fn read_unit(field: &Field, context: &Context<'_>) -> Outcome {
     if ["ConditionPath", "ConditionFile", "Assert"]
         .iter()
         .any(|start| field.name.starts_with(start))
     {
-        return warn("is not tested: in a timer it only decides whether the timer is started");
+        let why = "decides whether the timer is started, so the job could run when it should not";
+        return context.choices.unless_ignored(&field.name, why);
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use import::{BYTES_MAX, Context, Cron, Import, Verdict, comment_out};
 use model::Moment;
 
-use crate::common::{self, context, show};
+use crate::common::{self, Files, context, show};
 
 pub(crate) fn crontab(text: &str, is_system: bool, context: &Context<'_>) -> Import {
     import::crontab(text, is_system, Cron::Cronie, context)
@@ -145,6 +145,38 @@ fn workarounds_get_advice() {
     check("@daily a &>/a", "Warning advice: `&>`");
     check("@daily a &", "Warning advice: `&` puts");
     check("@daily a 'b & c' \"$(d & e)\" --timeout 2>&1 | f # &", "Taken job");
+}
+
+#[test]
+fn a_line_runs_as_the_user_of_its_crontab() {
+    check("@daily a", "  run_as ada\n");
+}
+
+#[test]
+fn a_run_lasts_until_its_background_processes_have_ended() {
+    let line = "@daily (sleep 0.2 && echo late > file &) >/dev/null 2>&1; exit 3\n";
+    let import = crontab(line, false, &context());
+    let job = import.jobs[0].definition.instantiate(&[], Moment::default()).unwrap();
+    let command = &job.tasks[0].command;
+
+    let dir = tempfile::tempdir().unwrap();
+    let mut run = std::process::Command::new(&command[0]);
+    run.args(&command[1..]).current_dir(&dir);
+    assert_eq!(run.status().unwrap().code(), Some(3));
+    assert_eq!(std::fs::read_to_string(dir.path().join("file")).unwrap(), "late\n");
+}
+
+#[test]
+fn a_job_has_the_variables_of_the_machine_and_keeps_passwords_secret() {
+    let disk = &Files(&[
+        ("/etc/environment", "export A=\"1\"\nB=1\nPATH=/a\n#C=1\n"),
+        ("/etc/default/locale", "LANG=de_AT.UTF-8\n"),
+    ]);
+    let text = "B=2\nPGPASSWORD=hunter2\n@daily a\n";
+    let import = import::crontab(text, false, Cron::Debian, &Context { disk, ..context() });
+    let expected = r#"env [("A", "1"), ("B", "2"), ("LANG", "de_AT.UTF-8"), ("PATH", "/usr/bin:/bin:/usr/sbin:/sbin"), ("SHELL""#;
+    common::check(&import, text, expected);
+    assert_eq!(import.jobs[0].definition.job.tasks[0].secrets[0].value, b"hunter2");
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Complete files of each kind.
 
-use import::{Import, nomad};
+use import::{Flag, Import, nomad};
 
-use crate::common::{context, show};
+use crate::common::{choosing, context, show};
 use crate::crontab::crontab;
 use crate::systemd::systemd;
 
@@ -32,7 +32,8 @@ fn crontab_of_the_system() {
 #[test]
 fn timer_and_service() {
     let files = [include_str!("samples/db-dump.timer"), include_str!("samples/db-dump.service")];
-    check("systemd", &files, |files| systemd("db-dump.timer", &files[0], &files[1], &context()));
+    let context = choosing(Flag::Ignore, "sandboxing", "");
+    check("systemd", &files, |files| systemd("db-dump.timer", &files[0], &files[1], &context));
 }
 
 #[test]
@@ -57,8 +58,11 @@ fn the_timer_of_fstrim_on_this_machine() {
         let found = paths.iter().find_map(|path| std::fs::read_to_string(path).ok());
         found.unwrap_or_else(|| panic!("there is no {name}: install util-linux"))
     };
-    let import =
-        systemd("fstrim.timer", &read("fstrim.timer"), &read("fstrim.service"), &context());
+    let mut context = choosing(Flag::Ignore, "sandboxing", "");
+    for field in ["ConditionVirtualization", "ConditionPathExists"] {
+        context.choices.add(Flag::Ignore, field, "");
+    }
+    let import = systemd("fstrim.timer", &read("fstrim.timer"), &read("fstrim.service"), &context);
     let [job] = &import.jobs[..] else { panic!("{}", show(&import)) };
     assert!(job.definition.job.tasks[0].command[0].ends_with("/fstrim"), "{}", show(&import));
     assert!(show(&import).contains("<0 0 * * MON> Europe/Vienna"), "{}", show(&import));

@@ -63,7 +63,7 @@ fn the_periodic_block_becomes_schedules() {
 
 #[test]
 fn only_one_command_is_taken() {
-    check("raw_exec", "exec", "Warning driver");
+    check("raw_exec", "exec", "Refused driver: the process would see all files of its node");
     check("raw_exec", "java", "0:8 Refused driver");
     check("#task", "template {}", "Refused template");
     check("#task", "artifact {}", "Refused artifact");

@@ -43,6 +43,7 @@ fn variables_come_from_config_maps_of_the_input() {
     container(&from("configMapKeyRef: {name: c, key: A}"), r#"command ["one"]"#);
     container(&from("configMapKeyRef: {name: c, key: Z, optional: true}"), "Warning env");
     container(&from("configMapKeyRef: {name: far, key: A}"), "Refused env: the input has no");
+    container(&from("fieldRef: {fieldPath: metadata.name}"), "Refused env");
     container(&from("fieldRef: {fieldPath: metadata.namespace}"), r#"command ["default"]"#);
     container(
         "env: [{name: X_A, value: $(X_B)!}]\nenvFrom: [{prefix: X_, configMapRef: {name: c}}]",
@@ -147,9 +148,11 @@ fn a_config_map_is_mounted_from_the_files_of_the_job() {
 #[test]
 fn a_claim_is_a_path_that_was_given_or_a_volume_on_one_node() {
     let claim = "persistentVolumeClaim: {claimName: files}";
-    let named = mounted(claim, "", &context());
+    volume(claim, "", "Refused volumeMounts: the job would lack the data of `files`");
+    let empty = choosing(Flag::Ignore, "claims.files", "");
+    let named = mounted(claim, "", &empty);
     check(&named, "", "Warning volumeMounts: `files` becomes the engine's volume `files`");
-    let placed = mounted(claim, "", &Context { node: Some("b".to_owned()), ..context() });
+    let placed = mounted(claim, "", &Context { node: Some("b".to_owned()), ..empty });
     assert!(show(&placed).contains(r#"nodes.names ["b"]"#));
     let mapped = mounted(claim, "subPath: a", &choosing(Flag::Volume, "files", "/nfs"));
     check(&mapped, "", "mounts /nfs/a:/in");
@@ -191,6 +194,16 @@ fn the_limits_of_the_job_cover_its_init_containers() {
         (job.graph.timeout_ms, job.tasks[1].graph.needs.to_vec()),
         (5_000, vec!["init-1[*]".into()])
     );
+}
+
+#[test]
+fn a_required_affinity_needs_a_decision() {
+    for (kind, expected) in [("required", "Refused affinity"), ("preferred", "Warning affinity")] {
+        let pod = format!(
+            "affinity: {{nodeAffinity: {{{kind}DuringSchedulingIgnoredDuringExecution: {{a: b}}}}}}"
+        );
+        check(&import_with(&pod, "", &context()), &pod, expected);
+    }
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use import::{Context, Import, UnitFile};
+use import::{Context, Flag, Import, UnitFile};
 
-use crate::common::{self, context};
+use crate::common::{self, choosing, context};
 
 pub(crate) fn systemd(path: &str, timer: &str, service: &str, context: &Context<'_>) -> Import {
     let service = UnitFile { path: &path.replace(".timer", ".service"), text: service };
@@ -128,7 +128,7 @@ fn fields_of_the_service_become_the_task() {
     service("SuccessExitStatus=3 TEMPFAIL", "success_codes [3, 75]");
     service("LimitNOFILE=1K:2048", "Nofile, soft: 1024, hard: 2048");
     service("X-Owner=ada", "Taken X-Owner");
-    service("ProtectHome=yes", "1:4 Warning ProtectHome");
+    service("IOWeight=10", "1:4 Warning IOWeight");
     service("Restart=on-failure", "Warning Restart");
     service("User=bob", "Warning User: `bob` is not a user of this machine");
     service("User=bob\nWorkingDirectory=~", "Refused WorkingDirectory");
@@ -139,10 +139,46 @@ fn fields_of_the_service_become_the_task() {
 }
 
 #[test]
-fn a_service_without_a_user_gets_a_warning() {
-    let import =
-        systemd("a.timer", "[Timer]\nOnCalendar=daily", "[Service]\nExecStart=a", &context());
-    common::check(&import, "", "1:0 Warning User");
+fn a_field_without_which_the_job_would_do_harm_needs_a_decision() {
+    service(
+        "ProtectHome=yes",
+        "Refused ProtectHome: the process would run without this sandboxing [--ignore sandboxing]",
+    );
+    service("ProtectHome=no", "Taken ProtectHome");
+    service("[Unit]\nWants=network-online.target", "Warning Wants");
+    service("KillMode=mixed", "Warning KillMode");
+    for fields in [
+        "DynamicUser=yes",
+        "Group=mail",
+        "SupplementaryGroups=mail",
+        "RuntimeDirectory=a",
+        "PassEnvironment=A",
+        "KillMode=process",
+        "StandardOutput=append:/a",
+        "[Unit]\nRequiresMountsFor=/backup",
+        "[Unit]\nWants=network.target dump.service",
+        "[Unit]\nConditionACPower=true",
+        "[Unit]\nOnFailure=mail.service",
+    ] {
+        let (name, _) = fields.trim_start_matches("[Unit]\n").split_once('=').unwrap();
+        service(fields, &format!("Refused {name}"));
+    }
+    timer("OnCalendar=daily\nOnBootSec=5min", "Refused OnBootSec");
+    timer("OnCalendar=daily\n[Unit]\nConditionPathExists=/a", "Refused ConditionPathExists");
+
+    let confined = "[Service]\nExecStart=a\nProtectHome=yes\nPrivateTmp=yes";
+    let context = choosing(Flag::Ignore, "sandboxing", "");
+    let import = systemd("a.timer", "[Timer]\nOnCalendar=daily", confined, &context);
+    common::check(&import, confined, "Warning PrivateTmp");
+}
+
+#[test]
+fn a_service_without_a_user_runs_as_its_manager() {
+    for (path, user) in [("/etc/systemd/system/a.timer", "root"), ("a.timer", "ada")] {
+        let import =
+            systemd(path, "[Timer]\nOnCalendar=daily", "[Service]\nExecStart=a", &context());
+        common::check(&import, path, &format!("  run_as {user}\n"));
+    }
 }
 
 #[test]

@@ -98,5 +98,17 @@ fn a_container_mounts_templates_and_volumes() {
     let mount = "volume_mount {\nvolume = \"v\"\ndestination = \"/c\"\n}";
     let mapped = show(&import(config, mount, &choosing(Flag::Volume, "photos", "/p")));
     assert!(mapped.ends_with("mounts /p:/c\n  mounts /a:/b\n"), "{mapped}");
-    assert!(import(config, mount, &context()).jobs[0].needs_node);
+    assert!(import(config, mount, &choosing(Flag::Ignore, "claims.photos", "")).jobs[0].needs_node);
+}
+
+#[test]
+fn a_private_file_does_not_become_a_file_of_the_job() {
+    let disk = &Files(&[("private", "hunter2")]);
+    let context = Context { disk, ..choosing(Flag::File, "local/a", "private") };
+    let file = template(r#"destination = "local/a"; data = "{{ a }}""#);
+    let shown = show(&import(r#"command = "a""#, &file, &context));
+    assert!(
+        shown.contains("Refused template: `private` is private") && !shown.contains("hunter2"),
+        "{shown}"
+    );
 }

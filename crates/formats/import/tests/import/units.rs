@@ -59,13 +59,13 @@ fn drop_ins_are_found_and_ordered_as_by_systemd() {
 }
 
 #[test]
-fn a_file_that_overrides_the_given_one_gets_a_warning() {
+fn a_file_that_overrides_the_given_one_needs_a_decision() {
     let files = [
         ("/usr/lib/systemd/system/a.timer", TIMER),
         ("/usr/lib/systemd/system/a.service", "[Service]\nUser=ada\nExecStart=/a"),
         ("/etc/systemd/system/a.timer", ""),
     ];
-    let expected = "Warning file: systemd would load `/etc/systemd/system/a.timer` instead";
+    let expected = "Refused file: systemd would load `/etc/systemd/system/a.timer` instead";
     check(&import(&files, false, context()), "", expected);
 }
 
@@ -80,7 +80,7 @@ fn the_timer_of_a_user_runs_as_that_user_and_in_that_home() {
     assert_eq!(job("/home/mail/.config/systemd/user/", false), "mail, /home/mail, /home/mail");
     assert_eq!(job("/usr/lib/systemd/user/", false), "ada, /home/ada, /home/ada");
     assert_eq!(job("", true), "ada, /home/ada, /home/ada");
-    assert_eq!(job("/etc/systemd/system/", false), ", , /root");
+    assert_eq!(job("/etc/systemd/system/", false), "root, , /root");
 }
 
 #[test]
@@ -108,8 +108,10 @@ fn private_values_become_secrets() {
     assert_eq!(secrets("/private"), ["hunter1", "hunter2"]);
     assert_eq!(secrets("/public"), ["hunter2"]);
     let fields = "EnvironmentFile=/private\nExecStartPre=/b ${A}";
-    let text = "Warning ExecStartPre: the value of `$A` becomes part of the command";
+    let text = "Refused ExecStartPre: `$A` is a secret";
     check(&with_file(fields, "/private", "A=1", context()), "", text);
+    let given = show(&with_file(fields, "/private", "A=1", choosing(Flag::Set, "A", "2")));
+    assert!(given.contains("exec /b 2"), "{given}");
 }
 
 #[test]

@@ -41,6 +41,9 @@ pub(crate) enum ConnectionError {
     /// This user listens at the socket, or one without a name.
     #[error("its socket belongs to another user")]
     SocketOwner(Option<String>),
+    /// This user listens at the port, or an unknown one.
+    #[error("its port belongs to another user")]
+    PortOwner(Option<String>),
     /// Any other TLS error, in its own words.
     #[error("{0}")]
     Other(String),
@@ -131,6 +134,14 @@ impl ConnectionError {
                 );
                 return Failure::new(format!("no token for the node at {addr}, and its socket belongs to `{user}`, not to root or you")).hint(hint);
             }
+            ConnectionError::PortOwner(Some(user)) => (
+                format!("no node of yours answers at {addr}: the port belongs to `{user}`, so your token is not sent"),
+                format!("`ss -ltnp` shows the program; if it is a node that you trust, give `--socket-owner {user}`"),
+            ),
+            ConnectionError::PortOwner(None) => (
+                format!("no node of yours answers at {addr}: the port belongs to an unknown user, so your token is not sent"),
+                "`ss -ltnp` shows the program; start the node with `windlass up`".to_owned(),
+            ),
             ConnectionError::Other(why) => (
                 format!("cannot establish a secure connection to the node at {addr}: {why}"),
                 "see the log of the node".to_owned(),

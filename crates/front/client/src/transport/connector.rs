@@ -17,7 +17,7 @@ use super::connection_error::ConnectionError;
 use super::protocol_check::ProtocolCheck;
 use super::response_timer::{WatchedNode, WatchedStream};
 use super::selection::Transport;
-use super::verifier;
+use super::{local_peer, verifier};
 
 /// The node uses the same limit.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,14 +32,18 @@ pub(crate) struct Connector {
 
 impl Connector {
     async fn connect(self) -> io::Result<TokioIo<Stream>> {
-        if let Transport::Socket { owner } = &self.transport {
-            let stream =
-                Either::Right(super::at_socket::connect(&self.addr, owner.as_deref()).await?);
+        if let Transport::Socket { users } = &self.transport {
+            let stream = Either::Right(local_peer::connect_to_socket(&self.addr, users).await?);
             return Ok(TokioIo::new(Either::Left(ProtocolCheck::of(WatchedStream::new(
                 stream, self.watch,
             )))));
         }
-        let stream = TcpStream::connect(&self.addr).await?;
+        let stream = match &self.transport {
+            Transport::Plain { users: Some(users) } => {
+                local_peer::connect_to_port(&self.addr, users).await?
+            }
+            _ => TcpStream::connect(&self.addr).await?,
+        };
         // Send small messages without delay.
         stream.set_nodelay(true)?;
         let stream = WatchedStream::new(Either::Left(stream), self.watch);

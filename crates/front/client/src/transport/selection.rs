@@ -1,9 +1,11 @@
 //! Chooses between plain text and TLS.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use rustls::pki_types::ServerName;
 
+use super::local_peer::NodeUsers;
 use crate::addr::{Address, Scheme};
 use crate::failure::Failure;
 use crate::target::Target;
@@ -12,20 +14,24 @@ use crate::{pin, token};
 /// The transport of a connection.
 #[derive(Clone, Debug)]
 pub(crate) enum Transport {
-    /// Plain text.
-    Plain,
-    /// The node's Unix socket, which this user may own besides root and the caller.
-    Socket { owner: Option<String> },
+    /// Plain text. If it is known who may run the node, the port must belong to one of them.
+    Plain { users: Option<NodeUsers> },
+    /// The node's Unix socket, which must belong to one of these users.
+    Socket { users: NodeUsers },
     /// TLS, expecting a certificate for this name.
     Tls { name: ServerName<'static>, ca: Option<PathBuf> },
 }
 
 impl Transport {
-    /// Chooses the transport for an address.
-    pub(crate) fn for_address(address: &Address, target: &Target) -> Result<Transport, Failure> {
+    /// Chooses the transport for an address, and the token that will be sent there.
+    pub(crate) fn for_address(
+        address: &Address,
+        target: &Target,
+        token: Option<&str>,
+    ) -> Result<Transport, Failure> {
         let ca = target.ca.clone().filter(|path| !path.as_os_str().is_empty());
         if !uses_tls(address, ca.is_some())? {
-            return Ok(Transport::Plain);
+            return Ok(Transport::Plain { users: node_users(address, target, token) });
         }
         let host = address.host();
         let name = ServerName::try_from(host.to_owned());
@@ -37,10 +43,22 @@ impl Transport {
     /// The URL scheme.
     pub(crate) fn scheme(&self) -> &'static str {
         match self {
-            Transport::Plain | Transport::Socket { .. } => "http",
+            Transport::Plain { .. } | Transport::Socket { .. } => "http",
             Transport::Tls { .. } => "https",
         }
     }
+}
+
+/// Who may get this token without TLS. It is `None` for a token that somebody has handed out for a node of which
+/// nothing else is known here, since any user may run that node.
+fn node_users(address: &Address, target: &Target, text: Option<&str>) -> Option<NodeUsers> {
+    let in_data_dir = target.token_file.clone().filter(|path| token::is_in_data_dir(path));
+    let mut files = [in_data_dir, token::published_path(&address.text)].into_iter().flatten();
+    let of_token = files.find_map(|path| path.metadata().ok()).map(|file| file.uid());
+    if of_token.is_none() && !text.is_some_and(token::is_login) {
+        return None;
+    }
+    Some(NodeUsers { named: target.socket_owner.clone(), of_token })
 }
 
 fn uses_tls(address: &Address, with_ca: bool) -> Result<bool, Failure> {

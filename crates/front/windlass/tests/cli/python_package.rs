@@ -17,7 +17,7 @@ const END_A_HANG: &[&str] =
     &["-o", "faulthandler_timeout=300", "-o", "faulthandler_exit_on_timeout=true"];
 
 /// Python as the user of `home`, who has installed the package.
-fn with_package(home: &Home) -> Command {
+pub(crate) fn with_package(home: &Home) -> Command {
     let (dir, program) = (home.path(), python("package"));
     let pip = |args: &[&str]| {
         let mut pip = testkit::command(&program, &dir);
@@ -56,6 +56,12 @@ fn pytest(file: &str) {
 #[test]
 fn the_client_submits_and_follows_runs() {
     pytest("test_client.py");
+}
+
+#[test]
+fn uploads_exclude_the_same_files_as_the_command_line() {
+    testkit::needs::programs(&["git"]);
+    pytest("test_uploads.py");
 }
 
 #[test]

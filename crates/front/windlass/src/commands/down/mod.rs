@@ -1,6 +1,5 @@
 //! `windlass down`: stops the node and its tasks.
 
-mod listener;
 mod others;
 
 use std::path::PathBuf;
@@ -12,6 +11,7 @@ use proto::api::{DownRequest, GetNodeRequest, GetServerRequest, NodeStatus};
 use crate::commands::node::remaining::RemainingTasks;
 use crate::commands::node::unforwarded;
 use crate::failure::Failure;
+use crate::listener;
 use crate::show::out;
 use crate::show::progress::Progress;
 use crate::user;

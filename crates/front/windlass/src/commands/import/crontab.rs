@@ -9,6 +9,9 @@ use std::process::{Command, Stdio};
 use crate::failure::Failure;
 use crate::job_file::read_text;
 
+/// Where Debian, Red Hat and SUSE keep the crontabs of users, below `/var` or a copy of it.
+const SPOOLS: [&str; 3] = ["spool/cron/crontabs", "spool/cron", "spool/cron/tabs"];
+
 /// A crontab as it was read.
 pub(super) struct Crontab {
     /// `None` for the user's own.
@@ -39,6 +42,16 @@ impl Crontab {
         path.is_some_and(|path| {
             path == Path::new("/etc/crontab") || path.parent() == Some(Path::new("/etc/cron.d"))
         })
+    }
+
+    /// The user whose crontab it is, if it lies where cron keeps those of users.
+    pub(super) fn spool_user(&self) -> Option<String> {
+        let path = fs::canonicalize(self.file.as_ref()?).ok()?;
+        let directory = path.parent()?;
+        if !SPOOLS.iter().any(|spool| directory.ends_with(spool)) {
+            return None;
+        }
+        Some(path.file_name()?.to_string_lossy().into_owned())
     }
 
     /// Replaces the text, unless somebody has changed it since it was read.

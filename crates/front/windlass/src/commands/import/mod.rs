@@ -2,6 +2,7 @@
 
 mod crontab;
 mod disk;
+mod machine;
 mod register;
 mod report;
 
@@ -17,10 +18,10 @@ use users::{Key, User};
 
 use crate::failure::Failure;
 use crate::job_file::read_text;
-use crate::register::Registration;
 use crate::{complete, zone};
 use crontab::Crontab;
 use disk::Disk;
+use machine::LocalNode;
 use report::Report;
 
 const EXAMPLES: &str = "\
@@ -145,9 +146,13 @@ struct CommonArgs {
     #[arg(add = ArgValueCandidates::new(zone::candidates))]
     zone: Option<Zone>,
     /// Run jobs as USER if the file sets no user
+    ///
+    /// Default: the user as whom cron or systemd runs them.
     #[arg(long, value_name = "USER")]
     run_as: Option<String>,
     /// Run the jobs only on NODE, which has their programs and files
+    ///
+    /// Default: for crontabs and timers, the node of this machine.
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::nodes))]
     on: Option<String>,
     /// Prefix for generated job names
@@ -201,8 +206,8 @@ async fn import_systemd(args: SystemdArgs, target: &Target) -> Result<u8, Failur
             .map_err(|failure| failure.hint("name the service with `--service FILE`"))?;
         let service = UnitFile { path: &service_name, text: &text };
         let read = |context: &Context<'_>| import::systemd(timer, service, user, context);
-        let found = common.read_for_node(context, target, read).await?;
-        Report::new(found, vec![timer_name, service_name])
+        let files = vec![timer_name, service_name.clone()];
+        common.read_for_node(context, target, files, read).await?
     };
     let is_of_user = user || path.parent().is_some_and(|above| above.ends_with("systemd/user"));
     let advice = format!(
@@ -225,13 +230,14 @@ fn or_template(unit: PathBuf) -> PathBuf {
 }
 
 async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failure> {
-    let CrontabArgs { file, system, cron, take_over, common } = args;
+    let CrontabArgs { file, system, cron, take_over, mut common } = args;
     if take_over && file.as_deref() == Some(Path::new("-")) {
         return Err(Failure::usage("lines from stdin cannot be commented out")
             .hint("leave out `-` to take over your own crontab, or name its file"));
     }
 
     let crontab = Crontab::read(file)?;
+    common.run_as = common.run_as.take().or_else(|| crontab.spool_user());
     let has_cronie =
         || ["/usr/bin/cronnext", "/usr/sbin/crond"].iter().any(|path| Path::new(path).exists());
     let is_cronie = cron.map_or_else(has_cronie, |name| name == "cronie");
@@ -244,8 +250,7 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
 
     let context = Context { mail_domains, ..common.context(Choices::default())? };
     let read = |context: &Context<'_>| import::crontab(&crontab.text, is_system, cron, context);
-    let found = common.read_for_node(context, target, read).await?;
-    let report = Report::new(found, vec![crontab.name.clone()]);
+    let report = common.read_for_node(context, target, vec![crontab.name.clone()], read).await?;
     if !take_over || report.import.jobs.is_empty() {
         let advice =
             "cron runs these lines as well until you remove them; `--take-over` comments them out";
@@ -264,8 +269,7 @@ async fn take_over_lines(
 ) -> Result<u8, Failure> {
     let mut client = Client::connect(target).await?;
     let registration = register::prepare(&mut client, &mut report).await?;
-    let check = Registration { dry_run: true, ..registration.clone() };
-    check.send(&client).await.map_err(|status| report.failure(&client, &registration, &status))?;
+    register::check_node(&client, &report).await?;
 
     // The lines are commented out first, so that cron and Windlass never both run a job.
     crontab.replace(&import::comment_out(&crontab.text, &report.import.jobs))?;
@@ -291,8 +295,9 @@ impl CommonArgs {
         let zone = self.zone.clone().or_else(zone::of_machine).ok_or_else(unknown)?;
         let user = match &self.run_as {
             None => found(User::own()),
-            Some(name) => find_user(name)
-                .ok_or_else(|| Failure::usage(format!("--run-as: there is no user `{name}`")))?,
+            Some(name) => find_user(name).ok_or_else(|| {
+                Failure::usage(format!("cannot run jobs as `{name}`: there is no such user"))
+            })?,
         };
         Ok(Context {
             zone: zone.name().to_owned(),
@@ -311,21 +316,41 @@ impl CommonArgs {
         })
     }
 
-    /// Reads a file that other machines may have too, so that its jobs leave those of other nodes alone.
+    /// Reads a crontab or a timer for the node of this machine, or for the one that `--on` names. Other machines
+    /// may have the same file, so its jobs leave those of other nodes alone.
     async fn read_for_node(
         &self,
         context: Context<'_>,
         target: &Target,
+        files: Vec<String>,
         read: impl Fn(&Context<'_>) -> Import,
-    ) -> Result<Import, Failure> {
+    ) -> Result<Report, Failure> {
         let found = read(&context);
-        let Some(node) = self.on.as_ref().filter(|_| !self.dry_run && !found.jobs.is_empty())
-        else {
-            return Ok(found);
+        if self.dry_run || found.jobs.is_empty() {
+            return Ok(Report::new(found, files));
+        }
+
+        let client = Client::connect(target).await?;
+        let local = LocalNode::find(&client).await?;
+        let Some(node) = self.on.clone().or_else(|| Some(local.as_ref()?.name.clone())) else {
+            let addr = &client.addr;
+            let message = format!(
+                "the node at {addr} is not on this machine, to which the jobs belong; nothing is registered"
+            );
+            return Err(Failure::new(message)
+                .hint("name the node that has their programs and files with `--on NODE`"));
         };
-        let taken_names =
-            register::taken_names(&Client::connect(target).await?, &found, node).await?;
-        Ok(read(&Context { taken_names, ..context }))
+        if let Some(local) = local.filter(|local| local.name == node) {
+            local.check_users(&found.jobs)?;
+        }
+
+        let taken_names = register::taken_names(&client, &found, &node).await?;
+        let report =
+            Report::new(read(&Context { taken_names, node: Some(node), ..context }), files);
+        if self.on.is_none() {
+            register::check_node(&client, &report).await?;
+        }
+        Ok(report)
     }
 
     /// Registers the jobs, unless this is a dry run, and prints the report.

@@ -46,6 +46,21 @@ pub(super) async fn prepare(
     Ok(registration(report, false))
 }
 
+/// Fails if the cluster would refuse a job, or if the node to which it is pinned cannot run it now.
+pub(super) async fn check_node(client: &Client, report: &Report) -> Result<(), Failure> {
+    let planned = send(client, report, &registration(report, true)).await?;
+    for (job, planned) in report.import.jobs.iter().zip(planned) {
+        if planned.tasks.iter().any(|task| task.names.is_empty()) {
+            let id = job.definition.id();
+            let node = nodes(&job.definition).concat();
+            let message = format!("the node `{node}` cannot run `{id}` now; nothing is registered");
+            let hint = "it must be a worker that is ready in `windlass node ls`; `--on NODE` names another";
+            return Err(Failure::new(message).hint(hint));
+        }
+    }
+    Ok(())
+}
+
 fn registration(report: &Report, dry_run: bool) -> Registration {
     let definitions = report.import.jobs.iter().map(|job| job.definition.clone()).collect();
     Registration { definitions, dry_run, reason: "import".to_owned(), ..Registration::default() }

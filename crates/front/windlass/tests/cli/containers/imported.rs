@@ -36,13 +36,14 @@ fn a_cron_job_has_its_config_map_its_claim_and_what_its_init_containers_left() {
     let engine = Engine::start(&[]);
     let node = engine.node(Home::new(), &[]);
     write(&node, "pod.yaml", MANIFESTS);
-    refused(node.windlass(&["import", "kubernetes", "pod.yaml"]), "--secret-keys s=KEY,KEY");
+    let import = ["import", "kubernetes", "pod.yaml", "--ignore", "claims.kept"];
+    refused(node.windlass(&import), "--secret-keys s=KEY,KEY");
     write(&node, "end", "!");
     let mut set = node.command(&["secret", "set", "s.END", "--no-mask"]);
     let end = fs::File::open(node.home().path().join("end")).unwrap();
     assert!(set.stdin(end).output().unwrap().status.success());
     for (outcome, runs) in [("registered as version 1", "/\n"), ("unchanged", "/\n/\n")] {
-        let said = done(node.windlass(&["import", "kubernetes", "pod.yaml"]));
+        let said = done(node.windlass(&import));
         assert!(said.contains("`pod` is pinned to") && said.contains(outcome), "{said}");
         done(node.windlass(&["run", "pod"]));
         let printed = done(node.windlass(&["logs", "last/main"]));

@@ -140,3 +140,43 @@ fn the_same_line_or_timer_of_a_second_server_becomes_a_job_of_its_own() {
     let names = names(&node);
     assert_eq!(names[1..], [format!("{}-beta", names[0]), "trim".into(), "trim-beta".into()]);
 }
+
+#[test]
+fn lines_and_timers_stay_on_their_machine_or_with_cron() {
+    let node = Home::new().up_with(&["--peer", "127.0.0.1:0"]);
+    let _beta = crate::node::join(&node, "true", "worker", &[]);
+    write(&node, "crontab", CRONTAB);
+    write(&node, "trim.timer", "[Timer]\nOnCalendar=*-02-29 03:07\n");
+    write(&node, "trim.service", "[Service]\nExecStart=/bin/true\n");
+    let take_over = ["import", "crontab", "crontab", "--take-over"];
+
+    done(node.windlass(&["node", "drain", "alpha"]));
+    refused(node.windlass(&take_over), "the node `alpha` cannot run");
+    assert_eq!(read(&node, "crontab"), CRONTAB);
+
+    done(node.windlass(&["node", "resume", "alpha"]));
+    done(node.windlass(&take_over));
+    done(node.windlass(&["import", "systemd", "trim.timer"]));
+    let [line, timer] = &names(&node)[..] else { panic!("{:?}", names(&node)) };
+    for name in [line, timer] {
+        let shown = done(node.windlass(&["job", "show", name]));
+        assert!(shown.contains("names:") && shown.contains("alpha"), "{shown}");
+    }
+}
+
+#[test]
+fn cron_keeps_the_lines_that_would_run_as_another_user() {
+    let node = Home::new().up();
+    let create = ["token", "create", "other", "--role", "submitter", "--run-as", "nobody"];
+    write(&node, "other", &done(node.windlass(&create)));
+    write(&node, "crontab", CRONTAB);
+    let take_over = ["import", "crontab", "crontab", "--take-over", "--token-file", "other"];
+    refused(node.windlass(&take_over), "may not let jobs run as");
+    assert_eq!(read(&node, "crontab"), CRONTAB);
+
+    std::fs::create_dir_all(node.home().path().join("spool/cron/crontabs")).unwrap();
+    write(&node, "spool/cron/crontabs/nobody", CRONTAB);
+    let said =
+        done(node.windlass(&["import", "crontab", "spool/cron/crontabs/nobody", "--dry-run"]));
+    assert!(said.contains("runs as `nobody`"), "{said}");
+}

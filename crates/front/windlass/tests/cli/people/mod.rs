@@ -7,6 +7,7 @@ mod rotation;
 mod routes;
 mod sign_on;
 mod socket;
+mod strangers;
 mod team;
 
 use testkit::site::Site;
