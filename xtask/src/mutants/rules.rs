@@ -301,8 +301,8 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "leader ignores older versions",
         file: "crates/core/reactor/src/control/mod.rs",
-        from: "Some(_) => self.known_level.min(self.config.level).max(self.state.level()),",
-        to: "Some(_) => self.config.level,",
+        from: "of_all.min(self.config.level).max(self.state.level())",
+        to: "of_all.max(self.config.level)",
     },
     Rule {
         name: "stale ticks recorded",

@@ -3,6 +3,8 @@
 `Client` submits jobs and follows their runs. `Executor` runs functions, as a `concurrent.futures.Executor`.
 """
 
+__version__ = "0.3.0"
+
 from .client import Client
 from .errors import (
     CannotPickle,
@@ -22,8 +24,6 @@ from .errors import (
 from .executor import Executor
 from .future import Future
 from .run import End, Output, Run
-
-__version__ = "0.3.0"
 
 __all__ = [
     "CannotPickle",

@@ -55,10 +55,14 @@ def prepare(transport: Transport, given: Mapping[str, Any]) -> Job:
 
 
 def pass_on_umask(job: Job) -> None:
-    """Gives the umask of this process to the tasks that set none. An image has its own."""
+    """Gives the umask of this process to the tasks that set none, if it keeps files more private.
+
+    An image has its own, and a task with any would no longer run on a processor.
+    """
     umask = _umask()
+    is_stricter = int(umask, 8) & ~int(DEFAULT_UMASK, 8)
     defaults = job.get("defaults") or {}
-    if umask == DEFAULT_UMASK or "container" in defaults or "umask" in (defaults.get("process") or {}):
+    if not is_stricter or "container" in defaults or "umask" in (defaults.get("process") or {}):
         return
     for task in _tasks_and_defaults(job):
         is_process = "container" not in task and ("command" in task or "script" in task)

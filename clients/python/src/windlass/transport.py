@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from . import paths
+from . import __version__, paths
 from .errors import Refused, Unreachable, WindlassError
 from .target import Address, Target
 
@@ -118,7 +118,7 @@ class Transport:
                 connection.sock.settimeout(SILENT_SECONDS)
                 connection.putrequest("POST", Request("POST", path, query).url())
                 kind = {"content-type": "application/octet-stream", "transfer-encoding": "chunked"}
-                for name, value in {**self._authorization(address), **kind}.items():
+                for name, value in {**self._identity(address), **kind}.items():
                     connection.putheader(name, value)
                 connection.endheaders()
                 stream, response = connection.sock, connection.getresponse()
@@ -145,7 +145,7 @@ class Transport:
             connection = closing.enter_context(contextlib.closing(self._connection(address)))
             if stream:
                 stream.watch(connection.sock)
-            headers = {**self._authorization(address), **request.headers}
+            headers = {**self._identity(address), **request.headers}
             # A node that refuses a body does not read the rest of it, but has answered.
             with contextlib.suppress(BrokenPipeError, ConnectionAbortedError, ConnectionResetError):
                 connection.request(request.method, request.url(), request.body and request.body(), headers)
@@ -160,9 +160,12 @@ class Transport:
                 closing.pop_all()
                 self._idle.append((os.getpid(), address, connection))
 
-    def _authorization(self, address: Address) -> dict[str, str]:
-        token = self._target.token(address)
-        return {"authorization": f"Bearer {token}"} if token else {}
+    def _identity(self, address: Address) -> dict[str, str]:
+        """The headers that say who calls, and with which version."""
+        headers = {"windlass-version": __version__}
+        if token := self._target.token(address):
+            headers["authorization"] = f"Bearer {token}"
+        return headers
 
     def _connection(self, address: Address) -> http.client.HTTPConnection:
         with contextlib.suppress(IndexError):

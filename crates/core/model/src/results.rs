@@ -5,8 +5,6 @@ use std::sync::Arc;
 
 use serde_json::value::RawValue;
 
-use crate::job::graph::condition::Value;
-
 /// What an attempt has left in `$WINDLASS_RESULT`, in `$WINDLASS_ITEMS` and in its directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Results {
@@ -58,6 +56,27 @@ impl Results {
     /// The size of the result and the list.
     pub fn bytes(&self) -> usize {
         self.result.iter().chain(&self.items).map(|text| text.len()).sum()
+    }
+}
+
+/// A part of a result, or what else a condition compares.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Value {
+    /// Its text.
+    pub text: String,
+    /// Whether it is known to be a string. Any other value is a number if it looks like one.
+    pub is_string: bool,
+}
+
+impl Value {
+    /// One that is a string, whatever it looks like.
+    pub fn string(text: String) -> Value {
+        Value { text, is_string: true }
+    }
+
+    /// One that is a number if it looks like one.
+    pub fn word(text: String) -> Value {
+        Value { text, is_string: false }
     }
 }
 

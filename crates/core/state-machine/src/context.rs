@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{JobId, NodeId, RunId, ScheduleId, TaskPosition};
+use model::job::graph::condition::Edition;
+use model::{JobId, NodeId, RunId, ScheduleId, TaskPosition, level};
 use proto::peer::DroppedTicks;
 
 use crate::change::Change;
@@ -46,7 +47,23 @@ pub(crate) struct BackfillCancel {
     pub(crate) downstream: BTreeMap<ScheduleId, DroppedTicks>,
 }
 
+/// What conditions mean in a batch of this level.
+pub(crate) fn edition_at(level: u32) -> Edition {
+    if level >= level::SAFE_DEFAULTS {
+        Edition::Current
+    } else if level >= level::EMPTY_ORDER {
+        Edition::Untyped
+    } else {
+        Edition::OrderedEmpty
+    }
+}
+
 impl Context {
+    /// What conditions mean in this batch.
+    pub(crate) fn edition(&self) -> Edition {
+        edition_at(self.level)
+    }
+
     /// Adds a change to the audit log.
     pub(crate) fn record_change(&mut self, change: Change) {
         self.events.push(Event::Changed(Box::new(change)));

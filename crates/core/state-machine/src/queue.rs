@@ -15,7 +15,7 @@ use model::{
 };
 use proto::foreign;
 
-use crate::sharing::{DeclaredTimeout, LastTimes};
+use crate::last_times::{DeclaredTimeout, LastTimes};
 
 /// The properties of a task that matter for placement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

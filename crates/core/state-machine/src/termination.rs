@@ -9,8 +9,8 @@ use model::{
 };
 
 use crate::context::Context;
+use crate::element_followers;
 use crate::event::Event;
-use crate::graph::elements;
 use crate::run::{Failure, Run, TaskRun};
 use crate::state::State;
 
@@ -80,7 +80,7 @@ pub(crate) fn terminate_elements(
         state.update_queue(run_id, position);
     }
 
-    elements::note_ended(state, context, run_id, &ended, final_state);
+    element_followers::note_ended(state, context, run_id, &ended, final_state);
 
     let counts = (ended.len(), stopping);
     push_events(context, &Termination { state: final_state, ..*termination }, ended, stops);

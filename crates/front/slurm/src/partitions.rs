@@ -1,10 +1,10 @@
 //! Partitions, which are the values of a label of nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::Client;
 use client::failure::Failure;
-use model::{Constraint, Hinted};
+use model::{Constraint, Hinted, NodeSelection};
 use proto::api::{ListNodesRequest, NodeStatus};
 
 use crate::command::call;
@@ -60,4 +60,11 @@ pub(crate) fn constraints(list: &str, nodes: &[NodeStatus]) -> Result<Vec<Constr
         constraints.push(Constraint::Has(LABEL.to_owned()));
     }
     Ok(constraints)
+}
+
+/// Whether a job with this selection may run on the node.
+pub(crate) fn is_suitable(node: &NodeStatus, selection: &NodeSelection) -> bool {
+    let labels: BTreeMap<_, _> = node.labels.clone().into_iter().collect();
+    let is_named = selection.names.is_empty() || selection.names.contains(&node.name);
+    is_named && selection.constraints.iter().all(|constraint| constraint.is_met(&labels))
 }

@@ -47,7 +47,7 @@ impl Purges<'_> {
     /// the name for something else. The owner of the registered job is no such colleague.
     pub async fn check_name(&self, filter: &RunFilter, caller: &Observer) -> Result<(), Refused> {
         let (Some(name), None) = (&filter.name, &filter.owner) else { return Ok(()) };
-        let mut owners: BTreeSet<String> = caller.owners().map(str::to_owned).collect();
+        let mut owners = BTreeSet::from([caller.owner.clone()]);
         let view = self.state.view().await?;
         let registered = view.state.jobs().iter().filter(|(id, _)| id.name() == name);
         owners.extend(registered.map(|(_, job)| job.owner.to_string()));

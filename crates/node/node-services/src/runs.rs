@@ -142,7 +142,7 @@ impl Runs<'_> {
         for id in ids {
             let Ok(resolved) = self.history.resolve(&view, id).await else { continue };
             let run = RunOwner { run: resolved.run.0, owner: resolved.spec.owner.clone() };
-            if observer.owners().all(|own| own != run.owner) && !others.contains(&run) {
+            if observer.owner != run.owner && !others.contains(&run) {
                 others.push(run);
             }
         }

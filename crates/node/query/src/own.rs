@@ -51,7 +51,7 @@ fn named_run(
     }
 
     let job = resolve(view, history, &run.to_string())?.spec;
-    if observer.owners().any(|own| own == job.owner) {
+    if observer.owner == job.owner {
         return Ok(run);
     }
 
@@ -78,8 +78,8 @@ fn named_run(
 /// The observer's own latest run.
 fn last_run(view: &View, history: &History, observer: &Observer) -> Result<RunId, Refused> {
     let newest = view.state.last_run();
-    let mut latest = last_active(view, observer);
-    if latest == Some(newest) {
+    let active = last_active(view, observer);
+    if active == Some(newest) {
         return Ok(newest);
     }
     // It may be the observer's, and an earlier run must not pass for it.
@@ -87,9 +87,7 @@ fn last_run(view: &View, history: &History, observer: &Observer) -> Result<RunId
         return Err(damaged(newest));
     }
 
-    for owner in observer.owners() {
-        latest = latest.max(last_ended(history, observer, owner, latest.unwrap_or(RunId(0)))?);
-    }
+    let latest = active.max(last_ended(history, observer, active.unwrap_or(RunId(0)))?);
     if latest != Some(newest) && history.is_copy_pending() {
         return Err(copy_pending_error());
     }
@@ -100,14 +98,14 @@ fn last_run(view: &View, history: &History, observer: &Observer) -> Result<RunId
 
 fn last_active(view: &View, observer: &Observer) -> Option<RunId> {
     // A colleague may have queued very many, and each would have to be decoded.
-    if observer.owners().all(|owner| view.state.owner_run_count(owner) == 0) {
+    if view.state.owner_run_count(&observer.owner) == 0 {
         return None;
     }
 
     view.state.runs().ids().rev().find(|id| {
         view.state.run(*id).is_some_and(|run| {
             let job = &run.spec;
-            observer.owners().any(|own| own == job.owner)
+            observer.owner == job.owner
                 && observer.of_run(&job.owner, &job.namespace, &job.name) != Sight::Nothing
                 && !is_look(&job.labels)
                 && !observer.is_colleague(&job.actor)
@@ -115,14 +113,14 @@ fn last_active(view: &View, observer: &Observer) -> Option<RunId> {
     })
 }
 
-/// The observer's latest run with this owner in history, if it is later than `after`.
+/// The observer's latest run in history, if it is later than `after`.
 fn last_ended(
     history: &History,
     observer: &Observer,
-    owner: &str,
     after: RunId,
 ) -> Result<Option<RunId>, Refused> {
-    let filter = RunFilter { owner: Some(owner.to_owned()), ..RunFilter::default() };
+    let owner = &observer.owner;
+    let filter = RunFilter { owner: Some(owner.clone()), ..RunFilter::default() };
 
     // The first run is usually the right one, so the pages begin small and double.
     let mut page_size = 1;

@@ -7,11 +7,7 @@ use crate::level;
 impl JobSpec {
     /// The record level that every control node has to support before this job is accepted.
     pub fn level(&self) -> u32 {
-        let is_warned_without_limit =
-            |task: &TaskSpec| task.gang.is_some() && task.warn.is_some() && task.timeout_ms == 0;
-        if self.graph.after.iter().any(After::is_element_wise)
-            || self.tasks.iter().any(is_warned_without_limit)
-        {
+        if self.graph.after.iter().any(After::is_element_wise) {
             return level::SAFE_DEFAULTS;
         }
         self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::ANY)
@@ -21,6 +17,9 @@ impl JobSpec {
 impl TaskSpec {
     /// The level that a node and its supervisor have to support to run it.
     pub fn level(&self) -> u32 {
+        if self.warn.is_some() && self.timeout_ms == 0 {
+            return level::SAFE_DEFAULTS;
+        }
         level::ANY
     }
 }

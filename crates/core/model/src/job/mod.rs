@@ -31,6 +31,7 @@ mod requirements;
 mod retention;
 mod retry;
 mod secret;
+mod shell;
 mod signal;
 pub mod slurm;
 mod source;
@@ -53,9 +54,7 @@ pub use code::PlaceholderInCode;
 pub use container::{Container, Pull, Rootfs, Volume};
 pub use each_node::EachNode;
 pub(crate) use faults::Faults;
-pub use faults::{
-    Fault, is_name, is_shell, is_simple_name, other_language_position, script_position,
-};
+pub use faults::{Fault, is_name, is_simple_name};
 pub use files::{TaskFiles, Upload, normal_path};
 pub use gang::Gang;
 use graph::{JobGraph, TaskGraph};
@@ -68,6 +67,7 @@ pub use requirements::{Constraint, NodeSelection, Requirements};
 pub use retention::{Keep, Retention};
 pub use retry::{Conditions, FailureClass, Retries};
 pub use secret::{Secret, SecretRef};
+pub use shell::{is_shell, other_language_position, script_position};
 pub use signal::{SignalTarget, Warn, parse_signal};
 pub use source::Source;
 pub use sweep::Sweep;

@@ -69,8 +69,6 @@ pub enum Sight {
 pub struct Observer {
     /// The owner of their own.
     pub owner: String,
-    /// Another owner whose runs a name selects for them, if it is not known which of the two they are.
-    pub second_owner: Option<String>,
     /// Their name as the author of a run, if colleagues may submit with the same owner.
     pub actor: Option<String>,
     /// What is kept from them.
@@ -78,11 +76,6 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// The owners whose runs count as theirs when they select a run by name.
-    pub fn owners(&self) -> impl Iterator<Item = &str> {
-        std::iter::once(self.owner.as_str()).chain(self.second_owner.as_deref())
-    }
-
     /// Whether the author of a run with their owner is another person or token. The user after whom
     /// the owner is named is nobody else: she may well submit with a token too.
     pub fn is_colleague(&self, actor: &str) -> bool {

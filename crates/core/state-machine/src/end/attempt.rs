@@ -14,8 +14,8 @@ use crate::attempt_results;
 use crate::avoidance;
 use crate::context::Context;
 use crate::drain;
+use crate::element_followers;
 use crate::event::{AttemptEnded, Event};
-use crate::graph::elements;
 use crate::run::{ActiveAttempt, Child, Failure, Progress, RetryState, Run, TaskRun};
 use crate::state::State;
 use crate::termination;
@@ -124,7 +124,7 @@ pub(super) fn end(
     }));
     drain::report_if_drained(state, context, live.node);
     if let Some(final_state) = final_state {
-        elements::note_one_ended(state, context, element.run, ordinal, final_state);
+        element_followers::note_one_ended(state, context, element.run, ordinal, final_state);
     }
     follow_up(state, context, element, verdict, spec.indices().parallel_max() > 0);
     remove_run_if_ended(state, context, element.run);
@@ -240,7 +240,7 @@ fn notify_dependents(state: &mut State, context: &mut Context, id: RunId, last: 
 
     let final_state = last.verdict().state;
     let end = ParentEnd::of_run(final_state, last.counts().into_keys());
-    elements::note_run_ended(state, context, id, last, end);
+    element_followers::note_run_ended(state, context, id, last, end);
     for follower in followers {
         if let Some(graph) = state.run_mut(follower).and_then(|run| run.graph.as_mut()) {
             graph.after.insert(id, end);

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use model::job::graph::condition::Edition;
 use model::job::graph::{Decision, Edge, Tally};
 use model::{Actor, Cause, ParentEnd, RangeSet, Rule, TaskPosition, TaskState, level};
 
+use crate::context::edition_at;
 use crate::run::{GraphRun, NoValue, Run};
 
 /// What becomes of elements that no longer wait for other tasks.
@@ -162,7 +162,7 @@ pub(super) fn give_up(decision: Decision, rule: Rule, parent: &str, end: ParentE
 /// which `any_success` allows.
 fn once_rule_holds(run: &Run, task: TaskPosition, ordinal: u32, level: u32) -> Option<Outcome> {
     let spec = &run.spec.tasks[task as usize];
-    let condition = run.condition(task, ordinal, Edition::at(level))?;
+    let condition = run.condition(task, ordinal, edition_at(level))?;
     if level >= level::STRICT_ORDER
         && let Some(doubt) = condition.doubt
     {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use model::definition::{AlertKind, AlertTarget};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
-use model::job::graph::condition::Edition;
 use model::{
     Actor, Cause, JobDefinition, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskPosition,
     TaskSpec, TaskState, instant, level,
@@ -184,7 +183,7 @@ impl Outgoing<'_> {
         let target = state.jobs.get(id).filter(|target| *target.owner == **owner);
         let version = target.ok_or_else(|| format!("`{owner}` has no job `{id}`"))?.current();
         let now = Moment { at_ms: context.now_ms, offset_s: 0 };
-        let job = version.definition().instantiate_as(Edition::at(context.level), &[], now);
+        let job = version.definition().instantiate_as(context.edition(), &[], now);
         let mut job = job.map_err(|_| format!("`{id}` needs values for its parameters"))?;
         if context.level >= level::ALERTS {
             self.check_rights(state, id, &job)?;

@@ -26,7 +26,6 @@ mod waits;
 use std::sync::Arc;
 
 use model::definition::AlertKind;
-use model::job::graph::condition::Edition;
 use model::{
     Actor, JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
     TickRecord, TickResult, Trigger, instant, level,
@@ -144,8 +143,7 @@ impl Scheduler<'_> {
                 .params_at(pending.tick),
             _ => self.spec().params_at(pending.tick),
         };
-        let job =
-            self.definition.instantiate_as(Edition::at(self.context.level), &params, pending.tick);
+        let job = self.definition.instantiate_as(self.context.edition(), &params, pending.tick);
         job.map_err(|faults| faults.first().map(ToString::to_string).unwrap_or_default())
     }
 

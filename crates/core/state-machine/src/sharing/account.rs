@@ -4,7 +4,7 @@
 
 use model::{Counted, Resources, gpus};
 
-use super::run_times::LastTimes;
+use crate::last_times::LastTimes;
 
 /// The three resources that fair share counts: thousandths of CPUs, MiB of memory and thousandths
 /// of GPUs. [`Account::used`] has the same type, but its amounts are multiplied by milliseconds.

@@ -17,10 +17,10 @@ use imbl::{OrdMap, OrdSet};
 use model::quota::Shortage;
 use model::{Amounts, Counted, Quota};
 
+pub use crate::last_times::{DeclaredTimeout, LastTimes};
 pub use account::{Account, Dominant, dominant};
 pub use placed_counts::PlacedCounts;
 pub use reservations::Reservation;
-pub use run_times::{DeclaredTimeout, LastTimes};
 
 use crate::cluster_time::Shift;
 use crate::queue::QueuedTask;

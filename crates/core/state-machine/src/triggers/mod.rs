@@ -69,7 +69,7 @@ pub(crate) fn apply(
         return Err(Refusal::NotNow(format!("`{id}` has no webhook and no watch")));
     }
     let now = Moment { at_ms: context.now_ms, offset_s: change.offset_s };
-    let edition = Edition::at(context.level);
+    let edition = context.edition();
     let job = Job { definition: version.definition(), id, version, now, edition };
     match proto::required(change.kind.as_ref(), "kind")? {
         Kind::Delivery(delivery) => delivery::apply(state, context, &job, delivery),

@@ -119,6 +119,7 @@ mod tests {
             prologue: None,
             template,
             settings: Default::default(),
+            measured: None,
             container: None,
             noop: false,
             start_timeout_us: None,

@@ -141,9 +141,8 @@ fn the_copies_count_towards_the_size_of_the_job() {
 fn a_description_and_optional_artifacts_are_kept() {
     let text = "description: |\n  One.\n  Two.\ntasks: [{script: a, artifacts: [a], optional_artifacts: [b]}]";
     let found = read(text).job;
-    assert_eq!((found.description.as_str(), found.level()), ("One.\nTwo.\n", 11));
+    assert_eq!(found.description, "One.\nTwo.\n");
     assert_eq!(found.tasks[0].files.required_and_optional().1, ["b"]);
-    assert_eq!(found.tasks[0].level(), 11);
     refused(&task("optional_artifacts: [../a]"), "3 tasks[0].optional_artifacts: `../a`");
     refused(&job(&format!("description: {}", "a".repeat(5_000))), "1 description: must be");
 }

@@ -5,7 +5,7 @@
 //! counts only with the data directory's token: its holder is a user of this machine, who says
 //! which one.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
@@ -20,10 +20,6 @@ use crate::account::Account;
 
 /// The module for `--log`.
 const LOG_TARGET: &str = "api::caller";
-
-/// The user that this node runs as, unless only a directory knows the name.
-static OWN_USER: LazyLock<Option<String>> =
-    LazyLock::new(|| users::Key::own().in_files().map(|user| user.name));
 
 /// The caller of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -156,17 +152,7 @@ impl Caller {
             _ => None,
         };
 
-        // Released clients name their user when they submit, but not when they read. With the data
-        // directory's token that is usually the node's own user.
-        let is_unnamed =
-            self.token.is_none() && self.login.is_none() && self.claimed_owner.is_none();
-        if is_unnamed
-            && let Some(user) = OWN_USER.as_ref()
-            && *user != owner
-        {
-            return Observer { owner: user.clone(), second_owner: Some(owner), actor, narrowing };
-        }
-        Observer { owner, second_owner: None, actor, narrowing }
+        Observer { owner, actor, narrowing }
     }
 
     /// The caller of a request that names its actor, which counts only with the data directory's token.
@@ -481,13 +467,10 @@ mod tests {
 
     #[test]
     fn only_the_directory_token_can_claim_whose_runs_a_name_selects() {
-        let owners = |caller: Caller| Vec::from_iter(caller.observer().owners().map(str::to_owned));
-        assert_eq!(owners(caller(Role::Admin, &[]).acting_as("user:bob")), ["ann"]);
-        assert_eq!(owners(Caller::from_data_directory().acting_as("user:bob")), ["bob"]);
-
-        let unnamed = owners(Caller::from_data_directory().acting_as(""));
-        assert!(unnamed.iter().any(|owner| owner == "api"));
-        assert!(OWN_USER.iter().all(|user| unnamed.contains(user)));
+        let owner = |caller: Caller| caller.observer().owner;
+        assert_eq!(owner(caller(Role::Admin, &[]).acting_as("user:bob")), "ann");
+        assert_eq!(owner(Caller::from_data_directory().acting_as("user:bob")), "bob");
+        assert_eq!(owner(Caller::from_data_directory().acting_as("")), "api");
     }
 
     #[test]

@@ -41,8 +41,7 @@ pub(super) async fn list(
 /// Send one message to a receiver, and wait for the outcome
 #[utoipa::path(post, path = "/v1/alerts/test", tag = "alerts", operation_id = "test_alert",
     request_body = TestAlert,
-    responses((status = 200, description = "The alert, which was `sent` or `refused`", body = Alert),
-        (status = 409, description = "A control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+    responses((status = 200, description = "The alert, which was `sent` or `refused`", body = Alert)))]
 pub(super) async fn test(
     State(rest): State<Rest>,
     caller: Caller,
@@ -73,7 +72,7 @@ pub(super) async fn settings(
     params(("receiver" = String, Path, description = "The name of the receiver")),
     request_body = SetReceiver,
     responses((status = 200, description = "The settings", body = AlertSettings),
-        (status = 409, description = "There are too many, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "There are too many", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set_receiver(
     State(rest): State<Rest>,
     caller: Caller,
@@ -112,8 +111,7 @@ pub(super) async fn remove_receiver(
 /// Requires the role operator.
 #[utoipa::path(post, path = "/v1/mail-server", tag = "alerts", operation_id = "set_mail_server",
     request_body = SetMailServer,
-    responses((status = 200, description = "The settings", body = AlertSettings),
-        (status = 409, description = "A control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+    responses((status = 200, description = "The settings", body = AlertSettings)))]
 pub(super) async fn set_mail_server(
     State(rest): State<Rest>,
     caller: Caller,

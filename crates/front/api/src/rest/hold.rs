@@ -21,7 +21,7 @@ use crate::reply::problem::Problem;
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
     request_body = Hold,
     responses((status = 200, description = "The run is held", body = HeldRuns),
-        (status = 409, description = "The run has ended, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "The run has ended", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn hold(
     State(rest): State<Rest>,
     caller: Caller,
@@ -44,7 +44,7 @@ pub(super) async fn hold(
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
     request_body = Release,
     responses((status = 200, description = "The run is not held any more", body = ReleasedRuns),
-        (status = 409, description = "The run has ended, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "The run has ended", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn release(
     State(rest): State<Rest>,
     caller: Caller,
@@ -67,7 +67,7 @@ pub(super) async fn release(
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
     request_body = SetPriority,
     responses((status = 200, description = "The run has the priority", body = PrioritySet),
-        (status = 409, description = "The run has ended, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "The run has ended", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set_priority(
     State(rest): State<Rest>,
     caller: Caller,
@@ -95,7 +95,7 @@ pub(super) async fn set_priority(
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
     request_body = SetTimeout,
     responses((status = 200, description = "The run has the timeout", body = TimeoutSet),
-        (status = 409, description = "The run has ended, or a node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "The run has ended", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set_timeout(
     State(rest): State<Rest>,
     caller: Caller,

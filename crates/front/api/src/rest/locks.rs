@@ -24,7 +24,7 @@ pub(super) async fn list(State(rest): State<Rest>, caller: Caller) -> Result<Jso
     params(("lock" = String, Path, description = "The name of the lock")),
     request_body = SetLock,
     responses((status = 200, description = "The lock", body = Lock),
-        (status = 409, description = "Too many locks have a size, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "Too many locks have a size", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set(
     State(rest): State<Rest>,
     caller: Caller,

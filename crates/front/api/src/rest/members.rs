@@ -86,8 +86,7 @@ pub(super) async fn create_token(
 ///
 /// Each of them hashes its state at one index. Requires the role operator.
 #[utoipa::path(post, path = "/v1/cluster/verify", tag = "nodes", operation_id = "verify_cluster",
-    responses((status = 200, description = "The result for each control node", body = json::Verified),
-        (status = 409, description = "The leader has an older version", body = super::Problem, content_type = "application/problem+json")))]
+    responses((status = 200, description = "The result for each control node", body = json::Verified)))]
 pub(super) async fn verify(
     State(rest): State<Rest>,
     caller: Caller,
@@ -102,7 +101,7 @@ pub(super) async fn verify(
 #[utoipa::path(post, path = "/v1/cluster/reset-time", tag = "nodes", operation_id = "reset_time",
     request_body = json::ResetTime,
     responses((status = 200, description = "How far the time has moved", body = json::TimeReset),
-        (status = 409, description = "The leader's clock is certainly wrong, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "The leader's clock is certainly wrong", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn reset_time(
     State(rest): State<Rest>,
     caller: Caller,
@@ -134,8 +133,7 @@ pub(super) async fn outlast(
 /// Requires the role admin.
 #[utoipa::path(post, path = "/v1/cluster/outlast", tag = "nodes", operation_id = "set_outlast",
     request_body = json::SetOutlast,
-    responses((status = 200, description = "The new maximum", body = json::Outlast),
-        (status = 409, description = "A control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+    responses((status = 200, description = "The new maximum", body = json::Outlast)))]
 pub(super) async fn set_outlast(
     State(rest): State<Rest>,
     caller: Caller,

@@ -24,7 +24,7 @@ pub(super) async fn list(State(rest): State<Rest>, caller: Caller) -> Result<Jso
 #[utoipa::path(post, path = "/v1/pools", tag = "nodes", operation_id = "add_pool",
     request_body = AddPool,
     responses((status = 201, description = "The pool", body = Pool),
-        (status = 409, description = "It exists with other settings, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "It exists with other settings", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn add(
     State(rest): State<Rest>,
     caller: Caller,

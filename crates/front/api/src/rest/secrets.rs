@@ -27,7 +27,7 @@ pub(super) async fn list(
     params(("secret" = String, Path, description = "The name of the secret")),
     request_body = SetSecret,
     responses((status = 200, description = "The secret", body = Secret),
-        (status = 409, description = "It has another owner, or a node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "It has another owner", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set(
     State(rest): State<Rest>,
     caller: Caller,

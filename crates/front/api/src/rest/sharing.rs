@@ -29,7 +29,7 @@ pub(super) async fn shares(
 #[utoipa::path(post, path = "/v1/shares", tag = "sharing", operation_id = "set_shares",
     request_body = SetShares,
     responses((status = 200, description = "All shares", body = Shares),
-        (status = 409, description = "Too many owners have a weight, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "Too many owners have a weight", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set_shares(
     State(rest): State<Rest>,
     caller: Caller,
@@ -54,7 +54,7 @@ pub(super) async fn quotas(
 #[utoipa::path(post, path = "/v1/quotas", tag = "sharing", operation_id = "set_quota",
     request_body = SetQuota,
     responses((status = 200, description = "All quotas", body = Quotas),
-        (status = 409, description = "Too many owners have a quota, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "Too many owners have a quota", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set_quota(
     State(rest): State<Rest>,
     caller: Caller,

@@ -1,7 +1,7 @@
 //! Turns the type in `--gres=gpu:a100:1` into a constraint on the labels of nodes.
 //!
 //! A node has a type by its admin's label `gpu`, or else by the model that it has detected. It
-//! reports either as [`gpus::MODEL_LABEL`]. Pools and nodes of older versions have only `gpu`, and a
+//! reports either as [`gpus::MODEL_LABEL`]. Pools have only `gpu`, and a
 //! constraint cannot accept one label or another, so the label depends on the cluster.
 
 use client::Client;

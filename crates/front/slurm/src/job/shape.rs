@@ -1,7 +1,5 @@
 //! From tasks, CPUs and GPUs to nodes that each reserve the same: a task of Windlass, or a gang.
 
-use std::collections::BTreeMap;
-
 use model::{Constraint, Counted, NodeSelection, Resources, gpus};
 use proto::api::NodeStatus;
 use proto::job::Label;
@@ -10,7 +8,7 @@ use super::flags::JobFlags;
 use super::{gpu_type, tmp};
 use crate::forms::amounts::{self, Count};
 use crate::forms::hosts;
-use crate::partitions;
+use crate::partitions::{self, is_suitable};
 
 /// What a job reserves.
 #[derive(Debug, Default)]
@@ -221,12 +219,6 @@ pub(crate) fn labels(flag: &str, list: Option<&str>) -> Result<Vec<Constraint>, 
         .filter(|label| !label.is_empty())
         .map(label)
         .collect()
-}
-
-pub(crate) fn is_suitable(node: &NodeStatus, selection: &NodeSelection) -> bool {
-    let labels: BTreeMap<_, _> = node.labels.clone().into_iter().collect();
-    let is_named = selection.names.is_empty() || selection.names.contains(&node.name);
-    is_named && selection.constraints.iter().all(|constraint| constraint.is_met(&labels))
 }
 
 #[cfg(test)]

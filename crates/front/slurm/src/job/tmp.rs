@@ -7,9 +7,8 @@ use client::failure::Failure;
 use model::{Hinted, NodeSelection, NodeState};
 use proto::api::NodeStatus;
 
-use super::shape::is_suitable;
 use crate::forms::amounts::shown_memory;
-use crate::partitions;
+use crate::partitions::{self, is_suitable};
 
 /// A node reports the size shortly after its start. This is how often and how long that is waited for.
 const LOOKS_MAX: u32 = 25;

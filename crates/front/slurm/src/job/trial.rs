@@ -24,7 +24,7 @@ pub(crate) async fn describe(
 
     let mut nodes = partitions::nodes(client).await?;
     nodes.retain(|node| {
-        super::shape::is_suitable(node, &task.nodes) && fits(task, node, &Default::default())
+        crate::partitions::is_suitable(node, &task.nodes) && fits(task, node, &Default::default())
     });
     nodes.sort_by_key(|node| !has_room(node));
     let count = task.at_once();

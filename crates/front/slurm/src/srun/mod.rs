@@ -79,7 +79,7 @@ async fn exclude_unsuitable(
         shape::labels("--constraint", flags.job.constraint.as_deref()).map_err(Failure::new)?;
     let selection = NodeSelection { constraints, ..NodeSelection::default() };
     let nodes = partitions::nodes(&mut context()?.connect().await?).await?;
-    let unsuitable = nodes.into_iter().filter(|node| !shape::is_suitable(node, &selection));
+    let unsuitable = nodes.into_iter().filter(|node| !partitions::is_suitable(node, &selection));
 
     let mut excluded = Vec::from_iter(flags.job.exclude.take());
     excluded.extend(unsuitable.map(|node| node.name).filter(|name| job.names.contains(name)));

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Output};
 use std::time::Duration;
 
-use model::level;
 use testkit::{text, until};
 
 use crate::harness::{Harness, Node};
@@ -47,14 +46,16 @@ fn check_each_ran_once(harness: &Harness, nodes: &[&Node], notes: &std::path::Pa
     }
 }
 
+/// Submits a job that only the newest level understands: it waits for one element of the first run.
+fn submit_newest(harness: &Harness, at: &Node) -> Output {
+    let file = harness.path("newest.yaml");
+    std::fs::write(&file, "after: [{run: 1, index: 1}]\ntasks: [{script: echo after}]").unwrap();
+    harness.ask(at, &["run", "--file", file.to_str().unwrap()])
+}
+
 /// Older control nodes would drop an option that they do not know, so it is refused, and the refusal names one.
-fn check_new_options_are_refused(harness: &Harness, upgraded: &Node, older_level: u32) {
-    let words: &[&str] = match older_level {
-        ..level::PROCESS_OPTIONS => &["run", "--umask", "077", "--", "true"],
-        level::GUESSES.. => return,
-        _ => &["share", "set", "--guesses", "off"],
-    };
-    let refused = harness.ask(upgraded, words);
+fn check_new_options_are_refused(harness: &Harness, upgraded: &Node) {
+    let refused = submit_newest(harness, upgraded);
     let error = text(&refused.stderr);
     assert!(!refused.status.success() && error.contains("newer version"), "{error}");
     let others = ["a", "b", "c"].iter().filter(|name| **name != upgraded.name);
@@ -70,8 +71,6 @@ pub(crate) fn a_rolling_restart_does_not_disturb_tasks() {
     let this = older.clone().map(|older| harness.change_version(older));
     let mut nodes = harness.three();
     let notes = start_six_tasks(&harness, &nodes[0]);
-    let versions = harness.json(&nodes[0], &["version"]).unwrap();
-    let older_level = versions["level"].as_u64().map_or(level::FIRST, |level| level as u32);
     // The leader first; any other node may become the next leader.
     let mut turns: Vec<_> = (0..nodes.len()).map(|at| (at, this.clone())).collect();
     let mut is_mixed = older.is_some();
@@ -95,11 +94,11 @@ pub(crate) fn a_rolling_restart_does_not_disturb_tasks() {
             shown.iter().all(|node| node["state"] == "ready").then_some(())
         });
         if std::mem::take(&mut is_mixed) {
-            check_new_options_are_refused(&harness, &nodes[at], older_level);
+            check_new_options_are_refused(&harness, &nodes[at]);
         }
     }
-    let ran = harness.ask(&nodes[0], &["run", "--umask", "077", "--", "sh", "-c", "umask"]);
-    assert_eq!(text(&ran.stdout), "0077\n", "all nodes know it now: {}", text(&ran.stderr));
+    let ran = submit_newest(&harness, &nodes[0]);
+    assert_eq!(text(&ran.stdout), "after\n", "all nodes know it now: {}", text(&ran.stderr));
     assert_eq!(harness.leader(&nodes[2], 3).len(), 1, "all three are still voters");
     check_each_ran_once(&harness, &nodes.each_ref(), &notes);
 }

@@ -7,7 +7,6 @@
 #[cfg(test)]
 mod tests;
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -148,7 +147,7 @@ impl<'a> NamedRuns<'a> {
             return false;
         }
         self.is_everybodys
-            || self.observer.owners().any(|own| own == owner)
+            || self.observer.owner == owner
             || (self.jobs.contains(&&job) && is_of_registered_job(self.view, self.history, run))
     }
 
@@ -161,8 +160,7 @@ impl<'a> NamedRuns<'a> {
     fn active(&self) -> impl Iterator<Item = (RunId, Arc<Run>)> {
         let state = &self.view.state;
         // A colleague may have queued very many, and each would have to be decoded.
-        let has_none = self.has_only_own()
-            && self.observer.owners().all(|owner| state.owner_run_count(owner) == 0);
+        let has_none = self.has_only_own() && state.owner_run_count(&self.observer.owner) == 0;
         let examined = state.runs_named(self.name).take(if has_none { 0 } else { usize::MAX });
         examined
             .filter_map(move |id| Some((id, state.run(id)?)))
@@ -170,30 +168,11 @@ impl<'a> NamedRuns<'a> {
     }
 
     /// Up to `limit` of those in history, latest first. Runs up to `after` may be missing.
-    fn ended(&self, limit: usize, mut after: RunId) -> Vec<RunHead> {
-        if !self.has_only_own() {
-            return self.search(None, limit, after);
-        }
-
+    /// It follows the index of names as far back as needed: with a bound, enough runs of a colleague
+    /// would hide the right one.
+    fn ended(&self, limit: usize, after: RunId) -> Vec<RunHead> {
         // With an owner, history skips the blocks that have no run of that owner.
-        let mut heads = Vec::new();
-        for owner in self.observer.owners() {
-            let found = self.search(Some(owner), limit, after);
-            if found.len() == limit
-                && let Some(oldest) = found.last()
-            {
-                after = after.max(oldest.run);
-            }
-            heads.extend(found);
-        }
-        heads.sort_by_key(|head| Reverse(head.run));
-        heads.truncate(limit);
-        heads
-    }
-
-    /// The same for one owner, or for all. It follows the index of names as far back as needed:
-    /// with a bound, enough runs of a colleague would hide the right one again.
-    fn search(&self, owner: Option<&str>, limit: usize, after: RunId) -> Vec<RunHead> {
+        let owner = if self.has_only_own() { Some(self.observer.owner.as_str()) } else { None };
         let filter = RunFilter {
             name: Some(self.name.to_owned()),
             namespace: self.namespace.map(str::to_owned),
@@ -229,7 +208,7 @@ fn registered_jobs<'a>(view: &'a View, observer: &Observer, name: &str) -> Vec<&
     let mut own = Vec::new();
     let mut others = Vec::new();
     for (id, job) in view.state.jobs().iter().filter(|(id, _)| id.name() == name) {
-        if observer.owners().any(|owner| *owner == *job.owner) {
+        if *observer.owner == *job.owner {
             own.push(id);
         } else {
             others.push(id);

@@ -87,8 +87,6 @@ fn with_neither_a_name_means_everybodys_runs() {
         finish(&mut world, run, 0);
         check(&world, "ann", &[1]);
         check(&world, "cy", &[2, 1]);
-        let unsure = Observer { second_owner: Some("ann".into()), ..observer("cy") };
-        assert_eq!(selected(&world, &unsure), Some(1));
     }
 }
 

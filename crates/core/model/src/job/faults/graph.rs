@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Faults, limits, script_position};
+use super::{Faults, limits};
 use crate::ids::TaskPosition;
 use crate::job::graph::reference::{self, Part};
 use crate::job::graph::{Edge, Rule, Topology, TopologyError, condition};
+use crate::job::script_position;
 use crate::job::{JobSpec, TaskSpec};
 
 /// How many tasks of a cycle are named.

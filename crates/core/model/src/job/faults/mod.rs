@@ -18,8 +18,6 @@ mod terminal;
 use super::limits;
 use std::collections::BTreeSet;
 
-pub use process::{is_shell, other_language_position, script_position};
-
 use super::graph::reference;
 use super::{By, JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
 use crate::text::abridged;

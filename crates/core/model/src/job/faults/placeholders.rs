@@ -1,10 +1,10 @@
 //! Finds values that would become code, and placeholders that look as if they were filled in but are not.
 
 use super::shell_variables::{Script, expands};
-use super::{other_language_position, script_position};
 use crate::job::graph::reference;
 use crate::job::sweep::{Values, WHOLE, blanks, field_variables, variable};
 use crate::job::{ItemsKind, ProcessOptions, TaskSpec, slurm};
+use crate::job::{other_language_position, script_position};
 
 /// The variables that every task has, apart from those of Windlass.
 const ALWAYS_SET: [&str; 7] = ["HOME", "LANG", "LOGNAME", "PATH", "PWD", "SHELL", "USER"];

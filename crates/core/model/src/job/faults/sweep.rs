@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Faults, limits, other_language_position, script_position};
+use super::{Faults, limits};
 use crate::job::graph::reference;
 use crate::job::sweep::{Sweep, Values, spelled_variable, variable};
 use crate::job::{ItemsKind, TaskSpec};
+use crate::job::{other_language_position, script_position};
 
 /// Linux allows 128 KiB for the variable with an item.
 const ITEM_BYTES_MAX: usize = 120_000;

@@ -13,7 +13,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use crate::level;
+pub use crate::results::Value;
 
 /// How deeply parentheses and negations may be nested.
 const DEPTH_MAX: usize = 32;
@@ -32,27 +32,6 @@ pub(super) enum Token<'a> {
     Text(Value),
     /// Without `${` and `}`.
     Reference(&'a str),
-}
-
-/// What a reference, a word or a quoted text stands for.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Value {
-    /// Its text.
-    pub text: String,
-    /// Whether it is known to be a string. Any other value is a number if it looks like one.
-    pub is_string: bool,
-}
-
-impl Value {
-    /// One that is a string, whatever it looks like.
-    pub fn string(text: String) -> Value {
-        Value { text, is_string: true }
-    }
-
-    /// One that is a number if it looks like one.
-    pub fn word(text: String) -> Value {
-        Value { text, is_string: false }
-    }
 }
 
 /// The result of a condition, or of a part of one.
@@ -75,19 +54,6 @@ pub enum Edition {
     Untyped,
     /// Strings are compared as text.
     Current,
-}
-
-impl Edition {
-    /// The one for a batch of this level.
-    pub fn at(level: u32) -> Edition {
-        if level >= level::SAFE_DEFAULTS {
-            Edition::Current
-        } else if level >= level::EMPTY_ORDER {
-            Edition::Untyped
-        } else {
-            Edition::OrderedEmpty
-        }
-    }
 }
 
 impl Truth {

@@ -101,12 +101,12 @@ fn counted_resources_are_never_overcommitted() {
 #[test]
 fn tasks_with_new_options_avoid_nodes_with_an_older_version() {
     let mut state = nodes();
-    submit(&mut state, 9, |task| task.process.umask = Some(0o77));
+    submit(&mut state, 9, |task| task.warn = Some(model::Warn::default()));
     submit(&mut state, 1, |_| ());
     let mut input = input(3, 0);
     for at in [0, 1] {
         input.nodes[&node_id(at)].limits =
-            NodeLimits { task_level: level::FIRST, ..NodeLimits::default() };
+            NodeLimits { task_level: level::PREVIOUS, ..NodeLimits::default() };
     }
     let given = plan(&state, &input);
     assert_eq!(by_node(&given, 3, false).iter().sum::<u64>(), 3, "the other task has room");

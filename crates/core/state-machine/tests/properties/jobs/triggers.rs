@@ -42,11 +42,9 @@ fn released(world: &World) -> Vec<u64> {
 }
 
 #[test]
-fn only_ordered_triggers_take_turns_and_need_the_level() {
+fn only_ordered_triggers_take_turns() {
     let unordered = with_webhook("deploy", false);
     assert_eq!(released(&after_three_deliveries(&unordered)), [1, 2, 3]);
-    assert_eq!(unordered.level(), level::TRIGGERS);
-    assert_eq!(with_webhook("deploy", true).level(), level::ORDERED_TRIGGERS);
 }
 
 #[test]
