@@ -59,8 +59,11 @@ fn cluster(older: u32, newer: u32) -> (Node, Node, LeaderId) {
     }
     first.handle(Event::Leadership(None));
     second.handle(Event::Leadership(Some((2, 2))));
-    for node in [&mut first, &mut second] {
-        node.delivered((2, 2), Bytes::new());
+    // A new leader may propose batches of its own.
+    let mut next = Some(Bytes::new());
+    while let Some(record) = next {
+        first.delivered((2, 2), record.clone());
+        next = Node::proposal(second.delivered((2, 2), record));
     }
     (first, second, (2, 2))
 }
