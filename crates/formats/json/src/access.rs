@@ -112,8 +112,6 @@ pub struct ChangeRule {
     pub actor: Option<String>,
 }
 
-impl crate::RequestBody for ChangeRule {}
-
 impl From<ChangeRule> for api::ChangeRuleRequest {
     fn from(change: ChangeRule) -> api::ChangeRuleRequest {
         api::ChangeRuleRequest {
@@ -230,8 +228,6 @@ pub struct SetProvider {
     #[serde(default)]
     pub dry_run: bool,
 }
-
-impl crate::RequestBody for SetProvider {}
 
 impl From<SetProvider> for api::SetProviderRequest {
     fn from(

@@ -3,8 +3,6 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::read::RequestBody;
-
 /// Why a run is held. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -16,8 +14,6 @@ pub struct Hold {
     pub actor: Option<String>,
 }
 
-impl RequestBody for Hold {}
-
 /// Why a run is released. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -28,8 +24,6 @@ pub struct Release {
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
 }
-
-impl RequestBody for Release {}
 
 /// The new priority of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -46,8 +40,6 @@ pub struct SetPriority {
     pub actor: Option<String>,
 }
 
-impl RequestBody for SetPriority {}
-
 /// The new timeout of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -61,5 +53,3 @@ pub struct SetTimeout {
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
 }
-
-impl RequestBody for SetTimeout {}

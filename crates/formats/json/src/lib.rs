@@ -132,7 +132,7 @@ pub use pool::{
     AddPool, Pool, PoolMachine, PoolSettings, Pools, ProviderEc2, ProviderProgram, RemovePool,
 };
 pub use process::{Process, Slurm, SoftAndHard, Ulimit};
-pub use read::{Parsed, RequestBody, duplicate_fault, name, read};
+pub use read::{Parsed, name, read};
 pub use read_job::read_job;
 pub use receiver::{Receiver, RunAlerts, parse_receiver};
 pub use registered::{
@@ -166,29 +166,3 @@ pub use trigger::{Trigger, TriggerEvent, Triggers};
 pub use value::ParamValue;
 pub use verify::{Verified, VerifiedNode};
 pub use why::{Expected, Holder, Reason, Why, Whys};
-
-macro_rules! allow_duplicates {
-    ($($sent:ty),*) => { $(impl RequestBody for $sent { const ALLOWS_DUPLICATES: bool = true; })* };
-}
-
-allow_duplicates!(Cancel, CreateJoinToken, CreateToken, Down, Drain, Purge, Remove, Rerun, Resume);
-allow_duplicates!(Revoke);
-
-impl RequestBody for Approve {}
-impl RequestBody for Move {}
-impl RequestBody for Backfill {}
-impl RequestBody for MarkTicks {}
-impl RequestBody for ChangeRequest {}
-impl RequestBody for ResetTime {}
-impl RequestBody for SetOutlast {}
-impl RequestBody for ConfirmOff {}
-impl RequestBody for RotateToken {}
-impl RequestBody for RunSchedule {}
-impl RequestBody for SetLock {}
-impl RequestBody for SetQuota {}
-impl RequestBody for SetShares {}
-impl RequestBody for SetMailServer {}
-impl RequestBody for SetReceiver {}
-impl RequestBody for TestAlert {}
-impl RequestBody for SetSecret {}
-impl RequestBody for StartJob {}

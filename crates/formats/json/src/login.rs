@@ -13,8 +13,6 @@ pub struct CreateTicket {
     pub actor: Option<String>,
 }
 
-impl crate::RequestBody for CreateTicket {}
-
 /// What can be changed for a login once.
 #[derive(Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Ticket {
@@ -75,8 +73,6 @@ pub struct BeginLogin {
     pub redirect_uri: Option<String>,
 }
 
-impl crate::RequestBody for BeginLogin {}
-
 /// A request to finish such a login.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -86,8 +82,6 @@ pub struct FinishLogin {
     /// What a browser has brought back.
     pub code: Option<String>,
 }
-
-impl crate::RequestBody for FinishLogin {}
 
 /// How far such a login is.
 #[derive(Clone, PartialEq, Eq, Serialize, ToSchema)]

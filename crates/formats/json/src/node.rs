@@ -231,8 +231,6 @@ pub struct AddNode {
     pub actor: Option<String>,
 }
 
-impl crate::RequestBody for AddNode {}
-
 impl From<AddNode> for api::AddProcessorRequest {
     fn from(add: AddNode) -> api::AddProcessorRequest {
         let secret = add.secret.map(|name| proto::job::SecretRef { name, owner: String::new() });

@@ -136,8 +136,6 @@ pub struct AddPool {
     pub actor: Option<String>,
 }
 
-impl crate::RequestBody for AddPool {}
-
 /// How to remove a pool. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -149,8 +147,6 @@ pub struct RemovePool {
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
 }
-
-impl crate::RequestBody for RemovePool {}
 
 impl From<&api::ListPoolsResponse> for Pools {
     fn from(answer: &api::ListPoolsResponse) -> Pools {

@@ -1,6 +1,6 @@
 //! Parses JSON from callers and reports every fault at once.
 //!
-//! Duplicate names in an object are reported as well: JSON parsers keep the last one, and the first
+//! A name that an object has twice is a fault: JSON parsers keep the last one, and the first
 //! would be lost silently.
 
 use model::job::Fault;
@@ -17,14 +17,6 @@ const VALUES_MANY: usize = 20_000;
 /// The limit among that many.
 const FEW_FAULTS: usize = 10;
 
-/// A body that callers send.
-pub trait RequestBody: DeserializeOwned + Serialize + Default {
-    /// Whether a name may occur twice in one object: the last one counts, and the caller gets a
-    /// warning. This is set only for bodies that have always accepted duplicates; new ones reject
-    /// them.
-    const ALLOWS_DUPLICATES: bool = false;
-}
-
 /// The result of parsing.
 #[derive(Debug)]
 pub struct Parsed<T> {
@@ -32,21 +24,13 @@ pub struct Parsed<T> {
     pub value: T,
     /// Everything that could not be parsed; it is left out of `value`.
     pub faults: Vec<Fault>,
-    /// Names that occur twice in one object, up to the limit for faults; `value` has the last one.
-    pub duplicates: Vec<String>,
-}
-
-/// The fault for a duplicate name.
-pub fn duplicate_fault(field: String) -> Fault {
-    Fault { field, problem: "is given twice".to_owned() }
 }
 
 /// Parses JSON.
 pub fn read<T: DeserializeOwned + Serialize>(text: &[u8]) -> Result<Parsed<T>, ParseError> {
-    let (tree, duplicates) = tree::read(text, None)?;
-    let mut faults = Vec::new();
+    let (tree, mut faults) = tree::read(text, None)?;
     match convert(tree, "", &mut faults) {
-        Some(value) => Ok(Parsed { value, faults, duplicates }),
+        Some(value) => Ok(Parsed { value, faults }),
         None => Err(ParseError::Faults(faults)),
     }
 }
@@ -205,10 +189,10 @@ mod tests {
         let text = r#"{"labels":{"team":"a","team":"b","team":"c"},"name":"x",
             "tasks":[{"command":["false"],"command":["true"],"env":{"MODE":"1","MODE":"2"}}]}"#;
         let read = read::<Job>(text.as_bytes()).unwrap();
-        assert_eq!(read.duplicates, ["labels.team", "tasks[0].command", "tasks[0].env.MODE"]);
-        assert_eq!(read.value.tasks[0].command, ["true"], "the last one counts");
+        let fields: Vec<_> = read.faults.iter().map(|fault| &fault.field).collect();
+        assert_eq!(fields, ["labels.team", "tasks[0].command", "tasks[0].env.MODE"]);
         let alike = r#"{"tasks":[{"command":["true"]},{"command":["true"]}]}"#;
-        assert!(self::read::<Job>(alike.as_bytes()).unwrap().duplicates.is_empty());
+        assert!(self::read::<Job>(alike.as_bytes()).unwrap().faults.is_empty());
     }
 
     #[test]

@@ -16,9 +16,8 @@ const LISTS: [&str; 2] = ["tasks", "finally"];
 pub fn read_job(text: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Parsed<JobSpec>, ParseError> {
     let mut tasks =
         Tasks { lists: Default::default(), open: 0, tally: Tally::default(), is_wanted };
-    let (rest, duplicates) = tree::read(text, Some(&mut tasks))?;
+    let (rest, mut faults) = tree::read(text, Some(&mut tasks))?;
 
-    let mut faults = Vec::new();
     let head = convert::<Job>(rest, "", &mut faults);
     let [mut main, mut finally] = tasks.lists;
     faults.extend(main.faults.into_iter().chain(finally.faults));
@@ -45,7 +44,7 @@ pub fn read_job(text: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Parsed<JobS
         faults.extend(more);
         faults.truncate(FAULTS_MAX);
     }
-    Ok(Parsed { value: job, faults, duplicates })
+    Ok(Parsed { value: job, faults })
 }
 
 struct Tasks<'a> {
@@ -101,11 +100,11 @@ mod tests {
 
     #[test]
     fn it_is_the_job_that_is_read_as_a_whole() {
-        let text = br#"{"tasks":[{"name":"lost"}],"finally":[{"name":"z","command":["c"]}],
+        let text = br#"{"finally":[{"name":"z","command":["c"]}],
             "tasks":[{"name":"a","command":["b"],"artifacts":["out"]}],"name":"n"}"#;
         let read = read_job(text, &|| true).unwrap();
         let whole = crate::read::<Job>(text).unwrap();
-        assert_eq!((read.faults, read.duplicates), (Vec::new(), vec!["tasks".to_owned()]));
+        assert_eq!(read.faults, []);
         assert_eq!(Ok(read.value), whole.value.into_spec());
     }
 

@@ -3,8 +3,6 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::read::RequestBody;
-
 /// Which processes of an attempt get a signal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -50,8 +48,6 @@ pub struct Signal {
     pub actor: Option<String>,
 }
 
-impl RequestBody for Signal {}
-
 /// Which elements to requeue. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -65,5 +61,3 @@ pub struct Requeue {
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
 }
-
-impl RequestBody for Requeue {}

@@ -42,11 +42,11 @@ pub(crate) trait LongLists {
     fn take(&mut self, at: &str, item: Tree) -> Result<(), Vec<Fault>>;
 }
 
-/// The parsed JSON, and its duplicate names.
+/// The parsed JSON, and a fault for each name that an object has twice.
 pub(crate) fn read(
     text: &[u8],
     lists: Option<&mut dyn LongLists>,
-) -> Result<(Tree, Vec<String>), ParseError> {
+) -> Result<(Tree, Vec<Fault>), ParseError> {
     let mut state = State { lists, values: 0, duplicates: Vec::new(), refusal: None };
     let mut json = serde_json::Deserializer::from_slice(text);
     let read =
@@ -61,7 +61,7 @@ struct State<'a> {
     lists: Option<&'a mut dyn LongLists>,
     /// The values in the present item of a long list, or in the rest.
     values: usize,
-    duplicates: Vec<String>,
+    duplicates: Vec<Fault>,
     /// Why parsing was stopped, which an error of `serde` cannot carry.
     refusal: Option<Vec<Fault>>,
 }
@@ -206,7 +206,8 @@ impl<'de> Visitor<'de> for Reader<'_, '_> {
 
             let is_duplicate = object.contains_key(&key) && state.duplicates.len() < FAULTS_MAX;
             if is_duplicate && reported.insert(key.clone()) {
-                state.duplicates.push(at.to_string());
+                let problem = "is given twice".to_owned();
+                state.duplicates.push(Fault { field: at.to_string(), problem });
             }
             object.insert(key, value);
         }

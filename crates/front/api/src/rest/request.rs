@@ -10,14 +10,14 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use json::{ParseError, Parsed, RequestBody};
+use json::{ParseError, Parsed};
 use model::JobSpec;
 use model::job::Fault;
 use model::job::limits::JOB_BYTES_MAX;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use system::blocking::blocking;
 
-use super::warnings::warn;
 use crate::auth::caller::Caller;
 use crate::reply::problem::Problem;
 
@@ -113,7 +113,7 @@ impl<T> Body<T> {
     }
 }
 
-impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Body<T> {
+impl<T: DeserializeOwned + Serialize + Default, S: Send + Sync> FromRequest<S> for Body<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Body<T>, Problem> {
@@ -125,12 +125,7 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Body<T> {
             ParseError::Faults(faults) => Problem::request_faults(faults),
             other => Problem::from(other),
         });
-        let Parsed { value, mut faults, duplicates } = parsed?;
-        if T::ALLOWS_DUPLICATES {
-            warn_of_duplicates(&parts, duplicates);
-        } else {
-            faults.extend(duplicates.into_iter().map(json::duplicate_fault));
-        }
+        let Parsed { value, faults } = parsed?;
         Ok(Body { value, faults })
     }
 }
@@ -140,11 +135,10 @@ pub(super) async fn job(request: Request) -> Result<JobSpec, Problem> {
     let (parts, body) = request.into_parts();
     let bytes = json_text(&parts.headers, body, JOB_BYTES_MAX).await?;
     let bytes = bytes.unwrap_or(Bytes::from_static(b"{}"));
-    let Parsed { value, faults, duplicates } = match bytes.len() {
+    let Parsed { value, faults } = match bytes.len() {
         ..LARGE_BYTES => json::read_job(&bytes, &|| true)?,
         _ => while_wanted(move |is_wanted| json::read_job(&bytes, is_wanted)).await?,
     };
-    warn_of_duplicates(&parts, duplicates);
     if faults.is_empty() { Ok(value) } else { Err(Problem::faults(faults)) }
 }
 
@@ -162,11 +156,6 @@ async fn json_text(
         return Err(unsupported("the body must be JSON, with `content-type: application/json`"));
     }
     without_mark(&bytes).map(Some)
-}
-
-fn warn_of_duplicates(parts: &Parts, duplicates: Vec<String>) {
-    let warning = |name| format!("`{name}` is given twice, and the last one holds");
-    warn(&parts.extensions, duplicates.into_iter().map(warning));
 }
 
 /// A body that is a job file, in JSON or YAML.

@@ -1,4 +1,4 @@
-//! Details of the API for programs: accepted input, warnings and response sizes.
+//! Details of the API for programs: accepted input and response sizes.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -27,27 +27,19 @@ fn labeled() -> Value {
 }
 
 #[test]
-fn duplicate_names_are_accepted_with_a_warning() {
-    let mut node = Home::new().up();
+fn a_name_that_an_object_has_twice_is_refused() {
+    let node = Home::new().up();
     let twice = r#"{"name":"a","tasks":[{"command":["false"],"command":["true"]}],"name":"b"}"#;
-    let answer = post(&node, "/v1/runs", twice);
-    let warnings: Vec<_> = answer.headers.get_all("windlass-warning").iter().collect();
-    assert_eq!(
-        warnings,
-        [
-            "`tasks[0].command` is given twice, and the last one holds",
-            "`name` is given twice, and the last one holds",
-        ]
+    let problem = post(&node, "/v1/runs", twice).with(422).to_string();
+    assert!(
+        problem.contains("tasks[0].command") && problem.contains("is given twice"),
+        "{problem}"
     );
-    answer.with(201);
-    let run = &node.windlass(&["status", "--json", "1"]).json()["job"];
-    assert_eq!((&run["name"], &run["tasks"][0]["command"]), (&"b".into(), &json!(["true"])));
-    let once = post(&node, "/v1/runs", r#"{"tasks":[{"command":["true"],"priority":50.0}]}"#);
-    assert_eq!(once.header("windlass-warning"), "");
-    once.with(201);
-    assert!(node.windlass(&["down"]).0.status.success());
-    let (_, log) = node.ended();
-    assert!(log.contains("`name` is given twice") && !log.contains("false"), "{log}");
+
+    post(&node, "/v1/runs", r#"{"tasks":[{"command":["true"],"priority":50.0}]}"#).with(201);
+    let twice = r#"{"reason":"a","reason":"b"}"#;
+    let problem = post(&node, "/v1/runs/1/cancel", twice).with(422).to_string();
+    assert!(problem.contains("is given twice"), "{problem}");
 }
 
 #[test]
