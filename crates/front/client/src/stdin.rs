@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::ops::RangeInclusive;
 use std::os::unix::process::parent_id;
 use std::path::{Path, PathBuf};
 
@@ -16,8 +17,8 @@ use rustix::io::ioctl_fionread;
 const WRAPPERS: [&str; 8] = ["doas", "flock", "runuser", "strace", "su", "sudo", "time", "timeout"];
 /// The commands with which a shell reads its input.
 const READS: [&str; 4] = ["mapfile", "read", "readarray", "select"];
-/// The descriptors at which bash and dash keep their script open.
-const SCRIPT_DESCRIPTORS: [u32; 2] = [255, 10];
+/// Where a shell keeps its script open: dash takes the lowest of these that is free, and bash the highest.
+const SCRIPT_DESCRIPTORS: RangeInclusive<u32> = 10..=255;
 /// How much of a script is searched.
 const SCRIPT_BYTES_MAX: u64 = 1 << 20;
 /// How many ancestors are looked at.

@@ -23,6 +23,7 @@ fn input_that_no_task_would_get_is_refused() {
         "count() { timeout 60 windlass run -- wc -l; }; read a <<< b; seq 3 | count",
         "seq 3 | bash count.sh",
         "seq 3 | sh count.sh",
+        "seq 3 | sh count.sh 10< /dev/null",
         "until test -e ended; do sleep 0.05; done | { windlass run -- wc -l; code=$?; touch ended; exit $code; }",
     ] {
         refused(bash(&node, script), "the task would not get your standard input");

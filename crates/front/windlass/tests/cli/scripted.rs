@@ -175,7 +175,7 @@ impl Windlass for Scripted {
         &self,
         _: Request<proto::api::GetGraphRequest>,
     ) -> Result<Response<proto::api::GetGraphResponse>, Status> {
-        unexpected_call()
+        Ok(Response::new(proto::api::GetGraphResponse::default()))
     }
 
     async fn approve(

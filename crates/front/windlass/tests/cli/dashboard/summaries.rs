@@ -10,14 +10,15 @@ fn a_map_has_the_state_of_each_element_also_after_a_rerun() {
     let script =
         "case $WINDLASS_INDEX in 14|16) test -e fixed;; 20) test -e fixed || sleep 600;; esac";
     windlass(&node, "run -d --array 10-24:2%1", script);
-    let states =
-        |query: &str| get(&node, &format!("runs/last/tasks/main/map{query}"))["states"].take();
+    let states = |run: u64, query: &str| {
+        get(&node, &format!("runs/{run}/tasks/main/map{query}"))["states"].take()
+    };
     let expected =
         json!({ "succeeded": "0-1,4", "failed": "2-3", "running": "5", "queued": "6-7" });
-    until(|| (states("") == expected).then_some(()));
+    until(|| (states(1, "") == expected).then_some(()));
     windlass(&node, "cancel 1", "");
     node.windlass(&["wait", "1"]);
-    assert_eq!(states("?from=3"), json!({ "succeeded": "4", "failed": "3", "canceled": "5-7" }));
+    assert_eq!(states(1, "?from=3"), json!({ "succeeded": "4", "failed": "3", "canceled": "5-7" }));
 
     write(&node, "fixed", "");
     windlass(&node, "rerun 1[14]", "");
@@ -25,7 +26,7 @@ fn a_map_has_the_state_of_each_element_also_after_a_rerun() {
     let map = get(&node, "runs/2/tasks/main/map?values=time");
     assert_eq!(map["states"], json!({ "succeeded": "0-2,4", "failed": "3", "canceled": "5-7" }));
     assert_eq!(
-        (states(""), &map["first"], &map["step"]),
+        (states(2, ""), &map["first"], &map["step"]),
         (map["states"].clone(), &10.into(), &2.into())
     );
     let has_run: Vec<_> = map["values"].as_array().unwrap().iter().map(|us| us != 0).collect();

@@ -44,6 +44,7 @@ pub(super) fn goes_on(home: Home, mut expected: Value, more: &[&str]) -> Node {
     let mut now = told(&node, &expected);
     for told in [&mut expected, &mut now] {
         leave_out_expired(told, age_days(&node));
+        leave_out_guesses(told);
         // The program of the pool is not installed here.
         told["pool ls"]["pools"][0].as_object_mut().unwrap().remove("problem");
     }
@@ -101,6 +102,17 @@ fn leave_out_expired(told: &mut Value, age_days: u64) {
         let run = polling["run"].to_string();
         told["status"][&run] = Value::Null;
         told["logs"][&run] = Value::Null;
+    }
+}
+
+/// The expected end of a waiting task is not stored: the planner guesses it, by the rules of its version.
+fn leave_out_guesses(told: &mut Value) {
+    let runs = told["status"].as_object_mut().unwrap().values_mut();
+    let tasks = runs.filter_map(|run| run.get_mut("expected")?.as_object_mut());
+    for expected in tasks.flat_map(|tasks| tasks.values_mut()) {
+        for key in ["end_basis", "end_text", "run_ms"] {
+            expected.as_object_mut().unwrap().remove(key);
+        }
     }
 }
 

@@ -233,12 +233,12 @@ fn sacct_shows_each_start_and_the_part_of_it_in_a_period() {
 
 #[test]
 fn memory_is_shown_in_the_unit_that_is_asked_for() {
-    let site = Site::with(&["--memory", "4GiB"]);
-    site.out("sbatch -Q -H --mem 2G --wrap true");
+    let site = Site::new();
+    site.out("sbatch -Q -H --mem 1G --wrap true");
     let script = "sacct -nP --noconvert -o reqmem -o reqtres; sacct -nP --units K -o reqtres; squeue -h --noconvert -o %m";
     assert_eq!(
         site.out(script),
-        "2048M|billing=1,cpu=1,mem=2048M,node=1\nbilling=1,cpu=1,mem=2097152K,node=1\n2048M\n"
+        "1024M|billing=1,cpu=1,mem=1024M,node=1\nbilling=1,cpu=1,mem=1048576K,node=1\n1024M\n"
     );
 }
 
