@@ -2,10 +2,9 @@
 
 use model::TaskSpec;
 
-/// Two timeouts are alike if neither is longer than this many times the other.
-const ALIKE_FACTOR: u64 = 2;
-
-/// The timeout that a task has declared, in rounded seconds; 0 for none.
+/// The timeout that a task has declared, in seconds that are rounded up to a power of four; 0 for none.
+///
+/// The queue groups tasks by it, and the cost of a plan grows with the number of groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DeclaredTimeout(u32);
 
@@ -17,17 +16,20 @@ impl DeclaredTimeout {
     pub fn of(task: &TaskSpec) -> DeclaredTimeout {
         let own_ms = if task.has_default_timeout { 0 } else { task.timeout_ms };
         let shortest_ms = [own_ms, task.total_timeout_ms].into_iter().filter(|ms| *ms > 0).min();
-        let seconds = shortest_ms.map_or(0, |ms| round_up(ms.div_ceil(1000)));
+        let seconds = shortest_ms.map_or(0, |ms| next_power_of_four(ms.div_ceil(1000)));
         DeclaredTimeout(seconds.try_into().unwrap_or(u32::MAX))
     }
 
     /// Whether an attempt with the timeout `earlier` tells how long a task with this one runs. Whoever
     /// changes the timeout that much expects another run time.
     fn may_learn_from(self, earlier: DeclaredTimeout) -> bool {
-        let shorter = u64::from(self.0.min(earlier.0));
-        let longer = u64::from(self.0.max(earlier.0));
-        self == DeclaredTimeout::NONE || longer <= shorter * ALIKE_FACTOR
+        self == DeclaredTimeout::NONE || self == earlier
     }
+}
+
+fn next_power_of_four(number: u64) -> u64 {
+    let exponent_of_two = number.next_power_of_two().ilog2();
+    1 << exponent_of_two.next_multiple_of(2)
 }
 
 /// The last two attempts, the latest first.
@@ -70,18 +72,14 @@ impl LastTimes {
         LastTimes { seconds: both(last_s), timeouts: both(timeouts_s).map(DeclaredTimeout) }
     }
 
-    /// Like [`LastTimes::longest_ms`], but rounded up.
+    /// Like [`LastTimes::longest_ms`], but rounded up. There are four possible results from one power
+    /// of two to the next, such as 8, 10, 12 and 14 seconds.
+    ///
+    /// The queue groups tasks by this value, so rounding keeps the number of groups small.
     pub(crate) fn rounded_ms(self, timeout: DeclaredTimeout) -> Option<u64> {
-        Some(round_up(self.longest_ms(timeout)? / 1000) * 1000)
+        let seconds = self.longest_ms(timeout)? / 1000;
+        Some(seconds.next_multiple_of(1 << seconds.ilog2().saturating_sub(2)) * 1000)
     }
-}
-
-/// Rounds up a positive number. There are four possible results from one power of two to the next,
-/// such as 8, 10, 12 and 14 seconds.
-///
-/// The queue groups tasks by run time and timeout, so rounding keeps the number of groups small.
-fn round_up(seconds: u64) -> u64 {
-    seconds.next_multiple_of(1 << seconds.ilog2().saturating_sub(2))
 }
 
 #[cfg(test)]
@@ -105,13 +103,21 @@ mod tests {
     }
 
     #[test]
+    fn timeouts_fall_into_few_classes() {
+        let declared = |seconds: u64| {
+            DeclaredTimeout::of(&TaskSpec { timeout_ms: seconds * 1000, ..TaskSpec::default() }).0
+        };
+        assert_eq!([0, 1, 2, 60, 64, 65, 3_600].map(declared), [0, 1, 4, 64, 64, 256, 4_096]);
+    }
+
+    #[test]
     fn a_task_with_a_timeout_learns_only_from_attempts_with_a_similar_one() {
         let times = LastTimes::default()
             .with(9_000, DeclaredTimeout::NONE)
             .with(5_000, DeclaredTimeout(64));
         assert_eq!(
-            [0, 28, 32, 128, 160].map(|seconds| times.longest_ms(DeclaredTimeout(seconds))),
-            [Some(9_000), None, Some(5_000), Some(5_000), None]
+            [0, 16, 64, 256].map(|seconds| times.longest_ms(DeclaredTimeout(seconds))),
+            [Some(9_000), None, Some(5_000), None]
         );
         assert_eq!(LastTimes::from_message(&times.last_s(), &times.timeouts_s()), times);
     }
