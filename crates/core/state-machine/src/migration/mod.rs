@@ -13,6 +13,15 @@ use crate::context::Context;
 use crate::state::State;
 use crate::{pending_timeout, timers};
 
+impl State {
+    /// What [`State::wait_after_recovery_ms`] is once the migrations have run, as they do before a recovery.
+    pub fn wait_after_migration_and_recovery_ms(&self) -> u64 {
+        let mut migrated = self.clone();
+        raise_level(&mut migrated, level::HIGHEST);
+        migrated.wait_after_recovery_ms()
+    }
+}
+
 /// Runs the migrations between the level of the state and `level`, oldest first.
 pub(crate) fn raise_level(state: &mut State, level: u32) {
     let former = state.level;

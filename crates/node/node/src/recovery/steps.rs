@@ -62,7 +62,7 @@ async fn commit(journal: &mut SingleVoterJournal, command: Kind) -> Result<(), E
 
 /// How much longer than a lease a cluster that continues from this state waits, in milliseconds.
 pub(super) fn wait_ms(state: &State) -> u64 {
-    if skips_wait(state) { 0 } else { state.wait_after_recovery_ms() }
+    if skips_wait(state) { 0 } else { state.wait_after_migration_and_recovery_ms() }
 }
 
 /// Whether the wait for extensions is skipped: for a single node that has no work to continue.
@@ -80,7 +80,7 @@ pub(super) fn skips_wait(state: &State) -> bool {
     let has_work = !state.runs().is_empty()
         || !state.jobs().is_empty()
         || state.locks().sizes().next().is_some();
-    state.wait_after_recovery_ms() > 0 && !had_others && !expects_others && !has_work
+    state.wait_after_migration_and_recovery_ms() > 0 && !had_others && !expects_others && !has_work
 }
 
 /// Moves these directories into a new one, and returns its path.

@@ -367,20 +367,24 @@ async fn extensions_are_awaited_unless_a_single_node_had_no_work() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_from_before_extensions_waits_for_their_default() {
     let [Kind::RegisterNode(alone), ..] = commands() else { unreachable!() };
-    let kinds = [
-        Kind::CreateCluster(record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 }),
-        Kind::RegisterNode(record::RegisterNode { lease_ms: 30_000, ..alone }),
-    ];
-    let level = model::level::EXTENSIONS - 1;
-    let header = Some(record::Header { level, incarnation: 1, ..Default::default() });
-    let commands = kinds.map(|kind| record::Command { kind: Some(kind) }).into();
-    let mut before = State::new();
-    let _ = before.apply(1, (0, 0), &record::Batch { header, commands });
-    let fixture = Fixture::new().await;
-    fs::write(&fixture.file, crate::fuzz::cluster_snapshot_of(&before)).unwrap();
-
-    let dir = tempfile::tempdir().unwrap();
-    let restored = restore(fixture.restore(dir.path())).await.unwrap();
     let longest = model::Extension::longest(model::extension::OUTLAST_MAX_MS_DEFAULT);
-    assert_eq!(restored.wait_ms, longest.wait_ms());
+
+    for (lease_ms, wait_ms) in [(30_000, longest.wait_ms()), (0, 0)] {
+        let kinds = [
+            Kind::CreateCluster(record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 }),
+            Kind::RegisterNode(record::RegisterNode { lease_ms, ..alone.clone() }),
+        ];
+        let level = model::level::EXTENSIONS - 1;
+        let header = Some(record::Header { level, incarnation: 1, ..Default::default() });
+        let commands = kinds.map(|kind| record::Command { kind: Some(kind) }).into();
+        let mut before = State::new();
+        let _ = before.apply(1, (0, 0), &record::Batch { header, commands });
+        let fixture = Fixture::new().await;
+        fs::write(&fixture.file, crate::fuzz::cluster_snapshot_of(&before)).unwrap();
+
+        let dir = tempfile::tempdir().unwrap();
+        let restored = restore(fixture.restore(dir.path())).await.unwrap();
+        assert_eq!(restored.wait_ms, wait_ms);
+        assert_eq!(state(dir.path()).await.outlast().recovery_wait_ms, wait_ms);
+    }
 }

@@ -200,6 +200,7 @@ fn a_snapshot_of_08c88e83_can_be_restored() {
     // The files are copied by hand. The results are only in the state of the snapshot.
     std::fs::rename(old.join("files"), new.join("files")).unwrap();
     let node = up_as_sample(home);
+    done(by_root(&node, "cluster confirm-off --old-machines"));
     done(by_root(&node, "cancel gated/gate"));
     by_root(&node, "wait gated");
     done(by_root(&node, "rerun --failed gated"));
