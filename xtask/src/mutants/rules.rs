@@ -257,12 +257,6 @@ pub(super) const RULES: &[Rule] = &[
         to: "0",
     },
     Rule {
-        name: "old supervisor is extended",
-        file: "crates/core/reactor/src/worker/hello.rs",
-        from: "supervisor.level >= EXTENSIONS_SUPERVISOR_LEVEL",
-        to: "supervisor.level + 1 >= EXTENSIONS_SUPERVISOR_LEVEL",
-    },
-    Rule {
         name: "recovery ends waiting elements",
         file: "crates/core/state-machine/src/command/recover.rs",
         from: "|_, task| task.on_lost != OnLost::Wait",

@@ -184,7 +184,11 @@ mod tests {
             "#!/usr/bin/env -S bash -u",
         ] {
             for failure in ["false", "false | cat", "x=\"$(false | cat)\""] {
-                assert_eq!(output(&format!("{line}\necho a\n{failure}\necho b\n")), "a\n", "{line}");
+                assert_eq!(
+                    output(&format!("{line}\necho a\n{failure}\necho b\n")),
+                    "a\n",
+                    "{line}"
+                );
             }
         }
     }

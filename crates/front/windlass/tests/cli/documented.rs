@@ -339,9 +339,9 @@ fn matches(wanted: &[String], shown: &[String]) -> bool {
 fn is_line(wanted: &str, shown: &str) -> bool {
     match wanted.split_once('…') {
         None => wanted == shown,
-        Some((before, after)) => shown
-            .strip_prefix(before)
-            .is_some_and(|rest| rest.len() >= after.len() && rest.ends_with(after)),
+        Some((before, after)) => shown.strip_prefix(before).is_some_and(|rest| {
+            (0..=rest.len()).filter_map(|at| rest.get(at..)).any(|end| is_line(after, end))
+        }),
     }
 }
 
@@ -382,5 +382,7 @@ fn only_numbers_may_differ() {
     check("a", "a\nb", false);
     check("1: canceled…", "7: canceled: signal 15", true);
     check("1: canceled…", "7: failed", false);
+    check("a … b … c", "a x b y c", true);
+    check("a … b … c", "a x y c", false);
     check("", "a", false);
 }

@@ -47,6 +47,8 @@ pub(crate) fn join_restarts_a_member_and_never_creates_a_cluster() {
 pub(crate) fn a_moved_data_directory_gets_tasks_after_its_old_lease() {
     let harness = Harness::new();
     let a = harness.start_first("a");
+    // The lease counts from its last renewal, which is later than this.
+    let begun = Instant::now();
     let mut w = harness.join("w", &a, "worker");
     let epoch = || {
         let nodes = harness.json(&a, &["node", "ls"])?;
@@ -58,7 +60,6 @@ pub(crate) fn a_moved_data_directory_gets_tasks_after_its_old_lease() {
     let machine = w.dir().join("machine");
     let here = std::fs::read_to_string(&machine).unwrap();
     std::fs::write(&machine, "start of-another-one\n").unwrap();
-    let begun = Instant::now();
     w.restart(&harness);
     until("it takes work", || epoch().filter(|epoch| *epoch > before));
     assert!(begun.elapsed() > LEASE + MARGIN, "after {:?}", begun.elapsed());

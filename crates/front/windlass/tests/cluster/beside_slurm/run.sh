@@ -13,8 +13,10 @@ batch() { { echo '#!/bin/bash'; cat; } > job.sh; sbatch -W -Q -o job.out "$@" jo
 # All variables, one on each line, but for Bash's own and those that the reference names in $UNSET.
 environment() { env -0 | tr '\n\0' ' \n' | grep -vE "^(_|SHLVL|$UNSET)=" | sort; }
 # How they differ from those of the submitting shell. Some have values of their own on each side.
+# Slurm leaves out those that tell a job without GPUs of none.
 variables() {
-    environment | comm -3 - submitted.env | sed 's/^\t/lost: /' | sed -E "s|$PWD|DIR|; \
+    environment | grep -vxE 'CUDA_VISIBLE_DEVICES=|NVIDIA_VISIBLE_DEVICES=void|ROCR_VISIBLE_DEVICES=-1' |
+        comm -3 - submitted.env | sed 's/^\t/lost: /' | sed -E "s|$PWD|DIR|; \
         s/^(SLURM_(JOB_?ID|ARRAY_JOB_ID|TASK_PID|CLUSTER_NAME|JOB_USER|JOB_[UG]ID|SUBMIT_HOST|[A-Z_]*NODELIST|LAUNCH_NODE_IPADDR|SRUN_COMM_HOST)|SLURMD_NODENAME|HOSTNAME|TMPDIR)=.+/\1/" | sort
 }
 export -f environment variables
