@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn the_client_for_python_has_the_version_of_the_binary() {
-        let package = include_str!("../../../clients/python/src/windlass/__init__.py");
+        let package = include_str!("../../../clients/python/src/windlass/version.py");
         assert!(package.contains(&format!("\n__version__ = \"{}\"\n", workspace::VERSION)));
     }
 }

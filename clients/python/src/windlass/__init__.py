@@ -3,8 +3,6 @@
 `Client` submits jobs and follows their runs. `Executor` runs functions, as a `concurrent.futures.Executor`.
 """
 
-__version__ = "0.3.0"
-
 from .client import Client
 from .errors import (
     CannotPickle,
@@ -24,6 +22,7 @@ from .errors import (
 from .executor import Executor
 from .future import Future
 from .run import End, Output, Run
+from .version import __version__ as __version__
 
 __all__ = [
     "CannotPickle",

@@ -15,9 +15,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from . import __version__, paths
+from . import paths
 from .errors import Refused, Unreachable, WindlassError
 from .target import Address, Target
+from .version import __version__
 
 T = TypeVar("T")
 
