@@ -42,7 +42,7 @@ pub(crate) const TABLE: &[Row] = &[
     ]),
     ("environment variables vars export setenv", &[
         (Field, "variables are in `env: {STAGE: test}`"),
-        (Flag, "`--env NAME=VALUE` sets a variable, and `--secret-env-all` passes on all of yours"),
+        (Flag, "`--env NAME=VALUE` sets a variable, and `--env-all` passes on all of yours"),
     ]),
     ("default default_args task_defaults template_defaults common",
         &[(Field, "what all tasks share is in `defaults: {retries: 2}`")]),
@@ -50,7 +50,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Field, "a job has a `description: Loads the sales of a day`")]),
     ("env_file env_files dotenv env_from environment_file", &[
         (Field, "the top of a job names files with variables in `env_file`"),
-        (Flag, "a job file has `env_file`; `--secret-env-all` passes on all your variables"),
+        (Flag, "a job file has `env_file`; `--env-all` passes on all your variables"),
     ]),
     ("optional if_no_files_found",
         &[(Field, "a task lists artifacts that may be missing in `optional_artifacts: [report.html]`")]),

@@ -105,7 +105,11 @@ mod tests {
     #[test]
     fn timeouts_fall_into_few_classes() {
         let declared = |seconds: u64| {
-            DeclaredTimeout::of(&TaskSpec { timeout_ms: seconds * 1000, ..TaskSpec::default() }).0
+            DeclaredTimeout::of(&TaskSpec {
+                timeout_ms: seconds * 1000,
+                ..TaskSpec::new(Vec::new())
+            })
+            .0
         };
         assert_eq!([0, 1, 2, 60, 64, 65, 3_600].map(declared), [0, 1, 4, 64, 64, 256, 4_096]);
     }

@@ -1,10 +1,9 @@
-//! Replaces the values of masked secrets in the output and the results of a task, before they are stored.
+//! Keeps the values of masked secrets out of the output and the results of a task, before they are stored.
 //!
 //! This guards against accidents such as `set -x`. A task that wants to reveal a secret can encode it.
 
 use std::borrow::Cow;
 use std::fmt;
-use std::sync::Arc;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind, BuildError, MatchKind};
 use model::Outcome;
@@ -67,14 +66,26 @@ impl Masks {
         self.replace(bytes, None)
     }
 
-    /// Masks the result and the list of items.
-    pub(crate) fn apply_to_results(&self, outcome: &mut Outcome) {
-        if outcome.results.bytes() == 0 {
+    /// Refuses a result or a list of items with a secret in it. They are data for other tasks, which
+    /// would go on with `***` in place of the value.
+    pub(crate) fn check_results(&self, outcome: &mut Outcome) {
+        let results = &outcome.results;
+        let texts =
+            [(task_variables::RESULT, &results.result), (task_variables::ITEMS, &results.items)];
+        let has_secret = |text: &str| *self.apply_to_last(text.as_bytes()) != *text.as_bytes();
+        let Some((variable, _)) =
+            texts.into_iter().find(|(_, text)| text.as_deref().is_some_and(has_secret))
+        else {
             return;
-        }
+        };
+
         let results = &mut *outcome.results;
-        for text in [&mut results.result, &mut results.items].into_iter().flatten() {
-            *text = Arc::from(String::from_utf8_lossy(&self.apply_to_last(text.as_bytes())));
+        results.result = None;
+        results.items = None;
+        if results.fault.is_empty() {
+            results.fault = format!(
+                "`${variable}` contains a masked secret; leave that out, or make it a named secret with `--no-mask`"
+            );
         }
     }
 

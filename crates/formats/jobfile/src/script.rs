@@ -63,14 +63,18 @@ pub(crate) fn that_goes_on(words: &[String]) -> Option<&str> {
 
 /// The command that runs a script, and stops at its first failure if it is one for a shell.
 fn command_of(mut interpreter: Vec<&str>, script: &str) -> Vec<String> {
-    let Some(shell) = shell_without_choice(&interpreter) else {
+    let Some(shell) = shell_that_stops(&interpreter) else {
         return plain_command(interpreter, script);
     };
     interpreter.retain(|word| !["-", "--"].contains(word));
-    interpreter.push("-e");
+    let options = Vec::from_iter(interpreter.iter().flat_map(|word| word.split_whitespace()));
+    let names_pipefail = options.contains(&"pipefail");
+    if !options.into_iter().any(is_errexit) {
+        interpreter.push("-e");
+    }
 
     let mut command = Vec::new();
-    if needs_pipefail(script) {
+    if needs_pipefail(script) && !names_pipefail {
         if WITH_PIPEFAIL.contains(&shell) {
             interpreter.extend(["-o", "pipefail"]);
         } else if ["sh", SHELL].contains(&interpreter[0]) {
@@ -81,16 +85,18 @@ fn command_of(mut interpreter: Vec<&str>, script: &str) -> Vec<String> {
     command
 }
 
-/// The name of the shell among these words, if only options follow it, and none is `-e` or `+e`.
-fn shell_without_choice<'a>(interpreter: &[&'a str]) -> Option<&'a str> {
+/// The name of the shell among these words, if only options follow it, and none turns `-e` off.
+fn shell_that_stops<'a>(interpreter: &[&'a str]) -> Option<&'a str> {
     let words = Vec::from_iter(interpreter.iter().flat_map(|&word| word.split_whitespace()));
     let name = |word: &'a str| word.rsplit('/').next().unwrap_or(word);
     let shell = words.iter().position(|word| WITH_ERREXIT.contains(&name(word)))?;
 
     let is_option =
         |pair: &[&str]| pair[1].starts_with(['-', '+']) || pair[0].ends_with(['o', 'O']);
-    let has_choice = words[shell..].iter().any(|word| is_errexit(word));
-    if has_choice || !words[shell..].windows(2).all(is_option) {
+    let goes_on = |pair: &[&str]| {
+        pair == ["+o", "errexit"] || (pair[1].starts_with('+') && is_errexit(pair[1]))
+    };
+    if words[shell..].windows(2).any(goes_on) || !words[shell..].windows(2).all(is_option) {
         return None;
     }
     Some(name(words[shell]))
@@ -178,6 +184,9 @@ mod tests {
         for line in [
             "",
             "#!/bin/sh",
+            "# no | head here",
+            "#!/bin/sh -e",
+            "#!/bin/bash -eu",
             "#!/bin/bash -u",
             "#!/bin/bash -",
             "#!/usr/bin/env bash",

@@ -21,6 +21,8 @@ pub(crate) fn is_errexit(word: &str) -> bool {
 /// Whether a script has pipes, and none into a reader that stops early. The writer of such a pipe
 /// ends with SIGPIPE, so with `pipefail`, `if a | grep -q b` could be false although `b` is there.
 pub(crate) fn needs_pipefail(script: &str) -> bool {
+    let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let script = Vec::from_iter(lines).join("\n");
     let mut readers = script.split("||").flat_map(|part| part.split('|').skip(1)).peekable();
     readers.peek().is_some() && !readers.any(stops_early)
 }

@@ -31,7 +31,7 @@ pub struct Secret {
     pub set_at: Option<String>,
     /// Who has last set it.
     pub set_by: String,
-    /// Whether its value is replaced by `***` in output and results. Left out if it is not.
+    /// Whether its value is replaced by `***` in output, and refused in results. Left out if it is not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schema(required = false)]
     pub masked: bool,
@@ -63,7 +63,7 @@ pub struct SetSecret {
     #[schema(required, value_type = String)]
     #[serde(deserialize_with = "value")]
     pub value: Option<String>,
-    /// Whether the value is replaced by `***` in the output and the results of tasks that get it. It
+    /// Whether the value is replaced by `***` in the output of tasks that get it, and refused in results. It
     /// must have at least 4 bytes then. With `null`, a new secret is masked, and another keeps its setting.
     pub mask: Option<bool>,
     /// The owner of a new secret; `null` for the caller. Only operators may name another.

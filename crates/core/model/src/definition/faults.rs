@@ -22,7 +22,9 @@ impl JobDefinition {
         let is_any_text =
             |param: &&ParamSpec| param.kind == ParamType::String && param.choices.is_empty();
         let texts = Vec::from_iter(self.params.iter().filter(is_any_text).map(|one| &*one.name));
-        let mut faults = self.job.faults_if_new_with(!self.params.is_empty(), &texts);
+        let variables =
+            Vec::from_iter(self.params.iter().map(|one| super::params::variable(&one.name)));
+        let mut faults = self.job.faults_if_new_with(&variables, &texts);
         faults.extend(self.job.fault_if_unattached());
         faults
     }

@@ -96,7 +96,11 @@ fn a_newer_leader_makes_batches_that_older_nodes_can_apply() {
         stops(&older.delivered(leader, record.clone())),
         "it does not apply batches of an unknown level"
     );
-    newer.delivered(leader, record);
+    // The leader follows the migrations with batches of its own.
+    let mut next = Some(record);
+    while let Some(record) = next {
+        next = Node::proposal(newer.delivered(leader, record));
+    }
 
     newer.handle(Event::KnownLevel(OLDER));
     assert_eq!(

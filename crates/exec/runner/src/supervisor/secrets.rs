@@ -12,10 +12,24 @@ use proto::supervisor::Start;
 const PASSWORD_ENDINGS: [&str; 4] = ["PASSWORD", "PASSWD", "PASSPHRASE", "SECRET"];
 /// The same for those that say so only as the whole last word, unlike in `BYPASS`.
 const PASSWORD_WORDS: [&str; 3] = ["PASS", "PW", "PWD"];
-/// The endings of names that may also have a setting, as `SORT_KEY=name` has.
-const KEY_ENDINGS: [&str; 2] = ["KEY", "TOKEN"];
-/// A shorter value of such a name is a setting.
+/// The endings of names that have a credential unless its value is short, as in `MAX_TOKEN=100`.
+const KEY_ENDINGS: [&str; 8] = [
+    "TOKEN",
+    "APIKEY",
+    "API_KEY",
+    "ACCESS_KEY",
+    "SECRET_KEY",
+    "PRIVATE_KEY",
+    "AUTH_KEY",
+    "ENCRYPTION_KEY",
+];
 const KEY_BYTES_MIN: usize = 8;
+/// Words that data has in its name too, as `SORT_KEY=created_at` has. The value must look generated.
+const DOUBTFUL_WORDS: [&str; 5] = ["KEY", "TOKEN", "SECRET", "PAT", "WEBHOOK"];
+/// How many letters and digits in a row a generated value has.
+const GENERATED_BYTES_MIN: usize = 16;
+/// The last words of names that only say where a credential is.
+const PLACE_WORDS: [&str; 4] = ["FILE", "PATH", "DIR", "NAME"];
 
 /// Gives a task its masked secrets as variables. The daemon leaves that to the supervisor, so that one
 /// which cannot mask them never starts the task.
@@ -41,24 +55,46 @@ pub(super) fn masked_values(start: &Start) -> Vec<String> {
     values.map(str::to_owned).collect()
 }
 
-/// The part of a variable that is a credential: all of it, or the password in a URL.
+/// The part of a variable that is a credential: all of it, or the password in an address.
 fn credential<'a>(name: &str, value: &'a str) -> Option<&'a str> {
-    let name = name.to_ascii_uppercase();
-    let last_word = name.rsplit('_').next().unwrap_or_default();
-    let ends_with = |endings: &[&str]| endings.iter().any(|ending| last_word.ends_with(ending));
-
-    // `PWD` itself is the working directory.
-    let is_password =
-        ends_with(&PASSWORD_ENDINGS) || (PASSWORD_WORDS.contains(&last_word) && name != "PWD");
-    let is_key = ends_with(&KEY_ENDINGS) && value.len() >= KEY_BYTES_MIN;
-    let is_switch = ["true", "false", "none"].iter().any(|word| value.eq_ignore_ascii_case(word));
-    if (is_password || is_key) && !is_switch {
+    if is_credential(&name.to_ascii_uppercase(), value) {
         return Some(value);
     }
+    password_of_login(value).or_else(|| password_of_option(value))
+}
 
+fn is_credential(name: &str, value: &str) -> bool {
+    let last_word = name.rsplit('_').next().unwrap_or_default();
+    let has_word = |words: &[&str]| name.split('_').any(|word| words.contains(&word));
+    let ends_with = |endings: &[&str]| endings.iter().any(|ending| name.ends_with(ending));
+
+    let is_switch = ["true", "false", "none"].iter().any(|word| value.eq_ignore_ascii_case(word));
+    // `PWD` itself is the working directory.
+    if is_switch || name == "PWD" || PLACE_WORDS.contains(&last_word) {
+        return false;
+    }
+    if ends_with(&PASSWORD_ENDINGS) || PASSWORD_WORDS.contains(&last_word) {
+        return true;
+    }
+    if ends_with(&KEY_ENDINGS) || has_word(&["PASSWORD"]) {
+        return value.len() >= KEY_BYTES_MIN;
+    }
+
+    let mut runs = value.split(|c: char| !c.is_ascii_alphanumeric());
+    has_word(&DOUBTFUL_WORDS) && runs.any(|run| run.len() >= GENERATED_BYTES_MIN)
+}
+
+/// The password in `postgres://ann:PASSWORD@db/sales`.
+fn password_of_login(value: &str) -> Option<&str> {
     let (_, after_scheme) = value.split_once("://")?;
     let (login, _) = after_scheme.split('/').next()?.rsplit_once('@')?;
     login.split_once(':').map(|(_, password)| password)
+}
+
+/// The password in `Server=db;Password=PASSWORD` or in `jdbc:mysql://db?password=PASSWORD`.
+fn password_of_option(value: &str) -> Option<&str> {
+    let mut options = value.split([';', '?', '&', ' ']).filter_map(|option| option.split_once('='));
+    options.find(|(name, _)| name.eq_ignore_ascii_case("password")).map(|(_, password)| password)
 }
 
 #[cfg(test)]
@@ -72,6 +108,11 @@ mod tests {
             "db_pass=second",
             "AWS_SECRET_ACCESS_KEY=the-third",
             "DATABASE_URL=postgres://ann:fourth@db:5432/sales",
+            "DB_PASSWORD_PROD=the-fifth",
+            "SECRET_KEY_BASE=0123456789abcdef",
+            "CONNECTION=Server=db;Password=seventh;User=ann",
+            "PARTITION_KEY=customer_id",
+            "S3_KEY=exports/2026/sales.csv",
             "PWD=/home/ann",
             "REGION=eu-west-1",
             "SORT_KEY=name",
@@ -83,6 +124,9 @@ mod tests {
         ];
         let env = vec![Variable { name: ENVIRONMENT.into(), value: variables.join("\0") }];
         let start = Start { env, ..Start::default() };
-        assert_eq!(masked_values(&start), ["first", "second", "the-third", "fourth"]);
+        assert_eq!(
+            masked_values(&start),
+            ["first", "second", "the-third", "fourth", "the-fifth", "0123456789abcdef", "seventh"]
+        );
     }
 }

@@ -58,7 +58,7 @@ struct SetArgs {
     /// Mask the secret again after `--no-mask`
     #[arg(long)]
     mask: bool,
-    /// Do not replace the value by `***` in output, results and alerts
+    /// Allow the value in output, results and alerts
     ///
     /// This is for a value that is no password, such as a user name. It stays so when the value is set again.
     #[arg(long, conflicts_with = "mask")]

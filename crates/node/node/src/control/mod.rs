@@ -171,12 +171,14 @@ impl Task {
 
             changed = self.health.changed() => {
                 changed.map_err(|_| self.end_reason())?;
-                let is_confirmed = self.health.borrow().clocks.is_confirmed;
-                self.handle(Event::ClockConfirmed(is_confirmed)).await?;
-                match self.pending_leadership {
-                    Some(_) => self.leadership_event(),
-                    None => Event::KnownLevel(self.health.borrow_and_update().known_level),
+                let report = self.health.borrow_and_update().clone();
+                self.handle(Event::ClockConfirmed(report.clocks.is_confirmed)).await?;
+                if self.pending_leadership.is_none() {
+                    return Ok(Some(Event::KnownLevel(report.known_level)));
                 }
+                // Before the leadership, so that the first batch after an upgrade has the new level.
+                self.handle(Event::KnownLevel(report.known_level)).await?;
+                self.leadership_event()
             }
 
             input = self.inputs.recv() => match input {

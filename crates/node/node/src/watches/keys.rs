@@ -12,6 +12,8 @@ const KEYS_MAX: usize = 250;
 const HASHES_MAX: usize = 20_000;
 /// The byte order mark, with which programs on Windows begin a file.
 const BOM: &[u8] = "\u{feff}".as_bytes();
+/// What stands in output for a secret. Such a key names nothing, and may stand for several.
+const MASK: &str = "***";
 
 /// Splits the output of a successful look into commands of limited size. Returns them, and the
 /// command that ends the look.
@@ -31,6 +33,13 @@ pub(super) fn parts(output: &[u8], known: &Triggers, watch: &Watch) -> (Vec<Look
             );
             continue;
         };
+        if key.contains(MASK) {
+            last.refusal = format!(
+                "line {number} of its output has `{MASK}` in place of a secret; leave that out, or make it a named secret with `--no-mask`"
+            );
+            continue;
+        }
+
         let plain = hash(line);
         if !printed.insert(plain) || known.keys.contains(&plain) {
             continue;
@@ -116,6 +125,13 @@ mod tests {
             [Look { keys: vec!["new one".to_owned(), "last".to_owned()], ..Look::default() }]
         );
         assert!(last.error.is_empty() && last.refusal.starts_with("line 4 "), "{last:?}");
+    }
+
+    #[test]
+    fn a_key_with_a_masked_secret_starts_no_run() {
+        let (sent, last) = parts(b"a.csv\n***.csv", &knowing(&[]), &Watch::default());
+        assert_eq!(sent, [Look { keys: vec!["a.csv".to_owned()], ..Look::default() }]);
+        assert!(last.refusal.starts_with("line 2 "), "{last:?}");
     }
 
     #[test]

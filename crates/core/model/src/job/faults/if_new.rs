@@ -12,14 +12,22 @@ const CALL_A_SHELL: [&str; 5] = ["flock", "runuser", "script", "sg", "su"];
 impl JobSpec {
     /// The faults for which only a new job is refused.
     pub fn faults_if_new(&self) -> Vec<Fault> {
-        self.faults_if_new_with(false, &[])
+        self.faults_if_new_with(&[], &[])
     }
 
-    /// The same for the job of a definition. `text_params` are the parameters whose value may be any text.
-    pub(crate) fn faults_if_new_with(&self, has_params: bool, text_params: &[&str]) -> Vec<Fault> {
+    /// The same for the job of a definition. `param_variables` are the variables of its parameters,
+    /// and `text_params` the parameters whose value may be any text.
+    pub(crate) fn faults_if_new_with(
+        &self,
+        param_variables: &[String],
+        text_params: &[&str],
+    ) -> Vec<Fault> {
+        let has_params = !param_variables.is_empty();
         let mut faults = Faults::default();
         for (at, task) in self.tasks.iter().enumerate() {
-            let of_values = placeholders::problem(task, text_params).map(|one| ("command", one));
+            let of_values = placeholders::problem(task, text_params)
+                .or_else(|| placeholders::unknown_param(task, param_variables))
+                .map(|one| ("command", one));
             for (field, problem) in problems(task, has_params).chain(of_values) {
                 faults.add(&format!("{}.{field}", self.task_field(at)), &problem);
             }

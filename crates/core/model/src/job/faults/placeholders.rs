@@ -27,6 +27,7 @@ pub(super) fn problem(task: &TaskSpec, text_params: &[&str]) -> Option<String> {
         .or_else(|| names.iter().find_map(|name| misspelled(task, name)))
         .or_else(|| unknown_variable(task))
         .or_else(|| unknown_name(task))
+        .or_else(|| empty_braces(task))
 }
 
 /// Parameters and results are not known yet, so they are refused in code unless they cannot be any text.
@@ -156,19 +157,13 @@ fn unknown_name(task: &TaskSpec) -> Option<String> {
         return None;
     }
 
-    let mut is_code = vec![false; task.command.len()];
-    for at in task.code().iter().map(|code| code.position).chain(script_position(&task.command)) {
-        is_code[at] = true;
-    }
     let is_unknown = |name: &&str| {
         name.starts_with(char::is_alphabetic)
             && name.chars().all(|c| c.is_alphanumeric() || c == '_')
             && task.sweep.names().all(|known| known != *name)
             && !(task.process.port && *name == ProcessOptions::PORT)
     };
-    let arguments = task.command.iter().zip(is_code).filter(|(_, is_code)| !is_code);
-    let unknown =
-        arguments.flat_map(|(word, _)| blanks(word)).map(|(_, name)| name).find(is_unknown)?;
+    let unknown = arguments(task).flat_map(blanks).map(|(_, name)| name).find(is_unknown)?;
 
     let names = Vec::from_iter(task.sweep.names().take(10).map(|name| format!("`{{{name}}}`")));
     let advice = if !names.is_empty() {
@@ -183,6 +178,58 @@ fn unknown_name(task: &TaskSpec) -> Option<String> {
     Some(format!(
         "`{{{unknown}}}` would not be filled in; {advice}. Braces that are meant as text stay within a script of `sh -c`"
     ))
+}
+
+/// Finds the `{}` of `xargs` and GNU parallel in a command that takes its item in no other way.
+fn empty_braces(task: &TaskSpec) -> Option<String> {
+    let takes_item = |word: &String| word.contains(ITEM) || task.sweep.name_in(word).is_some();
+    let mut texts = task.command.iter().chain(task.env.iter().map(|(_, value)| value));
+    if task.graph.children || !task.process.replace.is_empty() || texts.any(takes_item) {
+        return None;
+    }
+
+    arguments(task).find(|word| word.contains("{}"))?;
+    let advice = match task.sweep.names().next() {
+        Some(name) => format!("write `{{{name}}}`"),
+        None => "`--replace {}` fills it in".to_owned(),
+    };
+    Some(format!(
+        "`{{}}` would not be filled in; {advice}. Braces that are meant as text stay within a script of `sh -c`"
+    ))
+}
+
+/// Finds the variable of a parameter that the job does not have, which would be empty in a script.
+/// `known` are the variables of its parameters.
+pub(super) fn unknown_param(task: &TaskSpec, known: &[String]) -> Option<String> {
+    if known.is_empty() {
+        return None;
+    }
+
+    let text = &task.command[script_position(&task.command)?];
+    let script = Script::parse(text);
+    let is_unknown = |name: &&str| {
+        let has_default =
+            ["-", ":-", "+", ":+"].iter().any(|sign| text.contains(&format!("{{{name}{sign}")));
+        name.starts_with("PARAM_")
+            && !known.iter().any(|variable| variable == name)
+            && !has_default
+            && script.lacks(name)
+            && !has_variable(task, name)
+    };
+    let unknown = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').find(is_unknown)?;
+    Some(format!(
+        "`${unknown}` is not set, and would be empty; the parameters are in {}",
+        known.join(", ")
+    ))
+}
+
+/// The words of the command that are no code.
+fn arguments(task: &TaskSpec) -> impl Iterator<Item = &str> {
+    let mut is_code = vec![false; task.command.len()];
+    for at in task.code().iter().map(|code| code.position).chain(script_position(&task.command)) {
+        is_code[at] = true;
+    }
+    task.command.iter().zip(is_code).filter(|(_, is_code)| !is_code).map(|(word, _)| word.as_str())
 }
 
 #[cfg(test)]
@@ -239,12 +286,24 @@ mod tests {
             ("train|${lr}", "write `{lr}`"),
             ("train|{{lr}}", "write `{lr}`"),
             ("train|{LR}", "the names are `{lr}`"),
+            ("train|{}.log", "`{}` would not be filled in; write `{lr}`"),
             ("train|lr={lr}|out=${lr}|$lrs|{}|{\"a\":1}", ""),
             ("awk|{print}|{lr}", ""),
             ("perl|-e|my $lr = 1", ""),
             ("sh|-c|lr=$WINDLASS_ITEM_LR; echo $lr {x} ${WINDLASS_ITEM_X:-1}", ""),
         ] {
             check(&task(command, &["1"]), expected);
+        }
+    }
+
+    #[test]
+    fn a_misspelled_parameter_is_refused() {
+        let found = |script: &str| {
+            unknown_param(&task(&format!("sh|-c|{script}"), &[]), &["PARAM_DAY".into()])
+        };
+        assert!(found("load $PARAM_DYA").unwrap().contains("`$PARAM_DYA` is not set"));
+        for script in ["load $PARAM_DAY", "PARAM_X=1; echo $PARAM_X", "echo ${PARAM_X:-1}"] {
+            assert_eq!(found(script), None, "{script}");
         }
     }
 

@@ -39,7 +39,7 @@ pub(super) enum Token<'a> {
 pub struct Truth {
     /// Whether it holds, if a number and a text are ordered as two texts.
     pub holds: bool,
-    /// Describes an order between a number and a text on which the result depends.
+    /// Describes an order that may be meant otherwise, and on which the result depends.
     pub doubt: Option<String>,
     /// Describes an order that is false because a value is empty.
     pub lack: Option<String>,
@@ -263,7 +263,8 @@ impl<'a> Parser<'a> {
             return Ok(Truth { holds: false, doubt: None, lack: Some(lack) });
         }
         if self.edition == Edition::Current && is_about_strings {
-            return Ok(Truth::plain(holds(left.cmp(right))));
+            let doubt = if is_order { doubt_of_strings(left, operator, right) } else { None };
+            return Ok(Truth { holds: holds(left.cmp(right)), doubt, lack: None });
         }
         Ok(Truth {
             holds: holds(compare(left, right)),
@@ -307,6 +308,19 @@ fn doubt(left: &str, operator: &str, right: &str) -> Option<String> {
         text => format!("{} is not a number", shown(text)),
     };
     Some(format!("in `{} {operator} {}`, {what}", shown(left), shown(right)))
+}
+
+/// Describes an order of two strings that would be the opposite for the numbers that they spell.
+fn doubt_of_strings(left: &str, operator: &str, right: &str) -> Option<String> {
+    let as_text = left.cmp(right);
+    if as_text.is_eq() || compare(left, right) != as_text.reverse() {
+        return None;
+    }
+    Some(format!(
+        "in `\"{}\" {operator} \"{}\"`, the strings have another order than the numbers; give a parameter the type `number`, or write a number without quotes",
+        shown(left),
+        shown(right)
+    ))
 }
 
 /// A value for a message, which is stored: short, and without control characters.
@@ -391,6 +405,15 @@ mod tests {
         }
         for text in ["${a} == 1.1", "'10' > 9", "${a} > '1e0'", "'5' == 5", "'n/a' > '5'"] {
             assert!(holds(text, Edition::Current), "{text}");
+        }
+    }
+
+    #[test]
+    fn strings_have_no_order_if_their_numbers_have_the_opposite_one() {
+        let doubt = |text| evaluate(text, Edition::Current, |_| unreachable!()).unwrap().doubt;
+        assert!(doubt("'10' > '9'").unwrap().starts_with(r#"in `"10" > "9"`"#));
+        for text in ["'10' == '9'", "'8' < '9'", "'1.10' > '1.1'", "'10a' > '9a'"] {
+            assert_eq!(doubt(text), None, "{text}");
         }
     }
 

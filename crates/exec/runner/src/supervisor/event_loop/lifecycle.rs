@@ -412,7 +412,7 @@ fn completion(
             request.complete(outcome);
         }
         if let Some(masks) = &task.masks {
-            masks.apply_to_results(outcome);
+            masks.check_results(outcome);
         }
     })
 }

@@ -62,9 +62,10 @@ fn a_masked_secret_is_stored_neither_in_output_nor_in_results() {
     done(node.windlass(&["run", "-d", "--secret", "PW=db", "--", "sh", "-c", script]));
     until(|| node.windlass(&["logs", "1"]).stdout().starts_with("is").then_some(()));
     write(&node, "go", "");
-    done(node.windlass(&["wait", "1"]));
+    let ended = node.windlass(&["wait", "1"]);
+    assert!(!ended.0.status.success(), "{ended}");
+    assert!(ended.stdout().contains("`$WINDLASS_RESULT` contains a masked secret"), "{ended}");
     assert_eq!(done(node.windlass(&["logs", "--stdout", "1"])).trim_end(), "is ***; fir");
-    assert!(done(node.windlass(&["status", "1"])).contains("[***]"));
 
     let print = ["run", "--secret", "PW=db", "--get-optional", "none", "--", "printenv", "PW"];
     done(set("second-value", &[]));
@@ -81,6 +82,20 @@ fn a_masked_secret_is_stored_neither_in_output_nor_in_results() {
     assert_eq!(done(node.windlass(&print)), "fourth-value\n", "it keeps its setting");
     done(set("fifth-value", &["--mask"]));
     assert_eq!(done(node.windlass(&print)), "***\n");
+}
+
+#[test]
+fn no_element_runs_for_an_item_with_a_secret() {
+    let node = Home::new().up();
+    write(&node, ".env", "DB_PASSWORD=postgres\n");
+    let job = "env_file: .env
+tasks:
+- {name: list, script: 'echo postgres.sql > $WINDLASS_ITEMS'}
+- {name: load, needs: [list], each: '${tasks.list.items}', script: touch loaded}";
+    write(&node, "job.yaml", job);
+    let ran = line(&node, "run --file job.yaml");
+    assert!(ran.to_string().contains("`$WINDLASS_ITEMS` contains a masked secret"), "{ran}");
+    assert!(!ran.0.status.success() && !node.home().path().join("loaded").exists(), "{ran}");
 }
 
 #[test]
