@@ -166,18 +166,18 @@ impl Task {
             changed = self.leadership.changed() => {
                 changed.map_err(|_| self.end_reason())?;
                 self.read_leadership()?;
+                if self.pending_leadership.is_some() {
+                    self.pass_on_health().await?;
+                }
                 self.leadership_event()
             }
 
             changed = self.health.changed() => {
                 changed.map_err(|_| self.end_reason())?;
-                let report = self.health.borrow_and_update().clone();
-                self.handle(Event::ClockConfirmed(report.clocks.is_confirmed)).await?;
+                self.pass_on_health().await?;
                 if self.pending_leadership.is_none() {
-                    return Ok(Some(Event::KnownLevel(report.known_level)));
+                    return Ok(None);
                 }
-                // Before the leadership, so that the first batch after an upgrade has the new level.
-                self.handle(Event::KnownLevel(report.known_level)).await?;
                 self.leadership_event()
             }
 
@@ -225,12 +225,19 @@ impl Task {
         Ok(())
     }
 
+    /// Tells the reactor what the last check of the voters has found. It must know that before it leads:
+    /// otherwise the former level and its defaults would hold after an upgrade, until the next check.
+    async fn pass_on_health(&mut self) -> Result<(), String> {
+        let report = self.health.borrow_and_update().clone();
+        self.handle(Event::ClockConfirmed(report.clocks.is_confirmed)).await?;
+        self.handle(Event::KnownLevel(report.known_level)).await
+    }
+
     /// The leadership event for the reactor. This node counts as leader only while its clock is
     /// right.
     fn leadership_event(&mut self) -> Event {
         let now = self.clock.now();
-        let may_set_cluster_time =
-            self.health.borrow_and_update().may_set_cluster_time(now) == Some(true);
+        let may_set_cluster_time = self.health.borrow().may_set_cluster_time(now) == Some(true);
         let leader = self.pending_leadership.take_if(|_| may_set_cluster_time);
         Event::Leadership(leader.map(pair))
     }

@@ -41,6 +41,11 @@ pub(super) fn goes_on(home: Home, mut expected: Value, more: &[&str]) -> Node {
     let checks = ["--health-command", &health, "--health-interval", "3s"];
     let node = home.up_as("sample", "2", &[&FOR_EVER[..], &flags, &checks, more].concat());
 
+    let secrets = line(&node, "secret ls --json").json();
+    for secret in secrets["secrets"].as_array().unwrap() {
+        assert_eq!(secret["masked"], true, "the migrations run before the node is ready");
+    }
+
     let mut now = told(&node, &expected);
     for told in [&mut expected, &mut now] {
         leave_out_expired(told, age_days(&node));
