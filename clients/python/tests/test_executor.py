@@ -169,3 +169,15 @@ def test_a_future_ends_although_its_events_are_no_longer_kept(client, monkeypatc
         future.run.wait()
         is_over.set()
         assert future.result(60) == 1
+
+
+def test_a_secret_in_an_exception_is_not_stored():
+    def log_in():
+        raise ValueError(f"bad {os.environ['PASSWORD']}")
+
+    with Executor(secrets={"PASSWORD": "hunter2-xyz"}) as executor:
+        future = executor.submit(log_in)
+        error = future.exception(60)
+    assert (type(error), str(error)) == (ValueError, "bad " + "*" * 11)
+    stored = future.run.read(".windlass/outcome", "main[0]")
+    assert b"bad ***" in stored and b"hunter2" not in stored

@@ -36,7 +36,7 @@ class Runs:
                 self._own = self._new_watcher("/events", {"label": f"{LABEL}={options['labels'][LABEL]}"})
             watcher = self._own
         run = self._client.submit(
-            [*self._setup.python, MAIN, "once", calling.VERSION, *bundle.paths],
+            [*self._setup.python, MAIN, "once", calling.VERSION, _secret_variables(options), *bundle.paths],
             **{**options, "optional_artifacts": [*(options.get("optional_artifacts") or ()), once.OUTCOME]},
             files=[bundle.upload()[1], upload(self._client._transport, {once.CALLS: calls})],
             array=f"0-{len(chunks) - 1}",
@@ -96,3 +96,9 @@ def _pickle(pickler: MakePickler, value: object) -> bytes:
     file = io.BytesIO()
     pickler(file, 5).dump(value)
     return file.getvalue()
+
+
+def _secret_variables(options: Mapping[str, Any]) -> str:
+    """The variables in which the task gets secrets, separated by commas."""
+    given = [*(options.get("secrets") or ()), *(options.get("named_secrets") or ())]
+    return ",".join(one.partition("=")[0] for one in given)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
 from . import DIRECTORY
+from .masks import Masks
 
 VERSION = "{}.{}".format(*sys.version_info)
 #: How many new files a report names.
@@ -25,7 +26,7 @@ def prepare(paths: list[str]) -> None:
 
 
 def make(
-    version: str, load: Callable[[], tuple[Any, Any]], one_by_one: bool = False
+    version: str, load: Callable[[], tuple[Any, Any]], one_by_one: bool = False, masks: Masks | None = None
 ) -> Iterator[tuple[dict[str, Any], bytes, bool]]:
     """Calls the function from `load` with each of its arguments, until one call raises.
 
@@ -46,14 +47,14 @@ def make(
 
     groups = [[call] for call in chunk] if one_by_one else [chunk]
     for group in groups:
-        head, data = _call(function, group)
+        head, data = _call(function, group, masks or Masks())
         has_more = not head and group is not groups[-1]
         yield head, data, has_more
         if not has_more:
             return
 
 
-def _call(function: Any, chunk: Any) -> tuple[dict[str, Any], bytes]:
+def _call(function: Any, chunk: Any, masks: Masks) -> tuple[dict[str, Any], bytes]:
     import cloudpickle
 
     head, values, raised = {}, [], b""
@@ -66,7 +67,7 @@ def _call(function: Any, chunk: Any) -> tuple[dict[str, Any], bytes]:
             # Libraries often wrap the error in one with advice, which names no module.
             head["module"] = error.name or str(getattr(error.__context__, "name", None) or "")
         with contextlib.suppress(Exception):
-            raised = cloudpickle.dumps(error)
+            raised = masks.in_pickle(cloudpickle.dumps(error))
     try:
         return head, cloudpickle.dumps((values, raised))
     except BaseException as error:

@@ -13,6 +13,7 @@ import struct
 from typing import Any
 
 from . import DIRECTORY, calling
+from .masks import Masks
 from .notes import Notes
 
 CALLS = f"{DIRECTORY}/calls"
@@ -35,15 +36,17 @@ def _unpack(position: int) -> Any:
         return pickle.loads(file.read(end - start))
 
 
-def main(version: str, *paths: str) -> None:
+def main(version: str, secret_variables: str, *paths: str) -> None:
+    masks = Masks(secret_variables.split(","))
     calling.prepare(list(paths))
     outcome, written = os.path.abspath(OUTCOME), calling.Written()
     notes = Notes()
     [(head, data, _)] = calling.make(
-        version, lambda: (_unpack(0), _unpack(1 + int(os.environ["WINDLASS_INDEX"])))
+        version, lambda: (_unpack(0), _unpack(1 + int(os.environ["WINDLASS_INDEX"]))), masks=masks
     )
+    report = masks.in_json({**head, **notes.take()})
     with open(outcome, "wb") as file:
-        file.write(json.dumps({**head, **notes.take(), "written": written.names()}).encode() + b"\n")
+        file.write(json.dumps({**report, "written": written.names()}).encode() + b"\n")
         file.write(data)
     calling.log(head)
     calling.leave(1 if head else 0)
