@@ -35,7 +35,8 @@ pub(crate) fn join_restarts_a_member_and_never_creates_a_cluster() {
     assert!(harness.ask(&b, &["run", "--", "true"]).status.success());
 
     b.end();
-    std::fs::remove_dir_all(b.dir()).unwrap();
+    // Its supervisor may still be writing there.
+    until("its directory is deleted", || std::fs::remove_dir_all(b.dir()).ok());
     let mut command = harness.windlass();
     let to_a = a.ready["peer"].as_str().unwrap();
     command.args(through(to_a)).args(["--api", "127.0.0.1:0", "--data-dir"]).arg(b.dir());
