@@ -1,11 +1,12 @@
 //! Checks that running processes never hold more of a lock than there is.
 //!
 //! A lock that is made smaller takes nothing from those who hold it. So the limit is the largest
-//! size with which one of them was placed.
+//! size with which one of them was placed. An attempt that continues in place after a checkpoint
+//! keeps the sizes of the one before it.
 
 use std::collections::BTreeMap;
 
-use model::Fence;
+use model::{Element, Fence};
 use proto::record::{Batch, command::Kind};
 use state_machine::{Answer, Applied, Event};
 
@@ -15,7 +16,13 @@ use crate::world::process::Process;
 /// The sizes that were set.
 pub(in crate::world) type LockSizes = BTreeMap<String, u64>;
 /// The largest sizes during the batch that has given out each fence.
-pub(super) type PlacedWith = BTreeMap<Fence, LockSizes>;
+/// The sizes of the locks when attempts were placed.
+#[derive(Debug, Default)]
+pub(super) struct PlacedWith {
+    by_fence: BTreeMap<Fence, LockSizes>,
+    /// For the latest attempt of each element.
+    by_element: BTreeMap<Element, LockSizes>,
+}
 
 impl World {
     pub(super) fn note_lock_sizes(&mut self, batch: &Batch, applied: &Applied) {
@@ -28,8 +35,20 @@ impl World {
             *size = set.size.max(*size);
         }
         for event in &applied.events {
-            if let Event::Assigned { fence, .. } = event {
-                self.schedules.placed_with.entry(*fence).or_insert_with(|| largest.clone());
+            let Event::Assigned { run, task, items, fence, .. } = event else { continue };
+            let is_in_place = self.continues_in_place(event, &applied.events);
+            let PlacedWith { by_fence, by_element } = &mut self.schedules.placed_with;
+            let sizes = by_fence.entry(*fence).or_insert_with(|| largest.clone());
+
+            for (index, _) in items {
+                let element = Element { run: *run, task: *task, index: *index };
+                if is_in_place && let Some(former) = by_element.remove(&element) {
+                    for (name, former_size) in former {
+                        let size = sizes.entry(name).or_default();
+                        *size = former_size.max(*size);
+                    }
+                }
+                by_element.insert(element, sizes.clone());
             }
         }
     }
@@ -39,7 +58,7 @@ impl World {
         let mut locks: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
         for Process { attempt, fence, .. } in live {
             let run = self.oracle_of(*fence).runs.get(&attempt.element.run)?;
-            let sizes = self.schedules.placed_with.get(fence)?;
+            let sizes = self.schedules.placed_with.by_fence.get(fence)?;
             for (name, amount) in run.spec.tasks[attempt.element.task as usize].locks.iter() {
                 let (held, size) = locks.entry(name).or_default();
                 *held += amount;
