@@ -28,6 +28,8 @@ const KEY_BYTES_MIN: usize = 8;
 const DOUBTFUL_WORDS: [&str; 5] = ["KEY", "TOKEN", "SECRET", "PAT", "WEBHOOK"];
 /// How many letters and digits in a row a generated value has.
 const GENERATED_BYTES_MIN: usize = 16;
+/// The same if they are mixed, as in the parts of a UUID.
+const MIXED_BYTES_MIN: usize = 8;
 /// The last words of names that only say where a credential is.
 const PLACE_WORDS: [&str; 4] = ["FILE", "PATH", "DIR", "NAME"];
 
@@ -81,7 +83,13 @@ fn is_credential(name: &str, value: &str) -> bool {
     }
 
     let mut runs = value.split(|c: char| !c.is_ascii_alphanumeric());
-    has_word(&DOUBTFUL_WORDS) && runs.any(|run| run.len() >= GENERATED_BYTES_MIN)
+    has_word(&DOUBTFUL_WORDS) && runs.any(looks_generated)
+}
+
+/// Whether these letters and digits are hardly a word or a number.
+fn looks_generated(run: &str) -> bool {
+    let is_mixed = run.contains(char::is_numeric) && run.contains(char::is_alphabetic);
+    run.len() >= if is_mixed { MIXED_BYTES_MIN } else { GENERATED_BYTES_MIN }
 }
 
 /// The password in `postgres://ann:PASSWORD@db/sales`.
@@ -111,6 +119,7 @@ mod tests {
             "DB_PASSWORD_PROD=the-fifth",
             "SECRET_KEY_BASE=0123456789abcdef",
             "CONNECTION=Server=db;Password=seventh;User=ann",
+            "LICENSE_KEY=550e8400-e29b",
             "PARTITION_KEY=customer_id",
             "S3_KEY=exports/2026/sales.csv",
             "PWD=/home/ann",
@@ -126,7 +135,16 @@ mod tests {
         let start = Start { env, ..Start::default() };
         assert_eq!(
             masked_values(&start),
-            ["first", "second", "the-third", "fourth", "the-fifth", "0123456789abcdef", "seventh"]
+            [
+                "first",
+                "second",
+                "the-third",
+                "fourth",
+                "the-fifth",
+                "0123456789abcdef",
+                "seventh",
+                "550e8400-e29b"
+            ]
         );
     }
 }
