@@ -49,10 +49,10 @@ pub(super) fn goes_on(home: Home, mut expected: Value, more: &[&str]) -> Node {
     let mut now = told(&node, &expected);
     for told in [&mut expected, &mut now] {
         leave_out_expired(told, age_days(&node));
-        leave_out_guesses(told);
         // The program of the pool is not installed here.
         told["pool ls"]["pools"][0].as_object_mut().unwrap().remove("problem");
     }
+    believe_timeout(&mut expected);
     check(&expected, &now);
     done(line(&node, "cluster snapshot check snapshot"));
 
@@ -110,14 +110,14 @@ fn leave_out_expired(told: &mut Value, age_days: u64) {
     }
 }
 
-/// The expected end of a waiting task is not stored: the planner guesses it, by the rules of its version.
-fn leave_out_guesses(told: &mut Value) {
-    let runs = told["status"].as_object_mut().unwrap().values_mut();
-    let tasks = runs.filter_map(|run| run.get_mut("expected")?.as_object_mut());
-    for expected in tasks.flat_map(|tasks| tasks.values_mut()) {
-        for key in ["end_basis", "end_text", "run_ms"] {
-            expected.as_object_mut().unwrap().remove(key);
-        }
+/// One waiting array declares a timeout. The old version has guessed its run time, from tasks without one.
+fn believe_timeout(expected: &mut Value) {
+    let runs = expected["status"].as_object_mut().unwrap().values_mut();
+    let tasks = runs.filter_map(|run| run.get_mut("expected")?.as_object_mut()).flatten();
+    for (_, array) in tasks.filter(|(id, _)| id.ends_with("/main[1-2]")) {
+        array["end_basis"] = "timeout".into();
+        array["end_text"] = "at most 5m 0s after its start, by its timeout".into();
+        array["run_ms"] = 300_000.into();
     }
 }
 
