@@ -141,8 +141,10 @@ fn lists_show_owners_if_there_are_several_and_me_selects_ones_own() {
     let node = Home::new().up();
     for (name, run) in [("ann", "1"), ("bob", "2")] {
         token(&node, name, "--role submitter --run-as @node");
-        done(with(&node, name, "run -d --cpus 0.1", "echo up; sleep 600"));
-        testkit::until("it runs", || admin(&node, &format!("logs {run}"), "") == "up");
+        done(with(&node, name, "run -d --cpus 0.1", "sleep 600"));
+        let has_started =
+            || admin(&node, "tasks --state running", "").contains(&format!("{run}/main"));
+        testkit::until("its start is committed", has_started);
     }
     for list in ["ps", "tasks", "tasks --state running", "node status"] {
         let all = done(with(&node, "ann", list, ""));

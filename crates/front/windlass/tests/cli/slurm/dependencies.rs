@@ -40,7 +40,8 @@ fn aftercorr_follows_each_element_also_one_that_has_ended() {
 #[test]
 fn released_elements_wait_for_room_while_others_wait_for_their_dependency() {
     let site = half_done();
-    site.out("sbatch -Q -a 1,3 -c4 -d aftercorr:1 --wrap true");
+    // Without `--exclusive`, the node might prefetch an element, since its last tasks were short.
+    site.out("sbatch -Q -a 1,3 --exclusive -d aftercorr:1 --wrap true");
     let reasons = site.out("squeue -h -j 5 -o '%i %r'").replace("Priority", "Resources");
     assert_eq!(reasons, "5_1 Resources\n5_3 Dependency\n");
 }
