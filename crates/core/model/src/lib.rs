@@ -28,6 +28,7 @@ pub mod state;
 pub mod tick;
 
 mod finding;
+mod node_fault;
 mod node_state;
 mod occupancy;
 pub mod outcome;
@@ -38,6 +39,7 @@ pub mod storage_share;
 pub mod usage;
 
 pub mod refused;
+pub mod repairs;
 pub mod role;
 pub mod roles;
 
@@ -81,6 +83,7 @@ pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, MASS_SILENCE_WAIT_MS,
     is_mass_silence, lease_heartbeat_ms, lease_heartbeat_ms_max, lease_kill_ms, lease_term_ms,
 };
+pub use node_fault::{FaultKind, FaultTraits, NodeCondition, NodeFault, UnfitFor};
 pub use node_state::{MemberState, NodeState};
 pub use occupancy::Occupancy;
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, RemoteJob, StopCause};

@@ -18,9 +18,9 @@ pub mod released_texts;
 
 pub use convert::resources::message as resources;
 pub use convert::{
-    InvalidField, JobRequests, count_tasks, decode_definition, decode_job, decode_task,
-    element_ranges, encode_definition, encode_head, encode_job, encoded_job_len, public_definition,
-    public_job, ranges, required, split_definition, split_job,
+    ConditionFields, InvalidField, JobRequests, count_tasks, decode_definition, decode_job,
+    decode_task, element_ranges, encode_definition, encode_head, encode_job, encoded_job_len,
+    node_condition, public_definition, public_job, ranges, required, split_definition, split_job,
 };
 
 #[allow(missing_docs, clippy::all, clippy::too_many_lines, unreachable_pub)]

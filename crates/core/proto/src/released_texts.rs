@@ -4,40 +4,32 @@
 //! Released programs look for the same words, so nodes must keep writing them, which the tests
 //! named `released_*_depend_on_*` check.
 
+use model::{FaultKind, NodeCondition, NodeFault};
+
 use crate::api::{Reason, RunEnd};
+use crate::job::Crowding;
 
 /// Begins the refusal of a join that is worth repeating.
 pub const TEMPORARILY_UNAVAILABLE: &str = "not just now: ";
 /// The stored reason of a cancel by which a client of the script API has declared its job good.
 pub const SET_GOOD: &str = "its status was set to good";
 
-model::named_enum! {
-    /// Why a node is degraded. The names are the words with which its reasons begin.
-    NodeFault {
-        /// No output fits on its data disk.
-        DiskFull = "its data disk is full",
-        /// No file can be created there.
-        NoInodes = "its data disk has no free inodes",
-        /// That disk is read-only.
-        DiskReadOnly = "its data disk is read-only",
-        /// That disk returns errors.
-        DiskFails = "its data disk fails",
-        /// That disk hangs.
-        DiskHangs = "its data disk does not respond",
-        /// It cannot make or enter a cgroup.
-        Cgroups = "its cgroups do not work",
-        /// Its supervisor is frozen.
-        Supervisor = "its supervisor does not respond",
-        /// Its health command has not succeeded.
-        HealthCommand = "its health command",
-    }
-}
-
-/// The first fault in the reason of a degraded node, which workers send only as text.
-pub fn node_fault(reason: &str) -> Option<NodeFault> {
-    reason
-        .split("; ")
-        .find_map(|part| NodeFault::ALL.into_iter().find(|fault| part.starts_with(fault.name())))
+/// The condition of a node of the previous release, from its text and its limit of tasks.
+pub(crate) fn node_condition(degraded: &str, crowding: Option<&Crowding>) -> NodeCondition {
+    let closed_by = crowding.filter(|crowding| crowding.tasks_max == 0);
+    let fault = |part: &str| {
+        for kind in FaultKind::ALL {
+            let words = kind.traits().words;
+            if !words.is_empty()
+                && let Some(cause) = part.strip_prefix(words)
+            {
+                return NodeFault::new(kind, cause.trim_start_matches([':', ' ']));
+            }
+        }
+        let closes = closed_by.is_some_and(|crowding| crowding.why.contains(part));
+        NodeFault::new(if closes { FaultKind::ServiceDown } else { FaultKind::Other }, part)
+    };
+    degraded.split("; ").filter(|part| !part.is_empty()).map(fault).collect()
 }
 
 /// Whether a join that was refused for this reason is worth repeating.
@@ -69,5 +61,32 @@ mod tests {
 
         let withdrawn = Outcome::from_ending(Ending::NotStarted(NotStarted::Withdrawn));
         assert!(ended_before_start(&RunEnd { summary: withdrawn.describe(), ..RunEnd::default() }));
+    }
+
+    #[test]
+    fn released_nodes_depend_on_the_texts_of_faults() {
+        for (text, kind) in [
+            ("its data disk is full", FaultKind::DiskFull),
+            ("its data disk has no free inodes", FaultKind::NoInodes),
+            ("its data disk is read-only", FaultKind::DiskReadOnly),
+            ("its data disk fails: I/O error", FaultKind::DiskFails),
+            ("its data disk does not respond", FaultKind::DiskHangs),
+            ("its cgroups do not work: no such file", FaultKind::Cgroups),
+            ("its supervisor does not respond", FaultKind::Supervisor),
+            ("its health command has not ended yet", FaultKind::HealthCommand),
+        ] {
+            let condition = node_condition(text, None);
+            assert!(condition.has(kind) && !condition.takes_work(), "{text}");
+            assert_eq!(condition.to_string(), text);
+        }
+    }
+
+    #[test]
+    fn another_text_keeps_work_away_only_if_it_is_the_reason_for_a_limit_of_zero() {
+        let none = |why: &str| Crowding { tasks_max: 0, why: why.into(), ..Crowding::default() };
+        assert!(!node_condition("no answer", Some(&none("no answer"))).takes_work());
+        assert!(node_condition("no answer", Some(&none("it is full"))).takes_work());
+        assert!(node_condition("no answer", None).takes_work());
+        assert!(!node_condition("", Some(&none("it is full"))).is_degraded());
     }
 }

@@ -59,7 +59,7 @@ pub struct Node {
     pub extensions: Extensions,
     /// The drain, if the node is being drained; nothing is placed on it then.
     pub drain: Option<Drain>,
-    /// Why it is degraded, by its own report; nothing is placed on it then.
+    /// The text of its faults that keep all work away, by its own report; nothing is placed on it then.
     pub degraded: Option<String>,
     /// The reboot, if a task that reboots it is placed there; nothing else is placed on it then.
     pub reboot: Option<Reboot>,

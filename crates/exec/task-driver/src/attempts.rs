@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, VecDeque};
 
 use model::slots::{LastAssignment, Slots};
 use model::{
-    Attempt, Element, Ending, NodeId, NotStarted, Outcome, Resources, RunId, StopCause,
-    SupervisorId, lease_term_ms,
+    Attempt, Element, Ending, NodeCondition, NodeFault, NodeId, NotStarted, Outcome, Resources,
+    RunId, StopCause, SupervisorId, lease_term_ms,
 };
-use proto::SUPERVISOR_VERSION;
-use proto::job::{Crowding, Enforcement, OnLost, Runner};
+use proto::job::{Enforcement, OnLost, Runner};
 use proto::supervisor::{
     Condition, Ended, FromSupervisor, Greeting, Hello, Lease, Start, Started, ToSupervisor,
     from_supervisor::Kind as Event, to_supervisor::Kind as Request,
 };
+use proto::{ConditionFields, SUPERVISOR_VERSION};
 use tokio::sync::watch;
 
 use crate::crowding::ServiceRoom;
@@ -49,10 +49,8 @@ pub(super) struct Attempts {
     adopted: BTreeMap<Attempt, Adopted>,
     /// Which limits its service enforces.
     enforcement: Option<Enforcement>,
-    /// Why its service does not answer; empty if it does.
-    degraded: String,
-    /// Whether that is true of the whole service, and not only of single jobs.
-    is_down: bool,
+    /// Whether its service answers.
+    condition: NodeCondition,
     room: ServiceRoom,
     /// The version of the protocol in the daemon's greeting; `None` before that.
     daemon_version: Option<u32>,
@@ -95,8 +93,7 @@ impl Attempts {
             remote: None,
             adopted: BTreeMap::new(),
             enforcement: None,
-            degraded: String::new(),
-            is_down: false,
+            condition: NodeCondition::default(),
             room: ServiceRoom::default(),
             daemon_version: None,
             seen: LastAssignment::default(),
@@ -114,14 +111,13 @@ impl Attempts {
         node: NodeId,
         adopted: BTreeMap<Attempt, Adopted>,
         enforcement: Option<Enforcement>,
-        degraded: String,
+        condition: NodeCondition,
     ) -> Attempts {
         Attempts {
             remote: Some(node),
             adopted,
             enforcement,
-            is_down: !degraded.is_empty(),
-            degraded,
+            condition,
             ..Attempts::new(SupervisorId(node.0))
         }
     }
@@ -214,16 +210,11 @@ impl Attempts {
         self.advance(now);
     }
 
-    /// Records what its service does not answer, and why if that has changed.
-    pub(super) fn set_silence(&mut self, new_reason: Option<String>, is_down: bool) {
-        if new_reason.is_none() && is_down == self.is_down {
-            return;
+    /// Records that its service does not answer, or does again.
+    pub(super) fn set_silence(&mut self, now: Now, fault: Option<NodeFault>) {
+        if self.condition.update(fault, now.unix_us / 1000) {
+            self.send_condition();
         }
-        if let Some(reason) = new_reason {
-            self.degraded = reason;
-        }
-        self.is_down = is_down;
-        self.send_condition();
     }
 
     /// The service has no room for a job that is still followed.
@@ -261,29 +252,21 @@ impl Attempts {
         }
     }
 
-    /// The limit of a service that is down: it takes no task.
-    fn outage(&self) -> Option<Crowding> {
-        let why = self.is_down.then(|| self.degraded.clone())?;
-        Some(Crowding { tasks_max: 0, why, ..Crowding::default() })
-    }
-
     fn send_condition(&mut self) {
-        let crowding = self.outage().or_else(|| self.room.crowding());
-        self.send(Event::Condition(Condition {
-            degraded: self.degraded.clone(),
-            crowding,
-            disk_hangs: false,
-        }));
+        self.send(Event::Condition(Condition::new(&self.condition, self.room.crowding())));
     }
 
     pub(super) fn hello(&self) -> Hello {
         let containment = if self.remote.is_some() { "weak" } else { "none: it runs nothing" };
+        let ConditionFields { faults, degraded, crowding } =
+            ConditionFields::new(&self.condition, None);
         Hello {
             version: SUPERVISOR_VERSION,
             supervisor_id: self.id.to_bytes(),
             containment: containment.to_owned(),
-            degraded: self.degraded.clone(),
-            crowding: self.outage(),
+            faults,
+            degraded,
+            crowding,
             seen_epoch: self.seen.epoch,
             seen_seq: self.seen.seq,
             held: self.held.keys().map(|attempt| (*attempt).into()).collect(),

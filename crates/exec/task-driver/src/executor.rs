@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backoff::Backoff;
-use model::{Attempt, NodeId, Resources, SupervisorId};
+use model::{Attempt, FaultKind, NodeCondition, NodeFault, NodeId, Resources, SupervisorId};
 use proto::supervisor::{
     FromSupervisor, Greeting, Hello, ToSupervisor, to_supervisor::Kind as Request,
 };
@@ -51,19 +51,33 @@ struct Calls {
     news: (mpsc::Sender<News>, mpsc::Receiver<News>),
     /// The attempts for which the service does not answer, and `None` if it does not answer the probe.
     silent: BTreeSet<Option<Attempt>>,
+    /// The error with which the last silence began.
+    silent_because: String,
     probe_now: Arc<Notify>,
+}
+
+impl Calls {
+    fn fault(&self) -> Option<NodeFault> {
+        if self.silent.is_empty() {
+            return None;
+        }
+        let is_down = self.silent.contains(&None);
+        let kind = if is_down { FaultKind::ServiceDown } else { FaultKind::JobUnanswered };
+        Some(NodeFault::new(kind, self.silent_because.as_str()))
+    }
 }
 
 impl Executor {
     /// An executor that has its attempts run through a driver.
     pub async fn remote(remote: Remote, capacity: Resources) -> Executor {
         let Remote { node, driver, adopted } = remote;
-        let degraded = driver.probe().await.err().map(|error| error.to_string());
+        let outage = driver.probe().await.err().map(|error| error.to_string());
         let mut calls = Box::new(Calls {
             driver: driver.clone(),
             tasks: JoinSet::new(),
             news: mpsc::channel(NEWS_MAX),
-            silent: degraded.iter().map(|_| None).collect(),
+            silent: outage.iter().map(|_| None).collect(),
+            silent_because: outage.clone().unwrap_or_default(),
             probe_now: Arc::default(),
         });
         let now = calls.probe_now.clone();
@@ -72,9 +86,11 @@ impl Executor {
         background::Essential.spawn_in(
             &mut calls.tasks,
             "driver probe",
-            probe(driver, degraded.is_none(), now, news),
+            probe(driver, outage.is_none(), now, news),
         );
-        let attempts = Attempts::remote(node, adopted, enforcement, degraded.unwrap_or_default());
+        let mut condition = NodeCondition::default();
+        condition.update(calls.fault(), system::now_ms());
+        let attempts = Attempts::remote(node, adopted, enforcement, condition);
         Executor::greeted(attempts, capacity, Some(calls))
     }
 
@@ -144,21 +160,25 @@ impl Executor {
             News::Started(attempt, started_us) => self.attempts.started(attempt, started_us),
             News::Full(attempt, why) => self.attempts.crowded(now(), attempt, why),
             News::Answer(of, answer) => {
-                let was_silent = !calls.silent.is_empty();
-                match &answer {
-                    Ok(()) => calls.silent.remove(&of),
-                    Err(_) => calls.silent.insert(of),
-                };
-                let has_changed = was_silent == calls.silent.is_empty();
-                let new_reason = has_changed.then(|| answer.err().unwrap_or_default());
-                self.attempts.set_silence(new_reason, calls.silent.contains(&None));
+                match answer {
+                    Ok(()) => {
+                        calls.silent.remove(&of);
+                    }
+                    Err(why) => {
+                        if calls.silent.is_empty() {
+                            calls.silent_because = why;
+                        }
+                        calls.silent.insert(of);
+                    }
+                }
+                self.attempts.set_silence(now(), calls.fault());
             }
             News::Ended(attempt, outcome) => {
                 // It stays silent until the probe says otherwise.
                 if calls.silent.remove(&Some(attempt)) {
                     calls.silent.insert(None);
                     calls.probe_now.notify_one();
-                    self.attempts.set_silence(None, true);
+                    self.attempts.set_silence(now(), calls.fault());
                 }
                 self.attempts.ended(now(), attempt, *outcome);
                 self.start_followers();

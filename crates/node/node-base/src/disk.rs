@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use history::{History, Lookup, Settings};
-use model::Attempt;
+use model::{Attempt, FaultKind, NodeFault};
 use segments::{DiskSpace, Limits, SpaceShortage, Store};
 
 /// Journal segments take this fraction of the disk, within the bounds below.
@@ -79,15 +79,15 @@ impl Disk {
 
     /// Why the disk takes no writes, if it is read-only or broken. A full one is neither, since
     /// a start makes room. Blocks.
-    pub fn write_fault(&self) -> Option<String> {
+    pub fn write_fault(&self) -> Option<NodeFault> {
         let probe = self.dir.join("probe");
         let written =
             system::durable::write(&probe, &[0]).and_then(|()| std::fs::remove_file(&probe));
         let error = written.err()?;
         match error.raw_os_error()? {
-            libc::EROFS => Some("its data disk is read-only".to_owned()),
+            libc::EROFS => Some(FaultKind::DiskReadOnly.into()),
             libc::EIO | libc::EUCLEAN | libc::ESTALE | libc::ENOTCONN => {
-                Some(format!("its data disk fails: {error}"))
+                Some(NodeFault::new(FaultKind::DiskFails, error.to_string()))
             }
             _ => None,
         }

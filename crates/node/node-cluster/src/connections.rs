@@ -52,8 +52,7 @@ fn from_wire(sent: proto::peer::Connection) -> Option<(NodeId, Connection)> {
 
     let connection = Connection {
         ready: sent.ready,
-        is_too_old: sent.is_too_old,
-        degraded: sent.degraded,
+        condition: proto::node_condition(&sent.faults, &sent.degraded, None),
         limits,
         enforcement,
         load,

@@ -48,8 +48,8 @@ pub struct NodeIdentity {
     pub gossip: Gossip,
     /// When the certificate that the API has from files expires, in Unix seconds; 0 without one.
     pub api_certificate_until_s: Arc<AtomicU64>,
-    /// Why the node is degraded, by its own worker part; empty if it is not.
-    pub degraded: watch::Sender<String>,
+    /// What is wrong with the node, by its own worker part.
+    pub condition: watch::Sender<model::NodeCondition>,
     /// A worker has got no answer to its join token, and has started as the one it was.
     pub has_untried_token: bool,
 }
@@ -291,7 +291,7 @@ fn load(
         contacts,
         gossip,
         api_certificate_until_s: Arc::default(),
-        degraded: watch::Sender::default(),
+        condition: watch::Sender::default(),
         has_untried_token: false,
     })
 }

@@ -37,7 +37,7 @@ impl ViewMark {
     fn of(view: &View) -> ViewMark {
         let mut hash = DefaultHasher::new();
         for (node, connection) in view.connections.iter() {
-            (node, connection.ready, &connection.degraded).hash(&mut hash);
+            (node, connection.ready, connection.condition.to_string()).hash(&mut hash);
         }
         ViewMark { index: view.state.applied(), connections: hash.finish() }
     }

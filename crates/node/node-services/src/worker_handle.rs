@@ -18,7 +18,7 @@ pub struct WorkerHandle {
     pub info: Arc<Info>,
     pub running: Arc<AtomicU64>,
     pub registered: watch::Receiver<bool>,
-    pub degraded: watch::Receiver<String>,
+    pub condition: watch::Receiver<model::NodeCondition>,
     pub down: watch::Sender<bool>,
     pub stopped: watch::Receiver<Option<StopReason>>,
     pub api_proxy: Arc<ApiProxy>,
@@ -40,9 +40,9 @@ impl WorkerHandle {
         *self.registered.borrow()
     }
 
-    /// Why the node is degraded; empty if it is not.
-    pub fn degraded_reason(&self) -> String {
-        self.degraded.borrow().clone()
+    /// What is wrong with the node.
+    pub fn condition(&self) -> model::NodeCondition {
+        self.condition.borrow().clone()
     }
 
     /// Shuts the node down: its tasks are stopped, and then it ends.

@@ -92,10 +92,13 @@ fn check(message: &ToControl, node: NodeId) -> Result<(), Status> {
                 return Err(Status::permission_denied(why));
             }
             let labels = hello.labels.iter().flat_map(|label| [&label.key, &label.value]);
-            let texts = [&hello.name, &hello.version, &hello.containment, &hello.degraded];
-            labels.chain(texts).map(String::len).sum()
+            let texts = [&hello.name, &hello.version, &hello.containment];
+            let described: usize = labels.chain(texts).map(String::len).sum();
+            described + condition_bytes(&hello.faults, &hello.degraded)
         }
-        Some(to_control::Kind::Condition(condition)) => condition.degraded.len(),
+        Some(to_control::Kind::Condition(condition)) => {
+            condition_bytes(&condition.faults, &condition.degraded)
+        }
         _ => 0,
     };
     if text <= NODE_INFO_BYTES_MAX {
@@ -108,4 +111,10 @@ fn check(message: &ToControl, node: NodeId) -> Result<(), Status> {
             "give it fewer labels",
         )))
     }
+}
+
+/// The size of a condition, which is sent both as faults and as their text.
+fn condition_bytes(faults: &[proto::job::NodeFault], text: &str) -> usize {
+    let as_faults: usize = faults.iter().map(prost::Message::encoded_len).sum();
+    as_faults.max(text.len())
 }

@@ -29,7 +29,7 @@ fn member(view: &View, id: NodeId, member: &Member) -> NodeStatus {
     let drain = member.drain.as_ref();
     // A worker that the leader refuses has a connection, which says why.
     let reason = match view.connections.get(&id) {
-        Some(connection) => connection.degraded.clone(),
+        Some(connection) => connection.condition.to_string(),
         None => drain.map(|drain| describe_drain(&drain.because)).unwrap_or_default(),
     };
     NodeStatus {
@@ -60,8 +60,8 @@ pub fn state(node: &Node, connection: Option<&Connection>) -> NodeState {
         Some(connection) if connection.ready => match &node.drain {
             Some(_) if node.assigned.is_empty() => NodeState::Drained,
             Some(_) => NodeState::Draining,
-            None if connection.degraded.is_empty() => NodeState::Ready,
-            None => NodeState::Degraded,
+            None if connection.condition.is_degraded() => NodeState::Degraded,
+            None => NodeState::Ready,
         },
         _ => NodeState::Disconnected,
     }
@@ -86,7 +86,8 @@ pub fn placed(view: &View, node: NodeId, limit: usize) -> Vec<ElementStatus> {
 
 fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
     let connection = view.connections.get(&id);
-    let degraded = connection.map(|connection| connection.degraded.clone()).unwrap_or_default();
+    let degraded =
+        connection.map(|connection| connection.condition.to_string()).unwrap_or_default();
     let drain = node.drain.as_ref().map(|drain| describe_drain(&drain.because));
     let reboot =
         node.rebooted_by().map(|by| format!("no new work while run {} reboots it", by.run));

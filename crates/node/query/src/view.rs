@@ -23,9 +23,8 @@ impl View {
 
     /// Whether it is known what runs on the node. One with a driver is connected even while it is silent.
     pub fn answers(&self, node: NodeId) -> bool {
-        let has_driver = || self.state.node(node).is_some_and(|node| node.has_driver());
-        let connection = self.connections.get(&node).filter(|connection| connection.ready);
-        connection.is_some_and(|connection| connection.degraded.is_empty() || !has_driver())
+        let has_driver = self.state.node(node).is_some_and(|node| node.has_driver());
+        self.connections.get(&node).is_some_and(|connection| connection.answers(has_driver))
     }
 
     /// What the node has reported about itself; no limits if it is not connected.

@@ -3,6 +3,7 @@
 mod alerts;
 mod cgroup;
 mod checkpoint;
+mod condition;
 mod container;
 mod definition;
 mod exec;
@@ -22,6 +23,7 @@ mod triggers;
 
 use std::ops::RangeInclusive;
 
+pub use condition::{ConditionFields, node_condition};
 pub use definition::{
     count_tasks, decode_definition, encode_definition, public_definition, split_definition,
 };

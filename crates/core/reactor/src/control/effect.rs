@@ -152,10 +152,8 @@ pub type Connections = imbl::OrdMap<NodeId, Connection>;
 pub struct Connection {
     /// The node is registered and its supervisor is running, so it takes work.
     pub ready: bool,
-    /// The node is refused for its version, which `degraded` says in words.
-    pub is_too_old: bool,
-    /// Why the node is degraded. Empty if it is healthy.
-    pub degraded: String,
+    /// What is wrong with the node.
+    pub condition: model::NodeCondition,
     /// What the node has reported about itself.
     pub limits: NodeLimits,
     /// Which limits of tasks it enforces, and why not the others.
@@ -173,6 +171,11 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Whether it is known what runs on the node. One with a driver is connected even while its service is silent.
+    pub fn answers(&self, has_driver: bool) -> bool {
+        self.ready && !(has_driver && self.condition.is_degraded())
+    }
+
     /// About how much of the node's output has not reached all places that it forwards to. It is above
     /// 0 from the end of an attempt until they have that output.
     pub fn unforwarded_bytes(&self) -> u64 {

@@ -80,8 +80,9 @@ struct Facts<'a> {
 
 impl Facts<'_> {
     fn is_ready(&self, node: &Node) -> bool {
-        let connection = self.connections.get(&node.id).filter(|connection| connection.ready);
-        connection.is_some_and(|connection| connection.degraded.is_empty() || !node.has_driver())
+        self.connections
+            .get(&node.id)
+            .is_some_and(|connection| connection.answers(node.has_driver()))
     }
 
     fn incarnation(&self) -> u16 {

@@ -1,9 +1,9 @@
 //! What a worker says about itself: in the hello, and later in its condition.
 
 use model::job::limits::LABELS_MAX;
-use model::{Counted, gpus, level};
-use proto::job::{Crowding, Enforcement, Label, Unstored};
-use proto::released_texts::NodeFault;
+use model::{Counted, FaultKind, NodeCondition, NodeFault, gpus, level};
+use proto::ConditionFields;
+use proto::job::{Enforcement, Label, Unstored};
 use proto::session::{Condition, Hello};
 use task_variables::gpus::Gpu;
 
@@ -23,6 +23,7 @@ impl Worker {
         let mut counted = config.counted.clone();
         counted.add(&Counted::of_gpus(u64::from(offered.trailing_ones()) * gpus::WHOLE));
 
+        let ConditionFields { faults, degraded, crowding } = self.condition_fields();
         self.last_hello += 1;
         let hello = Hello {
             node_id: config.node.to_bytes(),
@@ -40,7 +41,8 @@ impl Worker {
             seen_epoch: supervisor.seen_epoch,
             seen_seq: supervisor.seen_seq,
             recovered: report::within_limit(&self.recovered),
-            degraded: self.degraded(&supervisor.degraded),
+            faults,
+            degraded,
             held: self.held.iter().map(|held| (*held).into()).collect(),
             number: self.last_hello,
             lease_ms: self.lease.claim_ms(),
@@ -54,7 +56,7 @@ impl Worker {
             load: self.load.map(Into::into),
             pulls: self.pulls.clone(),
             unstored: self.unstored(),
-            crowding: self.crowding(),
+            crowding,
             predecessors: self.predecessors.clone(),
             forwarding: self.forwarding.clone(),
         };
@@ -92,38 +94,21 @@ impl Worker {
         labels.into_iter().map(|(key, value)| Label { key, value }).collect()
     }
 
-    /// Why the node takes no work, as far as the daemon can tell.
-    fn health_problem(&self) -> Option<&str> {
-        if !self.supervisor_responds {
-            Some(NodeFault::Supervisor.name())
-        } else if !self.unhealthy.is_empty() {
-            Some(&self.unhealthy)
-        } else {
-            None
-        }
+    /// Records that the daemon has found a fault of this kind, or without a cause that it is gone.
+    pub(super) fn set_own_fault(&mut self, now: Now, kind: FaultKind, cause: Option<String>) {
+        let mut faults = self.own_faults.faults().to_vec();
+        faults.retain(|fault| fault.kind != kind);
+        faults.extend(cause.map(|cause| NodeFault::new(kind, cause)));
+        self.own_faults.update(faults, now.unix_ms);
     }
 
-    /// Why the node is degraded; empty if it is not. It knows this also without a session.
-    pub fn degraded_reason(&self) -> String {
-        self.degraded(self.supervisor.as_ref().map_or("", |supervisor| &supervisor.degraded))
+    /// All that is wrong with the node. It knows this also without a session.
+    pub fn node_condition(&self) -> NodeCondition {
+        self.supervisor_faults.faults().iter().chain(self.own_faults.faults()).cloned().collect()
     }
 
-    fn degraded(&self, of_supervisor: &str) -> String {
-        match self.health_problem() {
-            None => of_supervisor.to_owned(),
-            Some(why) if of_supervisor.is_empty() => why.to_owned(),
-            Some(why) => format!("{of_supervisor}; {why}"),
-        }
-    }
-
-    /// A node that is unhealthy takes no task.
-    fn crowding(&self) -> Option<Crowding> {
-        match self.health_problem() {
-            Some(why) => {
-                Some(Crowding { tasks_max: 0, why: why.to_owned(), ..Crowding::default() })
-            }
-            None => self.crowding.clone(),
-        }
+    fn condition_fields(&self) -> ConditionFields {
+        ConditionFields::new(&self.node_condition(), self.crowding.clone())
     }
 
     /// The attempts whose command has ended, and that wait for their files.
@@ -139,19 +124,20 @@ impl Worker {
     /// Reports the condition of the node, which decides whether it is given work.
     pub(super) fn condition(&self, effects: &mut Vec<Effect>) {
         // Without a session or a supervisor, the condition is part of the next hello.
-        if !self.session_open {
+        if !self.session_open || self.supervisor.is_none() {
             return;
         }
-        let Some(supervisor) = &self.supervisor else { return };
 
+        let ConditionFields { faults, degraded, crowding } = self.condition_fields();
         let condition = Condition {
-            degraded: self.degraded(&supervisor.degraded),
+            faults,
+            degraded,
             leaving: self.leaving,
             load: self.load.map(Into::into),
             pulls: self.pulls.clone(),
             engine: self.engine.clone(),
             unstored: self.unstored(),
-            crowding: self.crowding(),
+            crowding,
             forwarding: self.forwarding.clone(),
         };
         effects.push(to_control(to_control::Kind::Condition(condition)));

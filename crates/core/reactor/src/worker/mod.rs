@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 pub use config::Config;
 use extensions::HeldExtensions;
 use lease::Lease;
-use model::{Attempt, Element, Load, Resources, RunId};
+use model::{Attempt, Element, FaultKind, Load, NodeCondition, Resources, RunId};
 use offer::OfferTimer;
 use proto::job::{Crowding, EngineEnforcement, ImagePull, Unstored};
 use proto::session::{
@@ -66,8 +66,8 @@ pub enum Event {
     Storing(Vec<Unstored>),
     /// The forwarding of output has got further, or has fallen behind.
     Forwarding(Vec<proto::job::Forwarding>),
-    /// The health command has failed for this reason; empty if it has succeeded.
-    Checked(String),
+    /// The health command has failed for this cause, or has succeeded.
+    Checked(Option<String>),
     /// Other machines reach this one at this host from now on.
     Moved(String),
     /// The node has looked for its GPUs again.
@@ -101,7 +101,6 @@ pub struct Worker {
     config: Config,
     /// The hello of the supervisor, while it is running.
     supervisor: Option<supervisor::Hello>,
-    supervisor_responds: bool,
     /// `None` while they are not known.
     predecessors: Option<Predecessors>,
     /// The attempts that the supervisor holds: waiting, running, or ended but not forgotten.
@@ -124,8 +123,10 @@ pub struct Worker {
     /// The attempts that wait for an output file, according to the supervisor.
     stalled_files: Vec<proto::job::Attempt>,
     crowding: Option<Crowding>,
-    /// Why the health command fails; empty if it does not.
-    unhealthy: String,
+    /// The faults that the supervisor has reported.
+    supervisor_faults: NodeCondition,
+    /// The faults that the daemon has found.
+    own_faults: NodeCondition,
     forwarding: Vec<proto::job::Forwarding>,
     /// Which limits the container engine enforces.
     engine: Option<EngineEnforcement>,
@@ -141,7 +142,6 @@ impl Worker {
         Worker {
             config,
             supervisor: None,
-            supervisor_responds: true,
             predecessors: None,
             held: BTreeSet::new(),
             recovered: Vec::new(),
@@ -158,7 +158,8 @@ impl Worker {
             unstored: Vec::new(),
             stalled_files: Vec::new(),
             crowding: None,
-            unhealthy: String::new(),
+            supervisor_faults: NodeCondition::default(),
+            own_faults: NodeCondition::default(),
             forwarding: Vec::new(),
             engine: None,
             timer_at_ms: None,
@@ -183,7 +184,7 @@ impl Worker {
     /// When the node has to kill its supervisor, on the monotonic clock. One that does not respond
     /// would let its tasks outlive the lease and their extensions, or a shutdown.
     pub fn kill_supervisor_at_ms(&self) -> Option<u64> {
-        if self.supervisor_responds {
+        if !self.own_faults.has(FaultKind::Supervisor) {
             None
         } else if self.leaving {
             Some(0)
@@ -234,15 +235,18 @@ impl Worker {
                 self.lease.adopt(hello.lease.unwrap_or_default());
                 self.extensions = HeldExtensions::default();
                 self.crowding.clone_from(&hello.crowding);
+                self.supervisor_faults =
+                    proto::node_condition(&hello.faults, &hello.degraded, hello.crowding.as_ref());
                 self.supervisor = Some(hello);
                 self.stalled_files.clear();
-                self.supervisor_responds = true;
+                self.set_own_fault(now, FaultKind::Supervisor, None);
                 self.hello(now, effects);
             }
             Event::FromSupervisor(message) => self.on_supervisor_message(now, message, effects),
             Event::Predecessors(predecessors) => self.predecessors = Some(predecessors),
             Event::SupervisorResponds(responds) => {
-                self.supervisor_responds = responds;
+                let cause = if responds { None } else { Some(String::new()) };
+                self.set_own_fault(now, FaultKind::Supervisor, cause);
                 self.condition(effects);
             }
             Event::SupervisorLost => self.supervisor_lost(effects),
@@ -281,7 +285,7 @@ impl Worker {
                 self.condition(effects);
             }
             Event::Checked(failure) => {
-                self.unhealthy = failure;
+                self.set_own_fault(now, FaultKind::HealthCommand, failure);
                 self.condition(effects);
             }
 
@@ -444,9 +448,7 @@ impl Worker {
                 self.condition(effects);
             }
             Some(from_supervisor::Kind::Condition(condition)) => {
-                if let Some(supervisor) = &mut self.supervisor {
-                    supervisor.degraded.clone_from(&condition.degraded);
-                }
+                self.supervisor_faults = condition.node_condition();
                 self.crowding = condition.crowding;
                 self.condition(effects);
             }
@@ -477,6 +479,7 @@ impl Worker {
     /// Keeps the ends that the lost supervisor had reported. They are recovered ends now.
     fn supervisor_lost(&mut self, effects: &mut Vec<Effect>) {
         self.supervisor = None;
+        self.supervisor_faults = NodeCondition::default();
         self.crowding = None;
         self.held.clear();
         self.offers.held(&self.held);

@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-use proto::released_texts::NodeFault;
+use model::{FaultKind, NodeFault};
 use segments::DiskSpace;
 
 /// The pause between two probes while the node has work or a fault, and otherwise.
@@ -24,13 +24,13 @@ const HANG_US: u64 = 10_000_000;
 /// The event loop's handle of the thread. No method blocks.
 pub(super) struct DiskProbe {
     requests: SyncSender<()>,
-    answers: Receiver<Option<String>>,
+    answers: Receiver<Option<NodeFault>>,
     /// When the probe began that is under way.
     asked_at: Option<u64>,
     answered_at: u64,
     /// When the probe began that was answered last.
     probed_at: u64,
-    fault: Option<String>,
+    fault: Option<NodeFault>,
 }
 
 impl DiskProbe {
@@ -72,8 +72,8 @@ impl DiskProbe {
     }
 
     /// What the last probe has found wrong.
-    pub(super) fn fault(&self) -> Option<&str> {
-        self.fault.as_deref()
+    pub(super) fn fault(&self) -> Option<&NodeFault> {
+        self.fault.as_ref()
     }
 
     pub(super) fn has_probed_since(&self, at: u64) -> bool {
@@ -90,19 +90,19 @@ impl DiskProbe {
 }
 
 /// What is wrong with the disk that holds `dir`, if anything.
-fn probe(dir: &Path) -> Option<String> {
+fn probe(dir: &Path) -> Option<NodeFault> {
     if DiskSpace::of(dir).is_some_and(|space| space.is_full()) {
-        return Some(NodeFault::DiskFull.to_string());
+        return Some(FaultKind::DiskFull.into());
     }
 
     let file = File::options().write(true).custom_flags(libc::O_TMPFILE).open(dir);
     let error = file.and_then(|mut file| file.write_all(&[0])).err()?;
     match error.raw_os_error()? {
-        libc::ENOSPC if lacks_inodes(dir) => Some(NodeFault::NoInodes.to_string()),
-        libc::ENOSPC | libc::EDQUOT => Some(NodeFault::DiskFull.to_string()),
-        libc::EROFS => Some(NodeFault::DiskReadOnly.to_string()),
+        libc::ENOSPC if lacks_inodes(dir) => Some(FaultKind::NoInodes.into()),
+        libc::ENOSPC | libc::EDQUOT => Some(FaultKind::DiskFull.into()),
+        libc::EROFS => Some(FaultKind::DiskReadOnly.into()),
         libc::EIO | libc::EUCLEAN | libc::ESTALE | libc::ENOTCONN => {
-            Some(format!("{}: {error}", NodeFault::DiskFails))
+            Some(NodeFault::new(FaultKind::DiskFails, error.to_string()))
         }
         // The supervisor may lack descriptors, or the file system may have no files without a name.
         _ => None,

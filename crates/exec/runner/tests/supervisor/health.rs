@@ -13,12 +13,12 @@ use testkit::Mount;
 use super::support::*;
 
 /// The last fault that the supervisor has reported; empty if there is none.
-fn fault(node: &Node) -> &str {
+fn fault(node: &Node) -> String {
     let last = node.received.iter().rev().find_map(|event| match event {
-        Event::Condition(condition) => Some(&condition.crowding),
+        Event::Condition(condition) => Some(condition.node_condition()),
         _ => None,
     });
-    last.and_then(Option::as_ref).map_or("", |crowding| &crowding.why)
+    last.and_then(|condition| condition.why_no_work()).unwrap_or_default()
 }
 
 #[track_caller]
@@ -140,7 +140,7 @@ fn cgroups_that_cannot_be_made_are_a_fault_of_the_node() {
     assert!(fault(&node).starts_with("its cgroups do not work"), "{}", fault(&node));
 
     node.reconnect(4000);
-    assert!(node.hello.crowding.is_some(), "a new daemon learns of it at once");
+    assert!(!node.hello.faults.is_empty(), "a new daemon learns of it at once");
     check_given_back(&mut node, 2);
 
     fs::write(base.join("cgroup.max.descendants"), "max").unwrap();

@@ -184,7 +184,7 @@ pub(crate) fn attempt(status: query::AttemptStatus) -> api::AttemptStatus {
 }
 
 pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
-    let degraded = node.connection.as_ref().map(|connection| connection.degraded.clone());
+    let degraded = node.connection.as_ref().map(|connection| connection.condition.to_string());
     api::NodeStatus {
         id: node.id.to_string(),
         name: node.name,

@@ -93,8 +93,8 @@ fn server(handle: &WorkerHandle) -> GetServerResponse {
 }
 
 async fn diagnose(State(handle): State<WorkerHandle>, request: Request) -> Response {
-    let degraded = handle.degraded_reason();
-    let diagnosis = examine_worker(handle.info(), handle.is_registered(), &degraded).await;
+    let condition = handle.condition();
+    let diagnosis = examine_worker(handle.info(), handle.is_registered(), &condition).await;
     let codec = ProstCodec::<Diagnosis, DiagnoseRequest>::default();
     let service = tower::service_fn(move |request: tonic::Request<DiagnoseRequest>| {
         let mut diagnosis = diagnosis.clone();

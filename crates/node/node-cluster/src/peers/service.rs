@@ -278,11 +278,12 @@ impl PeerService {
 }
 
 fn to_wire(node: NodeId, connection: &reactor::control::Connection) -> Connection {
+    let fields = proto::ConditionFields::new(&connection.condition, None);
     Connection {
         node_id: node.to_bytes(),
         ready: connection.ready,
-        is_too_old: connection.is_too_old,
-        degraded: connection.degraded.clone(),
+        faults: fields.faults,
+        degraded: fields.degraded,
         tasks_max: Some(connection.limits.tasks_max).filter(|most| *most < u64::MAX),
         refused_sizes: connection.limits.refused_sizes.iter().map(Into::into).collect(),
         task_level: connection.limits.task_level,

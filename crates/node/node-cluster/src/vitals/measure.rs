@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use model::{Hinted, NodeId, Refused, versions};
+use model::{Hinted, NodeCondition, NodeFault, NodeId, Refused, versions};
 use node_base::stopping::{self, StopReason};
 use peer::files::IdentityFiles;
 use peer::{Clock, Credentials, Lane, Trust};
@@ -58,7 +58,7 @@ pub async fn report(this_node: Arc<NodeIdentity>, data_dir: PathBuf, destination
         let mut vitals = measure(&data_dir).await;
         add_certificate(&mut vitals, &this_node.credentials);
         vitals.api_certificate_until_s = this_node.api_certificate_until_s.load(Ordering::Relaxed);
-        vitals.degraded = this_node.degraded.borrow().chars().take(REASON_CHARS_MAX).collect();
+        add_condition(&mut vitals, &this_node.condition.borrow());
         vitals.lacks_authority = this_node.roles.control && this_node.authority.is_none();
         vitals.age_ms_max = VALID_INTERVALS * interval_ms;
         vitals.failed_calls.clone_from(&failed_calls);
@@ -167,6 +167,17 @@ async fn measure(data_dir: &Path) -> Vitals {
         vitals.is_read_only = disk.f_flag.contains(StatVfsMountFlags::RDONLY);
     }
     vitals
+}
+
+fn add_condition(vitals: &mut Vitals, condition: &NodeCondition) {
+    let shortened = |fault: &NodeFault| NodeFault {
+        cause: fault.cause.chars().take(REASON_CHARS_MAX).collect(),
+        ..fault.clone()
+    };
+    let condition = condition.faults().iter().map(shortened).collect();
+    let fields = proto::ConditionFields::new(&condition, None);
+    vitals.faults = fields.faults;
+    vitals.degraded = fields.degraded;
 }
 
 fn add_certificate(vitals: &mut Vitals, credentials: &Credentials) {

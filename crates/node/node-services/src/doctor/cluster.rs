@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 
 use model::job::alerts::Trouble;
+use model::repairs::{RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_LOG, SHOW_SPACE, START};
 use model::{FindingKind as Kind, NodeId};
 use node_cluster::peers::status::{MemberStatus, Vote};
 use proto::api::Finding;
 use state_machine::TimeFault;
 
 use super::evidence::Evidence;
-use super::findings::{
-    CLUSTER, Findings, RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_LOG, SHOW_SPACE, START, some_of,
-};
+use super::findings::{CLUSTER, Findings, some_of};
 
 pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     check_leader(evidence, found);

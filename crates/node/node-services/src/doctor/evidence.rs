@@ -7,7 +7,6 @@ use model::NodeId;
 use node_cluster::peers::status::{ClusterStatus, MemberStatus};
 use node_cluster::repair::Gap;
 use node_cluster::vitals::Survey;
-use proto::released_texts::{NodeFault, node_fault};
 use query::{Heard, View};
 use state_machine::TimeFault;
 
@@ -96,10 +95,12 @@ impl Evidence {
 
     /// Whether a node says that its data disk does not respond.
     pub(super) fn has_hung_disk(&self, node: NodeId) -> bool {
-        let in_session = self.view.connections.get(&node).map(|connection| &connection.degraded);
-        let in_vitals = self.survey.vitals.get(&node).map(|vitals| &vitals.degraded);
-        let mut reasons = in_session.into_iter().chain(in_vitals);
-        reasons.any(|reason| node_fault(reason) == Some(NodeFault::DiskHangs))
+        let in_session = self.view.connections.get(&node).map(|known| known.condition.clone());
+        let in_vitals = self.survey.vitals.get(&node).map(|vitals| vitals.node_condition());
+        in_session
+            .iter()
+            .chain(&in_vitals)
+            .any(|condition| condition.has(model::FaultKind::DiskHangs))
     }
 
     /// The machines of pools. Their pool replaces them, so they need no person.

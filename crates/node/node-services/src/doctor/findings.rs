@@ -12,16 +12,6 @@ use super::evidence::Evidence;
 pub(super) const CLUSTER: &str = "cluster";
 const NAMED_MAX: usize = 5;
 
-// The commands that several checks advise.
-pub(super) const START: &str = "systemctl start windlass";
-pub(super) const RESTART: &str = "systemctl restart windlass";
-pub(super) const SET_CLOCK: &str = "timedatectl set-ntp true";
-pub(super) const SHOW_LOG: &str = "journalctl --unit windlass --lines 50";
-pub(super) const SHOW_SPACE: &str = "df -h DATA_DIR";
-pub(super) const SHOW_INODES: &str = "df -i DATA_DIR";
-pub(super) const SHOW_CLUSTER: &str = "windlass cluster status";
-pub(super) const REBOOT: &str = "systemctl reboot";
-
 /// For a trouble and its subject: what is wrong, or else the words for its end. Nothing is known
 /// about a trouble that has no entry.
 pub type Troubles = BTreeMap<(Trouble, String), Result<String, String>>;

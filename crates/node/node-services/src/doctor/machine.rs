@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use model::repairs::{RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_LOG, SHOW_SPACE, START};
 use model::{FindingKind as Kind, StartFault};
 use node_base::data_dir::{holds_node, read_identity};
 use node_base::disk::Disk;
@@ -12,9 +13,7 @@ use node_cluster::vitals::of_data_dir;
 use proto::api::{Diagnosis, Finding};
 use proto::peer::Vitals;
 
-use super::findings::{
-    CLUSTER, Findings, RESTART, SET_CLOCK, SHOW_CLUSTER, SHOW_LOG, SHOW_SPACE, START,
-};
+use super::findings::{CLUSTER, Findings};
 use super::vitals::{of_dates, of_disk};
 use super::workers;
 
@@ -38,11 +37,15 @@ pub async fn examine_machine(data_dir: &Path) -> Vec<Finding> {
 }
 
 /// What a worker-only node tells a caller who has only the token of its data directory.
-pub async fn examine_worker(info: &Info, is_registered: bool, degraded: &str) -> Diagnosis {
+pub async fn examine_worker(
+    info: &Info,
+    is_registered: bool,
+    condition: &model::NodeCondition,
+) -> Diagnosis {
     let name = &info.name;
     let mut found = check_data_dir(&info.data_dir).await;
-    if !degraded.is_empty() {
-        found.add(workers::degraded(info.node, name, degraded));
+    if let Some(finding) = workers::degraded(info.node, name, condition) {
+        found.add(finding);
     }
     if !is_registered {
         let summary = format!("no leader has registered node {name}");

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use model::repairs::{SET_CLOCK, SHOW_CLUSTER, START};
 use model::{FindingKind as Kind, NodeId};
 use proto::api::Finding;
 
 use super::evidence::Evidence;
-use super::findings::{Findings, SET_CLOCK, SHOW_CLUSTER, START, some_of};
+use super::findings::{Findings, some_of};
 
 pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     check_certificates(evidence, found);

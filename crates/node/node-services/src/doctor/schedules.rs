@@ -1,5 +1,6 @@
 //! Finds the schedules that stand still, although nobody has paused them.
 
+use model::repairs::SHOW_CLUSTER;
 use model::text::duration_ms;
 use model::words::shell_line;
 use model::{FindingKind as Kind, JobId, RunId, ScheduleId, TickOutcome, TickResult};
@@ -10,7 +11,7 @@ use state_machine::Schedule;
 use state_machine::jobs::RegisteredJob;
 
 use super::evidence::Evidence;
-use super::findings::{Findings, SHOW_CLUSTER};
+use super::findings::Findings;
 
 /// Schedules ignore a jump of the clock for 15 s, so a shorter delay is no fault.
 const LATE_MS_MAX: u64 = 45_000;

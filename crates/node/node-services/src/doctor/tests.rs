@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use model::job::alerts::Trouble;
 use model::{Controllers, Load, NodeId, Resources, Roles, level};
+use model::{FaultKind, NodeFault};
 use node_cluster::peers::status::{MemberStatus, Vote};
 use node_cluster::repair::Gap;
 use proto::api::Diagnosis;
@@ -13,7 +14,6 @@ use proto::record::{
     Batch, Command, CreateCluster, CreateToken, DrainNode, Header, RegisterNode, Token,
     command::Kind,
 };
-use proto::released_texts::NodeFault;
 use query::{Heard, View};
 use reactor::control::Connection;
 
@@ -292,7 +292,8 @@ fn the_former_node_of_a_reinstalled_machine_is_to_be_removed() {
 
 #[test]
 fn a_hung_disk_is_named_without_a_leader_and_not_taken_for_a_firewall() {
-    let mut evidence = with_vitals_of_b(|b| b.degraded = NodeFault::DiskHangs.to_string());
+    let mut evidence =
+        with_vitals_of_b(|b| b.faults = vec![(&NodeFault::from(FaultKind::DiskHangs)).into()]);
     evidence.survey.vitals.get_mut(&id('a')).unwrap().failed_calls = vec![failed_call('b', false)];
     evidence.leader = None;
     evidence.survives = None;
@@ -302,7 +303,7 @@ fn a_hung_disk_is_named_without_a_leader_and_not_taken_for_a_firewall() {
 #[test]
 fn a_full_disk_is_one_problem_with_two_alerts() {
     let evidence = with_connection_of_b(|b| {
-        b.degraded = NodeFault::DiskFull.to_string();
+        b.condition = NodeFault::from(FaultKind::DiskFull).into();
         b.load = Some(Load { free_disk_bytes: 1, disk_bytes: 100, ..Load::default() });
     });
     assert_finds(&evidence, &["node_degraded b"]);
@@ -313,7 +314,8 @@ fn a_full_disk_is_one_problem_with_two_alerts() {
 fn foreign_text_is_only_in_the_details() {
     let marker = || MARKER.to_owned();
     let mut evidence = with_connection_of_b(|b| {
-        b.degraded = format!("its health command failed: {MARKER}, its data disk is full");
+        let cause = format!("failed: {MARKER}; its data disk is full");
+        b.condition = NodeFault::new(FaultKind::HealthCommand, cause).into();
         b.forwarding = vec![Forwarding { url: marker(), failure: marker(), ..Default::default() }];
         b.enforcement.controllers = 0;
         b.enforcement.reason = marker();

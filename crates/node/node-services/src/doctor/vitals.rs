@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::job::alerts::Trouble;
+use model::repairs::{REBOOT, RESTART, SET_CLOCK, SHOW_INODES, SHOW_LOG};
 use model::text::duration_ms;
 use model::{FindingKind as Kind, NodeId};
 use proto::api::Finding;
@@ -10,7 +11,7 @@ use proto::peer::Vitals;
 use reactor::clocks::voters::is_wrong;
 
 use super::evidence::Evidence;
-use super::findings::{Findings, REBOOT, RESTART, SET_CLOCK, SHOW_INODES, SHOW_LOG};
+use super::findings::Findings;
 use super::workers;
 
 const LOW_INODES_PERCENT: u64 = 5;
@@ -32,8 +33,10 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     for (node, vitals) in &evidence.survey.vitals {
         let Some(name) = evidence.names.get(node) else { continue };
         // The leader knows this sooner, from the node's session.
-        if evidence.leader.is_none() && !vitals.degraded.is_empty() {
-            found.add(workers::degraded(*node, name, &vitals.degraded));
+        if evidence.leader.is_none()
+            && let Some(finding) = workers::degraded(*node, name, &vitals.node_condition())
+        {
+            found.add(finding);
         }
 
         let who = format!("node {name}");

@@ -1,15 +1,15 @@
 //! Checks the nodes that run tasks, by the state and by what they tell the leader.
 
 use model::job::alerts::Trouble;
+use model::repairs::{REBOOT, RESTART, SHOW_LOG, SHOW_SPACE};
 use model::text::size;
-use model::{Controllers, FindingKind as Kind, NodeId};
+use model::{Controllers, FaultKind, FindingKind as Kind, NodeCondition, NodeId};
 use proto::api::Finding;
-use proto::released_texts::{NodeFault, node_fault};
 use reactor::control::Connection;
 use state_machine::Node;
 
 use super::evidence::Evidence;
-use super::findings::{Findings, REBOOT, RESTART, SHOW_INODES, SHOW_LOG, SHOW_SPACE, some_of};
+use super::findings::{Findings, some_of};
 use super::network::with_repair_of_silence;
 
 /// A disk is low below this share of free space.
@@ -32,7 +32,7 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
                 check_forwarding(&name, connection, found);
                 check_gpus(node, &name, found);
             }
-            Some(connection) if connection.is_too_old => {}
+            Some(connection) if connection.condition.has(FaultKind::TooOld) => {}
             _ if node.drain.is_some() || node.reboot.is_some() => {}
             _ => found.add(not_connected(evidence, node, &name)),
         }
@@ -47,9 +47,11 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
 /// Names the workers that the leader does not register, also those of pools and those that it never has.
 fn check_refused(evidence: &Evidence, found: &mut Findings) {
     let connections = evidence.view.connections.iter();
-    for (id, connection) in connections.filter(|(_, connection)| connection.is_too_old) {
+    for (id, connection) in
+        connections.filter(|(_, connection)| connection.condition.has(FaultKind::TooOld))
+    {
         let name = evidence.name(*id);
-        let summary = format!("node {name} is refused: {}", connection.degraded);
+        let summary = format!("node {name} is refused: {}", connection.condition);
         let repair =
             "install the leader's version there, or in the image of its pool, and restart it";
         found.add(
@@ -71,43 +73,36 @@ fn not_connected(evidence: &Evidence, node: &Node, name: &str) -> Finding {
 }
 
 fn check_condition(node: &Node, name: &str, connection: &Connection, found: &mut Findings) {
-    let reason = &connection.degraded;
-    if reason.is_empty() {
-        found.rule_out(Trouble::NodeDegraded, name, format!("node {name} is ready again"));
-    } else {
-        found.add(degraded(node.id, name, reason));
+    match degraded(node.id, name, &connection.condition) {
+        Some(finding) => found.add(finding),
+        None => found.rule_out(Trouble::NodeDegraded, name, format!("node {name} is ready again")),
     }
 }
 
-/// The finding about a node that is degraded for this reason.
-pub(super) fn degraded(node: NodeId, name: &str, reason: &str) -> Finding {
-    let fault = node_fault(reason);
+/// The finding about a node with this condition, if it is degraded.
+pub(super) fn degraded(node: NodeId, name: &str, condition: &NodeCondition) -> Option<Finding> {
+    let fault = condition.faults().first()?;
+    let traits = fault.kind.traits();
     let show_node = format!("windlass node status {node}");
-    let (repair, command) = match fault {
-        Some(NodeFault::DiskFull) => ("free space on that disk", SHOW_SPACE),
-        Some(NodeFault::NoInodes) => ("delete files on that disk", SHOW_INODES),
-        Some(NodeFault::DiskReadOnly | NodeFault::DiskFails) => {
-            ("look for errors with `dmesg`; a reboot checks the disk and mounts it again", REBOOT)
-        }
-        Some(NodeFault::DiskHangs) => (
-            "look for errors with `dmesg`; if a backup has left the disk frozen, unfreeze it",
-            "fsfreeze --unfreeze \"$(stat --format %m DATA_DIR)\"",
-        ),
-        Some(NodeFault::Cgroups) => ("restart the node, in a unit with `Delegate=yes`", RESTART),
-        Some(NodeFault::Supervisor) => ("restart the node, which loses its attempts", RESTART),
-        Some(NodeFault::HealthCommand) | None => {
-            ("repair what the node reports; it then recovers by itself", show_node.as_str())
-        }
-    };
+    let (repair, command) = traits
+        .repair
+        .unwrap_or(("repair what the node reports; it then recovers by itself", &show_node));
 
-    // The reason may contain the output of the health command, so only its known words are public.
-    let summary = match fault {
-        Some(NodeFault::HealthCommand) => format!("node {name} is degraded by its health command"),
-        Some(fault) => format!("node {name} is degraded: {fault}"),
-        None => format!("node {name} is degraded"),
+    // The cause may be the output of the health command, so only the words of the kind are public.
+    let summary = if fault.kind == FaultKind::HealthCommand {
+        format!("node {name} is degraded by its health command")
+    } else if traits.words.is_empty() {
+        format!("node {name} is degraded")
+    } else {
+        format!("node {name} is degraded: {}", traits.words)
     };
+    let mut detail = format!("node {name} is degraded: {condition}");
+    if fault.since_ms > 0 {
+        detail += &format!("; since {}", model::instant::rfc3339_seconds(fault.since_ms));
+    }
+
     let finding = Finding::of_node(Kind::NodeDegraded, name, summary).with_repair(repair, command);
-    Finding { detail: Some(format!("node {name} is degraded: {reason}")), ..finding }
+    Some(Finding { detail: Some(detail), ..finding })
 }
 
 /// Between the two thresholds, an alert neither begins nor ends.

@@ -11,7 +11,7 @@ use super::local_tasks::LocalTasks;
 #[derive(Default)]
 pub(super) struct Conditions {
     loads: Option<watch::Receiver<model::Load>>,
-    health: Option<watch::Receiver<String>>,
+    health: Option<watch::Receiver<Option<String>>>,
     gpus: Option<watch::Receiver<Gpus>>,
     host: Option<watch::Receiver<String>>,
     pulls: Option<watch::Receiver<Vec<ImagePull>>>,

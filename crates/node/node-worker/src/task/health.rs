@@ -7,9 +7,9 @@ use tokio::time::MissedTickBehavior;
 /// How much of the last line of output is shown.
 const LINE_CHARS_MAX: usize = 200;
 
-/// Why the node takes no work; empty if it does. The timeout of the command is also its interval.
-pub fn watch(command: HookConfig) -> watch::Receiver<String> {
-    let (sender, mut failures) = watch::channel("its health command has not ended yet".to_owned());
+/// How the command has last failed; `None` if it has succeeded. The timeout of the command is also its interval.
+pub fn watch(command: HookConfig) -> watch::Receiver<Option<String>> {
+    let (sender, mut failures) = watch::channel(Some("has not ended yet".to_owned()));
     failures.mark_changed();
     background::Lasting.spawn("health command", async move {
         let mut ticks = tokio::time::interval(command.timeout);
@@ -25,11 +25,11 @@ pub fn watch(command: HookConfig) -> watch::Receiver<String> {
     failures
 }
 
-async fn check(command: &HookConfig) -> String {
+async fn check(command: &HookConfig) -> Option<String> {
     let mut output = Vec::new();
-    let Err(why) = call(command, Vec::new(), &mut output).await else { return String::new() };
+    let why = call(command, Vec::new(), &mut output).await.err()?;
     let output = String::from_utf8_lossy(&output);
     let line = output.trim().lines().next_back().unwrap_or_default();
     let line: String = line.chars().filter(|c| !c.is_control()).take(LINE_CHARS_MAX).collect();
-    format!("its health command {why}{}{line}", if line.is_empty() { "" } else { ": " })
+    Some(format!("{why}{}{line}", if line.is_empty() { "" } else { ": " }))
 }

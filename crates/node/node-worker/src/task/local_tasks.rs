@@ -34,7 +34,7 @@ pub struct LocalTasks {
     /// How busy the machine is.
     pub loads: watch::Receiver<model::Load>,
     /// Why the health command of the node fails, if it has one.
-    pub health: Option<watch::Receiver<String>>,
+    pub health: Option<watch::Receiver<Option<String>>>,
     /// The GPUs of the machine.
     pub gpus: watch::Receiver<Gpus>,
     /// The host at which other machines reach the tasks.
@@ -73,10 +73,11 @@ impl LocalTasks {
                 Some(FromSupervisor { kind: Some(from_supervisor::Kind::Ended(ended)) })
             }
             Some(from_supervisor::Kind::Condition(ref condition)) => {
-                if let Some(crowding) = &condition.crowding {
-                    tracing::warn!(why = crowding.why, "the node takes no new work");
+                let condition = condition.node_condition();
+                if let Some(why) = condition.why_no_work() {
+                    tracing::warn!(why, "the node takes no new work");
                 }
-                self.staging.disk_hangs.send_replace(condition.disk_hangs);
+                self.staging.disk_hangs.send_replace(condition.has(model::FaultKind::DiskHangs));
                 Some(message)
             }
             _ => Some(message),

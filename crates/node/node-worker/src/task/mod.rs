@@ -67,8 +67,8 @@ pub struct Signals {
     pub running: Arc<AtomicU64>,
     /// Whether the node is registered.
     pub registered: watch::Sender<bool>,
-    /// Why the node is degraded; empty if it is not.
-    pub degraded: watch::Sender<String>,
+    /// What is wrong with the node.
+    pub condition: watch::Sender<model::NodeCondition>,
     /// Becomes `true` when the tasks are to be stopped.
     pub down: watch::Receiver<bool>,
 }
@@ -79,7 +79,7 @@ impl Signals {
         Signals {
             running: Arc::default(),
             registered: watch::Sender::new(false),
-            degraded: watch::Sender::default(),
+            condition: watch::Sender::default(),
             down: watch::channel(false).1,
         }
     }
@@ -354,9 +354,9 @@ impl<C: Connector> Task<C> {
             self.signals.registered.send_replace(registered);
         }
 
-        let degraded = self.worker.degraded_reason();
-        if degraded != *self.signals.degraded.borrow() {
-            self.signals.degraded.send_replace(degraded);
+        let condition = self.worker.node_condition();
+        if condition != *self.signals.condition.borrow() {
+            self.signals.condition.send_replace(condition);
         }
     }
 }

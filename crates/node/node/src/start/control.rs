@@ -135,7 +135,7 @@ pub(super) async fn start(
             files: parts.stores.files.clone(),
             execs: LocalExecs::new(info.node, this_node.dialer.clone(), tickets),
             running: parts.running.clone(),
-            degraded: this_node.degraded.clone(),
+            condition: this_node.condition.clone(),
             down: closed_rx,
             stopped: parts.stopped.clone(),
         };

@@ -9,8 +9,8 @@
 use std::future::pending;
 use std::time::Duration;
 
-use model::Hinted;
 use model::job::alerts::Trouble;
+use model::{Hinted, NodeFault};
 use system::blocking::blocking;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -134,7 +134,7 @@ async fn until_writable(parts: &Parts) {
     }
 }
 
-async fn probe(parts: &Parts) -> Option<String> {
+async fn probe(parts: &Parts) -> Option<NodeFault> {
     let disk = parts.stores.disk.clone();
     blocking(move || disk.write_fault()).await.ok()?
 }

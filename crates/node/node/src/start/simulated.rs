@@ -108,7 +108,7 @@ impl Prepared {
             dialer,
             contacts: Arc::new(contacts),
             api_certificate_until_s: Arc::default(),
-            degraded: Default::default(),
+            condition: Default::default(),
             has_untried_token: false,
         };
         Ok(Prepared { setup, this_node: Arc::new(this_node) })

@@ -107,7 +107,7 @@ pub(super) async fn start(
         live,
         files: files.clone(),
         running: running.clone(),
-        degraded: this_node.degraded.clone(),
+        condition: this_node.condition.clone(),
         down: closed_rx,
         stopped: stopped_tx.clone(),
     };
@@ -150,7 +150,7 @@ pub(super) async fn start(
         info: Arc::new(info),
         running,
         registered: registered.clone(),
-        degraded: this_node.degraded.subscribe(),
+        condition: this_node.condition.subscribe(),
         down,
         stopped: stopped.clone(),
         api_proxy: Arc::new(api_proxy),

@@ -43,8 +43,8 @@ pub(super) struct Links {
     pub(super) execs: LocalExecs,
     /// Counts the running attempts.
     pub(super) running: Arc<AtomicU64>,
-    /// Receives the reason why the node is degraded.
-    pub(super) degraded: watch::Sender<String>,
+    /// Receives what is wrong with the node.
+    pub(super) condition: watch::Sender<model::NodeCondition>,
     /// Becomes `true` when the tasks are to be stopped.
     pub(super) down: watch::Receiver<bool>,
     pub(super) stopped: watch::Sender<Option<StopReason>>,
@@ -113,7 +113,7 @@ pub(super) fn start(
         files,
         execs,
         running,
-        degraded,
+        condition,
         down,
         stopped,
     } = links;
@@ -162,7 +162,7 @@ pub(super) fn start(
         last_contact_ms: last_contact_ms.clone(),
     };
 
-    let signals = Signals { running, registered: registered_tx, degraded, down };
+    let signals = Signals { running, registered: registered_tx, condition, down };
     let worker = task::Task::new(reactor_config, connector, worker_session, signals, Some(local));
     task::spawn(worker, stopped);
     WorkerPart { last_contact_ms, supervisor_pid, registered, session, forwarder }

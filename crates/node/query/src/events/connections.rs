@@ -34,11 +34,12 @@ pub fn connections(
             (true, false) => push(EventKind::NodeDisconnected, "it takes no work"),
             _ => {}
         }
-        if is.ready && was.degraded != is.degraded {
-            if is.degraded.is_empty() {
-                push(EventKind::NodeRecovered, "nothing is wrong with it any more")
+        let faults = is.condition.to_string();
+        if is.ready && was.condition.to_string() != faults {
+            if is.condition.is_degraded() {
+                push(EventKind::NodeDegraded, &faults)
             } else {
-                push(EventKind::NodeDegraded, &is.degraded)
+                push(EventKind::NodeRecovered, "nothing is wrong with it any more")
             }
         }
     }

@@ -250,7 +250,10 @@ impl Context<'_> {
             }
             Misfit::TasksMax => {
                 let connection = self.view.connections.get(&node.id);
-                tasks_max(name, node, connection.map_or("", |one| &one.crowding))
+                match connection.and_then(|one| one.condition.why_no_work()) {
+                    Some(why) => degraded(name, &why),
+                    None => tasks_max(name, node, connection.map_or("", |one| &one.crowding)),
+                }
             }
             Misfit::Headroom => Reason::new(
                 ReasonCode::Headroom,
@@ -331,7 +334,6 @@ fn tasks_max(name: &str, node: &Node, crowding: &str) -> Reason {
             format!("{runs}, and its limits of open files and processes allow no more"),
             "a task on that node ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
         ),
-        why if !node.has_driver() => degraded(name, why),
         why => Reason::new(
             ReasonCode::NoRoom,
             format!("{runs}, and takes no more for now: {why}"),

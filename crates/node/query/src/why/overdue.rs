@@ -44,9 +44,9 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
 
     let waited = text::duration_ms(now_ms.saturating_sub(live.placed_ms));
     if let Some(connection) = context.view.connections.get(&live.node)
-        && !connection.degraded.is_empty()
+        && connection.condition.is_degraded()
     {
-        let why = &connection.degraded;
+        let why = &connection.condition;
         return Reason::new(
             ReasonCode::Starting,
             format!(

@@ -91,9 +91,9 @@ pub(super) fn groups(
         if matches!(state, TaskState::Running | TaskState::Stopping)
             && reason.code != ReasonCode::WaitsForReboot
             && let Some(connection) = context.view.connections.get(&node)
-            && !connection.degraded.is_empty()
+            && connection.condition.is_degraded()
         {
-            reason.text.push_str(&format!("; the node is degraded: {}", connection.degraded));
+            reason.text.push_str(&format!("; the node is degraded: {}", connection.condition));
         }
         if state == TaskState::Running && combines_slices(context, task, node) {
             reason.text.push_str("; it has MIG slices, and a CUDA process usually sees only one");
@@ -248,9 +248,9 @@ impl Context<'_> {
 fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
     let connection = context.view.connections.get(&node);
     let cloud = context.view.state.node(node).and_then(|node| Some(node.cloud()?.name));
-    let trouble = connection.map(|connection| connection.degraded.as_str());
+    let trouble = connection.and_then(|connection| connection.condition.faults().first());
 
-    match (cloud, trouble.filter(|why| !why.is_empty())) {
+    match (cloud, trouble) {
         (Some(cloud), None) => Reason::new(
             ReasonCode::Starting,
             format!("{cloud} has not reported that it runs on node {name}"),

@@ -66,14 +66,14 @@ impl World {
     /// Tells the daemon of a node if its health command fails.
     pub(in crate::world) fn report_health(&mut self, node: usize) {
         if self.features.health.unhealthy.contains(&node) {
-            self.tell_worker(node, worker::Event::Checked("a mount is missing".to_owned()));
+            self.tell_worker(node, worker::Event::Checked(Some("finds no mount".to_owned())));
         }
     }
 
     pub(super) fn recover_health(&mut self, node: usize) {
         note!(self, "node {node}: its health command succeeds");
         self.features.health.unhealthy.remove(&node);
-        self.tell_worker(node, worker::Event::Checked(String::new()));
+        self.tell_worker(node, worker::Event::Checked(None));
     }
 
     /// Handles an event of a node, or holds it back if it is a message of a supervisor that hangs.

@@ -1,12 +1,9 @@
 //! The connections of the nodes, for readers of the cluster's state. They follow from the sessions.
 
-use model::versions;
+use model::{FaultKind, NodeCondition, NodeFault, versions};
 
 use super::{Session, Sessions};
 use crate::control::effect::{Connection, Connections};
-
-/// Shown to users as the reason why a node is not ready.
-const LEAVING: &str = "it is being taken down";
 
 impl Sessions {
     /// Returns the connections if they have changed since the last call.
@@ -23,8 +20,7 @@ impl Session {
     pub(super) fn connection(&self) -> Connection {
         Connection {
             ready: self.epoch.is_some(),
-            is_too_old: versions::is_too_old(&self.hello.version),
-            degraded: self.reason(),
+            condition: self.shown_condition(),
             limits: self.limits(),
             enforcement: self.hello.enforcement.clone().unwrap_or_default(),
             load: self.hello.load.map(Into::into),
@@ -35,13 +31,16 @@ impl Session {
         }
     }
 
-    /// Why the node is not ready, as far as its session tells.
-    fn reason(&self) -> String {
+    /// What the node has reported, unless the leader knows a reason that makes this unimportant.
+    fn shown_condition(&self) -> NodeCondition {
         let version = &self.hello.version;
         if versions::is_too_old(version) {
             let why = versions::too_old("it", version, "the leader");
-            return format!("{why}; upgrade it");
+            return NodeFault::new(FaultKind::TooOld, format!("{why}; upgrade it")).into();
         }
-        if self.leaving { LEAVING.to_owned() } else { self.degraded.clone() }
+        if self.leaving {
+            return NodeFault::from(FaultKind::Leaving).into();
+        }
+        self.condition.clone()
     }
 }

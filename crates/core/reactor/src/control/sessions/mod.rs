@@ -74,7 +74,8 @@ struct Session {
     sent_seq: u64,
     /// The version of the extensions that the supervisor has confirmed since the hello.
     extensions_held: u64,
-    degraded: String,
+    /// What the node has last reported to be wrong with it.
+    condition: model::NodeCondition,
     /// The node is shutting down.
     leaving: bool,
     supervisor_lost: bool,
@@ -131,7 +132,7 @@ impl Session {
             boot_id: hello.boot_id.clone(),
             missing_gpus: hello.missing_gpus,
             gpu_slices: hello.gpu_slices,
-            degraded: self.fault(context.state).to_owned(),
+            degraded: self.condition.why_no_work().unwrap_or_default(),
         };
         let origin = Origin::Register { session: id, hello: hello.number };
         let _ = batcher.push(origin, Kind::RegisterNode(register));
@@ -267,7 +268,11 @@ impl Sessions {
             self.by_id.get(&id).map_or_else(EndRate::default, |session| session.end_rate);
         let mut session = Session {
             node,
-            degraded: hello.degraded.clone(),
+            condition: proto::node_condition(
+                &hello.faults,
+                &hello.degraded,
+                hello.crowding.as_ref(),
+            ),
             leaving: hello.leaving,
             hello,
             hello_ms: now.steady_ms,
@@ -377,7 +382,7 @@ impl Sessions {
         if !session.is_condition_committed(state)
             && let Some(batcher) = batcher
         {
-            session.propose_condition(state, batcher);
+            session.propose_condition(batcher);
         }
 
         let cluster = state.cluster();

@@ -71,9 +71,10 @@ impl Session {
         let [enforced, enforced_by_engine] =
             self.hello.enforcement.as_ref().map(Enforcement::controllers).unwrap_or_default();
         let crowded = self.hello.crowding.as_ref().map_or(u64::MAX, |now| now.tasks_max);
+        let allowed = if self.condition.takes_work() { crowded } else { 0 };
         let refused_sizes = self.hello.crowding.iter().flat_map(|now| &now.refused_sizes);
         NodeLimits {
-            tasks_max: self.hello.tasks_max.unwrap_or(u64::MAX).min(crowded),
+            tasks_max: self.hello.tasks_max.unwrap_or(u64::MAX).min(allowed),
             refused_sizes: refused_sizes.map(Resources::from).collect(),
             task_level: self.hello.task_level,
             enforced,
@@ -89,11 +90,9 @@ impl Session {
     /// What may be placed on this node. Nodes that never make offers always count as having one.
     fn node_availability(&mut self, now: Now) -> NodeAvailability {
         let has_offer = self.has_offer || !self.hello.offers;
+        let may_prefetch = self.condition.takes_work() && self.hello.crowding.is_none();
         NodeAvailability {
-            prefetched: match self.hello.crowding {
-                Some(_) => 0,
-                None => self.end_rate.prefetch_max(now.steady_ms),
-            },
+            prefetched: if may_prefetch { self.end_rate.prefetch_max(now.steady_ms) } else { 0 },
             has_offer,
             limits: self.limits(),
         }

@@ -1,14 +1,18 @@
 //! What a node reports about its health reaches the state, whenever it reports it.
 
+use model::{FaultKind, NodeFault};
 use proto::job::Crowding;
 use proto::session::{Condition, to_control, to_worker};
 
 use super::World;
 
-fn report(world: &mut World, fault: Option<&str>) {
-    let crowding =
-        fault.map(|why| Crowding { tasks_max: 0, why: why.to_owned(), ..Crowding::default() });
-    world.say(1, to_control::Kind::Condition(Condition { crowding, ..Default::default() }));
+fn report(world: &mut World, outage: Option<&str>) {
+    report_fault(world, outage.map(|why| NodeFault::new(FaultKind::ServiceDown, why)));
+}
+
+fn report_fault(world: &mut World, fault: Option<NodeFault>) {
+    let faults = fault.iter().map(Into::into).collect();
+    world.say(1, to_control::Kind::Condition(Condition { faults, ..Default::default() }));
 }
 
 fn committed(world: &mut World) -> Option<&str> {
@@ -50,4 +54,28 @@ fn a_degraded_node_is_asked_for_what_it_has_not_started() {
     world.commit();
     let sent = Vec::from_iter(world.sent.iter().filter_map(|(_, message)| message.kind.as_ref()));
     assert!(matches!(sent[..], [to_worker::Kind::Withdraw(_)]), "{sent:?}");
+}
+
+#[test]
+fn a_fault_keeps_away_only_the_work_that_it_names() {
+    for (kind, is_placed) in [(FaultKind::Unkillable, true), (FaultKind::DiskFull, false)] {
+        let mut world = World::with_node();
+        report_fault(&mut world, Some(NodeFault::new(kind, "a cause")));
+        world.submit(1);
+        world.commit();
+        world.plan();
+        world.commit();
+        let node = world.state().nodes().values().next().unwrap();
+        assert_eq!(!node.assigned.is_empty(), is_placed, "{kind}");
+    }
+}
+
+#[test]
+fn a_node_of_the_previous_release_reports_a_fault_as_a_limit_of_zero_tasks() {
+    let mut world = World::with_node();
+    let why = "its data disk is full".to_owned();
+    let crowding = Some(Crowding { tasks_max: 0, why: why.clone(), ..Crowding::default() });
+    let condition = Condition { degraded: why, crowding, ..Default::default() };
+    world.say(1, to_control::Kind::Condition(condition));
+    assert_eq!(committed(&mut world), Some("its data disk is full"));
 }

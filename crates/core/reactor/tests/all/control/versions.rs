@@ -22,8 +22,8 @@ fn an_old_worker_is_refused_and_its_connection_names_both_versions() {
     assert!(world.state().nodes().is_empty() && world.sent.is_empty());
 
     let connection = world.connections.values().next().expect("it has a session");
-    assert!(connection.is_too_old && !connection.ready);
-    let reason = &connection.degraded;
+    assert!(connection.condition.has(model::FaultKind::TooOld) && !connection.ready);
+    let reason = connection.condition.to_string();
     assert!(reason.contains("0.2.0") && reason.contains(env!("CARGO_PKG_VERSION")), "{reason}");
 }
 

@@ -1,20 +1,18 @@
-//! The faults of the node itself: a data disk or cgroups that do not work.
+//! The faults that the supervisor finds: a data disk or cgroups that do not work, and unkillable processes.
 //!
-//! While there is one, the supervisor gives back every attempt that it has not started. A fault is
-//! only ever established by a probe that contains nothing of any task, so that one user's bad path
+//! While one keeps all work away, the supervisor gives back every attempt that it has not started. Such a
+//! fault is only ever established by a probe that contains nothing of any task, so that one user's bad path
 //! or limit cannot close the node to others.
 
 use std::time::Duration;
 
-use model::{Attempt, NotStarted, StopCause};
-use proto::job::Crowding;
-use proto::released_texts::NodeFault;
+use model::{Attempt, FaultKind, NodeCondition, NodeFault, NotStarted, StopCause};
 use proto::supervisor::{Condition, from_supervisor::Kind as Event};
 
 use super::EventLoop;
 use crate::supervisor::disk_probe::DiskProbe;
 use crate::supervisor::held::State;
-use crate::supervisor::log;
+use crate::supervisor::{clock, log};
 
 /// The pause between two checks of the writer, of unwritten ends, and of cgroups that have failed.
 const CHECK_US: u64 = 1_000_000;
@@ -24,10 +22,11 @@ const WRITE_TIME_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Health {
     disk: DiskProbe,
     disk_hangs: bool,
-    cgroup_fault: Option<String>,
+    cgroup_fault: Option<NodeFault>,
+    unkillable: Option<NodeFault>,
     check_at: u64,
-    /// The fault that the daemon is told of.
-    fault: Option<String>,
+    /// What the daemon is told.
+    condition: NodeCondition,
     /// The oldest first.
     failed_stagings: Vec<FailedStaging>,
 }
@@ -41,13 +40,15 @@ struct FailedStaging {
 
 impl Health {
     pub(super) fn new(disk: DiskProbe) -> Health {
-        let fault = disk.fault().map(str::to_owned);
+        let mut condition = NodeCondition::default();
+        condition.update(disk.fault().cloned(), system::now_ms());
         Health {
             disk,
             disk_hangs: false,
             cgroup_fault: None,
+            unkillable: None,
             check_at: 0,
-            fault,
+            condition,
             failed_stagings: Vec::new(),
         }
     }
@@ -64,8 +65,8 @@ impl Health {
         self.disk_hangs || self.disk.fault().is_some()
     }
 
-    pub(super) fn has_fault(&self) -> bool {
-        self.fault.is_some()
+    pub(super) fn condition(&self) -> &NodeCondition {
+        &self.condition
     }
 
     /// After an idle time, starts wait for a probe: only an unstarted attempt can go elsewhere for free.
@@ -73,22 +74,22 @@ impl Health {
         self.disk.is_recent(now)
     }
 
-    /// The fault as a limit of zero tasks, which daemons and leaders of any version obey.
-    pub(super) fn crowding(&self) -> Option<Crowding> {
-        self.fault.clone().map(|why| Crowding { tasks_max: 0, why, ..Crowding::default() })
-    }
-
     /// When [`EventLoop::check_health`] has something to do.
     pub(super) fn next(&self, now: u64, has_work: bool) -> u64 {
         let probe_at = self.disk.next(now, has_work);
-        if self.has_fault() { probe_at.min(self.check_at) } else { probe_at }
+        if self.condition.takes_work() { probe_at } else { probe_at.min(self.check_at) }
     }
 
-    fn current_fault(&self) -> Option<&str> {
-        if self.disk_hangs {
-            return Some(NodeFault::DiskHangs.name());
-        }
-        self.disk.fault().or(self.cgroup_fault.as_deref())
+    fn found_faults(&self) -> Vec<NodeFault> {
+        let of_disk = if self.disk_hangs {
+            Some(FaultKind::DiskHangs.into())
+        } else {
+            self.disk.fault().cloned()
+        };
+        [of_disk, self.cgroup_fault.clone(), self.unkillable.clone()]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }
 
@@ -108,7 +109,7 @@ impl EventLoop {
             }
         }
 
-        self.publish_fault();
+        self.publish_condition();
         self.end_failed_stagings();
         if is_due && self.health.disk_hangs {
             self.report_unwritten_ends(now);
@@ -133,24 +134,50 @@ impl EventLoop {
         // Descriptors come back as tasks end, and say nothing about cgroups.
         let error = error
             .filter(|error| !matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)));
-        self.health.cgroup_fault = error.map(|error| format!("{}: {error}", NodeFault::Cgroups));
-        self.publish_fault();
+        self.health.cgroup_fault =
+            error.map(|error| NodeFault::new(FaultKind::Cgroups, error.to_string()));
+        self.publish_condition();
         self.health.cgroup_fault.is_none()
     }
 
-    /// Tells the daemon if the fault has changed, and then gives back the attempts that wait. In the
+    /// Looks for processes that survive SIGKILL.
+    pub(super) fn check_unkillable(&mut self) {
+        let overdue = self.running.iter().filter(|(_, running)| running.overdue);
+        let mut texts: Vec<String> = overdue
+            .map(|(_, running)| {
+                let pids = running.tree.processes();
+                format!("attempt {}: processes {pids:?} survive SIGKILL", running.attempt)
+            })
+            .collect();
+        texts.extend(self.pending_starts.overdue(clock::boot_us()).map(|attempt| {
+            format!("attempt {attempt}: its process survives SIGKILL before its program")
+        }));
+
+        self.health.unkillable = if texts.is_empty() {
+            None
+        } else {
+            Some(NodeFault::new(FaultKind::Unkillable, texts.join("; ")))
+        };
+        self.publish_condition();
+    }
+
+    /// Tells the daemon if the condition has changed, and then gives back the attempts that wait. In the
     /// other order, the leader would place them here again.
-    fn publish_fault(&mut self) {
-        if self.health.current_fault() == self.health.fault.as_deref() {
+    fn publish_condition(&mut self) {
+        let found = self.health.found_faults();
+        if !self.health.condition.update(found, system::now_ms()) {
             return;
         }
-        self.health.fault = self.health.current_fault().map(str::to_owned);
         self.send_condition();
 
-        let Some(fault) = &self.health.fault else {
-            return log::line(format_args!("takes work again"));
-        };
-        log::line(format_args!("takes no work: {fault}"));
+        let condition = &self.health.condition;
+        if !condition.is_degraded() {
+            return log::line(format_args!("has recovered"));
+        }
+        log::line(format_args!("degraded: {condition}"));
+        if condition.takes_work() {
+            return;
+        }
         let waiting = (self.held.iter())
             .filter(|(_, state)| matches!(state, State::Staging { .. } | State::Waiting { .. }));
         let waiting: Vec<Attempt> = waiting.map(|(attempt, _)| *attempt).collect();
@@ -159,25 +186,12 @@ impl EventLoop {
         }
     }
 
+    pub(super) fn send_condition(&mut self) {
+        self.daemon.send(Event::Condition(Condition::new(&self.health.condition, None)));
+    }
+
     /// Ends an unstarted attempt as a drain does, which costs its element nothing.
     pub(super) fn give_back(&mut self, attempt: Attempt) {
         self.withdraw(attempt, StopCause::Drain);
-    }
-
-    /// All that is wrong with the node, for its users; empty if nothing is.
-    pub(super) fn degraded_reason(&self) -> String {
-        match &self.health.fault {
-            None => self.degraded.clone(),
-            Some(fault) if self.degraded.is_empty() => fault.clone(),
-            Some(fault) => format!("{fault}; {}", self.degraded),
-        }
-    }
-
-    pub(super) fn send_condition(&mut self) {
-        self.daemon.send(Event::Condition(Condition {
-            degraded: self.degraded_reason(),
-            crowding: self.health.crowding(),
-            disk_hangs: self.health.disk_hangs,
-        }));
     }
 }

@@ -231,7 +231,7 @@ impl EventLoop {
         }
         self.set_waits_for_file(attempt, waits_for_file);
         if changed {
-            self.set_degraded();
+            self.check_unkillable();
         }
     }
 
@@ -378,7 +378,7 @@ impl EventLoop {
             end.timeout_at = running.timeout_at;
         }
         if overdue {
-            self.set_degraded();
+            self.check_unkillable();
         }
     }
 

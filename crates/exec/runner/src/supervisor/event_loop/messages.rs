@@ -105,6 +105,8 @@ impl EventLoop {
             reason: reason.to_owned(),
             engine: None,
         };
+        let proto::ConditionFields { faults, degraded, crowding } =
+            proto::ConditionFields::new(self.health.condition(), None);
         let hello = Hello {
             enforcement: Some(enforcement),
             version: SUPERVISOR_VERSION,
@@ -115,8 +117,9 @@ impl EventLoop {
             seen_epoch: self.seen.epoch,
             seen_seq: self.seen.seq,
             held: self.held.keys().map(|attempt| (*attempt).into()).collect(),
-            degraded: self.degraded_reason(),
-            crowding: self.health.crowding(),
+            faults,
+            degraded,
+            crowding,
             lease: Some(self.lease.current()),
             level: model::level::HIGHEST,
         };
@@ -125,7 +128,7 @@ impl EventLoop {
             return;
         }
         self.daemon.send(Event::Hello(hello));
-        if self.health.has_fault() {
+        if !self.health.condition().takes_work() {
             self.send_condition();
         }
         self.resend_starts();
@@ -228,7 +231,7 @@ impl EventLoop {
             }
             return;
         }
-        if self.health.has_fault() {
+        if !self.health.condition().takes_work() {
             for (_, attempt, _) in items {
                 self.give_back(attempt);
             }

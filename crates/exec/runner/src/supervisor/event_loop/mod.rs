@@ -101,8 +101,6 @@ pub(super) struct EventLoop {
     stalled_files: BTreeSet<Attempt>,
     host_state: HostState,
     shutting_down: bool,
-    /// The processes that survive SIGKILL. Unlike a fault in `health`, they keep no work away.
-    degraded: String,
     health: Health,
 
     // The loop itself.
@@ -158,7 +156,6 @@ impl EventLoop {
             host_state: HostState::default(),
             shutting_down: false,
             stalled_files: BTreeSet::new(),
-            degraded: String::new(),
             health: Health::new(disk.probe),
             threads: Threads::default(),
             poll,
@@ -317,29 +314,6 @@ impl EventLoop {
             Ok(true) => self.requeued.push(Token::Connection { generation }),
             Ok(false) => {}
             Err(error) => self.daemon.disconnect(&error),
-        }
-    }
-
-    /// Recomputes the node's condition, and reports it if it has changed.
-    fn set_degraded(&mut self) {
-        let overdue = self.running.iter().filter(|(_, running)| running.overdue);
-        let mut texts: Vec<String> = overdue
-            .map(|(_, running)| {
-                let pids = running.tree.processes();
-                format!("attempt {}: processes {pids:?} survive SIGKILL", running.attempt)
-            })
-            .collect();
-        texts.extend(self.pending_starts.overdue(clock::boot_us()).map(|attempt| {
-            format!("attempt {attempt}: its process survives SIGKILL before its program")
-        }));
-        let mut degraded = texts.join("; ");
-        if !degraded.is_empty() {
-            degraded.push_str(" (this keeps no other work away)");
-        }
-        if degraded != self.degraded {
-            log::line(format_args!("degraded: `{degraded}`"));
-            self.degraded = degraded;
-            self.send_condition();
         }
     }
 

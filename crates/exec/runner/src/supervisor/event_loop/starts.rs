@@ -168,7 +168,7 @@ impl EventLoop {
             }
         }
         if self.pending_starts.overdue(now).next().is_some() {
-            self.set_degraded();
+            self.check_unkillable();
         }
     }
 
@@ -255,7 +255,7 @@ impl EventLoop {
         }
         self.begin_running(key, reaped.map(|reaped| MainExit { reaped: Some(reaped) }), stop);
         if killed {
-            self.set_degraded();
+            self.check_unkillable();
         }
         ran.then_some(key)
     }
