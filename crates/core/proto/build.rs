@@ -94,7 +94,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(FILES, ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    std::fs::write(out.join("windlass.bin"), prost::Message::encode_to_vec(&descriptors))?;
+    let descriptors_path = out.join("windlass.bin");
+    std::fs::write(&descriptors_path, prost::Message::encode_to_vec(&descriptors))?;
+    println!("cargo::metadata=descriptors={}", descriptors_path.display());
 
     // The protocol between nodes is served on another listener, so it is not part of the
     // descriptors for reflection.
@@ -116,6 +118,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 fn generator() -> tonic_prost_build::Builder {
     tonic_prost_build::configure()
         .codec_path("crate::codec::Codec")
+        // `api` generates a server of its own, which is a fraction of the size.
+        .server_mod_attribute("windlass.v1", "#[cfg(false)]")
         .skip_debug(REDACTED.iter().copied())
         // They are part of the replicated state, and prost gives up on `Eq` at a list of messages.
         .message_attribute(".windlass.job.v1.Receiver", "#[derive(Eq)]")

@@ -2,11 +2,11 @@
 //!
 //! It is the only place that every call passes before its message is built.
 
-use prost::bytes::Buf;
+use prost::bytes::{Buf, Bytes};
 use prost::{Message, Name};
 use tonic::Status;
 use tonic::codec::{BufferSettings, DecodeBuf};
-use tonic_prost::{ProstDecoder, ProstEncoder};
+use tonic_prost::ProstEncoder;
 
 use crate::count;
 
@@ -29,20 +29,27 @@ where
     }
 
     fn decoder(&mut self) -> Decoder<U> {
-        Decoder(ProstDecoder::new(BufferSettings::default()))
+        Decoder(std::marker::PhantomData)
     }
 }
 
-pub(crate) struct Decoder<U>(ProstDecoder<U>);
+/// Decodes `U`.
+#[derive(Clone, Default)]
+pub struct Decoder<U>(std::marker::PhantomData<U>);
 
 impl<U: Message + Name + Default> tonic::codec::Decoder for Decoder<U> {
     type Item = U;
     type Error = Status;
 
     fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // The buffer is contiguous, so its first chunk is all of it.
-        count::check(U::PACKAGE, U::NAME, message.chunk())
-            .map_err(|limit| Status::invalid_argument(format!("the request has {limit}")))?;
-        self.0.decode(message)
+        decode_message(message.copy_to_bytes(message.remaining())).map(Some)
     }
+}
+
+/// Decodes the message of a call, unless it is a request with too many values.
+pub fn decode_message<T: Message + Name + Default>(message: Bytes) -> Result<T, Status> {
+    count::check(T::PACKAGE, T::NAME, &message)
+        .map_err(|limit| Status::invalid_argument(format!("the request has {limit}")))?;
+    // The specification of gRPC prescribes this code.
+    T::decode(message).map_err(|error| Status::internal(error.to_string()))
 }

@@ -16,6 +16,7 @@ pub mod frame;
 mod redacted;
 pub mod released_texts;
 
+pub use codec::{Decoder, decode_message};
 pub use convert::resources::message as resources;
 pub use convert::{
     ConditionFields, InvalidField, JobRequests, count_tasks, decode_definition, decode_job,

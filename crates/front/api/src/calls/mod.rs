@@ -7,10 +7,8 @@ pub(crate) mod access;
 pub(crate) mod cluster;
 pub(crate) mod convert;
 pub(crate) mod jobs;
-pub(crate) mod paging;
 pub(crate) mod runs;
 pub(crate) mod transfer;
-pub(crate) mod unary;
 pub(crate) mod watch;
 
 use model::{JobSpec, Purpose, Role, Selector};

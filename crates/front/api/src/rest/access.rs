@@ -25,7 +25,8 @@ pub(super) async fn get(State(rest): State<Rest>, caller: Caller) -> Result<Json
 /// This takes effect at once, also on logins and streams. Requires the role admin.
 #[utoipa::path(post, path = "/v1/access/rules", tag = "security", operation_id = "change_rule",
     request_body = ChangeRule,
-    responses((status = 200, description = "The rule, and the schedules that this pauses", body = ChangedRule)))]
+    responses((status = 200, description = "The rule, and the schedules that this pauses", body = ChangedRule),
+        (status = 409, description = "There is no such rule, or no room for another", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn change_rule(
     State(rest): State<Rest>,
     caller: Caller,
@@ -41,7 +42,7 @@ pub(super) async fn whoami(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<Json<WhoAmIResponse>, Problem> {
-    Ok(Json(rest.service.who_am_i(&caller, "")?))
+    Ok(Json(rest.service.who_am_i(&caller, Default::default()).await?))
 }
 
 /// Set or remove the provider for single sign-on
@@ -49,7 +50,8 @@ pub(super) async fn whoami(
 /// The provider must answer. All logins end if its issuer or its client changes. Requires the role admin.
 #[utoipa::path(post, path = "/v1/access/provider", tag = "security", operation_id = "set_provider",
     request_body = SetProvider,
-    responses((status = 200, description = "The schedules that this pauses", body = SetProviderResponse)))]
+    responses((status = 200, description = "The schedules that this pauses", body = SetProviderResponse),
+        (status = 409, description = "The cluster has no provider", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set_provider(
     State(rest): State<Rest>,
     caller: Caller,

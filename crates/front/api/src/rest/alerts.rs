@@ -62,7 +62,7 @@ pub(super) async fn settings(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<Json<AlertSettings>, Problem> {
-    Ok(Json((&rest.service.alert_settings(&caller).await?).into()))
+    Ok(Json((&rest.service.get_alert_settings(&caller).await?).into()))
 }
 
 /// Set a named receiver

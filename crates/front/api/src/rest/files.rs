@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
-use axum::extract::multipart::{Field, MultipartError, MultipartRejection};
-use axum::extract::{Multipart, State};
+use axum::extract::multipart::{Field, MultipartError};
+use axum::extract::{DefaultBodyLimit, FromRequest, Multipart, Request, State};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use files::{BATCH_BYTES, BATCH_CHUNKS_MAX, CHUNK_BYTES, Entry, Hash, Tree};
@@ -63,10 +63,11 @@ impl PartialSchema for Form {
 pub(super) async fn upload(
     State(rest): State<Rest>,
     caller: Caller,
-    form: Result<Multipart, MultipartRejection>,
+    mut request: Request,
 ) -> Result<Response, Problem> {
     caller.require_submitter_or_task("upload files")?;
-    let mut form = form.map_err(|_| {
+    DefaultBodyLimit::max(FORM_BYTES_MAX).apply(&mut request);
+    let mut form = Multipart::from_request(request, &()).await.map_err(|_| {
         Problem::bad_request(
             "the body must be a form with files, as from `curl -F file=@data.csv`".to_owned(),
         )

@@ -31,7 +31,7 @@ pub(super) async fn create_ticket(
         lasts_ms: lasts_ms.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    let made = rest.service.create_ticket(&caller, request)?;
+    let made = rest.service.create_ticket(&caller, request).await?;
     let ticket = Ticket { ticket: made.ticket, expires_at: rfc3339_ms(made.expires_ms) };
     Ok((StatusCode::CREATED, Json(ticket)))
 }
@@ -65,7 +65,8 @@ pub(super) async fn sign_on(State(rest): State<Rest>) -> Json<SignOn> {
 /// It needs no token.
 #[utoipa::path(post, path = "/v1/sign-on/begin", tag = "security", operation_id = "begin_login", security(()),
     request_body = BeginLogin,
-    responses((status = 200, description = "Where the person logs in", body = api::BeginLoginResponse)))]
+    responses((status = 200, description = "Where the person logs in", body = api::BeginLoginResponse),
+        (status = 409, description = "The cluster has no provider", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn begin(
     State(rest): State<Rest>,
     body: Body<BeginLogin>,
@@ -79,7 +80,8 @@ pub(super) async fn begin(
 /// It needs no token, and any node can do it. A device asks again and again, until it has the login.
 #[utoipa::path(post, path = "/v1/sign-on/finish", tag = "security", operation_id = "finish_login", security(()),
     request_body = FinishLogin,
-    responses((status = 200, description = "The login, or that it is not confirmed yet", body = FinishedLogin)))]
+    responses((status = 200, description = "The login, or that it is not confirmed yet", body = FinishedLogin),
+        (status = 409, description = "The cluster has no provider", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn finish(
     State(rest): State<Rest>,
     body: Body<FinishLogin>,
@@ -97,12 +99,13 @@ pub(super) async fn finish(
 
 /// End the caller's login by single sign-on
 #[utoipa::path(post, path = "/v1/logout", tag = "security", operation_id = "log_out",
-    responses((status = 204, description = "It has ended")))]
+    responses((status = 204, description = "It has ended"),
+        (status = 409, description = "The caller has no such login", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn log_out(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<StatusCode, Problem> {
-    rest.service.log_out(&caller).await?;
+    rest.service.logout(&caller).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

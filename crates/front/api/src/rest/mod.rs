@@ -12,6 +12,7 @@
 
 mod access;
 mod openapi;
+mod operations;
 mod routes;
 
 mod fallback;

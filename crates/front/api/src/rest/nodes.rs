@@ -89,7 +89,8 @@ pub(super) async fn drain(
 /// It has to answer. Requires the role admin.
 #[utoipa::path(post, path = "/v1/nodes", tag = "nodes", operation_id = "add_node",
     request_body = json::AddNode,
-    responses((status = 201, description = "The node", body = Node)))]
+    responses((status = 201, description = "The node", body = Node),
+        (status = 409, description = "Another node has that name", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn add(
     State(rest): State<Rest>,
     caller: Caller,
@@ -105,7 +106,8 @@ pub(super) async fn add(
 #[utoipa::path(post, path = "/v1/nodes/{node}/resume", tag = "nodes", operation_id = "resume_node",
     params(("node" = String, Path, description = "A node's id or name")),
     request_body = Resume,
-    responses((status = 200, description = "The node", body = Resumed)))]
+    responses((status = 200, description = "The node", body = Resumed),
+        (status = 409, description = "A pool is ending its machine", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn resume(
     State(rest): State<Rest>,
     caller: Caller,
@@ -132,7 +134,8 @@ pub(super) async fn resume(
 #[utoipa::path(post, path = "/v1/nodes/{node}/remove", tag = "nodes", operation_id = "remove_node",
     params(("node" = String, Path, description = "A node's id or name")),
     request_body = Remove,
-    responses((status = 200, description = "The removed node", body = Removed)))]
+    responses((status = 200, description = "The removed node", body = Removed),
+        (status = 409, description = "Tasks may still be running on the node", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn remove(
     State(rest): State<Rest>,
     caller: Caller,
@@ -224,7 +227,7 @@ pub(super) async fn authority(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<Json<ClusterAuthority>, Problem> {
-    Ok(Json(rest.service.get_authority(&caller)?))
+    Ok(Json(rest.service.get_authority(&caller).await?))
 }
 
 /// Show the version of the responding node

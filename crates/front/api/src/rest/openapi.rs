@@ -4,16 +4,13 @@ use std::sync::LazyLock;
 
 use axum::response::IntoResponse;
 use http::header::CONTENT_TYPE;
+use utoipa::OpenApi as _;
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{ContentBuilder, OpenApi, Ref, RefOr, Required, ResponseBuilder};
-use utoipa::{Modify, OpenApi as _};
 
-use super::{
-    access, alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks,
-    logins, members, moves, negotiate, nodes, output, pools, port, runs, schedules, secrets,
-    security, sharing, signals, submit, summary, triggers,
-};
+use super::negotiate;
+use super::operations::{WithJson, WithOtherFormats};
 use crate::reply::problem::PROBLEM;
 
 /// The description.
@@ -24,35 +21,7 @@ use crate::reply::problem::PROBLEM;
         description = "Everything that the command line can do, for any program. A request needs `authorization: Bearer TOKEN`, unless it comes over the socket of a node or is part of a single sign-on. Every error is a problem document as defined by RFC 9457.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
-    paths(
-        runs::list, submit::submit, runs::get, elements::list, elements::find,
-        elements::tasks, elements::get,
-        submit::cancel, submit::rerun, submit::purge, runs::wait, output::read,
-        graph::get, graph::approve, moves::move_elements, signals::signal, signals::requeue,
-        port::forward, hold::hold, hold::release, hold::set_priority, hold::set_timeout,
-        jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
-        triggers::list, triggers::get, triggers::pause, triggers::resume, triggers::forget,
-        schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
-        schedules::run, schedules::backfill, schedules::states, schedules::mark,
-        secrets::list, secrets::set, secrets::remove,
-        alerts::list, alerts::test, alerts::settings, alerts::set_receiver, alerts::remove_receiver,
-        alerts::set_mail_server,
-        events::watch_events, events::watch_run, events::why, lists::upload,
-        summary::run::map, summary::run::timeline, summary::run::origins, summary::cluster::overview,
-        summary::run::reruns, summary::run::output_end, summary::cluster::search, summary::cluster::usage,
-        summary::job::grid, summary::job::latest, summary::job::changed_files,
-        summary::cluster::queue, summary::preview::get, summary::changes::watch, job_file::plan,
-        access::get, access::change_rule, access::set_provider, access::whoami,
-        logins::sign_on, logins::begin, logins::finish, logins::log_out,
-        logins::create_ticket, logins::create,
-        files::upload, files::list, files::download,
-        nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
-        nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
-        members::diagnose, members::outlast, members::set_outlast, members::confirm_off,
-        members::verify, members::reset_time, pools::list, pools::add, pools::remove,
-        sharing::shares, sharing::set_shares, sharing::quotas, sharing::set_quota, sharing::usage,
-        security::list, security::create, security::revoke, security::rotate, audit::list, audit::follow, serve,
-    ),
+    paths(serve),
     components(schemas(super::Problem, json::Output, json::Event)),
     tags(
         (name = "runs", description = "Runs, their elements and attempts"),
@@ -67,13 +36,16 @@ use crate::reply::problem::PROBLEM;
         (name = "sharing", description = "Shares, quotas and usage"),
         (name = "security", description = "Tokens, rules for access, named secrets, and the audit log"),
     ),
-    modifiers(&Common),
 )]
 struct Description;
 
 /// The OpenAPI description of all routes and types.
 pub fn openapi() -> OpenApi {
-    Description::openapi()
+    let mut openapi = Description::openapi()
+        .merge_from(WithJson::openapi())
+        .merge_from(WithOtherFormats::openapi());
+    add_common_parts(&mut openapi);
+    openapi
 }
 
 /// Show the OpenAPI description of all routes
@@ -86,19 +58,15 @@ pub(super) async fn serve() -> impl IntoResponse {
 }
 
 /// Adds what all operations share: the token and the possible refusals.
-struct Common;
-
-impl Modify for Common {
-    fn modify(&self, openapi: &mut OpenApi) {
-        let scheme = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
-        let components = openapi.components.get_or_insert_default();
-        components.security_schemes.insert("token".to_owned(), scheme.into());
-        openapi.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
-        for (path, item) in &mut openapi.paths.paths {
-            let operations = [&mut item.get, &mut item.post].into_iter().flatten();
-            for operation in operations {
-                add_refusals(path, operation);
-            }
+fn add_common_parts(openapi: &mut OpenApi) {
+    let scheme = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
+    let components = openapi.components.get_or_insert_default();
+    components.security_schemes.insert("token".to_owned(), scheme.into());
+    openapi.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
+    for (path, item) in &mut openapi.paths.paths {
+        let operations = [&mut item.get, &mut item.post].into_iter().flatten();
+        for operation in operations {
+            add_refusals(path, operation);
         }
     }
 }
@@ -145,18 +113,6 @@ fn add_refusals(path: &str, operation: &mut Operation) {
     if path.contains('{') || ["find_elements", "change_rule"].contains(&id) {
         common.push(("404", "The object does not exist"));
     }
-    let conflict = match id {
-        "wait_for_run" => Some("The caller is a task that holds the quota which the run needs"),
-        "add_node" => Some("Another node has that name"),
-        "resume_node" => Some("A pool is ending its machine"),
-        "remove_node" => Some("Tasks may still be running on the node"),
-        "create_token" => Some("Its owner is a person whom it does not run as"),
-        "change_rule" => Some("There is no such rule, or no room for another"),
-        "set_provider" | "begin_login" | "finish_login" => Some("The cluster has no provider"),
-        "log_out" => Some("The caller has no such login"),
-        _ => None,
-    };
-    common.extend(conflict.map(|description| ("409", description)));
 
     if let Some(body) = &mut operation.request_body {
         if BODY_OPTIONAL.contains(&id)

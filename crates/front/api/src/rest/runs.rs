@@ -248,7 +248,8 @@ pub(super) struct Wait {
 /// the request.
 #[utoipa::path(get, path = "/v1/runs/{id}/wait", tag = "runs", operation_id = "wait_for_run",
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name"), Wait),
-    responses((status = 200, description = "The result of the run, if it has ended", body = Waited)))]
+    responses((status = 200, description = "The result of the run, if it has ended", body = Waited),
+        (status = 409, description = "The caller is a task that holds the quota which the run needs", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn wait(
     State(rest): State<Rest>,
     caller: Caller,

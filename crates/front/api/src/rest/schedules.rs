@@ -85,10 +85,7 @@ pub(super) async fn pause(
 ) -> Result<Json<Schedules>, Problem> {
     let (reason, actor) = body.validated()?.into_parts();
     let request = api::PauseScheduleRequest { schedule, reason, actor };
-    Ok(Json(Schedules::new(
-        &rest.service.pause_schedule(&caller, request, false).await?.schedules,
-        "",
-    )))
+    Ok(Json(Schedules::new(&rest.service.pause_schedule(&caller, request).await?.schedules, "")))
 }
 
 /// Resume a schedule, or all schedules of a job
@@ -105,10 +102,7 @@ pub(super) async fn resume(
 ) -> Result<Json<Schedules>, Problem> {
     let (reason, actor) = body.validated()?.into_parts();
     let request = api::PauseScheduleRequest { schedule, reason, actor };
-    Ok(Json(Schedules::new(
-        &rest.service.pause_schedule(&caller, request, true).await?.schedules,
-        "",
-    )))
+    Ok(Json(Schedules::new(&rest.service.resume_schedule(&caller, request).await?.schedules, "")))
 }
 
 /// Start a tick of a schedule now

@@ -30,7 +30,8 @@ pub(super) async fn list(
 /// Only this response contains its text, which cannot be retrieved again. Requires the role admin.
 #[utoipa::path(post, path = "/v1/tokens", tag = "security", operation_id = "create_token",
     request_body = CreateToken,
-    responses((status = 201, description = "The token and its text", body = CreatedToken)))]
+    responses((status = 201, description = "The token and its text", body = CreatedToken),
+        (status = 409, description = "Its owner is a person whom it does not run as", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn create(
     State(rest): State<Rest>,
     caller: Caller,

@@ -18,7 +18,7 @@ pub(super) async fn list(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<Json<Triggers>, Problem> {
-    Ok(Json((&rest.service.list_triggers(&caller, "").await?).into()))
+    Ok(Json((&rest.service.list_triggers(&caller, Default::default()).await?).into()))
 }
 
 /// Show the triggers of a job, with its latest deliveries and keys
@@ -31,7 +31,13 @@ pub(super) async fn get(
     Path(job): Path<String>,
 ) -> Result<Json<Trigger>, Problem> {
     Ok(Json(
-        (&rest.service.list_triggers(&caller, &job).await?.triggers.pop().unwrap_or_default())
+        (&rest
+            .service
+            .list_triggers(&caller, proto::api::ListTriggersRequest { job })
+            .await?
+            .triggers
+            .pop()
+            .unwrap_or_default())
             .into(),
     ))
 }

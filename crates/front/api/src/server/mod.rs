@@ -15,15 +15,6 @@ use std::time::Duration;
 use axum::Router;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use proto::api::access_server::AccessServer;
-use proto::api::exec_server::ExecServer;
-use proto::api::files_server::FilesServer;
-use proto::api::jobs_server::JobsServer;
-use proto::api::logins_server::LoginsServer;
-use proto::api::pools_server::PoolsServer;
-use proto::api::processors_server::ProcessorsServer;
-use proto::api::sharing_server::SharingServer;
-use proto::api::windlass_server::WindlassServer;
 use tokio::sync::oneshot;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -38,15 +29,10 @@ use crate::connection::forwarded::RouterHandler;
 use crate::connection::listener;
 use crate::connection::table::{ConnectionTable, connections_max};
 use crate::metrics::{self, ConnectionMetrics, RequestMetrics};
-use crate::rest;
 use crate::tls::{OptionalTls, SharedCertificate};
+use crate::{grpc, rest};
 use hints::Hints;
 
-/// Bytes of one request about registered jobs. A job that is submitted may be larger.
-const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// Bytes of one response. Pages are smaller ([`crate::calls::paging`]), and output is sent in chunks. Only
-/// responses without pages can be this large, for clients that allow it.
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Concurrent connections to the keyspace.
 const KEYSPACE_CONNECTIONS_MAX: usize = 1024;
 /// Connections that wait to be accepted. The kernel lowers it to `net.core.somaxconn`.
@@ -228,8 +214,9 @@ async fn routes(
     // A second set of routes serves the requests that accept stale data.
     let handle = service.handle.clone();
     let stale = Arc::new(Service { handle: handle.stale(), logins: service.logins.clone() });
-    let stale = calls(Arc::clone(&stale))
+    let stale = Routes::default()
         .into_axum_router()
+        .merge(grpc::router(Arc::clone(&stale)))
         .layer(axum::middleware::from_fn(rest::only_grpc))
         .merge(rest::router(stale));
     let hints = Hints { handle, stale, redirects };
@@ -240,14 +227,14 @@ async fn routes(
             .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let grpc = calls(Arc::clone(&service))
-        .add_service(health)
+    let standard = Routes::new(health)
         .add_service(reflection().build_v1().map_err(Error::Descriptors)?)
         // For `grpcio-reflection` of Python and other older tools.
         .add_service(reflection().build_v1alpha().map_err(Error::Descriptors)?);
 
-    let router = grpc
+    let router = standard
         .into_axum_router()
+        .merge(grpc::router(Arc::clone(&service)))
         .layer(axum::middleware::from_fn(rest::only_grpc))
         .merge(scrape::router(Arc::clone(&service), tls))
         .merge(rest::router(service))
@@ -256,33 +243,6 @@ async fn routes(
         .layer(axum::middleware::from_fn_with_state(auth, auth::authenticate))
         .layer(axum::middleware::from_fn_with_state(requests, metrics::measure));
     Ok(router)
-}
-
-fn calls(service: Arc<Service>) -> Routes {
-    let runs = WindlassServer::from_arc(service.clone())
-        .max_decoding_message_size(model::job::limits::JOB_BYTES_MAX)
-        .max_encoding_message_size(RESPONSE_BYTES_MAX);
-    let files = FilesServer::from_arc(service.clone())
-        .max_decoding_message_size(files::BATCH_BYTES + (1 << 20));
-    let processors = ProcessorsServer::from_arc(service.clone());
-    let exec = ExecServer::from_arc(service.clone()).max_decoding_message_size(1 << 20);
-    let pools = PoolsServer::from_arc(service.clone());
-    let sharing = SharingServer::from_arc(service.clone());
-    let access = AccessServer::from_arc(service.clone());
-    let logins =
-        LoginsServer::from_arc(service.clone()).max_decoding_message_size(auth::PUBLIC_BYTES_MAX);
-    let jobs = JobsServer::from_arc(service)
-        .max_decoding_message_size(REQUEST_BYTES_MAX)
-        .max_encoding_message_size(RESPONSE_BYTES_MAX);
-    Routes::new(runs)
-        .add_service(jobs)
-        .add_service(files)
-        .add_service(processors)
-        .add_service(exec)
-        .add_service(pools)
-        .add_service(sharing)
-        .add_service(access)
-        .add_service(logins)
 }
 
 #[cfg(test)]

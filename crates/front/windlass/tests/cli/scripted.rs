@@ -8,13 +8,17 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use proto::api::windlass_server::{Windlass, WindlassServer};
+use axum::extract::{Request as Call, State};
+use prost::Message;
 use proto::api::*;
 use tokio::runtime::Runtime;
 use tokio_stream::{Stream, StreamExt};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::server::Grpc;
+use tonic::{Request, Response, Status};
+use tonic_prost::ProstCodec;
 
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type Answer = axum::response::Response<tonic::body::Body>;
 
 /// The responses.
 #[derive(Clone, Default)]
@@ -67,12 +71,13 @@ impl ScriptedServer {
             .enable_all()
             .build()
             .unwrap();
-        let service = WindlassServer::new(Scripted { script, recorded: Arc::clone(recorded) });
+        let node = Arc::new(Scripted { script, recorded: Arc::clone(recorded) });
+        let routes = axum::Router::new().fallback(answer).with_state(node);
         runtime.spawn(async move {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
             let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
             tonic::transport::Server::builder()
-                .add_service(service)
+                .add_routes(routes.into())
                 .serve_with_incoming(incoming)
                 .await
                 .unwrap();
@@ -115,334 +120,63 @@ impl Scripted {
             Box::pin(responses.chain(tokio_stream::pending()))
         }))
     }
-}
 
-fn unexpected_call<T>() -> Result<Response<T>, Status> {
-    Err(Status::unimplemented("the script has no such answer"))
-}
-
-#[tonic::async_trait]
-impl Windlass for Scripted {
-    type RunStream = Events<RunEvent>;
-    type WaitStream = Events<WaitEvent>;
-    type LogsStream = Events<OutputChunk>;
-    type DownStream = Events<DownEvent>;
-    type EventsStream = Events<EventBatch>;
-    type FollowAuditStream = Events<ChangeBatch>;
-    type ListSlurmJobsStream = Events<proto::api::SlurmJobs>;
-    type TakeSnapshotStream = Events<SnapshotPiece>;
-
-    async fn run(
-        &self,
-        request: Request<SubmitRequest>,
-    ) -> Result<Response<Self::RunStream>, Status> {
+    fn run(&self, request: SubmitRequest) -> Result<Response<Events<RunEvent>>, Status> {
         let mut recorded = self.recorded.lock().unwrap();
-        recorded.runs.push(request.into_inner());
+        recorded.runs.push(request);
         recorded.notify_test();
         if recorded.runs.len() <= self.script.refuse {
             let mut status = Status::resource_exhausted("too many jobs wait; try again in 1 s");
             status.metadata_mut().insert("retry-after", "0".parse().unwrap());
             return Err(status);
         }
-        drop(recorded);
         self.play(self.script.run.clone())
     }
 
-    async fn wait(
-        &self,
-        request: Request<WaitRequest>,
-    ) -> Result<Response<Self::WaitStream>, Status> {
+    fn wait(&self, request: WaitRequest) -> Result<Response<Events<WaitEvent>>, Status> {
         let mut recorded = self.recorded.lock().unwrap();
-        recorded.waits.push(request.into_inner());
+        recorded.waits.push(request);
         recorded.notify_test();
-        drop(recorded);
         self.play(self.script.wait.clone())
     }
 
-    async fn logs(&self, _: Request<LogsRequest>) -> Result<Response<Self::LogsStream>, Status> {
-        self.play(self.script.logs.clone())
+    fn cancel(&self, request: CancelRequest) -> Result<Response<Events<CancelResponse>>, Status> {
+        self.recorded.lock().unwrap().cancels.push(request);
+        only(CancelResponse::default())
     }
+}
 
-    async fn cancel(
-        &self,
-        request: Request<CancelRequest>,
-    ) -> Result<Response<CancelResponse>, Status> {
-        self.recorded.lock().unwrap().cancels.push(request.into_inner());
-        Ok(Response::new(CancelResponse::default()))
-    }
+fn only<T: Send + 'static>(response: T) -> Result<Response<Events<T>>, Status> {
+    Ok(Response::new(Box::pin(tokio_stream::once(Ok(response)))))
+}
 
-    async fn get_graph(
-        &self,
-        _: Request<proto::api::GetGraphRequest>,
-    ) -> Result<Response<proto::api::GetGraphResponse>, Status> {
-        Ok(Response::new(proto::api::GetGraphResponse::default()))
+async fn answer(State(node): State<Arc<Scripted>>, call: Call) -> Answer {
+    let Script { logs, snapshot, .. } = &node.script;
+    match call.uri().path().trim_start_matches("/windlass.v1.Windlass/") {
+        "Run" => serve(call, |request| node.run(request)).await,
+        "Wait" => serve(call, |request| node.wait(request)).await,
+        "Cancel" => serve(call, |request| node.cancel(request)).await,
+        "Logs" => serve(call, |()| node.play(logs.clone())).await,
+        "TakeSnapshot" => serve(call, |()| node.play(snapshot.clone())).await,
+        "GetGraph" => serve(call, |()| only(GetGraphResponse::default())).await,
+        "GetRun" => {
+            let run = RunSummary { run: 7, ..Default::default() };
+            let found = GetRunResponse { run: Some(run), ..Default::default() };
+            serve(call, |()| only(found.clone())).await
+        }
+        _ => Status::unimplemented("the script has no such answer").into_http(),
     }
+}
 
-    async fn approve(
-        &self,
-        _: Request<proto::api::ApproveRequest>,
-    ) -> Result<Response<proto::api::ApproveResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn signal_elements(
-        &self,
-        _: Request<proto::api::SignalElementsRequest>,
-    ) -> Result<Response<proto::api::SignalElementsResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn requeue_elements(
-        &self,
-        _: Request<proto::api::RequeueElementsRequest>,
-    ) -> Result<Response<proto::api::RequeueElementsResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn list_slurm_jobs(
-        &self,
-        _: Request<proto::api::ListSlurmJobsRequest>,
-    ) -> Result<Response<Events<proto::api::SlurmJobs>>, Status> {
-        unexpected_call()
-    }
-
-    async fn move_elements(
-        &self,
-        _: Request<proto::api::MoveElementsRequest>,
-    ) -> Result<Response<proto::api::MoveElementsResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn hold_runs(
-        &self,
-        _: Request<HoldRunsRequest>,
-    ) -> Result<Response<HoldRunsResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn release_runs(
-        &self,
-        _: Request<ReleaseRunsRequest>,
-    ) -> Result<Response<ReleaseRunsResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn set_priority(
-        &self,
-        _: Request<SetPriorityRequest>,
-    ) -> Result<Response<SetPriorityResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn set_timeout(
-        &self,
-        _: Request<SetTimeoutRequest>,
-    ) -> Result<Response<SetTimeoutResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn submit(&self, _: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn upload(
-        &self,
-        _: Request<Streaming<UploadRequest>>,
-    ) -> Result<Response<UploadResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn rerun(&self, _: Request<RerunRequest>) -> Result<Response<SubmitResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn purge(&self, _: Request<PurgeRequest>) -> Result<Response<PurgeResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn list_runs(
-        &self,
-        _: Request<ListRunsRequest>,
-    ) -> Result<Response<ListRunsResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn get_run(&self, _: Request<GetRunRequest>) -> Result<Response<GetRunResponse>, Status> {
-        let run = RunSummary { run: 7, ..Default::default() };
-        Ok(Response::new(GetRunResponse { run: Some(run), ..Default::default() }))
-    }
-
-    async fn list_nodes(
-        &self,
-        _: Request<ListNodesRequest>,
-    ) -> Result<Response<ListNodesResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn get_node(&self, _: Request<GetNodeRequest>) -> Result<Response<NodeStatus>, Status> {
-        unexpected_call()
-    }
-
-    async fn drain_node(
-        &self,
-        _: Request<DrainNodeRequest>,
-    ) -> Result<Response<NodeStatus>, Status> {
-        unexpected_call()
-    }
-
-    async fn resume_node(
-        &self,
-        _: Request<ResumeNodeRequest>,
-    ) -> Result<Response<ResumeNodeResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn remove_node(
-        &self,
-        _: Request<RemoveNodeRequest>,
-    ) -> Result<Response<RemoveNodeResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn list_elements(
-        &self,
-        _: Request<ListElementsRequest>,
-    ) -> Result<Response<ListElementsResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn find_elements(
-        &self,
-        _: Request<proto::api::FindElementsRequest>,
-    ) -> Result<Response<ListElementsResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn why(&self, _: Request<WhyRequest>) -> Result<Response<WhyResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn follow_audit(
-        &self,
-        _: Request<FollowAuditRequest>,
-    ) -> Result<Response<Self::FollowAuditStream>, Status> {
-        unexpected_call()
-    }
-
-    async fn take_snapshot(
-        &self,
-        _: Request<TakeSnapshotRequest>,
-    ) -> Result<Response<Self::TakeSnapshotStream>, Status> {
-        self.play(self.script.snapshot.clone())
-    }
-
-    async fn events(
-        &self,
-        _: Request<EventsRequest>,
-    ) -> Result<Response<Self::EventsStream>, Status> {
-        unexpected_call()
-    }
-
-    async fn create_token(
-        &self,
-        _: Request<CreateTokenRequest>,
-    ) -> Result<Response<CreateTokenResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn get_outlast(
-        &self,
-        _: Request<GetOutlastRequest>,
-    ) -> Result<Response<Outlast>, Status> {
-        unexpected_call()
-    }
-
-    async fn set_outlast(
-        &self,
-        _: Request<SetOutlastRequest>,
-    ) -> Result<Response<Outlast>, Status> {
-        unexpected_call()
-    }
-
-    async fn confirm_off(
-        &self,
-        _: Request<ConfirmOffRequest>,
-    ) -> Result<Response<ConfirmOffResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn reset_time(
-        &self,
-        _: Request<ResetTimeRequest>,
-    ) -> Result<Response<ResetTimeResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn diagnose(&self, _: Request<DiagnoseRequest>) -> Result<Response<Diagnosis>, Status> {
-        unexpected_call()
-    }
-
-    async fn verify_cluster(
-        &self,
-        _: Request<VerifyClusterRequest>,
-    ) -> Result<Response<VerifyClusterResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn get_cluster(
-        &self,
-        _: Request<GetClusterRequest>,
-    ) -> Result<Response<GetClusterResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn create_join_token(
-        &self,
-        _: Request<CreateJoinTokenRequest>,
-    ) -> Result<Response<CreateJoinTokenResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn list_tokens(
-        &self,
-        _: Request<ListTokensRequest>,
-    ) -> Result<Response<ListTokensResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn rotate_token(
-        &self,
-        _: Request<RotateTokenRequest>,
-    ) -> Result<Response<CreateTokenResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn revoke_token(
-        &self,
-        _: Request<RevokeTokenRequest>,
-    ) -> Result<Response<RevokeTokenResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn audit(&self, _: Request<AuditRequest>) -> Result<Response<AuditResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn get_server(
-        &self,
-        _: Request<GetServerRequest>,
-    ) -> Result<Response<GetServerResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn get_authority(
-        &self,
-        _: Request<GetAuthorityRequest>,
-    ) -> Result<Response<GetAuthorityResponse>, Status> {
-        unexpected_call()
-    }
-
-    async fn down(&self, _: Request<DownRequest>) -> Result<Response<Self::DownStream>, Status> {
-        unexpected_call()
-    }
+async fn serve<T, U>(
+    call: Call,
+    respond: impl Fn(T) -> Result<Response<Events<U>>, Status>,
+) -> Answer
+where
+    T: Message + Default + 'static,
+    U: Message + 'static,
+{
+    let service =
+        tower::service_fn(|request: Request<T>| std::future::ready(respond(request.into_inner())));
+    Grpc::new(ProstCodec::default()).server_streaming(service, call).await
 }

@@ -5,15 +5,12 @@ use model::{Details, Hinted, Role, Subject, SubjectKind};
 use node_services::Refused;
 use node_services::access::RuleChange;
 use node_services::tokens::check_names;
-use proto::api::access_server::Access;
 use proto::api::*;
 use proto::job::AccessRule;
-use tonic::{Request, Response, Status};
 
 use super::tokens::{narrowing, require_rights, roles};
 use crate::auth::caller::Caller;
 use crate::calls::Service;
-use crate::calls::unary::{respond, unpack};
 use crate::reply::refusal::invalid;
 
 impl Service {
@@ -73,12 +70,12 @@ impl Service {
             .await
     }
 
-    pub(crate) fn who_am_i(
+    pub(crate) async fn who_am_i(
         &self,
         caller: &Caller,
-        claimed: &str,
+        request: WhoAmIRequest,
     ) -> Result<WhoAmIResponse, Refused> {
-        let actor = caller.resolve_actor(claimed)?;
+        let actor = caller.resolve_actor(&request.actor)?;
         let person = caller.person.as_deref();
         let admitted =
             person.map(|person| self.handle.access().admitted(&person.id)).transpose()?;
@@ -185,38 +182,4 @@ fn about_users(kind: SubjectKind, rule: &AccessRule) -> Option<String> {
         user => format!("anyone whom the rule allows can act as the Unix user `{user}`, and reach the files and running tasks of all others who do"),
     };
     Some(text)
-}
-
-#[tonic::async_trait]
-impl Access for Service {
-    async fn get_access(
-        &self,
-        request: Request<GetAccessRequest>,
-    ) -> Result<Response<GetAccessResponse>, Status> {
-        respond(Service::get_access(self, &unpack(request)?.0).await)
-    }
-
-    async fn change_rule(
-        &self,
-        request: Request<ChangeRuleRequest>,
-    ) -> Result<Response<ChangeRuleResponse>, Status> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::change_rule(self, &caller, request).await)
-    }
-
-    async fn set_provider(
-        &self,
-        request: Request<SetProviderRequest>,
-    ) -> Result<Response<SetProviderResponse>, Status> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::set_provider(self, &caller, request).await)
-    }
-
-    async fn who_am_i(
-        &self,
-        request: Request<WhoAmIRequest>,
-    ) -> Result<Response<WhoAmIResponse>, Status> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::who_am_i(self, &caller, &request.actor))
-    }
 }

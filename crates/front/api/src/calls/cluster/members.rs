@@ -103,7 +103,10 @@ impl Service {
         Ok(ConfirmOffResponse { attempts })
     }
 
-    pub(crate) fn get_authority(&self, caller: &Caller) -> Result<GetAuthorityResponse, Refused> {
+    pub(crate) async fn get_authority(
+        &self,
+        caller: &Caller,
+    ) -> Result<GetAuthorityResponse, Refused> {
         caller.require_role(Role::Viewer, "see the cluster's authority")?;
         let AuthorityCertificate { certificate, sha256 } =
             self.handle.cluster().authority_certificate();

@@ -2,16 +2,11 @@
 
 use model::Role;
 use node_services::Refused;
-use proto::api::pools_server::Pools;
-use proto::api::{
-    AddPoolRequest, ListPoolsRequest, ListPoolsResponse, PoolStatus, RemovePoolRequest,
-};
+use proto::api::{AddPoolRequest, ListPoolsResponse, PoolStatus, RemovePoolRequest};
 use proto::job::pool::Provider;
-use tonic::{Request, Response, Status};
 
 use crate::auth::caller::Caller;
 use crate::calls::Service;
-use crate::calls::unary::{respond, unpack};
 
 impl Service {
     pub(crate) async fn add_pool(
@@ -51,32 +46,5 @@ impl Service {
         let handle = self.handle_for(caller);
         let cause = caller.cause(&actor, reason)?;
         handle.pools().remove(&name, force, cause).await
-    }
-}
-
-#[tonic::async_trait]
-impl Pools for Service {
-    async fn add_pool(
-        &self,
-        request: Request<AddPoolRequest>,
-    ) -> Result<Response<PoolStatus>, Status> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::add_pool(self, &caller, request).await)
-    }
-
-    async fn list_pools(
-        &self,
-        request: Request<ListPoolsRequest>,
-    ) -> Result<Response<ListPoolsResponse>, Status> {
-        let (caller, _) = unpack(request)?;
-        respond(Service::list_pools(self, &caller).await)
-    }
-
-    async fn remove_pool(
-        &self,
-        request: Request<RemovePoolRequest>,
-    ) -> Result<Response<PoolStatus>, Status> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::remove_pool(self, &caller, request).await)
     }
 }

@@ -2,14 +2,11 @@
 
 use model::Role;
 use node_services::Refused;
-use proto::api::processors_server::Processors;
 use proto::api::{AddProcessorRequest, GetNodeRequest, NodeStatus};
 use proto::job::Label;
-use tonic::{Request, Response, Status};
 
 use crate::auth::caller::Caller;
 use crate::calls::Service;
-use crate::calls::unary::{respond, unpack};
 
 impl Service {
     pub(crate) async fn add_processor(
@@ -28,16 +25,5 @@ impl Service {
         let id =
             handle.processors().add(name, processor.unwrap_or_default(), labels, cause).await?;
         self.get_node(caller, GetNodeRequest { id: id.to_string() }).await
-    }
-}
-
-#[tonic::async_trait]
-impl Processors for Service {
-    async fn add_processor(
-        &self,
-        request: Request<AddProcessorRequest>,
-    ) -> Result<Response<NodeStatus>, Status> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::add_processor(self, &caller, request).await)
     }
 }

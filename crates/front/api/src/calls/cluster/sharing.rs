@@ -2,16 +2,11 @@
 
 use model::{Role, RunId};
 use node_services::Refused;
-use proto::api::sharing_server::Sharing;
 use proto::api::*;
 use proto::record::SetShares;
-use tonic::{Request, Response, Status};
 
 use crate::auth::caller::Caller;
 use crate::calls::Service;
-use crate::calls::unary::{respond, unpack};
-
-type Answer<T> = Result<Response<T>, Status>;
 
 impl Service {
     pub(crate) async fn list_shares(&self, caller: &Caller) -> Result<Shares, Refused> {
@@ -75,43 +70,12 @@ impl Service {
         Ok(report)
     }
 
-    async fn get_workload(
+    pub(crate) async fn get_workload(
         &self,
         caller: &Caller,
         request: GetWorkloadRequest,
     ) -> Result<Workload, Refused> {
         caller.require_role(Role::Viewer, "read the history")?;
         self.handle.sharing().workload(request.since_ms, RunId(request.from_run)).await
-    }
-}
-
-#[tonic::async_trait]
-impl Sharing for Service {
-    async fn list_shares(&self, request: Request<ListSharesRequest>) -> Answer<Shares> {
-        respond(Service::list_shares(self, &unpack(request)?.0).await)
-    }
-
-    async fn set_shares(&self, request: Request<SetSharesRequest>) -> Answer<Shares> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::set_shares(self, &caller, request).await)
-    }
-
-    async fn list_quotas(&self, request: Request<ListQuotasRequest>) -> Answer<Quotas> {
-        respond(Service::list_quotas(self, &unpack(request)?.0).await)
-    }
-
-    async fn set_quota(&self, request: Request<SetQuotaRequest>) -> Answer<Quotas> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::set_quota(self, &caller, request).await)
-    }
-
-    async fn get_usage(&self, request: Request<GetUsageRequest>) -> Answer<UsageReport> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::get_usage(self, &caller, request).await)
-    }
-
-    async fn get_workload(&self, request: Request<GetWorkloadRequest>) -> Answer<Workload> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::get_workload(self, &caller, request).await)
     }
 }

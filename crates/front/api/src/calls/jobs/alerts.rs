@@ -40,7 +40,10 @@ impl Service {
         self.handle_for(caller).alerts().test(&target, owner, is_operator, because).await
     }
 
-    pub(crate) async fn alert_settings(&self, caller: &Caller) -> Result<AlertSettings, Refused> {
+    pub(crate) async fn get_alert_settings(
+        &self,
+        caller: &Caller,
+    ) -> Result<AlertSettings, Refused> {
         caller.require_role(Role::Viewer, "list receivers")?;
         let view = self.handle.state().view().await?;
         let alerts = view.state.alerts();
@@ -85,7 +88,7 @@ impl Service {
             .alerts()
             .set_receiver(name, target.as_ref(), for_cluster, because)
             .await?;
-        self.alert_settings(caller).await
+        self.get_alert_settings(caller).await
     }
 
     pub(crate) async fn set_mail_server(
@@ -104,7 +107,7 @@ impl Service {
         }
         let because = caller.cause(&actor, reason)?;
         self.handle_for(caller).alerts().set_mail_server(server, because).await?;
-        self.alert_settings(caller).await
+        self.get_alert_settings(caller).await
     }
 
     /// A receiver of messages that is valid, and that the caller may use.

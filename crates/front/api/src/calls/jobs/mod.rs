@@ -3,7 +3,6 @@
 mod alerts;
 mod backfill;
 mod decode;
-mod grpc;
 mod locks;
 mod receivers;
 mod rights;

@@ -80,6 +80,22 @@ impl Service {
         &self,
         caller: &Caller,
         request: PauseScheduleRequest,
+    ) -> Result<PauseScheduleResponse, Refused> {
+        self.pause_or_resume(caller, request, false).await
+    }
+
+    pub(crate) async fn resume_schedule(
+        &self,
+        caller: &Caller,
+        request: PauseScheduleRequest,
+    ) -> Result<PauseScheduleResponse, Refused> {
+        self.pause_or_resume(caller, request, true).await
+    }
+
+    async fn pause_or_resume(
+        &self,
+        caller: &Caller,
+        request: PauseScheduleRequest,
         resume: bool,
     ) -> Result<PauseScheduleResponse, Refused> {
         let PauseScheduleRequest { schedule, reason, actor } = request;

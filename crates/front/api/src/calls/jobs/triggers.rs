@@ -2,7 +2,7 @@
 
 use model::job::narrowing::Sight;
 use model::{JobId, Refused, Role};
-use proto::api::{ChangeTriggersRequest, ListTriggersResponse, TriggerStatus};
+use proto::api::{ChangeTriggersRequest, ListTriggersRequest, ListTriggersResponse, TriggerStatus};
 use proto::record::control_triggers::Verb;
 
 use crate::auth::caller::Caller;
@@ -13,10 +13,10 @@ impl Service {
     pub(crate) async fn list_triggers(
         &self,
         caller: &Caller,
-        job: &str,
+        request: ListTriggersRequest,
     ) -> Result<ListTriggersResponse, Refused> {
         caller.require_role(Role::Viewer, "list triggers")?;
-        let mut triggers = match job {
+        let mut triggers = match request.job.as_str() {
             "" => self.handle.triggers().list().await?,
             job => vec![self.handle.triggers().get(&job.parse::<JobId>().map_err(invalid)?).await?],
         };
@@ -33,6 +33,30 @@ impl Service {
             }
         }
         Ok(ListTriggersResponse { triggers })
+    }
+
+    pub(crate) async fn pause_triggers(
+        &self,
+        caller: &Caller,
+        request: ChangeTriggersRequest,
+    ) -> Result<TriggerStatus, Refused> {
+        self.change_triggers(caller, request, Verb::Pause).await
+    }
+
+    pub(crate) async fn resume_triggers(
+        &self,
+        caller: &Caller,
+        request: ChangeTriggersRequest,
+    ) -> Result<TriggerStatus, Refused> {
+        self.change_triggers(caller, request, Verb::Resume).await
+    }
+
+    pub(crate) async fn forget_keys(
+        &self,
+        caller: &Caller,
+        request: ChangeTriggersRequest,
+    ) -> Result<TriggerStatus, Refused> {
+        self.change_triggers(caller, request, Verb::Forget).await
     }
 
     pub(crate) async fn change_triggers(

@@ -1,25 +1,20 @@
-//! The calls for files and artifacts, and the gRPC service `windlass.v1.Files`.
+//! The calls for files and artifacts.
 
 use files::Entry;
 use model::job::limits::NAME_BYTES_MAX;
 use model::{Artifacts, Hinted, Missing};
 use node_services::Refused;
 use node_services::query::ElementStatus;
-use proto::api::files_server::Files;
 use proto::api::*;
-use tonic::{Request, Response, Status};
 
 use crate::auth::caller::Caller;
 use crate::calls::Service;
-use crate::calls::unary::{respond, unpack};
 
 /// The most elements, and the most files, of one list.
 const ELEMENTS_MAX: usize = 100_000;
 const FILES_MAX: u64 = 200_000;
 /// Elements that are looked up at once.
 const PAGE: usize = 10_000;
-
-type Answer<T> = Result<Response<T>, Status>;
 
 /// The artifacts of an element, and what was left out of them.
 fn last_artifacts(element: &ElementStatus) -> Option<(Artifacts, String)> {
@@ -28,6 +23,39 @@ fn last_artifacts(element: &ElementStatus) -> Option<(Artifacts, String)> {
 }
 
 impl Service {
+    pub(crate) async fn find_missing_chunks(
+        &self,
+        caller: &Caller,
+        request: ChunkHashes,
+    ) -> Result<ChunkHashes, Refused> {
+        caller.require_submitter_or_task("upload files")?;
+        let owner = owner_of_upload(caller, &request.owner)?;
+        let missing = self.handle.files().missing(owner, request.hashes).await?;
+        let hashes = missing.into_iter().map(Vec::from).collect();
+        Ok(ChunkHashes { hashes, ..Default::default() })
+    }
+
+    pub(crate) async fn put_chunks(
+        &self,
+        caller: &Caller,
+        request: Chunks,
+    ) -> Result<PutChunksResponse, Refused> {
+        caller.require_submitter_or_task("upload files")?;
+        let owner = owner_of_upload(caller, &request.owner)?;
+        self.handle.files().put(owner, request.chunks).await?;
+        Ok(PutChunksResponse {})
+    }
+
+    pub(crate) async fn read_artifacts(
+        &self,
+        caller: &Caller,
+        request: ReadArtifactsRequest,
+    ) -> Result<Chunks, Refused> {
+        let artifacts = self.artifacts_of(caller, &request.id).await?;
+        let chunks = self.handle.files().read(artifacts, request.hashes).await?;
+        Ok(Chunks { chunks, ..Default::default() })
+    }
+
     pub(crate) async fn list_artifacts(
         &self,
         caller: &Caller,
@@ -131,47 +159,4 @@ fn file(path: &[u8], entry: &Entry) -> Option<ArtifactFile> {
         Entry::Link(target) => (0, text(target)),
     };
     Some(ArtifactFile { path: text(path), bytes, link })
-}
-
-#[tonic::async_trait]
-impl Files for Service {
-    async fn find_missing_chunks(&self, request: Request<ChunkHashes>) -> Answer<ChunkHashes> {
-        let (caller, request) = unpack(request)?;
-        let missing = async {
-            caller.require_submitter_or_task("upload files")?;
-            let owner = owner_of_upload(&caller, &request.owner)?;
-            let missing = self.handle.files().missing(owner, request.hashes).await?;
-            let hashes = missing.into_iter().map(Vec::from).collect();
-            Ok(ChunkHashes { hashes, ..Default::default() })
-        };
-        respond(missing.await)
-    }
-
-    async fn put_chunks(&self, request: Request<Chunks>) -> Answer<PutChunksResponse> {
-        let (caller, request) = unpack(request)?;
-        let put = async {
-            caller.require_submitter_or_task("upload files")?;
-            let owner = owner_of_upload(&caller, &request.owner)?;
-            self.handle.files().put(owner, request.chunks).await
-        };
-        respond(put.await.map(|()| PutChunksResponse {}))
-    }
-
-    async fn list_artifacts(
-        &self,
-        request: Request<ListArtifactsRequest>,
-    ) -> Answer<ListArtifactsResponse> {
-        let (caller, request) = unpack(request)?;
-        respond(Service::list_artifacts(self, &caller, request).await)
-    }
-
-    async fn read_artifacts(&self, request: Request<ReadArtifactsRequest>) -> Answer<Chunks> {
-        let (caller, request) = unpack(request)?;
-        let read = async {
-            let artifacts = self.artifacts_of(&caller, &request.id).await?;
-            let chunks = self.handle.files().read(artifacts, request.hashes).await?;
-            Ok(Chunks { chunks, ..Default::default() })
-        };
-        respond(read.await)
-    }
 }

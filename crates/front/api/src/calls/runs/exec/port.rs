@@ -20,7 +20,7 @@ use crate::reply::streams::ResponseStream;
 const DATA_BYTES_MAX: usize = 64 << 10;
 
 impl Service {
-    pub(super) async fn forward_port(
+    pub(crate) async fn forward_port(
         &self,
         caller: &Caller,
         start: ForwardStart,

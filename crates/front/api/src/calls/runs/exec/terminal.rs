@@ -40,7 +40,7 @@ impl Drop for CancelOnDrop {
 }
 
 impl Service {
-    pub(super) async fn at_terminal(
+    pub(crate) async fn at_terminal(
         &self,
         caller: &Caller,
         TerminalStart { job, idempotency_key, size, term }: TerminalStart,

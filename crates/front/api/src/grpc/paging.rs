@@ -17,7 +17,7 @@ const CLIENT_BYTES_MAX: usize = 4 << 20;
 const BYTES_MAX: usize = 4_000_000;
 
 /// A page of at most `limit` entries, 0 for the default, or of as many as fit.
-pub(crate) async fn page<T: Message, F: Future<Output = Result<T, Refused>>>(
+pub(super) async fn page<T: Message, F: Future<Output = Result<T, Refused>>>(
     limit: u32,
     entries: impl Fn(&T) -> usize,
     ask: impl Fn(u32) -> F,
@@ -27,7 +27,7 @@ pub(crate) async fn page<T: Message, F: Future<Output = Result<T, Refused>>>(
 
 /// The same for an answer with a `rest` of this many bytes. If that alone is too large, the client has to
 /// accept more anyway, and only the entries are limited.
-pub(crate) async fn page_beside<T: Message, F: Future<Output = Result<T, Refused>>>(
+pub(super) async fn page_beside<T: Message, F: Future<Output = Result<T, Refused>>>(
     limit: u32,
     entries: impl Fn(&T) -> usize,
     rest: impl Fn(&T) -> usize,
