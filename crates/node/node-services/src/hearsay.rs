@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::{NodeId, NodeState};
-use query::{Heard, NodeStatus, ReasonCode, View, Why};
+use proto::api::{self, NodeStatus};
+use query::{Heard, ReasonCode, View, Why};
 
 use node_cluster::heard::Gossip;
 use node_cluster::leader::{LeaderClient, LeaderLocation};
@@ -30,9 +31,9 @@ impl Hearsay<'_> {
 
     /// Adds to each node what was heard of it.
     pub fn add_to(&self, nodes: &mut [NodeStatus]) {
-        let mut heard = self.members();
+        let heard = self.members();
         for node in nodes {
-            node.heard = heard.remove(&node.id);
+            node.heard = heard.get(&node.node_id()).map(Into::into);
         }
     }
 
@@ -48,11 +49,15 @@ impl Hearsay<'_> {
         let mut nodes = query::nodes(&View { state, ..View::default() });
         self.add_to(&mut nodes);
         for node in &mut nodes {
-            node.state = match &node.heard {
-                Some(Heard { is_alive: true, .. }) => NodeState::Alive,
-                Some(Heard { age_ms: Some(_), .. }) => NodeState::Silent,
+            let state = match &node.heard {
+                Some(api::Heard { alive: true, load, .. }) => {
+                    node.load = *load;
+                    NodeState::Alive
+                }
+                Some(api::Heard { age_ms: Some(_), .. }) => NodeState::Silent,
                 _ => NodeState::Unknown,
             };
+            node.state = state.to_string();
         }
         nodes.iter().any(|node| node.heard.is_some()).then(|| (nodes, self.state.age()))
     }

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Cause, Hinted, LEASE_MARGIN_MS, Missing, NodeId, Refused};
+use proto::api::NodeStatus;
 use proto::record::command::Kind;
 use proto::record::{DrainNode, RemoveNode, ResumeNode};
-use query::{NodeStatus, View};
+use query::View;
 use state_machine::Answer;
 use tokio::time::Instant;
 
@@ -59,7 +60,7 @@ impl Maintenance<'_> {
         }
 
         let (view, progress) = self.state.view_and_progress(true).await?;
-        let node = find(query::nodes(&view), id)?.id;
+        let node = find(query::nodes(&view), id)?.node_id();
         let drain = DrainNode {
             node_id: node.to_bytes(),
             wait_ms,
@@ -119,7 +120,7 @@ impl Maintenance<'_> {
     /// Returns a node to service. The flag says whether it was drained.
     pub async fn resume(&self, id: &str, because: Cause) -> Result<(NodeStatus, bool), Refused> {
         check_lengths(&because)?;
-        let node = find(query::nodes(&*self.state.view().await?), id)?.id;
+        let node = find(query::nodes(&*self.state.view().await?), id)?.node_id();
         let resume = ResumeNode {
             node_id: node.to_bytes(),
             because: Some(because.into()),
@@ -146,16 +147,16 @@ impl Maintenance<'_> {
         check_lengths(&because)?;
         let (view, progress) = self.state.view_and_progress(true).await?;
         let node = find(query::nodes(&view), id)?;
-        if force && may_be_cut_off(&view, node.id) {
+        if force && may_be_cut_off(&view, node.node_id()) {
             return self.cut_off(&view, node, because).await;
         }
         if let Some(refused) = removal_conflict(&view, &node, force) {
             return Err(refused);
         }
-        if self.nodes().is_responding(node.id, &progress) {
+        if self.nodes().is_responding(node.node_id(), &progress) {
             return Err(alive_conflict(&node.name, "its journal responds"));
         }
-        let returned = self.commit_removal(&view, node.id, force, because).await?;
+        let returned = self.commit_removal(&view, node.node_id(), force, because).await?;
         Ok((node, returned))
     }
 
@@ -183,9 +184,11 @@ impl Maintenance<'_> {
         node: NodeStatus,
         because: Cause,
     ) -> Result<(NodeStatus, u64), Refused> {
-        if view.state.members().get(node.id).is_some() {
-            let remove =
-                RemoveNode { cut_off: true, ..self.removal_command(node.id, because.clone()) };
+        if view.state.members().get(node.node_id()).is_some() {
+            let remove = RemoveNode {
+                cut_off: true,
+                ..self.removal_command(node.node_id(), because.clone())
+            };
             match self.committer.commit(Kind::RemoveNode(remove)).await? {
                 Answer::NodeCutOff => {}
                 other => return Err(unexpected(other)),
@@ -193,8 +196,8 @@ impl Maintenance<'_> {
         }
 
         // A node that was connected a moment ago is alive, whatever the caller says.
-        let is_dead = !view.is_ready(node.id);
-        let lease_ms = view.state.node(node.id).map_or(0, |node| node.lease_ms);
+        let is_dead = !view.is_ready(node.node_id());
+        let lease_ms = view.state.node(node.node_id()).map_or(0, |node| node.lease_ms);
         let lease = Duration::from_millis(lease_ms + LEASE_MARGIN_MS);
         let extension_ms = if is_dead { 0 } else { view.state.wait_after_recovery_ms() };
         let timeout = 3 * lease + LOSS_TIMEOUT + Duration::from_millis(extension_ms);
@@ -230,14 +233,14 @@ impl Maintenance<'_> {
         let mut views = self.state.views();
         let is_lost = |view: &Arc<View>| {
             view.state
-                .node(node.id)
+                .node(node.node_id())
                 .is_none_or(|node| node.is_lost && (is_dead || node.extensions.is_empty()))
         };
         let view = match tokio::time::timeout(timeout, views.wait_for(is_lost)).await {
             Ok(Ok(view)) => view.clone(),
             _ => return Err(removal_pending(node, "its lease has not expired yet", "when it has")),
         };
-        let Some(worker) = view.state.node(node.id) else { return Ok(0) };
+        let Some(worker) = view.state.node(node.node_id()) else { return Ok(0) };
         if !is_dead && !worker.assigned.is_empty() {
             let why = "tasks may still be running there";
             return Err(removal_pending(
@@ -246,7 +249,7 @@ impl Maintenance<'_> {
                 "with `--force`, if you are sure that its machine is off",
             ));
         }
-        self.commit_removal(&view, node.id, is_dead, because).await
+        self.commit_removal(&view, node.node_id(), is_dead, because).await
     }
 
     fn nodes(&self) -> Nodes<'_> {
@@ -267,7 +270,7 @@ impl Maintenance<'_> {
         let gone =
             || Refused::not_found(Missing::Node, format!("there is no node `{node}` any more"));
         let nodes = self.nodes().list().await?;
-        nodes.into_iter().find(|status| status.id == node).ok_or_else(gone)
+        nodes.into_iter().find(|status| status.node_id() == node).ok_or_else(gone)
     }
 }
 
@@ -296,8 +299,9 @@ fn alive_conflict(name: &str, why: &str) -> Refused {
 
 /// The reason why a node cannot be removed, with a hint, as far as this node can tell.
 fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refused> {
-    let NodeStatus { id, name, .. } = node;
-    let worker = view.state.node(*id)?;
+    let id = node.node_id();
+    let name = &node.name;
+    let worker = view.state.node(id)?;
     let placed = worker.assigned.len();
     let conflict = |why: &str, hint: &str| {
         Some(Refused::Conflict(Hinted::new(
@@ -307,7 +311,7 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
     };
 
     if worker.has_driver() {
-        if placed == 0 || (force && !view.answers(*id)) {
+        if placed == 0 || (force && !view.answers(id)) {
             return None;
         }
         let hint = format!(
@@ -316,7 +320,7 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
         return conflict("tasks are placed there", &hint);
     }
 
-    if view.is_ready(*id) {
+    if view.is_ready(id) {
         return Some(alive_conflict(name, "it is connected"));
     }
     if force {
@@ -324,7 +328,7 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
     }
 
     if worker.lease_ms > 0 && !worker.is_lost {
-        let hint = if may_be_cut_off(view, *id) {
+        let hint = if may_be_cut_off(view, id) {
             "try again when the node is marked as lost; `--force` disconnects it and waits until then"
         } else {
             "try again when the node is marked as lost; if you are sure that its machine is off, `--force` removes it now"
@@ -401,7 +405,7 @@ mod tests {
         let view = nodes(&["alpha", "beta", "beta"]);
         assert_eq!(find(query::nodes(&view), "alpha").unwrap().name, "alpha");
         let id = NodeId::from_bytes(&[3; 16]).unwrap();
-        assert_eq!(find(query::nodes(&view), &id.to_string()).unwrap().id, id);
+        assert_eq!(find(query::nodes(&view), &id.to_string()).unwrap().node_id(), id);
         assert!(
             matches!(find(query::nodes(&view), "beta"), Err(Refused::Invalid(why)) if why.to_string().contains("its id"))
         );
@@ -479,6 +483,6 @@ mod tests {
             ("drained", "drained by user:ann: disk")
         );
         view.connections = Default::default();
-        assert_eq!(find(query::nodes(&view), "alpha").unwrap().state.name(), "disconnected");
+        assert_eq!(find(query::nodes(&view), "alpha").unwrap().state, "disconnected");
     }
 }

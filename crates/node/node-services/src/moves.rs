@@ -34,7 +34,7 @@ impl RunControl<'_> {
             view.state.run(resolved.run).ok_or_else(|| Refused::has_ended(resolved.run, "move"))?;
 
         let to = match to {
-            Some(name) => Some(crate::nodes::find(query::nodes(&view), name)?.id),
+            Some(name) => Some(crate::nodes::find(query::nodes(&view), name)?.node_id()),
             None => None,
         };
         let (placed, elements) = movable(&run, &resolved.tasks, to)?;

@@ -9,7 +9,8 @@ use std::time::Duration;
 use journal::Progress;
 use model::{Hinted, Missing, NodeId, NodeState, Refused};
 use peer::journal_number;
-use query::{ElementStatus, NodeStatus, View};
+use proto::api::NodeStatus;
+use query::{ElementStatus, View};
 use reactor::voters::REACHABLE_MS;
 
 use node_cluster::leader::{LeaderClient, LeaderLocation};
@@ -47,7 +48,7 @@ impl Nodes<'_> {
     pub async fn get(&self, id: &str, limit: usize) -> Result<NodeDetail, Refused> {
         let (view, progress) = self.state.view_and_progress(true).await?;
         let node = find(self.statuses(&view, &progress).await, id)?;
-        let elements = query::placed(&view, node.id, limit);
+        let elements = query::placed(&view, node.node_id(), limit);
         let reserved =
             system::blocking::in_place(|| query::sharing::reservations(&view, system::now_ms()));
         let reservation = reserved.into_iter().find(|one| one.nodes.contains(&node.name));
@@ -61,27 +62,30 @@ impl Nodes<'_> {
 
     async fn statuses(&self, view: &View, progress: &[Progress]) -> Vec<NodeStatus> {
         let mut nodes = query::nodes(view);
-        let only_control = nodes.iter_mut().filter(|node| view.state.node(node.id).is_none());
-        for node in only_control.filter(|node| self.is_responding(node.id, progress)) {
-            node.state = if node.drain.is_some() { NodeState::Drained } else { NodeState::Ready };
+        let only_control =
+            nodes.iter_mut().filter(|node| view.state.node(node.node_id()).is_none());
+        for node in only_control.filter(|node| self.is_responding(node.node_id(), progress)) {
+            let state = if node.drain.is_some() { NodeState::Drained } else { NodeState::Ready };
+            node.state = state.to_string();
         }
         let is_control = |id| view.state.members().get(id).is_some_and(|one| one.roles.control);
-        if !nodes.iter().any(|node| node.drain.is_some() && is_control(node.id)) {
+        if !nodes.iter().any(|node| node.drain.is_some() && is_control(node.node_id())) {
             return nodes;
         }
         let handing_over = self.handing_over(view, progress);
         let silent = voters::silent(&*self.leader.journal, progress);
         let coverage = self.repair.coverage(&view.state, &silent).await;
-        for node in nodes.iter_mut().filter(|node| is_control(node.id)) {
+        for node in nodes.iter_mut().filter(|node| is_control(node.node_id())) {
+            let id = node.node_id();
             let Some(drain) = &mut node.drain else { continue };
-            drain.gives_vote = handing_over.contains(&node.id);
-            match coverage.handover(node.id) {
+            drain.gives_vote = handing_over.contains(&id);
+            match coverage.handover(id) {
                 Handover::Done => {}
                 Handover::UnderWay => drain.gives_data = true,
                 Handover::Impossible(why) => drain.keeps_data = why,
             }
             if node.state == NodeState::Drained && (drain.gives_vote || drain.gives_data) {
-                node.state = NodeState::Draining;
+                node.state = NodeState::Draining.to_string();
             }
         }
         nodes
@@ -108,7 +112,7 @@ impl Nodes<'_> {
 
 /// Finds a node by id, or by name if the name is unique.
 pub(crate) fn find(nodes: Vec<NodeStatus>, id: &str) -> Result<NodeStatus, Refused> {
-    if let Some(node) = nodes.iter().find(|node| node.id.to_string() == id) {
+    if let Some(node) = nodes.iter().find(|node| node.id == id) {
         return Ok(node.clone());
     }
     let mut named = Vec::from_iter(nodes.into_iter().filter(|node| node.name == id));

@@ -42,6 +42,18 @@ impl Heard {
     }
 }
 
+impl From<&Heard> for proto::api::Heard {
+    fn from(heard: &Heard) -> proto::api::Heard {
+        proto::api::Heard {
+            alive: heard.is_alive,
+            age_ms: heard.age_ms,
+            reached_by: heard.reached_by.clone(),
+            load: heard.load.map(Into::into),
+            text: heard.text(),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -71,8 +71,7 @@ pub use page::{contains_position, elements};
 pub use resolve::{Resolved, ended_run, rerun_of, resolve};
 pub use runs::{code_without_attempt, detail, end, progress, state_counts};
 pub use status::{
-    AttemptStatus, ElementPage, ElementPosition, ElementStatus, NodeStatus, Progress, RunDetail,
-    RunPage,
+    AttemptStatus, ElementPage, ElementPosition, ElementStatus, Progress, RunDetail, RunPage,
 };
 pub use view::View;
 pub use waiting_parent::check_wait;

@@ -1,15 +1,13 @@
 //! Queries on nodes, from the replicated state and the connections of this node.
 
-use std::collections::BTreeMap;
-
-use model::{Cause, Counted, NodeId, NodeState, Resources};
-use proto::api;
+use model::{Cause, NodeId, NodeState};
+use proto::api::{self, NodeStatus};
 use reactor::control::Connection;
 use state_machine::node::Assigned;
 use state_machine::{Drain, Member, Node};
 
 use crate::element::{current_attempt, queued_status};
-use crate::status::{ElementStatus, NodeStatus};
+use crate::status::ElementStatus;
 use crate::view::View;
 
 /// All nodes sorted by id, including those that never had the worker role.
@@ -19,7 +17,7 @@ pub fn nodes(view: &View) -> Vec<NodeStatus> {
     let others = others.map(|(id, other)| member(view, id, other));
     let working = view.state.nodes().iter().map(|(id, node)| status(view, *id, node));
     let mut nodes: Vec<NodeStatus> = working.chain(others).collect();
-    nodes.sort_by_key(|node| node.id);
+    nodes.sort_by_cached_key(NodeStatus::node_id);
     nodes
 }
 
@@ -33,24 +31,15 @@ fn member(view: &View, id: NodeId, member: &Member) -> NodeStatus {
         None => drain.map(|drain| describe_drain(&drain.because)).unwrap_or_default(),
     };
     NodeStatus {
-        id,
+        id: id.to_string(),
         name: member.name.clone(),
-        state: NodeState::Disconnected,
+        state: NodeState::Disconnected.to_string(),
         reason,
-        capacity: Resources::default(),
-        reserved: Resources::default(),
-        counted: Counted::default(),
-        counted_in_use: Counted::default(),
-        running: 0,
-        waiting: 0,
-        epoch: 0,
-        version: String::new(),
-        containment: String::new(),
-        processor: None,
-        labels: BTreeMap::new(),
-        connection: None,
+        degraded_reason: Some(String::new()),
+        capacity: Some(Default::default()),
+        reserved: Some(Default::default()),
         drain: drain.map(draining),
-        heard: None,
+        ..NodeStatus::default()
     }
 }
 
@@ -94,27 +83,31 @@ fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
     let reasons: Vec<String> = drain
         .into_iter()
         .chain(reboot)
-        .chain([degraded])
+        .chain([degraded.clone()])
         .filter(|reason| !reason.is_empty())
         .collect();
     NodeStatus {
-        id,
+        id: id.to_string(),
         name: node.name.clone(),
-        state: state(node, connection),
+        state: state(node, connection).to_string(),
         reason: reasons.join("; "),
-        capacity: node.capacity,
-        reserved: node.allocated,
-        counted: node.counted.clone(),
-        counted_in_use: node.offered_in_use(),
+        degraded_reason: Some(degraded),
+        capacity: Some(proto::resources(node.capacity, &node.counted)),
+        reserved: Some(proto::resources(node.allocated, &node.offered_in_use())),
         running: node.running(),
         waiting: node.prefetched,
         epoch: node.epoch,
         version: node.version.clone(),
         containment: node.containment.clone(),
         processor: node.processor.as_deref().cloned(),
-        labels: node.labels.clone(),
-        connection: connection.cloned(),
+        labels: node.labels.clone().into_iter().collect(),
         drain: node.drain.as_ref().map(draining),
+        load: connection.and_then(|connection| connection.load).map(Into::into),
+        enforcement: connection.map(|connection| connection.enforcement.clone()),
+        forwarding: connection.map(|connection| connection.forwarding.clone()).unwrap_or_default(),
+        // Only `GetNode` has the first two, and no view has what gossip says.
+        elements: Vec::new(),
+        reservation: None,
         heard: None,
     }
 }

@@ -1,12 +1,10 @@
-//! What queries answer: the status of runs, elements, attempts and nodes.
+//! What queries answer: the status of runs, elements and attempts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{
-    Attempt, Cause, Counted, Element, Fence, JobSpec, Outcome, Resources, RunId, TaskState,
-};
-use proto::api::{Child, Drain, RunSummary};
+use model::{Attempt, Cause, Element, Fence, JobSpec, Outcome, RunId, TaskState};
+use proto::api::{Child, RunSummary};
 
 /// A page of a list of runs.
 #[derive(Clone, Debug, Default)]
@@ -121,45 +119,4 @@ pub struct Progress {
     pub total: u64,
     /// Whether all of them have ended, and for a whole run its children too.
     pub is_done: bool,
-}
-
-/// A node. Without the worker role it has no epoch, and nothing is placed on it.
-#[derive(Clone, Debug)]
-pub struct NodeStatus {
-    /// The id.
-    pub id: model::NodeId,
-    /// The name.
-    pub name: String,
-    /// Its state.
-    pub state: model::NodeState,
-    /// Why it is degraded or drained.
-    pub reason: String,
-    /// Its total resources.
-    pub capacity: Resources,
-    /// The reserved resources.
-    pub reserved: Resources,
-    /// The counted resources that it has declared.
-    pub counted: Counted,
-    /// How much of them is reserved.
-    pub counted_in_use: Counted,
-    /// Attempts with allocated resources.
-    pub running: u64,
-    /// Prefetched attempts waiting for resources.
-    pub waiting: u64,
-    /// The epoch.
-    pub epoch: u64,
-    /// The version of Windlass it runs.
-    pub version: String,
-    /// How it tracks and kills the processes of a task.
-    pub containment: String,
-    /// Where it is, if it is an HTTP service.
-    pub processor: Option<proto::job::Processor>,
-    /// The labels.
-    pub labels: BTreeMap<String, String>,
-    /// What it has reported in its session, if it is connected.
-    pub connection: Option<reactor::control::Connection>,
-    /// Set while it is drained.
-    pub drain: Option<Drain>,
-    /// What gossip says about it, which no view contains.
-    pub heard: Option<crate::Heard>,
 }

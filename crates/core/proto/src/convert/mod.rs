@@ -79,6 +79,13 @@ impl From<job::Attempt> for model::Attempt {
     }
 }
 
+impl crate::api::NodeStatus {
+    /// Its id, in a status that this program has made.
+    pub fn node_id(&self) -> model::NodeId {
+        self.id.parse().expect("it was made from an id")
+    }
+}
+
 impl From<Cause> for job::Because {
     fn from(because: Cause) -> Self {
         job::Because { actor: because.actor.to_string(), reason: because.reason }

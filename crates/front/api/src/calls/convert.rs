@@ -1,8 +1,8 @@
 //! Converts the node's types to the messages of the public API.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
-use model::{JobDefinition, JobGraph, JobSpec, NodeState, TaskSpec, TaskState};
+use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
 use node_services::{Refused, query};
 use proto::{api, job};
 
@@ -183,47 +183,6 @@ pub(crate) fn attempt(status: query::AttemptStatus) -> api::AttemptStatus {
     }
 }
 
-pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
-    let degraded = node.connection.as_ref().map(|connection| connection.condition.to_string());
-    api::NodeStatus {
-        id: node.id.to_string(),
-        name: node.name,
-        state: node.state.to_string(),
-        reason: node.reason,
-        degraded_reason: Some(degraded.unwrap_or_default()),
-        capacity: Some(proto::resources(node.capacity, &node.counted)),
-        reserved: Some(proto::resources(node.reserved, &node.counted_in_use)),
-        running: node.running,
-        waiting: node.waiting,
-        epoch: node.epoch,
-        version: node.version,
-        containment: node.containment,
-        processor: node.processor,
-        labels: node.labels.into_iter().collect::<HashMap<_, _>>(),
-        drain: node.drain,
-        elements: Vec::new(),
-        reservation: None,
-        load: match node.state {
-            NodeState::Alive => node.heard.as_ref().and_then(|heard| heard.load),
-            _ => node.connection.as_ref().and_then(|connection| connection.load),
-        }
-        .map(Into::into),
-        heard: node.heard.as_ref().map(heard),
-        forwarding: node.connection.iter().flat_map(|one| one.forwarding.clone()).collect(),
-        enforcement: node.connection.map(|connection| connection.enforcement),
-    }
-}
-
-pub(crate) fn heard(heard: &query::Heard) -> api::Heard {
-    api::Heard {
-        alive: heard.is_alive,
-        age_ms: heard.age_ms,
-        reached_by: heard.reached_by.clone(),
-        load: heard.load.map(Into::into),
-        text: heard.text(),
-    }
-}
-
 pub(crate) fn server(
     handle: &node_services::Handle,
     view: &node_services::View,
@@ -282,35 +241,5 @@ mod tests {
         assert!(of_kind(job::items::Kind::NulSeparated).is_ok());
         let invalid = proto::InvalidField("items.kind");
         assert_eq!(of_kind(job::items::Kind::File), Err(invalid));
-    }
-
-    #[test]
-    fn a_node_has_its_counted_resources() {
-        let counted = |amount: u64| [("license".to_owned(), amount)].into_iter().collect();
-        let status = query::NodeStatus {
-            id: model::NodeId::from_bytes(&[1; 16]).unwrap(),
-            name: "alpha".to_owned(),
-            state: NodeState::Ready,
-            reason: String::new(),
-            capacity: model::Resources { cpu_milli: 2_000, memory_bytes: 0 },
-            reserved: model::Resources::default(),
-            counted: counted(4),
-            counted_in_use: counted(1),
-            running: 1,
-            waiting: 0,
-            epoch: 1,
-            version: String::new(),
-            containment: String::new(),
-            processor: None,
-            labels: BTreeMap::new(),
-            drain: None,
-            connection: None,
-            heard: None,
-        };
-        let shown = json::Node::from(&node(status));
-        let capacity = shown.capacity.unwrap();
-        let reserved = shown.reserved.unwrap();
-        assert_eq!((u64::from(capacity.cpu_milli), capacity.counted["license"]), (2_000, 4));
-        assert_eq!(reserved.counted["license"], 1);
     }
 }

@@ -41,7 +41,7 @@ impl Service {
         let status = self.handle.cluster().status().await?;
         let heard = self.handle.hearsay().members();
         let member = |member: &MemberStatus| ClusterMember {
-            heard: heard.get(&member.node).map(crate::calls::convert::heard),
+            heard: heard.get(&member.node).map(Into::into),
             ..member_to_message(&status, member)
         };
         Ok(GetClusterResponse {

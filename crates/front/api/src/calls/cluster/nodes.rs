@@ -1,7 +1,7 @@
 //! The calls about nodes: their status, and draining, resuming and removing them.
 
 use model::Role;
-use node_services::{NodeDetail, Refused, query};
+use node_services::{NodeDetail, Refused};
 use proto::api::*;
 
 use crate::auth::caller::Caller;
@@ -31,10 +31,7 @@ impl Service {
         })
     }
 
-    pub(crate) async fn all_nodes(
-        &self,
-        caller: &Caller,
-    ) -> Result<Vec<query::NodeStatus>, Refused> {
+    pub(crate) async fn all_nodes(&self, caller: &Caller) -> Result<Vec<NodeStatus>, Refused> {
         caller.require_role(Role::Viewer, "list nodes")?;
         self.handle.nodes().list().await
     }
@@ -92,17 +89,16 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let (node, returned) =
             self.handle_for(caller).maintenance().remove(&id, force, cause).await?;
-        Ok(RemoveNodeResponse { node: Some(convert::node(node)), returned })
+        Ok(RemoveNodeResponse { node: Some(node), returned })
     }
 
     /// The status of a node. Attempts that the node has not started for a long time count as
     /// waiting, even if it has room for them.
-    fn node_status(&self, node: query::NodeStatus) -> NodeStatus {
-        let overdue =
-            self.handle.state().applied_view().overdue(node.id, system::now_ms()).min(node.running);
-        let mut node_status = convert::node(node);
-        node_status.running -= overdue;
-        node_status.waiting += overdue;
-        node_status
+    fn node_status(&self, mut node: NodeStatus) -> NodeStatus {
+        let view = self.handle.state().applied_view();
+        let overdue = view.overdue(node.node_id(), system::now_ms()).min(node.running);
+        node.running -= overdue;
+        node.waiting += overdue;
+        node
     }
 }

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use model::{Constraint, NodeState, Resources, text};
 use node_services::View;
-use node_services::query::NodeStatus;
+use proto::api::NodeStatus;
 use serde::{Deserialize, Serialize};
 
 use super::super::request::Params;
@@ -54,11 +54,14 @@ pub(super) async fn available(
     let constraints = constraints.map_err(invalid("label"))?;
 
     let is_wanted = |node: &NodeStatus| {
+        let capacity = Resources::from(node.capacity.clone().unwrap_or_default());
+        let reserved = Resources::from(node.reserved.clone().unwrap_or_default());
+        let labels = node.labels.clone().into_iter().collect();
         node.state == NodeState::Ready
             && node.epoch > 0
-            && node.capacity.has_room(node.reserved, wants)
+            && capacity.has_room(reserved, wants)
             && filter.name.as_ref().is_none_or(|name| *name == node.name)
-            && constraints.iter().all(|constraint| constraint.is_met(&node.labels))
+            && constraints.iter().all(|constraint| constraint.is_met(&labels))
     };
     let view = rest.service.handle.state().applied_view();
     let nodes = all.into_iter().filter(is_wanted).map(|node| describe(&view, node)).collect();
@@ -66,7 +69,7 @@ pub(super) async fn available(
 }
 
 fn describe(view: &View, node: NodeStatus) -> Node {
-    let member = view.state.members().get(node.id);
+    let member = view.state.members().get(node.node_id());
     let api = member.map(|member| &member.api_address).filter(|address| !address.is_empty());
     let uri = node
         .processor
