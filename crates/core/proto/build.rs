@@ -51,37 +51,6 @@ const FILES: [&str; 31] = [
     "windlass/v1/slurm.proto",
 ];
 
-/// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
-/// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
-const AS_JSON: [(&str, &str); 26] = [
-    ("Diagnosis", "Diagnosis"),
-    ("Finding", "Finding"),
-    ("HoldRunsResponse", "HeldRuns"),
-    ("HeldRun", "HeldRun"),
-    ("RunOwner", "RunOwner"),
-    ("RemainingWork", "RemainingWork"),
-    ("WorkItem", "WorkItem"),
-    ("ReleaseRunsResponse", "ReleasedRuns"),
-    ("ReleasedRun", "ReleasedRun"),
-    ("SetPriorityResponse", "PrioritySet"),
-    ("SetTimeoutResponse", "TimeoutSet"),
-    ("ResetTimeResponse", "TimeReset"),
-    ("Outlast", "Outlast"),
-    ("OutlastGroup", "OutlastGroup"),
-    ("ConfirmOffResponse", "ConfirmedOff"),
-    ("MoveElementsResponse", "Moving"),
-    ("ApproveResponse", "Approved"),
-    ("SignalElementsResponse", "Signaled"),
-    ("RequeueElementsResponse", "Requeued"),
-    ("GetAuthorityResponse", "ClusterAuthority"),
-    ("OwnerShare", "OwnerShare"),
-    ("ElementItem", "ElementItem"),
-    ("Usual", "Usual"),
-    ("BeginLoginResponse", "BegunLogin"),
-    ("SetProviderResponse", "ProviderSet"),
-    ("WhoAmIResponse", "WhoAmI"),
-];
-
 /// The messages with a job that stays encoded, and its field.
 const ENCODED_JOBS: [(&str, &str); 4] = [
     ("SubmitRequest", "job"),
@@ -109,7 +78,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let mut config = tonic_prost_build::Config::new();
     config.enable_type_names();
-    derive_json(&mut config);
     generator().compile_fds_with_config(descriptors, config)?;
     Ok(())
 }
@@ -183,19 +151,4 @@ fn leave_encoded(descriptors: &mut FileDescriptorSet, name: &str, field: &str) -
     job.type_name = None;
     job.proto3_optional = Some(true);
     Some(())
-}
-
-fn derive_json(config: &mut tonic_prost_build::Config) {
-    for (message, name) in AS_JSON {
-        let derive =
-            format!("#[derive(serde::Serialize, utoipa::ToSchema)] #[schema(as = {name})]");
-        config.message_attribute(format!(".windlass.v1.{message}"), derive);
-        let if_any = r#"#[serde(skip_serializing_if = "Vec::is_empty")]"#;
-        config.field_attribute(format!(".windlass.v1.{message}.other_owners"), if_any);
-    }
-    for field in ["HeldRun.run", "ReleasedRun.run"] {
-        config.field_attribute(format!(".windlass.v1.{field}"), "#[schema(example = 812)]");
-    }
-    let digest = "#[schema(min_length = 64, max_length = 64)]";
-    config.field_attribute(".windlass.v1.GetAuthorityResponse.sha256", digest);
 }

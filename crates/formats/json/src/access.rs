@@ -7,24 +7,6 @@ use utoipa::ToSchema;
 
 use crate::format::{at_ms, text};
 
-/// Who gets in without a token.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Access {
-    /// The rules, ordered by subject.
-    pub rules: Vec<AccessRule>,
-    /// The provider for single sign-on; `null` if there is none.
-    pub provider: Option<Provider>,
-}
-
-impl From<&api::GetAccessResponse> for Access {
-    fn from(access: &api::GetAccessResponse) -> Access {
-        Access {
-            provider: access.provider.clone().map(Provider::from),
-            rules: access.rules.iter().map(AccessRule::from).collect(),
-        }
-    }
-}
-
 /// A rule that admits people, or keeps them out.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct AccessRule {
@@ -132,33 +114,6 @@ impl From<ChangeRule> for api::ChangeRuleRequest {
     }
 }
 
-/// What a change of a rule has done.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct ChangedRule {
-    /// The new rule; `null` after `remove`.
-    pub rule: Option<AccessRule>,
-    /// The rules that it has replaced or removed.
-    pub removed: Vec<AccessRule>,
-    /// The schedules that this pauses; at most 1,000.
-    pub paused: Vec<String>,
-    /// What still acts for the denied people; `null` unless the effect is `deny`.
-    pub work: Option<api::RemainingWork>,
-    /// What may not be meant.
-    pub warnings: Vec<String>,
-}
-
-impl From<&api::ChangeRuleResponse> for ChangedRule {
-    fn from(changed: &api::ChangeRuleResponse) -> ChangedRule {
-        ChangedRule {
-            rule: changed.rule.as_ref().map(AccessRule::from),
-            removed: changed.removed.iter().map(AccessRule::from).collect(),
-            paused: changed.paused.clone(),
-            work: changed.work.clone(),
-            warnings: changed.warnings.clone(),
-        }
-    }
-}
-
 /// A provider of OpenID Connect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -184,8 +139,8 @@ pub struct Provider {
     pub ca: Option<String>,
 }
 
-impl From<job::SignOnProvider> for Provider {
-    fn from(provider: job::SignOnProvider) -> Provider {
+impl From<&job::SignOnProvider> for Provider {
+    fn from(provider: &job::SignOnProvider) -> Provider {
         let job::SignOnProvider {
             issuer,
             client_id,
@@ -195,7 +150,7 @@ impl From<job::SignOnProvider> for Provider {
             user_claim,
             user_domain,
             ca,
-        } = provider;
+        } = provider.clone();
         Provider {
             issuer,
             client_id,

@@ -7,66 +7,8 @@ use proto::{api, job};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::format::{at_ms, text};
+use crate::format::text;
 use crate::receiver::Receiver;
-
-/// Alerts.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Alerts {
-    /// The one that was raised last comes first.
-    pub alerts: Vec<Alert>,
-}
-
-impl From<&api::ListAlertsResponse> for Alerts {
-    fn from(answer: &api::ListAlertsResponse) -> Alerts {
-        Alerts { alerts: answer.alerts.iter().map(Alert::from).collect() }
-    }
-}
-
-/// One alert for one receiver.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Alert {
-    /// `failed`, `succeeded`, `missed`, `late`, `recovered` or `test`.
-    pub kind: String,
-    /// The name of its job.
-    pub job: Option<String>,
-    /// The name of the schedule that has raised it.
-    pub schedule: Option<String>,
-    /// The run that it is about.
-    pub run: Option<u64>,
-    /// What has happened.
-    pub summary: String,
-    /// The receiver in one word, without a URL.
-    #[schema(example = "slack:hidden")]
-    pub receiver: String,
-    /// `waiting`, `sent` or `refused`.
-    pub state: String,
-    /// Why it was refused, or why the last try has failed.
-    pub error: Option<String>,
-    /// When it was raised.
-    #[schema(format = "date-time")]
-    pub raised_at: Option<String>,
-    /// When it was sent or refused.
-    #[schema(format = "date-time")]
-    pub ended_at: Option<String>,
-}
-
-impl From<&api::AlertStatus> for Alert {
-    fn from(alert: &api::AlertStatus) -> Alert {
-        Alert {
-            kind: alert.kind.clone(),
-            job: text(&alert.job),
-            schedule: text(&alert.schedule),
-            run: (alert.run > 0).then_some(alert.run),
-            summary: alert.summary.clone(),
-            receiver: alert.receiver.clone(),
-            state: alert.state.clone(),
-            error: text(&alert.error),
-            raised_at: at_ms(alert.raised_ms),
-            ended_at: at_ms(alert.ended_ms),
-        }
-    }
-}
 
 /// The named receivers and the mail server.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

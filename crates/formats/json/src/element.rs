@@ -5,7 +5,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::files::Tree;
-use crate::format::{at_ms, at_us, text};
+use crate::format::text;
+use crate::generated::{Attempt, Because};
 use crate::limits::Usage;
 
 /// An element: the unit of execution, which is either a whole task or one index of an array.
@@ -53,52 +54,6 @@ impl From<&api::ElementStatus> for Element {
             because: element.because.as_ref().map(Because::from),
             result: (element.attempts.last())
                 .and_then(|last| last.outcome.as_ref()?.results.as_ref()?.result.clone()),
-        }
-    }
-}
-
-/// One execution of an element on a node.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Attempt {
-    /// Its number, starting at 1.
-    pub number: u32,
-    /// Its state; `lost` for a lost attempt whose element was retried, and `checkpointed` for one that
-    /// the next attempt continues.
-    pub state: String,
-    /// The name of its node.
-    pub node: String,
-    /// Its fencing token. It increases with every attempt, so that other systems can compare it.
-    pub fence: u64,
-    /// When it was placed on its node.
-    #[schema(format = "date-time")]
-    pub placed_at: Option<String>,
-    /// When its process started.
-    #[schema(format = "date-time")]
-    pub started_at: Option<String>,
-    /// When it ended.
-    #[schema(format = "date-time")]
-    pub ended_at: Option<String>,
-    /// A description of how it ended, such as `exit code 4`.
-    pub summary: Option<String>,
-    /// Who or what ended it, unless its process ended by itself.
-    pub because: Option<Because>,
-    /// How it ended; `null` until then.
-    pub outcome: Option<Outcome>,
-}
-
-impl From<&api::AttemptStatus> for Attempt {
-    fn from(attempt: &api::AttemptStatus) -> Attempt {
-        Attempt {
-            number: attempt.number,
-            state: attempt.state.clone(),
-            node: attempt.node.clone(),
-            fence: attempt.fence,
-            placed_at: at_ms(attempt.placed_ms),
-            started_at: at_us(attempt.started_us),
-            ended_at: at_us(attempt.ended_us),
-            summary: text(&attempt.summary),
-            because: attempt.because.as_ref().map(Because::from),
-            outcome: attempt.outcome.as_ref().map(Outcome::from),
         }
     }
 }
@@ -195,22 +150,5 @@ impl From<&job::Outcome> for Outcome {
             artifacts_left_out: results.and_then(|results| text(&results.left_out)),
             checkpoint: results.and_then(|results| results.checkpoint.as_deref()).map(Tree::from),
         }
-    }
-}
-
-/// Who or what caused something, and why.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Because {
-    /// Who or what caused it, such as `user:ann`, `timeout` or `max_failed`.
-    #[schema(example = "user:ann")]
-    pub actor: String,
-    /// A human-readable reason.
-    #[schema(example = "wrong day")]
-    pub reason: Option<String>,
-}
-
-impl From<&job::Because> for Because {
-    fn from(because: &job::Because) -> Because {
-        Because { actor: because.actor.clone(), reason: text(&because.reason) }
     }
 }

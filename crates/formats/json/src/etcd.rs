@@ -6,19 +6,6 @@ use utoipa::ToSchema;
 
 use crate::format::text;
 
-/// The health of an etcd, as seen by the responding node.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Etcd {
-    /// Its endpoints and the cluster's prefix, as for `up --journal`.
-    pub address: String,
-    /// Why the journal cannot be changed at the moment, and the cure; `null` if it can.
-    pub outage: Option<String>,
-    /// What needs attention, in a sentence each.
-    pub warnings: Vec<String>,
-    /// The endpoints in `address`.
-    pub endpoints: Vec<EtcdEndpoint>,
-}
-
 /// An endpoint of etcd.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct EtcdEndpoint {
@@ -36,21 +23,15 @@ pub struct EtcdEndpoint {
     pub size_bytes: Option<u64>,
 }
 
-impl From<&api::EtcdStatus> for Etcd {
-    fn from(etcd: &api::EtcdStatus) -> Etcd {
-        let endpoint = |endpoint: &api::EtcdEndpoint| EtcdEndpoint {
+impl From<&api::EtcdEndpoint> for EtcdEndpoint {
+    fn from(endpoint: &api::EtcdEndpoint) -> EtcdEndpoint {
+        EtcdEndpoint {
             address: endpoint.address.clone(),
             error: text(&endpoint.error),
             version: text(&endpoint.version),
             leads: endpoint.leads,
             learner: endpoint.learner,
             size_bytes: (!endpoint.version.is_empty()).then_some(endpoint.size_bytes),
-        };
-        Etcd {
-            address: etcd.address.clone(),
-            outage: text(&etcd.outage),
-            warnings: etcd.warnings.clone(),
-            endpoints: etcd.endpoints.iter().map(endpoint).collect(),
         }
     }
 }

@@ -4,8 +4,8 @@ use proto::api;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::element::Because;
 use crate::format::{at_ms, text};
+use crate::generated::Because;
 
 /// An event. Fields that do not apply to its kind are `null` or empty.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::format::text;
+use crate::generated::ArtifactFile;
 use crate::shape::sha256;
 
 /// A file or a directory that is uploaded with a job.
@@ -71,15 +72,8 @@ impl From<&proto::job::Artifacts> for Tree {
     }
 }
 
-/// The artifacts of a run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Artifacts {
-    /// The selected elements whose last attempt has left any, by task and index.
-    pub elements: Vec<ElementArtifacts>,
-}
-
 /// What the last attempt of an element has left.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct ElementArtifacts {
     /// The id of the element.
     #[schema(example = "812/main[37]")]
@@ -91,29 +85,13 @@ pub struct ElementArtifacts {
     pub left_out: Option<String>,
 }
 
-/// A file or a symbolic link.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct ArtifactFile {
-    /// Its path in the directory of the attempt. Bytes that are not UTF-8 are replaced.
-    pub path: String,
-    /// Its size, in bytes.
-    pub bytes: u64,
-    /// Its target if it is a link.
-    pub link: Option<String>,
-}
-
-impl From<&api::ListArtifactsResponse> for Artifacts {
-    fn from(answer: &api::ListArtifactsResponse) -> Artifacts {
-        let file = |file: &api::ArtifactFile| ArtifactFile {
-            path: file.path.clone(),
-            bytes: file.bytes,
-            link: text(&file.link),
-        };
-        let element = |element: &api::ElementArtifacts| ElementArtifacts {
+impl From<&api::ElementArtifacts> for ElementArtifacts {
+    fn from(element: &api::ElementArtifacts) -> ElementArtifacts {
+        let files = || element.files.iter().map(ArtifactFile::from).collect();
+        ElementArtifacts {
             id: element.id.clone(),
-            files: (!element.is_gone).then(|| element.files.iter().map(file).collect()),
+            files: (!element.is_gone).then(files),
             left_out: text(&element.left_out),
-        };
-        Artifacts { elements: answer.elements.iter().map(element).collect() }
+        }
     }
 }

@@ -1,8 +1,13 @@
-//! How texts and instants that may be missing are represented.
+//! How texts, numbers and instants that may be missing are represented.
 
 /// A text; `None` if it is empty.
 pub(crate) fn text(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
+}
+
+/// A number; `None` if it is 0.
+pub(crate) fn number<T: Default + PartialEq>(number: T) -> Option<T> {
+    (number != T::default()).then_some(number)
 }
 
 /// An instant in Unix milliseconds; `None` if it is 0.

@@ -9,7 +9,8 @@ use utoipa::ToSchema;
 
 use crate::dependencies::{After, Rule};
 use crate::format::text;
-use crate::run::{Child, Parent, Run, counts};
+use crate::generated::Child;
+use crate::run::{Parent, Run, counts};
 
 /// A run and the runs below it.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -7,30 +7,10 @@ use proto::{api, job};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::element::Because;
 use crate::format::{at_ms, at_second, text};
+use crate::generated::Because;
+use crate::generated::{Schedules, UndeliveredAlert};
 use crate::tick_state::TickSummary;
-
-/// A page of schedules.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Schedules {
-    /// The schedules, by the name of their job.
-    pub schedules: Vec<Schedule>,
-    /// The `cursor` of the next page; `null` on the last page.
-    pub next_cursor: Option<String>,
-    /// What is wrong with the cluster's time, and how to repair it. Left out if nothing is.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub time_fault: Option<String>,
-}
-
-impl From<&api::ListSchedulesResponse> for Schedules {
-    fn from(page: &api::ListSchedulesResponse) -> Schedules {
-        Schedules {
-            time_fault: text(&page.time_fault),
-            ..Schedules::new(&page.schedules, &page.next_after)
-        }
-    }
-}
 
 impl Schedules {
     /// A page; `next` is empty for the last one.
@@ -105,39 +85,6 @@ pub struct Schedule {
     pub waiting_ticks: Vec<TickSummary>,
 }
 
-/// An alert that has not reached its receiver.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct UndeliveredAlert {
-    /// `nightly:weekend`, or `nightly` if the job has no other schedule.
-    pub schedule: String,
-    /// `missed`, `late`, `failed` or `recovered`.
-    pub alert: String,
-    /// The job that it should have started; `null` for a webhook.
-    pub job: Option<String>,
-    /// What went wrong.
-    #[schema(example = "the response was 400 Bad Request")]
-    pub error: String,
-    /// When it failed in this way.
-    pub failed_at: Option<String>,
-    /// Whether it is still tried again.
-    pub retried: bool,
-}
-
-impl From<&api::UndeliveredAlert> for UndeliveredAlert {
-    fn from(sent: &api::UndeliveredAlert) -> UndeliveredAlert {
-        let api::UndeliveredAlert { schedule, alert, job, error, failed_ms, retried } =
-            sent.clone();
-        UndeliveredAlert {
-            schedule,
-            alert,
-            job: text(&job),
-            error,
-            failed_at: at_ms(failed_ms),
-            retried,
-        }
-    }
-}
-
 impl From<&api::ScheduleStatus> for Schedule {
     fn from(status: &api::ScheduleStatus) -> Schedule {
         let spec = status.schedule.clone().unwrap_or_default();
@@ -168,30 +115,6 @@ impl From<&api::ScheduleStatus> for Schedule {
             token_expires_at: at_ms(status.token_expires_ms),
             undelivered: status.undelivered.iter().map(UndeliveredAlert::from).collect(),
         }
-    }
-}
-
-/// A page of a ledger.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Ledger {
-    /// The entries, latest decision first. A page may contain fewer than requested, or none, even if
-    /// more pages follow.
-    pub ticks: Vec<TickRecord>,
-    /// The `cursor` of the next page; `null` on the last page.
-    pub next_cursor: Option<String>,
-    /// The number of damaged sections of the ledger, which may have contained further entries.
-    pub damaged: u64,
-    /// On the first page, up to 100 ticks that wait for other ticks. Left out if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schema(required = false)]
-    pub waiting_ticks: Vec<TickSummary>,
-}
-
-impl From<&api::ListTicksResponse> for Ledger {
-    fn from(page: &api::ListTicksResponse) -> Ledger {
-        let ticks = page.ticks.iter().map(TickRecord::from).collect();
-        let waiting_ticks = page.waiting_ticks.iter().map(TickSummary::from).collect();
-        Ledger { ticks, next_cursor: text(&page.next_cursor), damaged: page.damaged, waiting_ticks }
     }
 }
 

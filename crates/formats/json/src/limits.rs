@@ -182,34 +182,3 @@ impl From<&proto::job::Enforcement> for Enforcement {
         Enforcement { enforced, reason: crate::format::text(&enforcement.reason), engine }
     }
 }
-
-/// How busy a machine is with everything that runs on it, whether it is a task or not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Load {
-    /// The CPUs that were busy lately, in thousandths.
-    pub busy_cpu_milli: u64,
-    /// Those that were idle, in thousandths.
-    pub idle_cpu_milli: u64,
-    /// The memory that is available without swapping, in bytes.
-    pub free_memory_bytes: u64,
-    /// The free space on the disk of the data directory, in bytes.
-    pub free_disk_bytes: u64,
-    /// The size of that disk, in bytes; `null` if the node has not reported it.
-    pub disk_bytes: Option<u64>,
-}
-
-impl From<proto::job::Load> for Load {
-    fn from(load: proto::job::Load) -> Load {
-        let proto::job::Load {
-            busy_cpu_milli,
-            idle_cpu_milli,
-            free_memory_bytes,
-            free_disk_bytes,
-            disk_bytes,
-            // `sinfo` shows it.
-            tmp_bytes: _,
-        } = load;
-        let disk_bytes = Some(disk_bytes).filter(|bytes| *bytes > 0);
-        Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes }
-    }
-}

@@ -7,31 +7,15 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::ecs::Ecs;
-use crate::element::{Because, Element};
-use crate::format::{at_ms, text};
-use crate::forwarding::Forwarding;
-use crate::heard::Heard;
-use crate::limits::{Enforcement, Load};
+use crate::element::Element;
+use crate::format::text;
+use crate::generated::Draining;
+use crate::generated::Forwarding;
+use crate::generated::Heard;
+use crate::generated::Load;
+use crate::generated::Reservation;
+use crate::limits::Enforcement;
 use crate::shape::Resources;
-use crate::sharing::Reservation;
-
-/// All nodes.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Nodes {
-    /// The nodes, ordered by id.
-    pub nodes: Vec<Node>,
-    /// Only there if no leader has answered: how old the responding node's state may be, in
-    /// milliseconds. The `state` and `load` of each node then come from gossip.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub without_leader_ms: Option<u64>,
-}
-
-impl From<&api::ListNodesResponse> for Nodes {
-    fn from(list: &api::ListNodesResponse) -> Nodes {
-        let nodes = list.nodes.iter().map(Node::from).collect();
-        Nodes { nodes, without_leader_ms: list.without_leader_ms }
-    }
-}
 
 /// A node. A node without a worker runs no tasks, and its epoch is 0.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -89,40 +73,6 @@ pub struct Node {
     pub forwarding: Option<Vec<Forwarding>>,
 }
 
-/// The drain of a node.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Draining {
-    /// Who drained the node, and why.
-    pub because: Option<Because>,
-    /// When the drain started.
-    pub since_at: Option<String>,
-    /// Until when running tasks may continue; `null` if there is no limit.
-    pub until_at: Option<String>,
-    /// Whether this time has passed, so that the remaining tasks are being stopped.
-    pub stops: bool,
-    /// Whether the node still votes or leads, and another control node is to take over.
-    pub gives_vote: bool,
-    /// Whether another control node is still copying the files, history and ends of output that it
-    /// has.
-    pub gives_data: bool,
-    /// Why no other control node takes those; `null` if one does, or has done so.
-    pub keeps_data: Option<String>,
-}
-
-impl From<&api::Drain> for Draining {
-    fn from(drain: &api::Drain) -> Draining {
-        Draining {
-            because: drain.because.as_ref().map(Because::from),
-            since_at: at_ms(drain.since_ms),
-            until_at: drain.until_ms.and_then(at_ms),
-            stops: drain.stops,
-            gives_vote: drain.gives_vote,
-            gives_data: drain.gives_data,
-            keeps_data: text(&drain.keeps_data),
-        }
-    }
-}
-
 /// A node, and the elements that are placed on it.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct NodeDetail {
@@ -144,38 +94,6 @@ impl From<&api::NodeStatus> for NodeDetail {
             elements,
             reservation: node.reservation.as_ref().map(Reservation::from),
         }
-    }
-}
-
-/// The result of returning a node to service.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Resumed {
-    /// The node.
-    pub node: Node,
-    /// Whether it had been drained.
-    pub was_drained: bool,
-}
-
-impl From<&api::ResumeNodeResponse> for Resumed {
-    fn from(answer: &api::ResumeNodeResponse) -> Resumed {
-        let node = Node::from(answer.node.as_ref().unwrap_or(&api::NodeStatus::default()));
-        Resumed { node, was_drained: answer.was_drained }
-    }
-}
-
-/// The result of removing a node.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Removed {
-    /// The node before its removal.
-    pub node: Node,
-    /// The number of attempts that were taken back from it.
-    pub returned: u64,
-}
-
-impl From<&api::RemoveNodeResponse> for Removed {
-    fn from(answer: &api::RemoveNodeResponse) -> Removed {
-        let node = Node::from(answer.node.as_ref().unwrap_or(&api::NodeStatus::default()));
-        Removed { node, returned: answer.returned }
     }
 }
 
@@ -283,7 +201,7 @@ impl From<&api::NodeStatus> for Node {
             labels: node.labels.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),
             drain: node.drain.as_ref().map(Draining::from),
             limits: node.enforcement.as_ref().map(Enforcement::from),
-            load: node.load.map(Load::from),
+            load: node.load.as_ref().map(Load::from),
             url: node.processor.as_ref().map(|processor| processor.url.clone()),
             ecs: node.processor.as_ref().and_then(|it| it.ecs.as_deref()).map(Ecs::from),
             heard: node.heard.as_ref().map(Heard::from),

@@ -7,11 +7,13 @@ use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::element::{Because, Element};
+use crate::generated::Because;
+use crate::generated::Child;
+use crate::generated::Ended;
+use crate::generated::Source;
 use crate::job::Job;
-use crate::registered::Source;
-use crate::run::{Child, Parent};
-use crate::run::{Ended, Run};
+use crate::run::Parent;
+use crate::run::Run;
 use crate::shape::ItemsKind;
 use crate::task::Task;
 
@@ -41,7 +43,7 @@ pub struct RunDetail {
     pub rerun_of: Option<u64>,
     /// Left out unless its failures are concentrated on one node or GPU.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub failure_site: Option<crate::run::FailureSite>,
+    pub failure_site: Option<crate::FailureSite>,
     /// Where it comes from, if it was made from a registered job. Otherwise this is left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
@@ -51,23 +53,6 @@ pub struct RunDetail {
     /// The runs that its tasks have submitted. Left out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub children: Vec<Child>,
-}
-
-/// A page of the elements of a run.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct ElementList {
-    /// The elements, ordered by task and index. With a filter, a page may contain fewer elements
-    /// than requested, or none, even if more pages follow.
-    pub elements: Vec<Element>,
-    /// The `cursor` of the next page; `null` on the last page.
-    pub next_cursor: Option<String>,
-}
-
-impl From<&proto::api::ListElementsResponse> for ElementList {
-    fn from(page: &proto::api::ListElementsResponse) -> ElementList {
-        let elements = page.elements.iter().map(Element::from).collect();
-        ElementList { elements, next_cursor: crate::format::text(&page.next) }
-    }
 }
 
 /// The tasks of a run.

@@ -8,13 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::format::{at_ms, text};
-
-/// All pools.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Pools {
-    /// The pools, by name.
-    pub pools: Vec<Pool>,
-}
+use crate::generated::PoolMachine;
 
 /// Machines that are started when work waits for them, and ended when they are idle.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -35,23 +29,6 @@ pub struct Pool {
     pub failure: Option<String>,
     /// After failures, no machine is started before this time.
     pub retry_at: Option<String>,
-}
-
-/// A machine of a pool.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct PoolMachine {
-    /// Its id, which is also the name of its node.
-    pub id: String,
-    /// `requested`, `starting`, `joined` or `ending`.
-    pub state: String,
-    /// The provider's own name for it.
-    pub instance: Option<String>,
-    /// When it was requested.
-    pub requested_at: Option<String>,
-    /// How many attempts are placed on it.
-    pub placed: u64,
-    /// Why it ends.
-    pub reason: Option<String>,
 }
 
 /// The settings of a pool. It has either `program` or `ec2`.
@@ -146,12 +123,6 @@ pub struct RemovePool {
     pub reason: Option<String>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
-}
-
-impl From<&api::ListPoolsResponse> for Pools {
-    fn from(answer: &api::ListPoolsResponse) -> Pools {
-        Pools { pools: answer.pools.iter().map(Pool::from).collect() }
-    }
 }
 
 impl From<&api::PoolStatus> for Pool {

@@ -8,67 +8,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::element::Because;
 use crate::format::{at_ms, at_second, text};
-use crate::ledger::UndeliveredAlert;
+use crate::generated::{PausedSchedule, RegisteredJob, TaskNodes};
 use crate::value::ParamValue;
-
-/// A page of registered jobs.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct RegisteredJobs {
-    /// The jobs, by name.
-    pub jobs: Vec<RegisteredJob>,
-    /// The `cursor` of the next page; `null` on the last page.
-    pub next_cursor: Option<String>,
-}
-
-impl From<&api::ListJobsResponse> for RegisteredJobs {
-    fn from(page: &api::ListJobsResponse) -> RegisteredJobs {
-        let jobs = page.jobs.iter().map(RegisteredJob::from).collect();
-        RegisteredJobs { jobs, next_cursor: text(&page.next_after) }
-    }
-}
-
-/// A registered job.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct RegisteredJob {
-    /// Its name; `NAMESPACE/NAME` outside of the default namespace.
-    #[schema(example = "nightly")]
-    pub name: String,
-    /// Its owner, who also owns the runs that its schedules start.
-    pub owner: String,
-    /// Its current version.
-    #[serde(flatten)]
-    pub current: JobVersion,
-    /// The beginning of the first task's command, for display.
-    pub command: String,
-    /// The number of its schedules.
-    pub schedules: u32,
-    /// The next tick of any of its schedules that is not paused.
-    pub next_at: Option<String>,
-    /// The alerts of its schedules that have not reached their receivers. Left out if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schema(required = false)]
-    pub undelivered: Vec<UndeliveredAlert>,
-    /// Where it came from, as `apply --source` has named that. Left out if it has none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub source: Option<String>,
-}
-
-impl From<&api::JobSummary> for RegisteredJob {
-    fn from(job: &api::JobSummary) -> RegisteredJob {
-        RegisteredJob {
-            name: job.job.clone(),
-            owner: job.owner.clone(),
-            current: (&job.version.clone().unwrap_or_default()).into(),
-            command: job.command.clone(),
-            schedules: job.schedules,
-            source: text(&job.source),
-            next_at: at_second(job.next_ms),
-            undelivered: job.undelivered.iter().map(UndeliveredAlert::from).collect(),
-        }
-    }
-}
 
 /// A version of a registered job.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -174,56 +116,6 @@ pub struct AppliedJob {
     pub tasks: Vec<TaskNodes>,
 }
 
-/// A schedule that stays paused when its job is applied.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct PausedSchedule {
-    /// `nightly:weekend`, or `nightly` if the job has no other schedule.
-    pub id: String,
-    /// Who or what has paused it, and why.
-    pub because: Because,
-}
-
-impl From<&api::PausedSchedule> for PausedSchedule {
-    fn from(paused: &api::PausedSchedule) -> PausedSchedule {
-        let because = (&paused.because.clone().unwrap_or_default()).into();
-        PausedSchedule { id: paused.id.clone(), because }
-    }
-}
-
-/// The nodes that could run a task.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct TaskNodes {
-    /// The name of the task.
-    pub task: String,
-    /// The number of nodes on which an element fits now.
-    pub free: u32,
-    /// The number of nodes on which it fits once other tasks have ended.
-    pub busy: u32,
-    /// The names of up to ten of them, the free ones first.
-    pub nodes: Vec<String>,
-    /// Up to ten of them that would run it without some of its limits. Left out if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schema(required = false)]
-    pub unenforced: Vec<String>,
-    /// The pools on whose machines it fits. Left out if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schema(required = false)]
-    pub pools: Vec<String>,
-    /// What would keep it waiting or refuse it beyond the room on each node, such as a quota. Left out
-    /// if there is nothing.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schema(required = false)]
-    pub obstacles: Vec<String>,
-}
-
-impl From<&api::TaskNodes> for TaskNodes {
-    fn from(nodes: &api::TaskNodes) -> TaskNodes {
-        let api::TaskNodes { task, free, busy, names, unenforced, pools, obstacles } =
-            nodes.clone();
-        TaskNodes { task, free, busy, nodes: names, unenforced, pools, obstacles }
-    }
-}
-
 impl AppliedJobs {
     /// `diff` compares two definitions.
     pub fn new(
@@ -242,23 +134,6 @@ impl AppliedJobs {
             tasks: job.tasks.iter().map(TaskNodes::from).collect(),
         };
         AppliedJobs { jobs: applied.iter().map(job).collect(), removed: Vec::new() }
-    }
-}
-
-/// Where a run of a registered job comes from.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Source {
-    /// The version of the job.
-    pub version: u64,
-    /// The name of the schedule that started it; `null` if none did.
-    pub schedule: Option<String>,
-    /// The tick of that schedule.
-    pub tick: Option<String>,
-}
-
-impl From<&job::Source> for Source {
-    fn from(job::Source { version, schedule, tick_ms }: &job::Source) -> Source {
-        Source { version: *version, schedule: text(schedule), tick: at_second(*tick_ms) }
     }
 }
 

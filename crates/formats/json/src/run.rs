@@ -7,10 +7,12 @@ use proto::{api, job};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::element::{Because, Element};
+use crate::element::Element;
 use crate::format::{at_ms, at_us, text};
+use crate::generated::Because;
+use crate::generated::Source;
+use crate::generated::{Child, Ended, FailureSite};
 use crate::job::Job;
-use crate::registered::Source;
 
 /// A summary of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -142,28 +144,6 @@ impl From<job::Attempt> for Parent {
     }
 }
 
-/// A run that a task has submitted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Child {
-    /// The number of the run.
-    pub run: u64,
-    /// Its name.
-    pub name: Option<String>,
-    /// Its state.
-    pub state: String,
-    /// The name of the task that has submitted it.
-    pub task: String,
-    /// The index of that task's element; 0 if the task is not an array.
-    pub index: u32,
-}
-
-impl From<&api::Child> for Child {
-    fn from(child: &api::Child) -> Child {
-        let api::Child { run, name, state, task, index } = child.clone();
-        Child { run, name: text(&name), state, task, index }
-    }
-}
-
 /// A page of runs.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct RunPage {
@@ -212,7 +192,7 @@ pub struct RunStatus {
     /// When the selected elements are expected to start and to end, by the id of each group, as in `why`.
     /// Left out if nothing is known.
     #[serde(skip_serializing_if = "std::collections::BTreeMap::is_empty")]
-    pub expected: std::collections::BTreeMap<String, crate::why::Expected>,
+    pub expected: std::collections::BTreeMap<String, crate::Expected>,
 }
 
 impl From<&api::GetRunResponse> for RunStatus {
@@ -236,27 +216,6 @@ impl From<&api::GetRunResponse> for RunStatus {
     }
 }
 
-/// How a run, or a part of it, ended.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Ended {
-    /// The exit code of `run` and `wait`.
-    pub exit_code: i32,
-    /// A description, such as `failed: exit code 4`.
-    pub summary: String,
-    /// The whole run.
-    pub run: Option<Run>,
-}
-
-impl From<&api::RunEnd> for Ended {
-    fn from(end: &api::RunEnd) -> Ended {
-        Ended {
-            exit_code: end.exit_code,
-            summary: end.summary.clone(),
-            run: end.run.as_ref().map(Run::from),
-        }
-    }
-}
-
 /// How several runs, or parts of runs, ended.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Ends {
@@ -273,26 +232,4 @@ pub struct EndedOf {
     /// How it ended.
     #[serde(flatten)]
     pub end: Ended,
-}
-
-/// The node or GPU on which most of a run's failed attempts were, although the run works elsewhere.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct FailureSite {
-    /// The name of the node.
-    pub node: String,
-    /// The GPU's position among those that the node offers, from 0; `null` if no GPU stands out.
-    pub gpu: Option<u32>,
-    /// The number of attempts that have failed there.
-    pub failed: u64,
-    /// The number of attempts that have failed anywhere.
-    pub failed_total: u64,
-    /// The same in words.
-    pub text: String,
-}
-
-impl From<&proto::job::FailureSite> for FailureSite {
-    fn from(site: &proto::job::FailureSite) -> FailureSite {
-        let proto::job::FailureSite { node, gpu, failed, failed_total, text } = site.clone();
-        FailureSite { node, gpu, failed, failed_total, text }
-    }
 }

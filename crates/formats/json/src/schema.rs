@@ -91,14 +91,11 @@ fn of_runs_and_nodes() -> Vec<CommandSchema> {
         one("access allow", schema::<crate::ChangedRule>("access allow")),
         one("access deny", schema::<crate::ChangedRule>("access deny")),
         one("access ls", schema::<crate::Access>("access ls")),
-        one("access provider rm", schema::<proto::api::SetProviderResponse>("access provider rm")),
-        one(
-            "access provider set",
-            schema::<proto::api::SetProviderResponse>("access provider set"),
-        ),
+        one("access provider rm", schema::<crate::ProviderSet>("access provider rm")),
+        one("access provider set", schema::<crate::ProviderSet>("access provider set")),
         one("access rm", schema::<crate::ChangedRule>("access rm")),
         one("port-forward", schema::<crate::Forwarded>("port-forward")),
-        one("whoami", schema::<proto::api::WhoAmIResponse>("whoami")),
+        one("whoami", schema::<crate::WhoAmI>("whoami")),
         one("token create", schema::<CreatedToken>("token create")),
         one("token ls", schema::<Tokens>("token ls")),
         one("token revoke", schema::<crate::RevokedToken>("token revoke")),
@@ -157,11 +154,15 @@ fn schema<T: ToSchema>(command: &str) -> Value {
     let mut parts = Vec::new();
     T::schemas(&mut parts);
     parts.push((T::name().into_owned(), T::schema()));
+    self_contained(command, &T::name(), parts)
+}
+
+fn self_contained(command: &str, root: &str, parts: Vec<(String, RefOr<Schema>)>) -> Value {
     let parts = parts.into_iter().map(|(name, part)| (name, value(&part)));
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": format!("windlass {command} --json"),
-        "$ref": format!("{IN_SCHEMA}{}", T::name()),
+        "$ref": format!("{IN_SCHEMA}{root}"),
         "$defs": parts.collect::<Map<_, _>>(),
     })
 }

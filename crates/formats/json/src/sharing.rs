@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use proto::api::OwnerShare;
 use proto::{api, job};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::format::{at_ms, text};
 use crate::shape::Resources;
 
 /// A task whose elements, the members, all run at once or not at all. Their indices are their ranks, from 0.
@@ -36,55 +34,6 @@ impl From<model::Gang> for Gang {
 impl From<Gang> for model::Gang {
     fn from(Gang { size, share_nodes, first_only }: Gang) -> model::Gang {
         model::Gang { size, share_nodes, first_only }
-    }
-}
-
-/// Room that a node keeps for a task that does not fit.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Reservation {
-    /// The number of the run.
-    pub run: u64,
-    /// The name of the task.
-    pub task: String,
-    /// When it is expected to start.
-    #[schema(format = "date-time")]
-    pub expected: Option<String>,
-    /// Whether timeouts guarantee that it starts by then, unless a higher priority comes.
-    pub is_certain: bool,
-    /// The nodes that keep it.
-    pub nodes: Vec<String>,
-    /// The expected start and what it rests on, in words.
-    pub text: String,
-}
-
-impl From<&api::Reservation> for Reservation {
-    fn from(reservation: &api::Reservation) -> Reservation {
-        let api::Reservation { run, task, expected_ms, is_certain, nodes, text } =
-            reservation.clone();
-        Reservation { run, task, expected: at_ms(expected_ms), is_certain, nodes, text }
-    }
-}
-
-/// How owners take turns.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Shares {
-    /// Whether they do. Otherwise the older run goes first.
-    pub fair_share: bool,
-    /// The time in which a use halves, in milliseconds.
-    pub half_life_ms: u64,
-    /// How long an attempt runs before it may be preempted, in milliseconds.
-    pub min_run_time_ms: u64,
-    /// Whether a task may pass a reservation by a guess of its run time. Otherwise it takes a timeout.
-    pub guesses: bool,
-    /// The owners with a weight, recent use or unfinished runs. The one whose turn is next comes first.
-    pub owners: Vec<OwnerShare>,
-}
-
-impl From<&api::Shares> for Shares {
-    fn from(shares: &api::Shares) -> Shares {
-        let api::Shares { fair_share, half_life_ms, min_run_time_ms, guesses, owners } =
-            shares.clone();
-        Shares { fair_share, half_life_ms, min_run_time_ms, guesses, owners }
     }
 }
 
@@ -289,85 +238,6 @@ impl From<SetQuota> for api::SetQuotaRequest {
             reset: set.reset,
             reason: set.reason.unwrap_or_default(),
             actor: set.actor.unwrap_or_default(),
-        }
-    }
-}
-
-/// What attempts have reserved and used in a period, as far as history has them.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct UsageReport {
-    /// The beginning of the period.
-    #[schema(format = "date-time")]
-    pub since: Option<String>,
-    /// Its end.
-    #[schema(format = "date-time")]
-    pub until: Option<String>,
-    /// What a row stands for: `owner`, `namespace` or `job`.
-    pub by: String,
-    /// At most 10,000 rows; the most reserved CPU hours first.
-    pub rows: Vec<UsageRow>,
-    /// False if rows are left out, or records are damaged.
-    pub is_complete: bool,
-    /// What each owner stores now, whatever the period; the largest first. Empty unless `by` is `owner`.
-    pub storage: Vec<OwnerStorage>,
-}
-
-/// The approximate disk space of an owner's data, without the copies on other control nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct OwnerStorage {
-    /// The owner; `null` for data whose owner is unknown.
-    pub owner: Option<String>,
-    /// Output on all nodes, as they have last reported it.
-    pub output_bytes: u64,
-    /// Uploads, artifacts and checkpoints.
-    pub files_bytes: u64,
-    /// The records of runs and attempts.
-    pub history_bytes: u64,
-}
-
-/// The usage of an owner, a namespace or a job. What is used is known only for attempts that have ended.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct UsageRow {
-    /// Its name; `null` for the runs without one.
-    pub name: Option<String>,
-    /// The attempts that have run in the period.
-    pub attempts: u64,
-    /// Hours of one CPU.
-    pub cpu_hours_reserved: f64,
-    /// The CPU time of the processes, in hours.
-    pub cpu_hours_used: f64,
-    /// Hours of one GiB.
-    pub memory_hours_reserved: f64,
-    /// The peak of each attempt for all of its time, in hours of one GiB.
-    pub memory_hours_used: f64,
-    /// Hours of one GPU.
-    pub gpu_hours_reserved: f64,
-}
-
-impl From<&api::UsageReport> for UsageReport {
-    fn from(report: &api::UsageReport) -> UsageReport {
-        let row = |row: &api::UsageRow| UsageRow {
-            name: text(&row.name),
-            attempts: row.attempts,
-            cpu_hours_reserved: row.cpu_hours_reserved,
-            cpu_hours_used: row.cpu_hours_used,
-            memory_hours_reserved: row.memory_hours_reserved,
-            memory_hours_used: row.memory_hours_used,
-            gpu_hours_reserved: row.gpu_hours_reserved,
-        };
-        let stored = |row: &api::OwnerStorage| OwnerStorage {
-            owner: text(&row.owner),
-            output_bytes: row.output_bytes,
-            files_bytes: row.files_bytes,
-            history_bytes: row.history_bytes,
-        };
-        UsageReport {
-            since: at_ms(report.since_ms),
-            until: at_ms(report.until_ms),
-            by: report.by.clone(),
-            rows: report.rows.iter().map(row).collect(),
-            is_complete: report.is_complete,
-            storage: report.storage.iter().map(stored).collect(),
         }
     }
 }

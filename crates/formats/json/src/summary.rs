@@ -6,10 +6,10 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::Run;
+use crate::generated::Reservation;
+use crate::generated::TaskNodes;
 use crate::ledger::{Schedule, TickRecord};
-use crate::registered::TaskNodes;
 use crate::shape::Resources;
-use crate::sharing::Reservation;
 
 /// The current hour and the 23 before it.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -279,9 +279,12 @@ fn the_documentation_matches_the_types() {
             canceled: vec![api::Canceled::default()],
             other_owners: Vec::new(),
         })),
-        value(HeldRuns { held: vec![HeldRun::default()], other_owners: Vec::new() }),
-        value(ReleasedRuns { released: vec![ReleasedRun::default()], other_owners: Vec::new() }),
-        value(PrioritySet::default()),
+        value(HeldRuns { held: vec![(&api::HeldRun::default()).into()], other_owners: Vec::new() }),
+        value(ReleasedRuns {
+            released: vec![(&api::ReleasedRun::default()).into()],
+            other_owners: Vec::new(),
+        }),
+        value(PrioritySet::from(&api::SetPriorityResponse::default())),
         value(Nodes::from(&proto::api::ListNodesResponse {
             nodes: vec![node],
             without_leader_ms: None,

@@ -111,16 +111,3 @@ pub struct MarkTicks {
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
 }
-
-/// The ticks that were marked as done.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct MarkedTicks {
-    /// Those of the range that had not succeeded, latest first.
-    pub ticks: Vec<TickSummary>,
-}
-
-impl From<&api::MarkTicksResponse> for MarkedTicks {
-    fn from(answer: &api::MarkTicksResponse) -> MarkedTicks {
-        MarkedTicks { ticks: answer.ticks.iter().map(TickSummary::from).collect() }
-    }
-}

@@ -429,7 +429,7 @@ mod tests {
         let spare = find(query::nodes(&view), "spare").unwrap();
         assert!(spare.drain.is_some());
         assert_eq!(spare.reason, "drained by user:ann: disk");
-        assert_eq!(view.node_name(spare.id), "spare");
+        assert_eq!(view.node_name(spare.node_id()), "spare");
     }
 
     #[test]
@@ -479,7 +479,7 @@ mod tests {
         apply(&mut view, Kind::DrainNode(drain));
         let node = find(query::nodes(&view), "alpha").unwrap();
         assert_eq!(
-            (node.state.name(), node.reason.as_str()),
+            (node.state.as_str(), node.reason.as_str()),
             ("drained", "drained by user:ann: disk")
         );
         view.connections = Default::default();

@@ -57,7 +57,7 @@ impl Outages<'_> {
         let name = &found.name;
 
         // During a mass silence, only the leader knows that a lease has expired. It then commits the loss first.
-        if let Some(node) = view.state.node(found.id).filter(|node| !node.is_lost) {
+        if let Some(node) = view.state.node(found.node_id()).filter(|node| !node.is_lost) {
             match self.confirm(node.id.to_bytes(), node.epoch + 1, because.clone()).await {
                 Ok(()) => return Ok(node.assigned.len() as u64),
                 Err(Refused::Conflict(_)) => {}
@@ -65,10 +65,10 @@ impl Outages<'_> {
             }
         }
 
-        if view.is_ready(found.id) {
+        if view.is_ready(found.node_id()) {
             return Err(Refused::conflict(format!("node `{name}` is connected, so it is not off")));
         }
-        let Some(node) = view.state.node(found.id) else { return Ok(0) };
+        let Some(node) = view.state.node(found.node_id()) else { return Ok(0) };
         if !node.is_lost {
             let hint = match node.lease_ms {
                 0 => format!("it has no lease; `windlass node rm --force {name}` removes it"),

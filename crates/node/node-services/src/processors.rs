@@ -81,7 +81,7 @@ impl Processors<'_> {
         let is_connected = |view: &Arc<query::View>| {
             query::nodes(view)
                 .iter()
-                .any(|shown| shown.id == node && shown.state != NodeState::Disconnected)
+                .any(|shown| shown.node_id() == node && shown.state != NodeState::Disconnected)
         };
         let _ =
             tokio::time::timeout(READY_TIMEOUT, self.state.views().wait_for(is_connected)).await;

@@ -318,7 +318,7 @@ impl Runs<'_> {
     ) -> Result<query::FoundElements, Refused> {
         let view = self.state.view().await?;
         let node = node.map(|node| crate::nodes::find(query::nodes(&view), node)).transpose()?;
-        let filter = query::ElementFilter { states, owner, node: node.map(|node| node.id) };
+        let filter = query::ElementFilter { states, owner, node: node.map(|node| node.node_id()) };
         if filter.needs_history() {
             self.history.require_complete()?;
         }

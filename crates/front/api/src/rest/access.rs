@@ -3,7 +3,6 @@
 use axum::Json;
 use axum::extract::State;
 use json::{Access, ChangeRule, ChangedRule, SetProvider};
-use proto::api::{SetProviderResponse, WhoAmIResponse};
 
 use super::request::Body;
 use super::state::Rest;
@@ -37,12 +36,12 @@ pub(super) async fn change_rule(
 
 /// Show who the caller is, and what it may do
 #[utoipa::path(get, path = "/v1/whoami", tag = "security", operation_id = "whoami",
-    responses((status = 200, description = "The caller", body = WhoAmIResponse)))]
+    responses((status = 200, description = "The caller", body = json::WhoAmI)))]
 pub(super) async fn whoami(
     State(rest): State<Rest>,
     caller: Caller,
-) -> Result<Json<WhoAmIResponse>, Problem> {
-    Ok(Json(rest.service.who_am_i(&caller, Default::default()).await?))
+) -> Result<Json<json::WhoAmI>, Problem> {
+    Ok(Json((&rest.service.who_am_i(&caller, Default::default()).await?).into()))
 }
 
 /// Set or remove the provider for single sign-on
@@ -50,16 +49,16 @@ pub(super) async fn whoami(
 /// The provider must answer. All logins end if its issuer or its client changes. Requires the role admin.
 #[utoipa::path(post, path = "/v1/access/provider", tag = "security", operation_id = "set_provider",
     request_body = SetProvider,
-    responses((status = 200, description = "The schedules that this pauses", body = SetProviderResponse),
+    responses((status = 200, description = "The schedules that this pauses", body = json::ProviderSet),
         (status = 409, description = "The cluster has no provider", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set_provider(
     State(rest): State<Rest>,
     caller: Caller,
     body: Body<SetProvider>,
-) -> Result<Json<SetProviderResponse>, Problem> {
+) -> Result<Json<json::ProviderSet>, Problem> {
     let request = body.validated()?;
     if request.provider.is_some() == request.remove {
         return Err(invalid("provider: is needed, unless there is `remove` instead").into());
     }
-    Ok(Json(rest.service.set_provider(&caller, request.into()).await?))
+    Ok(Json((&rest.service.set_provider(&caller, request.into()).await?).into()))
 }

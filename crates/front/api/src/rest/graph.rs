@@ -45,5 +45,5 @@ pub(super) async fn approve(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.approve(&caller, request).await?))
+    Ok(Json((&rest.service.approve(&caller, request).await?).into()))
 }

@@ -34,7 +34,7 @@ pub(super) async fn hold(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.hold_runs(&caller, request).await?))
+    Ok(Json((&rest.service.hold_runs(&caller, request).await?).into()))
 }
 
 /// Release a held run
@@ -57,7 +57,7 @@ pub(super) async fn release(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.release_runs(&caller, request).await?))
+    Ok(Json((&rest.service.release_runs(&caller, request).await?).into()))
 }
 
 /// Change the priority of a run
@@ -85,7 +85,7 @@ pub(super) async fn set_priority(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.set_priority(&caller, request).await?))
+    Ok(Json((&rest.service.set_priority(&caller, request).await?).into()))
 }
 
 /// Change the timeout of a run
@@ -113,5 +113,5 @@ pub(super) async fn set_timeout(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.set_timeout(&caller, request).await?))
+    Ok(Json((&rest.service.set_timeout(&caller, request).await?).into()))
 }

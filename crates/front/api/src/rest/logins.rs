@@ -65,14 +65,14 @@ pub(super) async fn sign_on(State(rest): State<Rest>) -> Json<SignOn> {
 /// It needs no token.
 #[utoipa::path(post, path = "/v1/sign-on/begin", tag = "security", operation_id = "begin_login", security(()),
     request_body = BeginLogin,
-    responses((status = 200, description = "Where the person logs in", body = api::BeginLoginResponse),
+    responses((status = 200, description = "Where the person logs in", body = json::BegunLogin),
         (status = 409, description = "The cluster has no provider", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn begin(
     State(rest): State<Rest>,
     body: Body<BeginLogin>,
-) -> Result<Json<api::BeginLoginResponse>, Problem> {
+) -> Result<Json<json::BegunLogin>, Problem> {
     let redirect_uri = body.validated()?.redirect_uri.unwrap_or_default();
-    Ok(Json(rest.service.handle.access().begin_login(&redirect_uri).await?))
+    Ok(Json((&rest.service.handle.access().begin_login(&redirect_uri).await?).into()))
 }
 
 /// Finish a login by single sign-on

@@ -51,7 +51,7 @@ pub(super) async fn diagnose(
     Params(query): Params<DiagnosisQuery>,
 ) -> Result<Json<json::Diagnosis>, Problem> {
     let request = api::DiagnoseRequest { details: query.details.unwrap_or_default() };
-    Ok(Json(rest.service.diagnose(&caller, request).await?))
+    Ok(Json((&rest.service.diagnose(&caller, request).await?).into()))
 }
 
 /// Create a join token
@@ -112,7 +112,7 @@ pub(super) async fn reset_time(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.reset_time(&caller, request).await?))
+    Ok(Json((&rest.service.reset_time(&caller, request).await?).into()))
 }
 
 /// Show how long attempts outlast an outage
@@ -124,7 +124,7 @@ pub(super) async fn outlast(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<Json<json::Outlast>, Problem> {
-    Ok(Json(rest.service.get_outlast(&caller).await?))
+    Ok(Json((&rest.service.get_outlast(&caller).await?).into()))
 }
 
 /// Set the longest outage that attempts outlast
@@ -145,7 +145,7 @@ pub(super) async fn set_outlast(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.set_outlast(&caller, request).await?))
+    Ok(Json((&rest.service.set_outlast(&caller, request).await?).into()))
 }
 
 /// Confirm that machines are off
@@ -169,5 +169,5 @@ pub(super) async fn confirm_off(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.confirm_off(&caller, request).await?))
+    Ok(Json((&rest.service.confirm_off(&caller, request).await?).into()))
 }

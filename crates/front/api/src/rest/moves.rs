@@ -32,5 +32,5 @@ pub(super) async fn move_elements(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.move_elements(&caller, request).await?))
+    Ok(Json((&rest.service.move_elements(&caller, request).await?).into()))
 }

@@ -227,7 +227,7 @@ pub(super) async fn authority(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<Json<ClusterAuthority>, Problem> {
-    Ok(Json(rest.service.get_authority(&caller).await?))
+    Ok(Json((&rest.service.get_authority(&caller).await?).into()))
 }
 
 /// Show the version of the responding node

@@ -32,7 +32,7 @@ pub(super) async fn signal(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.signal_elements(&caller, request).await?))
+    Ok(Json((&rest.service.signal_elements(&caller, request).await?).into()))
 }
 
 /// Requeue a run, or a part of it
@@ -55,5 +55,5 @@ pub(super) async fn requeue(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json(rest.service.requeue_elements(&caller, request).await?))
+    Ok(Json((&rest.service.requeue_elements(&caller, request).await?).into()))
 }

@@ -38,7 +38,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     other_owners::note(&answer.other_owners);
     if args.json {
-        out::json(&answer)?;
+        out::json(&json::Approved::from(&answer))?;
     } else {
         out::line(format!("{}/{}: approved", answer.run, answer.task))?;
     }

@@ -47,7 +47,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     other_owners::note(&answer.other_owners);
     if json {
-        out::json(&answer)?;
+        out::json(&json::Moving::from(&answer))?;
         return Ok(0);
     }
     let staying = match answer.staying {

@@ -47,7 +47,7 @@ async fn requeue(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     other_owners::note(&answer.other_owners);
     if json {
-        out::json(&answer)?
+        out::json(&json::Requeued::from(&answer))?
     } else {
         out::line(format!("run {}: {} requeued", answer.run, answer.requeued))?
     }

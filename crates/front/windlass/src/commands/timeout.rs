@@ -50,7 +50,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
 
     if json {
-        out::json(&answer)?;
+        out::json(&json::TimeoutSet::from(&answer))?;
         return Ok(0);
     }
     let time = if timeout_ms == 0 { "none".to_owned() } else { text::duration_ms(timeout_ms) };

@@ -24,7 +24,7 @@ pub(crate) struct Args {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let me = ask(&Client::connect(&target).await?).await?;
     if args.json {
-        out::json(&me)?
+        out::json(&json::WhoAmI::from(&me))?
     } else {
         lines(&me).into_iter().try_for_each(out::line)?
     }

@@ -131,7 +131,7 @@ fn failed_call(to: char, is_out_of_date: bool) -> FailedCall {
 fn assert_finds(evidence: &Evidence, expected: &[&str]) {
     let mut diagnosis = Diagnosis { findings: examine(evidence).into_list(), ..Default::default() };
     diagnosis.remove_details();
-    assert!(!serde_json::to_string(&diagnosis).unwrap().contains(MARKER), "{diagnosis:?}");
+    assert!(!format!("{diagnosis:?}").contains(MARKER), "{diagnosis:?}");
 
     let mut found = Vec::new();
     for finding in diagnosis.findings {

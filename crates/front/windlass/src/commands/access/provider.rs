@@ -127,7 +127,7 @@ pub(super) async fn execute(client: &Client, command: Command) -> Result<u8, Fai
         out::note(format!("warning: {warning}"));
     }
     if json {
-        return out::json(&set).map(|()| 0);
+        return out::json(&json::ProviderSet::from(&set)).map(|()| 0);
     }
     out::line(if dry_run { format!("without `--dry-run`, {done}") } else { done })?;
     note_paused(&set.paused, dry_run);

@@ -1,6 +1,6 @@
 //! Shows what still acts for the people whom `access deny` keeps out.
 
-use proto::api::{RemainingWork, WorkItem};
+use json::{RemainingWork, WorkItem};
 
 use crate::failure::Failure;
 use crate::show::out;

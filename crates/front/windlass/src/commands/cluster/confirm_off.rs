@@ -46,7 +46,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.confirm_off(request).await;
     let answer = answer.map_err(|status| client.failure("end the wait", &status))?.into_inner();
     if json {
-        out::json(&answer)?;
+        out::json(&json::ConfirmedOff::from(&answer))?;
         return Ok(0);
     }
 

@@ -57,7 +57,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::note(RAISED);
     }
     if args.json {
-        out::json(&outlast)?;
+        out::json(&json::Outlast::from(&outlast))?;
         return Ok(0);
     }
 

@@ -36,7 +36,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = answer.map_err(|status| client.failure("reset the cluster's time", &status))?;
     let answer = answer.into_inner();
     if args.json {
-        out::json(&answer)?;
+        out::json(&json::TimeReset::from(&answer))?;
         return Ok(0);
     }
 

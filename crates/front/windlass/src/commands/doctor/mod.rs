@@ -108,7 +108,7 @@ fn report(args: &Args, mut diagnosis: Diagnosis) -> Result<u8, Failure> {
 
     if args.json {
         diagnosis.remove_details();
-        out::json(&diagnosis)?;
+        out::json(&json::Diagnosis::from(&diagnosis))?;
     } else {
         out::data(page::render(&diagnosis))?;
     }
