@@ -174,6 +174,10 @@ impl<'a> Candidates<'a> {
         if count == 0 || request.mode == ReservationMode::Ignore {
             return count;
         }
+        // A reboot takes the whole node, so attempts would have been stopped in vain.
+        if reserved.is_promise && request.reboots(self.state) {
+            return 0;
+        }
         if request.mode == ReservationMode::Avoid
             && reserved.bottleneck.is_used_by(&request.demand.amounts())
         {

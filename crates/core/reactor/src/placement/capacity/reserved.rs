@@ -20,6 +20,8 @@ use crate::placement::request::Request;
 #[derive(Clone, Debug)]
 pub(crate) struct ReservedCapacity<'a> {
     pub(crate) task: QueuedTask,
+    /// Whether attempts are being stopped for `task`.
+    pub(crate) is_promise: bool,
     pub(crate) window: Rc<BackfillWindow>,
     /// The resources expected to be in use on the node when `task` starts, including those of
     /// `task` itself.

@@ -475,6 +475,7 @@ impl<'a> Preemption<'a> {
         for &slot in BTreeSet::from_iter(slots) {
             let reserved = ReservedCapacity {
                 task,
+                is_promise: true,
                 window: window.clone(),
                 taken_at_start: nodes[&slot].taken.clone(),
                 headroom_and_load: draft

@@ -264,6 +264,7 @@ fn capacity_to_reserve<'a>(
         let released = blockers.iter().map(|blocker| blocker.amounts.resources);
 
         let reserved = ReservedCapacity {
+            is_promise: false,
             task,
             window: window.clone(),
             taken_at_start: taken,

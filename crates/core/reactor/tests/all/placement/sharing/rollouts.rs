@@ -169,6 +169,24 @@ fn a_plan_puts_nothing_else_on_a_node_that_it_reboots() {
     assert_eq!(Vec::from_iter(world.plan().places[0].picks.iter().map(|pick| pick.run)), [run]);
 }
 
+#[test]
+fn no_node_is_rebooted_while_attempts_are_stopped_to_make_room_on_it() {
+    let mut world = World::new(&[4]);
+    register_server(&mut world, 0);
+    world.submit("ann", TaskSpec { preemptible: true, ..task(2) });
+    world.place();
+    world.pass(60);
+
+    let mut reboot = on_each(0, limited(1, 60));
+    reboot.each_node.as_mut().unwrap().reboots = true;
+    world.submit("bob", TaskSpec { priority: 80, ..task(3) });
+    world.submit("ann", reboot);
+    world.place();
+
+    assert_eq!(world.stopping(), [1]);
+    assert!(world.state.nodes().values().all(|node| node.reboot.is_none()));
+}
+
 /// Registers a node that can be lost and rebooted.
 fn register_server(world: &mut World, at: usize) {
     let node = world.state.nodes()[&node_id(at)].clone();
